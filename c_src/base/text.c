@@ -188,25 +188,38 @@ size_t text_show(const struct text_piece *piece, char shown[TEXT_SHOWN_BYTES]) {
     return (size_t)snprintf(shown, TEXT_SHOWN_BYTES, format, (unsigned)piece->character);
 }
 
-size_t text_show_line(struct bytes bytes, char *line, size_t capacity) {
-    static const char cut[] = "...";
-    struct text text = text_of(bytes);
+/* Writes whole characters into at most `room' bytes. *bytes: the part of it that they are. The size of the line. */
+static size_t show_what_fits(struct bytes *bytes, char *line, size_t room) {
+    struct text text = text_of(*bytes);
     struct text_piece piece;
-    size_t used = 0, fits = 0; /* fits: where the last character ends behind which "..." has room */
+    size_t used = 0;
     while (text_next(&text, &piece)) {
         char shown[TEXT_SHOWN_BYTES];
         size_t size = text_show(&piece, shown);
         if (!text_is_harmless(piece.kind))
             text_was_escaped(&text);
-        if (used + sizeof cut <= capacity)
-            fits = used;
-        if (used + size >= capacity) {
-            memcpy(line + fits, cut, sizeof cut);
-            return fits + sizeof cut - 1;
+        if (used + size > room) {
+            bytes->size = (size_t)(piece.bytes.at - bytes->at);
+            break;
         }
         memcpy(line + used, shown, size);
         used += size;
     }
-    line[used] = '\0';
     return used;
+}
+
+size_t text_show_line(struct bytes bytes, char *line, size_t capacity) {
+    static const char cut[] = "...";
+    size_t before = bytes.size, used = show_what_fits(&bytes, line, capacity - 1);
+    if (bytes.size == before) {
+        line[used] = '\0';
+        return used;
+    }
+    /* What is left is judged as a text of its own: a part of another direction whose end was cut off would turn all that follows the line. */
+    do {
+        before = bytes.size;
+        used = show_what_fits(&bytes, line, capacity - sizeof cut);
+    } while (bytes.size < before);
+    memcpy(line + used, cut, sizeof cut);
+    return used + sizeof cut - 1;
 }

@@ -58,6 +58,15 @@ static void what_hides_or_turns_is_shown(void **state) {
     expect_line("\xff\xe6\xbc", "\\xff\\xe6\\xbc");
 }
 
+static void a_line_that_is_cut_turns_nothing_behind_it(void **state) {
+    (void)state;
+    char line[16];
+    text_show_line(bytes_of_text("a\u2067bcdefghijklm\u2069"), line, sizeof line);
+    assert_string_equal(line, "a\\u2067bcdef...");
+    text_show_line(bytes_of_text("a\u2067b\u2069cdefghijklm"), line, sizeof line);
+    assert_string_equal(line, "a\u2067b\u2069cdef...");
+}
+
 static void many_turns_take_no_longer(void **state) {
     enum { COUNT = 200000 };
     char *text = malloc(3 * COUNT);
@@ -147,6 +156,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_people_write_stays),
         cmocka_unit_test(what_hides_or_turns_is_shown),
+        cmocka_unit_test(a_line_that_is_cut_turns_nothing_behind_it),
         cmocka_unit_test(many_turns_take_no_longer),
         cmocka_unit_test(names),
         cmocka_unit_test(names_that_look_the_same_are),
