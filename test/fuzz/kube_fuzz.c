@@ -2,6 +2,7 @@
  * Answers of Kubernetes' API server: every host is text that ends, and a mistake says what it is. */
 #include <assert.h>
 
+#include "base/text.h"
 #include "discovery/kube_wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -33,7 +34,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         assert(strlen(page.next) < sizeof page.next);
     }
     kube_read_status(bytes_of(data, size), text, sizeof text);
-    for (const char *c = text; *c; c++)
-        assert(*c >= ' ' && *c <= '~');
+    struct text said = text_of(bytes_of(text, strlen(text)));
+    for (struct text_piece piece; text_next(&said, &piece);)
+        assert(text_is_harmless(piece.kind));
     return 0;
 }

@@ -151,6 +151,7 @@ static void what_it_says(void **state) {
     expect_said("status_forbidden", "endpoints is forbidden: User \"system:serviceaccount:shop:default\" cannot list resource "
                                     "\"endpoints\" in API group \"\" in the namespace \"shop\"");
     expect_said("status_rude", "a\\x1b[31m\\x0ab");
+    expect_said("status_letters", "a\u011b[31m\\x0ab");
     expect_said("no_json", "");
     expect_said("endpoints", "");
 }
