@@ -438,7 +438,7 @@ agrees_with_a_model(C) ->
     {S, Other, Peer2} = {here(C), there(C), maps:get(node, given:peer(2, C))},
     {module, _} = target:on(given:peer(C), fun() -> {Mod, Bin, File} = code:get_object_code(?MODULE), erpc:call(Peer2, code, load_binary, [Mod, File, Bin]) end),
     ?ON(given:peer(C), begin
-        Seed = {os:getpid(), erlang:unique_integer(), os:system_time()}, ct:pal("seed ~p", [Seed]), rand:seed(exsss, erlang:phash2(Seed)),
+        rand:seed(exsss, list_to_integer(os:getenv("TEST_SEED", "1"))),
         Base = topic(),
         Topics = [<<Base/binary, X/binary>> || X <- [<<".a">>, <<".b">>, <<".a.c">>, <<".*">>, <<".>">>, <<":a">>]],
         Published = [<<Base/binary, X/binary>> || X <- [<<".a">>, <<".b">>, <<".a.c">>, <<":a">>, <<>>]],

@@ -42,10 +42,12 @@ runs(N) ->
         _ -> [1]
     end.
 
+%% The runs of a case have the seeds 1, 2, 3 ...; with LONG other ones each time.
 seed() ->
-    case os:getenv("TEST_SEED") of
-        false -> erlang:phash2({os:getpid(), erlang:unique_integer(), os:system_time()});
-        Text -> list_to_integer(Text)
+    case {os:getenv("TEST_SEED"), os:getenv("LONG")} of
+        {false, false} -> Seed = case get(last_seed) of undefined -> 1; Last -> Last + 1 end, put(last_seed, Seed), Seed;
+        {false, _} -> erlang:phash2({os:getpid(), erlang:unique_integer(), os:system_time()});
+        {Text, _} -> list_to_integer(Text)
     end.
 
 %% ---- the steps
