@@ -6,6 +6,7 @@
 -define(PATIENCE, 120000).
 -define(CALLERS, 4). % of answers, results and calls
 -define(SMALL, 200). % calls beside the others
+-define(WARM_MS, 300). % then the connection has its buffers, and the small calls of the round before are forgotten (dist/sharing.h)
 
 -type target() :: {node(), string()}.
 -type way() :: messages_out | answers | results | messages_in | calls_in.
@@ -43,12 +44,18 @@ once(Way, {Node, Pid}, Size, Count) ->
     Bytes = binary:copy(<<"b">>, Size),
     ok = gen_server:call({bench, Node}, reset, ?PATIENCE),
     Send = fun() -> send(Way, Node, Bytes, Count) end,
-    Send(), % and the connection has its buffers
+    Times = warm_up(Send, erlang:monotonic_time(millisecond) + ?WARM_MS),
     Receiver = case beside_target(Way) of none -> Pid; _ -> os:getpid() end,
-    Result = #{rate := Rate} = bench_load:measure(Receiver, Count, fun() -> Send(), #{} end),
+    Result = #{rate := Rate} = bench_load:measure(Receiver, Times * Count, fun() -> _ = [Send() || _ <- lists:seq(1, Times)], #{} end),
     {Idle, _} = bench_load:target("BENCH_FLOODER"),
     [Alone, Beside, Elsewhere] = [small_calls(Node), beside(Node, Send), beside(Idle, Send)],
     Result#{rate := Rate * Size / 1.0e6, beside => Beside / Alone, elsewhere => Elsewhere / Alone}.
+
+%% How often it went.
+-spec warm_up(fun(() -> ok), integer()) -> pos_integer().
+warm_up(Send, End) ->
+    Send(),
+    case erlang:monotonic_time(millisecond) < End of true -> 1 + warm_up(Send, End); false -> 1 end.
 
 %% The others go on until all small calls to this node are answered.
 -spec beside(node(), fun(() -> ok)) -> float().

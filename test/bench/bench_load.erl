@@ -200,11 +200,10 @@ percentile(Percent, Sorted) ->
     Time = lists:nth(max(1, length(Sorted) * Percent div 100), Sorted),
     erlang:convert_time_unit(Time, native, nanosecond) / 1000.
 
-%% The least of some, as what else the machine does only adds.
+%% The least of five, as what else the machine does only adds; in turns, so that it hits both sizes alike.
 growth({Node, Pid}, What, N) ->
-    Each = fun(Count, Times) -> lists:min([growth(Node, Pid, What, Count) || _ <- lists:seq(1, Times)]) end,
-    Few = Each(N, 5),
-    Many = Each(10 * N, 2),
+    {Fews, Manys} = lists:unzip([{growth(Node, Pid, What, N), growth(Node, Pid, What, 10 * N)} || _ <- lists:seq(1, 5)]),
+    {Few, Many} = {lists:min(Fews), lists:min(Manys)},
     #{few => Few, many => Many, flat => Many / Few}.
 
 %% Of large messages all is counted until the last has come, or the kernel's buffers would take most of the few.
