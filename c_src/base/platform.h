@@ -50,6 +50,9 @@ bool platform_timer_open(struct platform_timer *timer, struct event_base *base, 
 void platform_timer_set(struct platform_timer *timer, struct mono due); /* INT64_MAX: never */
 void platform_timer_close(struct platform_timer *timer);                /* also one that is all zero, or was not opened */
 
+/* Spares a TCP connection within this machine what only a network needs. */
+void platform_tcp_set_local(int fd);
+
 /* Of a TCP connection within this machine: how many bytes the peer has not read. NULL, false: it can't be known. */
 struct platform_unread;
 struct platform_unread *platform_unread_open(int fd); /* borrows fd */

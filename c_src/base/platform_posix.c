@@ -23,6 +23,10 @@ int platform_accept(int listener) {
     return tame(accept(listener, NULL, NULL));
 }
 
+void platform_tcp_set_local(int fd) {
+    (void)fd;
+}
+
 struct platform_unread *platform_unread_open(int fd) {
     (void)fd;
     return NULL;

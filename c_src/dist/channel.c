@@ -10,9 +10,7 @@
 
 enum {
     WRITE_BUDGET = 1024 * 1024, /* of one turn: a fast peer must not keep us in its bulk */
-    /* For a BEAM on this machine, which copies what comes in fragments once more, and has memory of up to 512 KiB at hand: it takes half the time that it
-     * takes for those of 64 KiB. On a network others would wait too long for such a piece. */
-    NEAR_PIECE = 256 * 1024,
+    MUCH_BYTES = 1024 * 1024,
 };
 
 static const struct {
@@ -162,6 +160,13 @@ static bool is_too_slow(struct channel *channel) {
     return true;
 }
 
+static __attribute__((cold)) void tell_much_sent(struct channel *channel) {
+    const struct dist *dist = channel->dist;
+    channel->told_much = true;
+    if (channel->state == CHANNEL_UP && channel->beam && channel->transport.is_plain_tcp && dist->events->on_much_sent)
+        dist->events->on_much_sent(dist->arg, channel);
+}
+
 static void flush(struct channel *channel) {
     size_t written;
     if (channel->blocked) {
@@ -204,6 +209,8 @@ static void flush(struct channel *channel) {
         return;
     }
     tell_busy(channel);
+    if (!channel->told_much && channel->stats.bytes_out + output_pending(&channel->output) >= MUCH_BYTES)
+        tell_much_sent(channel);
 }
 
 static void on_flush(struct turn_task *task) {
@@ -379,10 +386,8 @@ void channel_is_proved(struct channel *channel) {
     channel->beam = handshake->flags & FLAG_DIST_HDR_ATOM_CACHE; /* no other node offers it */
     channel->header_mode = channel->flags & (FLAG_FRAGMENTS | FLAG_DIST_HDR_ATOM_CACHE);
     channel->output.header_mode = channel->header_mode;
-    if (channel->transport.is_near && channel->beam) {
-        channel->output.piece = NEAR_PIECE;
+    if (channel->transport.is_near && channel->beam)
         pace_begin(channel);
-    }
     is_no_stranger(channel);
     channel->state = CHANNEL_UP;
     (*(channel->dialled ? &channel->dist->counters.dialled : &channel->dist->counters.accepted))++;

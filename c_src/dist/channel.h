@@ -88,6 +88,8 @@ struct channel_events {
     void (*on_busy)(void *arg, struct channel *channel, bool busy);
     /* Once, unless channel_close was called. detail: a sentence for the log, may be "". */
     void (*on_down)(void *arg, struct channel *channel, enum down_reason reason, const char *detail);
+    /* Once, when a MiB was sent to a BEAM over plain TCP. May send, and may be NULL. */
+    void (*on_much_sent)(void *arg, struct channel *channel);
 };
 
 /* Events since the beginning, of all channels. */

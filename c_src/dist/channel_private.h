@@ -18,6 +18,7 @@
 #include "dist/handshake.h"
 #include "dist/output.h"
 #include "dist/pacer.h"
+#include "dist/sharing.h"
 #include "dist/tick.h"
 #include "dist/transport.h"
 
@@ -73,7 +74,7 @@ struct channel {
     enum channel_state state;
     bool dialled, half_open, header_mode, visible, beam;
     LIST_ENTRY(channel) stranger; /* while half_open */
-    bool busy, told_busy;
+    bool busy, told_busy, told_much;
     bool blocked; /* the socket takes nothing more; write_event says when it does */
     bool unknown_logged, names_logged, depth_logged;
     const hm_node_name *peer;
@@ -93,6 +94,8 @@ struct channel {
     struct input input;
     struct fragments fragments;
     struct output output;
+    bool is_near_beam;
+    struct sharing sharing;
     struct pacer pacer;
     struct platform_unread *unread; /* NULL: there is no need to pace, or no way */
     struct writer scratch; /* control tuples that are not hot, handshake messages */

@@ -12,6 +12,9 @@
  * A single caller, or a few, are never made to wait. When the bytes do not come, a timer of 1 ms reads what is there. When that happens to a
  * crowd, the crowd has gone, and another one counts as one only 100 ms later.
  *
+ * For 3 to 15 callers neither this nor spinning between reads pays: the first gains 5 % and makes them wait for the timer now and then, the second gains
+ * 10 % while a processor is free, and loses up to 25 % when none is.
+ *
  * Pure: time is given; tests have a clock of their own. One for each channel.
  */
 #ifndef HM_DIST_COALESCE_H

@@ -320,8 +320,8 @@ static bool put_next_bulk(struct output *output) {
     struct sender *sender = TAILQ_FIRST(&output->bulk);
     struct bulk *bulk = STAILQ_FIRST(&sender->queue);
     size_t front = bulk->started ? 0 : bulk->size;
-    size_t piece = bulk->left < output->piece ? bulk->left : output->piece;
-    bool is_whole = !bulk->started && bulk->fragments_left == 1;
+    bool is_whole = bulk->block && !bulk->started && (bulk->fragments_left == 1 || bulk->left <= output->whole);
+    size_t piece = is_whole || bulk->left < output->piece ? bulk->left : output->piece;
     uint8_t *at = output_reserve(output, FRAME_FIRST_HEAD + front + (bulk->block ? reference_size(bulk->block, bulk->from, piece) : 0));
     if (!at)
         return false;

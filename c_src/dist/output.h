@@ -4,7 +4,7 @@
  * Two lanes. The wire lane is a list of chunks: messages are appended to the last chunk, their payloads copied
  * or, when shared and of OUTPUT_REFER bytes or more, referenced from there; both without an allocation for
  * most. The bulk lane holds messages that go out in fragments, one queue for each sending process; whenever
- * the wire lane is nearly empty, each sender in turn gives one fragment. So a small message waits for at most WIRE_LOW bytes of bulk, and
+ * the wire lane is nearly empty, each sender in turn gives one fragment. So a small message waits for at most WIRE_LOW bytes of bulk and a frame, and
  * messages of one sender keep their order: while it has something in the bulk lane, its small messages queue there, too.
  *
  * Chunks instead of one growing buffer: towards a slow peer that would be moved again and again.
@@ -37,6 +37,7 @@ struct output {
     size_t spare_count, spare_max;
     bool header_mode;
     size_t piece; /* bytes of a payload in one fragment */
+    size_t whole; /* a payload up to this size goes in one frame all the same, if it has not begun */
     size_t helping; /* so many bytes of the bulk lane may go now, and the rest of a piece; SIZE_MAX: all */
     uint64_t next_sequence;
     uint64_t fragments; /* how many were put on the wire lane */

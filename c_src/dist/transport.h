@@ -34,6 +34,7 @@ struct transport {
     int fd;                          /* for the loop to watch; after a read of lanes it may be another one */
     bool wide;                       /* messages of the handshake have 4 bytes of length, as frames have, and not 2 */
     bool is_near;                    /* the peer is on this machine, by the same address */
+    bool is_plain_tcp;               /* neither TLS nor a Unix socket */
     bool greets;                     /* not ready to carry anything yet */
     bool more;                       /* the last read left something of which the socket will not tell */
     bool read_waits, write_waits;    /* it would block until something is written (read) */
@@ -44,7 +45,7 @@ struct transport {
     /* Of tcp. */
     size_t owed;          /* bytes that were read and are in the socket still */
     unsigned char talks;  /* so many small reads in a row were answered at once */
-    bool can_peek, small, answered; /* the last read */
+    bool small, answered; /* the last read */
 };
 
 /* Takes the socket; sets what we want of it (no delay for small messages). */

@@ -12,6 +12,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/platform.h"
+
 enum {
     TALK_BYTES = 2048, /* less than this is a small read */
     TALK_READS = 2,    /* so many, each answered at once, make a talk */
@@ -46,7 +48,7 @@ static ssize_t tcp_read(struct transport *transport, void *bytes, size_t size) {
         }
     }
     n = recv(transport->fd, bytes, size, MSG_DONTWAIT);
-    transport->small = transport->can_peek && n > 0 && n < TALK_BYTES;
+    transport->small = transport->is_plain_tcp && n > 0 && n < TALK_BYTES;
     return n;
 }
 
@@ -83,12 +85,15 @@ static bool is_same_host(int fd) {
 
 bool transport_set_near(int fd) {
     int size = NEAR_BYTES;
-    return is_same_host(fd) && setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &size, sizeof size) == 0;
+    if (!is_same_host(fd))
+        return false;
+    platform_tcp_set_local(fd);
+    return setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &size, sizeof size) == 0;
 }
 
 void transport_tcp_init(struct transport *transport, int fd) {
     int on = 1;
     /* Fails on a socketpair, where there is nothing to delay, nor to acknowledge. */
     bool is_tcp = setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on) == 0;
-    *transport = (struct transport){.ops = &tcp_ops, .fd = fd, .can_peek = is_tcp, .is_near = transport_set_near(fd)};
+    *transport = (struct transport){.ops = &tcp_ops, .fd = fd, .is_plain_tcp = is_tcp, .is_near = transport_set_near(fd)};
 }

@@ -9,6 +9,7 @@
 #include "otp/functions/mfa.h"
 #include "otp/functions/task_supervisor.h"
 #include "otp/otp_metrics.h"
+#include "otp/servers/peer_socket.h"
 #include "otp/servers/releases.h"
 #include "otp/servers/supervisor.h"
 #include "otp/trace/trace.h"
@@ -29,7 +30,7 @@ static int (*const EXPORTS[])(struct hm_node *node) = {
     bif_observer_export,
 };
 
-static const struct node_hooks hooks = {.on_spawn = erpc_on_spawn};
+static const struct node_hooks hooks = {.on_spawn = erpc_on_spawn, .on_much_sent = peer_socket_widen};
 
 int otp_start(struct hm_node *node) {
     static const struct {

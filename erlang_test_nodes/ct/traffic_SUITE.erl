@@ -6,7 +6,8 @@
 -define(BIG, (64 bsl 20)).
 
 all() -> [around_fragment_sizes, fragments_interleaved, big_echo, big_in, big_out, small_calls_meanwhile, other_peer_meanwhile,
-          big_from_two_peers, many_small] ++ [idle_memory || target:kind() =:= hermod, gives_memory_back()].
+          big_from_two_peers, many_small, large_in_a_row] ++ [idle_memory || target:kind() =:= hermod, gives_memory_back()] ++
+         [Case || target:kind() =:= hermod, os:getenv("TEST_TLS", "") =:= "", Case <- [who_gets_much_reads_more_at_once, a_chosen_buffer_stays]].
 
 %% A sanitizer's malloc keeps what was freed, and with PORTABLE=1 it is left to itself.
 -spec gives_memory_back() -> boolean().
@@ -118,6 +119,43 @@ many_small(C) ->
         [gen_server:cast(Sub, I) || I <- lists:seq(1, 50000)],
         ?assertEqual([{cast, I} || I <- lists:seq(1, 50000)], given:call(Sub, events, infinity))
     end).
+
+%% Alone on the connection they go whole, beside small ones in fragments: nothing is lost when that changes.
+-spec large_in_a_row([tuple()]) -> ok.
+large_in_a_row(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        [Large, Small] = [given:child(N) || _ <- [1, 2]],
+        Bin = pattern(3 bsl 20),
+        [begin
+             Asked = [{I, gen_server:send_request(Large, {echo, {I, Bin}})} || I <- lists:seq(1, 16)],
+             [begin
+                  ?assert({reply, {I, Bin}} =:= gen_server:receive_response(Request, infinity), I),
+                  [I = given:call(Small, {echo, I}, infinity) || IsShared]
+              end || {I, Request} <- Asked]
+         end || IsShared <- [false, false, true, false]],
+        ok
+    end).
+
+-spec who_gets_much_reads_more_at_once([tuple()]) -> ok.
+who_gets_much_reads_more_at_once(_) ->
+    ?assertEqual([{buffer, 9216}, {delay_send, false}, {mode, binary}], socket_after_much([], "has set its buffer")).
+
+-spec a_chosen_buffer_stays([tuple()]) -> ok.
+a_chosen_buffer_stays(_) ->
+    ?assertMatch([{buffer, 4000} | _], socket_after_much(["-kernel", "inet_dist_connect_options", "[{buffer,4000}]"], "keeps its buffer")).
+
+%% The options of a BEAM's socket when it has got 2 MiB, and the log has these words.
+-spec socket_after_much([string()], string()) -> [tuple()].
+socket_after_much(Args, Words) ->
+    T = #{node := N} = target:start(#{args => ["--log-level", "debug"]}),
+    P = target:start_peer(#{args => Args}),
+    ?ON(P, byte_size(given:call(N, {binary, 2 bsl 20}))),
+    target:await_line(T, "peer\\.buffer .*" ++ Words),
+    {ok, Options} = ?ON(P, net_kernel:getopts(N, [buffer, delay_send, mode])),
+    ?ON(P, [?assert(Bin =:= given:call(N, {echo, Bin})) || Size <- [1, 7000, 9216, 300000], Bin <- [pattern(Size)]]),
+    [target:stop(X) || X <- [T, P]],
+    lists:sort(Options).
 
 %% What large messages used is kept for the next ones, and goes back when the node is idle.
 -spec idle_memory([tuple()]) -> ok.
