@@ -92,6 +92,7 @@ struct hm_node {
     struct registry_entry *registry; /* registry.c */
     struct followed *followed;       /* follow.c: names that somebody waits for */
     struct timer *timers;            /* timers.c */
+    struct slab timer_memory;        /* malloc would scatter them over the gaps of an old heap */
     struct link *links;              /* links.c */
     LIST_HEAD(, link) owed_links;
     struct event *owed_links_timer;

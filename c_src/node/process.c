@@ -577,6 +577,7 @@ void process_table_free(struct hm_node *node) {
     monitors_free(node);
     free(node->slots);
     slab_fini(&node->processes);
+    slab_fini(&node->timer_memory);
     node->slots = NULL;
     node->slot_count = node->slot_capacity = 0;
 }

@@ -23,7 +23,7 @@ static void timer_end(struct timer *timer) {
     LIST_REMOVE(timer, link);
     alarm_clear(timer->process->node->alarms, &timer->alarm);
     message_free(timer->message);
-    free(timer);
+    slab_give(&timer->process->node->timer_memory, sizeof *timer, timer);
 }
 
 static int64_t ms_left(const struct timer *timer) {
@@ -42,7 +42,7 @@ static void fire(struct alarm *alarm) {
 
 int timers_add(hm_process *process, int64_t ms, struct message *message, uint64_t *number) {
     struct hm_node *node = process->node;
-    struct timer *timer = calloc(1, sizeof *timer);
+    struct timer *timer = slab_take(&node->timer_memory, sizeof *timer);
     if (!timer) {
         message_free(message);
         return HM_ENOMEM;
@@ -53,7 +53,7 @@ int timers_add(hm_process *process, int64_t ms, struct message *message, uint64_
     HASH_ADD(hh, node->timers, number, sizeof timer->number, timer);
     if (timer->lost) {
         message_free(message);
-        free(timer);
+        slab_give(&node->timer_memory, sizeof *timer, timer);
         return HM_ENOMEM;
     }
     HASH_WIDEN(hh, timer);

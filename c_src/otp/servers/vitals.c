@@ -20,7 +20,7 @@ static void add_process(void *arg, hm_process *process) {
 
 uint64_t vitals_heap_bytes(const struct hm_node *node) {
     struct platform_heap heap = platform_heap();
-    return heap.used + heap.mapped + node->processes.bytes;
+    return heap.used + heap.mapped + node->processes.bytes + node->timer_memory.bytes;
 }
 
 void vitals_memory(struct hm_node *node, struct vitals_memory *memory) {
