@@ -202,6 +202,7 @@ int hm_main(int argc, char **argv, hm_load_function *start) {
     struct hm_options options = HM_OPTIONS_INIT;
     char why[512] = "";
     hm_node *node = NULL;
+    outlet_ignore_signals();
     name_after_file(&program, argc > 0 ? argv[0] : NULL);
     program.name = program.own_name;
     if (!read_arguments(&program, argc, argv))

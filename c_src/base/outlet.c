@@ -4,11 +4,21 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+void outlet_ignore_signals(void) {
+    static const int numbers[] = {SIGPIPE, SIGXFSZ};
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) {
+        struct sigaction before;
+        if (sigaction(numbers[i], NULL, &before) == 0 && before.sa_handler == SIG_DFL)
+            (void)signal(numbers[i], SIG_IGN);
+    }
+}
 
 /* By its number first: the name of a terminal may not exist in a container. */
 static int open_again(int fd) {
@@ -79,6 +89,21 @@ ssize_t outlet_write(struct outlet *outlet, const char *text, size_t size) {
     return (ssize_t)done;
 }
 
+/*
+ * The rest of a line may never follow in a file: the program ends, or the file is emptied or replaced to make room. So its beginning goes, unless somebody
+ * else has written behind it. Keeps errno.
+ */
+static bool outlet_take_back(const struct outlet *outlet, off_t size) {
+    struct stat is;
+    int cause = errno;
+    off_t end = lseek(outlet->fd, 0, SEEK_CUR);
+    bool gone = fstat(outlet->fd, &is) == 0 && S_ISREG(is.st_mode) && is.st_size == end && ftruncate(outlet->fd, end - size) == 0;
+    if (gone)
+        (void)lseek(outlet->fd, end - size, SEEK_SET);
+    errno = cause;
+    return gone;
+}
+
 bool outlet_line(struct outlet *outlet, const char *line, size_t size) {
     if (outlet->rest_size) {
         ssize_t done = outlet_write(outlet, outlet->rest, outlet->rest_size);
@@ -92,7 +117,7 @@ bool outlet_line(struct outlet *outlet, const char *line, size_t size) {
         }
     }
     ssize_t done = outlet_write(outlet, line, size);
-    if (done <= 0)
+    if (done <= 0 || ((size_t)done < size && outlet_take_back(outlet, done)))
         return false;
     outlet->rest_size = size - (size_t)done;
     memcpy(outlet->rest, line + done, outlet->rest_size);

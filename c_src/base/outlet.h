@@ -22,11 +22,17 @@ struct outlet {
     char rest[OUTLET_LINE_BYTES]; /* of a line that was taken in part */
 };
 
+/* For whoever owns main: a reader that is gone and a file at its limit fail the write, where a signal would end the program. A handler stays. */
+void outlet_ignore_signals(void);
+
 /* At once, or by the first outlet_write to an object that has its fd and is zero otherwise. */
 void outlet_open(struct outlet *outlet, int fd);
 /* How much was taken now: all, a part, or -1 and errno. EAGAIN: there is no room. */
 ssize_t outlet_write(struct outlet *outlet, const char *text, size_t size);
-/* The same for a log: each line is written whole or not at all, its rest before the next one. size: OUTLET_LINE_BYTES at most. */
+/*
+ * The same for a log: each line is written whole or not at all. A part is taken back from a file; elsewhere its rest comes before the next line.
+ * size: OUTLET_LINE_BYTES at most.
+ */
 bool outlet_line(struct outlet *outlet, const char *line, size_t size);
 void outlet_close(struct outlet *outlet); /* also one that is all zero */
 

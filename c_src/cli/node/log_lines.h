@@ -8,8 +8,8 @@
  * that are none become U+FFFD, and a message that is too long for one line is cut and ends in "...".
  *
  * A reader that stalls must not stall the node: a line that a full pipe or a stopped terminal would not take
- * at once is dropped and counted, and the next line that gets through says how many are missing, and why. The rest of one that
- * was taken in part comes before it, so each line is whole. A closed standard error is silently put up with.
+ * at once is dropped and counted, and the next line that gets through says how many are missing, and why. Each line is
+ * whole (base/outlet.h). A closed standard error is silently put up with.
  */
 #ifndef HM_CLI_NODE_LOG_LINES_H
 #define HM_CLI_NODE_LOG_LINES_H

@@ -4,7 +4,6 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +11,7 @@
 
 #include <hermod/hermod.h>
 
+#include "base/outlet.h"
 #include "cli/daemon/child.h"
 #include "cli/program/command.h"
 #include "cli/program/help.h"
@@ -158,7 +158,7 @@ done:;
 
 int main(int argc, char **argv) {
     hold_standard_files();
-    signal(SIGPIPE, SIG_IGN);
+    outlet_ignore_signals();
     if (argc < 2) {
         help_general(stderr);
         return EXIT_USAGE;

@@ -152,6 +152,22 @@ static void runs_until_a_signal(void **state) {
     }
 }
 
+/* What the kernel sends for a line of the log that nobody will read, or that a file has no room for. */
+static void outlives_its_log(void **state) {
+    struct run program;
+    (void)state;
+    signal(SIGPIPE, SIG_DFL); /* whatever started this test */
+    signal(SIGXFSZ, SIG_DFL);
+    RUN(&program, "server", "shop@localhost");
+    int registered = serve_epmd();
+    assert_prints(&program, "is ready\n");
+    assert_int_equal(kill(program.pid, SIGPIPE), 0);
+    assert_int_equal(kill(program.pid, SIGXFSZ), 0);
+    assert_int_equal(kill(program.pid, SIGTERM), 0);
+    assert_int_equal(end_of(&program), 0);
+    close(registered);
+}
+
 static void second_signal_ends_it_at_once(void **state) {
     struct run program;
     (void)state;
@@ -241,7 +257,7 @@ int main(void) {
         cmocka_unit_test(runs_until_a_signal),          cmocka_unit_test(second_signal_ends_it_at_once),
         cmocka_unit_test(host_with_a_dot_is_a_long_name), cmocka_unit_test(is_called_after_its_file),
         cmocka_unit_test(help_is_about_this_program),   cmocka_unit_test(mistakes_have_a_sentence),
-        cmocka_unit_test(mistakes_in_the_environment),
+        cmocka_unit_test(outlives_its_log),             cmocka_unit_test(mistakes_in_the_environment),
     };
     return cmocka_run_group_tests(tests, open_epmd, NULL);
 }

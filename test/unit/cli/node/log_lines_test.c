@@ -154,9 +154,11 @@ static void lines_are_whole_after_a_full_disk(void **state) {
         log_lines_write(&log, HM_LOG_INFO, "x.y", "a message that is in nobody's way");
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
     assert_true(log.dropped > 0 && log.dropped < 20);
+    ssize_t size = pread(log.fd, all, sizeof all - 1, 0);
+    assert_true(size > 0 && all[size - 1] == '\n'); /* also if no other line ever follows */
     unsigned long dropped = log.dropped;
     log_lines_write(&log, HM_LOG_INFO, "x.y", "again");
-    ssize_t size = pread(log.fd, all, sizeof all - 1, 0);
+    size = pread(log.fd, all, sizeof all - 1, 0);
     assert_true(size > 1000);
     unsigned long lines = 0;
     for (char *line = strtok(all, "\n"); line; line = strtok(NULL, "\n"), lines++) {
