@@ -14,7 +14,7 @@ defmodule Mix.Tasks.Compile.HermodProgram do
   # What rebar3 calls, too
   defp get do
     escript = Path.join(:code.root_dir(), "bin/escript")
-    place = List.wrap(Application.get_env(:hermod, :prebuilt))
+    place = Application.get_env(:hermod, :prebuilt) |> List.wrap() |> Enum.map(&absolute/1)
 
     {_, status} =
       System.cmd(escript, ["scripts/get-program" | place], into: IO.stream(), stderr_to_stdout: true)
@@ -26,6 +26,11 @@ defmodule Mix.Tasks.Compile.HermodProgram do
     else
       {:error, []}
     end
+  end
+
+  # A folder is meant as seen from the application, and Mix compiles a dependency in its own
+  defp absolute(place) do
+    if place =~ ~r"^https?://", do: place, else: Path.expand(place, Path.dirname(Mix.Project.deps_path()))
   end
 
   @impl true
@@ -60,7 +65,7 @@ defmodule Hermod.MixProject do
   defp package do
     [
       licenses: ["Apache-2.0"],
-      # For a release, build/prebuilt is copied to prebuilt/
+      # For a release, the archives and SHA256SUMS of build/prebuilt are copied to prebuilt/
       files:
         ~w(c_src docs include lib priv/native.mk scripts src .formatter.exs LICENSE Makefile NOTICE README.md mix.exs rebar.config) ++
           Path.wildcard("prebuilt")
