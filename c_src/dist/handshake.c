@@ -80,6 +80,17 @@ static const char *cookie_of(struct handshake *h) {
     return cookie ? cookie : "";
 }
 
+/* Editors, files of variables and `echo' leave characters around a cookie that nobody meant. They count, as for a BEAM, so they are named. */
+static void fail_cookie(struct handshake *h, const char *what) {
+    const char *cookie = cookie_of(h), *note = "";
+    size_t size = strlen(cookie);
+    if (size && (strchr(" \t\r\n", cookie[0]) || strchr(" \t\r\n", cookie[size - 1])))
+        note = " (ours begins or ends with a blank or a line end, which counts)";
+    else if (size > 1 && strchr("\"'", cookie[0]) && cookie[size - 1] == cookie[0])
+        note = " (ours stands in quotes, which count)";
+    fail(h, DOWN_COOKIE, "hs.cookie", "%s; start both nodes with the same cookie%s", what, note);
+}
+
 /* Our own name as it travels. The layer above has checked it; one that cannot be said fails the handshake. */
 static struct bytes own_name(struct handshake *h, char *buffer, size_t capacity) {
     size_t size = handshake_name_latin1(node_name_bytes(h->dist->self), buffer, capacity);
@@ -277,8 +288,7 @@ static void on_reply(struct handshake *h, struct bytes message, struct writer *o
     handshake_digest(cookie_of(h), h->challenge, expected);
     /* A challenge that repeats ours would have us hand out the digest that we just asked for. */
     if (!handshake_digest_equal(expected, reply.digest) || reply.challenge == h->challenge) {
-        fail(h, DOWN_COOKIE, "hs.cookie",
-             "refused: its cookie is another than ours; start both nodes with the same cookie");
+        fail_cookie(h, "refused: its cookie is another than ours");
         return;
     }
     struct bytes name = node_name_bytes(h->peer);
@@ -383,9 +393,7 @@ static void on_ack(struct handshake *h, struct bytes message) {
     }
     handshake_digest(cookie_of(h), h->challenge, expected);
     if (!handshake_digest_equal(expected, ack.digest)) {
-        fail(h, DOWN_COOKIE, "hs.cookie",
-             "refused: its acknowledgement proves no knowledge of the cookie; "
-             "start both nodes with the same cookie");
+        fail_cookie(h, "refused: its acknowledgement proves no knowledge of the cookie");
         return;
     }
     set_state(h, HS_DONE);
@@ -429,9 +437,7 @@ void handshake_closed(struct handshake *h) {
     switch (h->state) {
     case HS_ACK:
         /* Whoever does not like our digest closes without a word (dist_util: "Invalid challenge reply"). */
-        fail(h, DOWN_COOKIE, "hs.cookie",
-             "closed the connection when it saw our digest: it has another cookie for us; "
-             "start both nodes with the same cookie");
+        fail_cookie(h, "closed the connection when it saw our digest: it has another cookie for us");
         break;
     case HS_REPLY:
         /* A hidden node is mostly a tool, which says itself what is wrong, or has heard all it wanted: `hermod names HOST'. */
