@@ -88,6 +88,7 @@ static const struct {
     {"filename", "- absname absname_join basedir find_src safe_relative_path "},
     {"gb_sets", NULL},
     {"gb_trees", NULL},
+    {"inet", " is_ip_address is_ipv4_address is_ipv6_address ntoa parse_address parse_ipv4_address parse_ipv6_address parse_strict_address "},
     {"io_lib", NULL},
     {"json", NULL},
     {"lists", NULL},
