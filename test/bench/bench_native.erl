@@ -1,8 +1,8 @@
 %% What a call of native code costs, beside the other ways to call something: a port with {packet, 4} behind a gen_server, a gen_server of this VM, a
-%% function on a second BEAM. All from this VM, in turns of a hundred calls, so that what else the machine does hits all of them.
+%% function on a second BEAM. All from one VM, in turns of a hundred calls, so that what else the machine does hits all of them.
 -module(bench_native).
 -behaviour(gen_server).
--export([run/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export([run/1, measure/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(TURNS, 100).
 -define(CALLS, 100).
@@ -13,9 +13,15 @@
 -define(CALLS_EACH, 500).
 -define(PATIENCE, 60000).
 
-%% Returns how many targets are missed.
+%% Returns how many targets are missed. In a new VM with the flags that an application has: the load generator's schedulers don't spin.
 -spec run(node()) -> non_neg_integer().
 run(Beam) ->
+    Arguments = ["-hidden", "-pa", os:getenv("HOME") | string:lexemes(os:getenv("BENCH_CARRIER"), " ")],
+    {ok, Peer, Node} = peer:start_link(#{name => peer:random_name(), args => Arguments}),
+    try erpc:call(Node, ?MODULE, measure, [Beam]) after peer:stop(Peer) end.
+
+-spec measure(node()) -> non_neg_integer().
+measure(Beam) ->
     File = os:getenv("HOME") ++ "/bench_native.so",
     {StartUs, {ok, Functions}} = timer:tc(fun() -> hermod:start_link([{name, bench_functions}, {load, File}]) end),
     #{programs := [#{os_pid := OsPid}]} = hermod:info(bench_functions),
