@@ -51,9 +51,10 @@
     numbers = 0 :: non_neg_integer()
 }).
 
+%% With the priority of the thousands who write to it, it would get a thousandth of the time, and fall behind without end. It has no work but theirs.
 -spec start_link(pid(), hermod_socket:config()) -> {ok, pid()}.
 start_link(Node, Config) ->
-    {ok, _} = gen_server:start_link(?MODULE, {Node, Config}, []).
+    {ok, _} = gen_server:start_link(?MODULE, {Node, Config}, [{spawn_opt, [{priority, high}, {message_queue_data, off_heap}]}]).
 
 %% Answers From: {ok, Link, Session}, or refused.
 -spec connect(pid(), map(), gen_server:from()) -> ok.
@@ -127,7 +128,10 @@ handle_info({'DOWN', _, process, Node, _}, S = #state{node = Node, sessions = Se
     [Session ! {browser, closed} || Session <- maps:keys(Sessions)], % their channels hear that the browser has gone, as they always do
     {stop, normal, S};
 handle_info(timeout, S = #state{quiet = Quiet}) ->
-    wait(S#state{quiet = Quiet + 1});
+    case has_mail_after_others() of
+        true -> {noreply, S, ?MOMENT_MS};
+        false -> wait(S#state{quiet = Quiet + 1})
+    end;
 handle_info(sweep, S) ->
     erlang:send_after(?UNUSED_MS, self(), sweep),
     go_on(sweep(S));
@@ -147,7 +151,14 @@ to_node(Message, #state{node = Node}) ->
 go_on(S = #state{tellings = []}) -> {noreply, S};
 go_on(S) -> wait(S#state{quiet = 0}).
 
-%% The processes of browsers have their turn before this one hears that a moment is over.
+%% A moment was quiet only if the processes of browsers have had their turn.
+-spec has_mail_after_others() -> boolean().
+has_mail_after_others() ->
+    Own = process_flag(priority, normal),
+    erlang:yield(),
+    process_flag(priority, Own),
+    process_info(self(), message_queue_len) =/= {message_queue_len, 0}.
+
 wait(S = #state{tellings = [T = #telling{since = Since} | _], quiet = Quiet}) ->
     {Missing, All} = missing(T, S),
     Enough = if Missing * 50 < All; Missing < 3 -> ?QUIET; true -> ?VERY_QUIET end,
