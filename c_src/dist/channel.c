@@ -160,11 +160,24 @@ static bool is_too_slow(struct channel *channel) {
     return true;
 }
 
-static __attribute__((cold)) void tell_much_sent(struct channel *channel) {
+void channel_note_traffic(struct channel *channel) {
     const struct dist *dist = channel->dist;
+    if (channel->told_much || channel->stats.bytes_in + channel->stats.bytes_out + output_pending(&channel->output) < MUCH_BYTES)
+        return;
     channel->told_much = true;
-    if (channel->state == CHANNEL_UP && channel->beam && channel->transport.is_plain_tcp && dist->events->on_much_sent)
-        dist->events->on_much_sent(dist->arg, channel);
+    if (channel->state == CHANNEL_UP && channel->beam && channel->transport.is_plain_tcp && dist->events->on_much_traffic)
+        dist->events->on_much_traffic(dist->arg, channel);
+}
+
+bool channel_can_fetch(const struct channel *channel) {
+    return channel->unread != NULL; /* the kernel knows the other end */
+}
+
+bool channel_fetch(struct channel *channel, int64_t port) {
+    if (port <= 0 || port != transport_tcp_port(&channel->transport, channel->dialled) || !transport_tcp_fetch(&channel->transport))
+        return false;
+    channel->coalesce.peer_gathers = true;
+    return true;
 }
 
 static void flush(struct channel *channel) {
@@ -209,8 +222,7 @@ static void flush(struct channel *channel) {
         return;
     }
     tell_busy(channel);
-    if (!channel->told_much && channel->stats.bytes_out + output_pending(&channel->output) >= MUCH_BYTES)
-        tell_much_sent(channel);
+    channel_note_traffic(channel);
 }
 
 static void on_flush(struct turn_task *task) {

@@ -88,8 +88,8 @@ struct channel_events {
     void (*on_busy)(void *arg, struct channel *channel, bool busy);
     /* Once, unless channel_close was called. detail: a sentence for the log, may be "". */
     void (*on_down)(void *arg, struct channel *channel, enum down_reason reason, const char *detail);
-    /* Once, when a MiB was sent to a BEAM over plain TCP. May send, and may be NULL. */
-    void (*on_much_sent)(void *arg, struct channel *channel);
+    /* Once, when a MiB has gone to and from a BEAM over plain TCP. May send, and may be NULL. */
+    void (*on_much_traffic)(void *arg, struct channel *channel);
 };
 
 /* Events since the beginning, of all channels. */
@@ -178,6 +178,13 @@ void *channel_user(const struct channel *channel);
  * HM_EFLAGS when the peer cannot be told (see control_encode). */
 int channel_send(struct channel *channel, const struct control *control, hm_term payload,
                  struct block *shared);
+
+/*
+ * Gets ready for a BEAM on this machine that gathers its writes (dist/transport_tcp.c). port: from which the connection was dialled, as the BEAM sees it.
+ * false when we see another: a proxy stands between, whose late acknowledgements would hold each call for 40 ms.
+ */
+bool channel_can_fetch(const struct channel *channel);
+bool channel_fetch(struct channel *channel, int64_t port);
 
 struct channel_stats {
     uint64_t frames_in, frames_out, bytes_in, bytes_out, ticks_in, ticks_out, fragments_in, fragments_out;

@@ -279,6 +279,7 @@ static bool read_socket(struct channel *channel, bool timeout) {
             input->was_used = true;
             keep_note(&channel->dist->keep, taken);
             tick_read(&channel->tick, now);
+            channel_note_traffic(channel);
         }
         if (!channel->transport.lanes)
             coalesce_reads(channel, now, taken, timeout);

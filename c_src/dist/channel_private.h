@@ -118,6 +118,7 @@ void channel_is_proved(struct channel *channel); /* the handshake is done */
 void channel_arm_setup(struct channel *channel);
 /* Queues what the handshake has put into scratch. false: the channel is down. */
 bool channel_put_handshake(struct channel *channel);
+void channel_note_traffic(struct channel *channel); /* after a read or write; may tell on_much_traffic */
 void channel_write_later(struct channel *channel);
 void channel_put_tick(struct channel *channel);
 

@@ -25,7 +25,7 @@ static int wanted(struct coalesce *coalesce, struct mono now, int64_t ms) {
     if (coalesce->messages / (uint64_t)ms > FLOOD_PER_MS && !coalesce->sent)
         return FLOOD_BYTES;
     int callers = __builtin_popcountll(coalesce->callers);
-    if (callers < CROWD_CALLERS || now.ns < coalesce->crowd_pause.ns)
+    if (coalesce->peer_gathers || callers < CROWD_CALLERS || now.ns < coalesce->crowd_pause.ns)
         return 1;
     coalesce->crowd = true;
     size_t bytes = coalesce->bytes / coalesce->calls * (size_t)(callers / CROWD_SHARE);

@@ -34,6 +34,7 @@ struct coalesce {
     uint32_t messages, calls;
     size_t bytes;
     bool sent;
+    bool peer_gathers; /* set by the owner: a crowd's calls come together anyway, and only when they are fetched */
     bool crowd; /* what low_water waits for */
     int low_water; /* 1: every byte wakes us */
 };

@@ -3,6 +3,9 @@
  * acknowledgement. A BEAM sends a call in three segments, so that each call would cost us a segment of its own, with its way through the stack and
  * the peer's, before the answer that follows it in microseconds. While a peer talks like that, what it says is looked at (MSG_PEEK), answered, and
  * then taken out of the socket.
+ *
+ * A peer that gathers its writes (Nagle's algorithm) needs the opposite: it sends nothing more until what it has sent is acknowledged. So that is done
+ * at the end of each turn that has read, and fetches what it has gathered meanwhile.
  */
 #include "dist/transport.h"
 
@@ -65,12 +68,47 @@ static ssize_t tcp_write(struct transport *transport, const struct iovec *parts,
 }
 
 static void tcp_close(struct transport *transport) {
-    tcp_settle(transport); /* a socket with bytes that nobody took is reset, and the peer may lose our last words */
+    transport->ops->settle(transport); /* a socket with bytes that nobody took is reset, and the peer may lose our last words */
     close(transport->fd);
     *transport = (struct transport){.fd = -1};
 }
 
 static const struct transport_ops tcp_ops = {"tcp", tcp_read, tcp_settle, tcp_write, tcp_close};
+
+static ssize_t fetching_read(struct transport *transport, void *bytes, size_t size) {
+    ssize_t n = recv(transport->fd, bytes, size, MSG_DONTWAIT);
+    if (n > 0)
+        transport->owed += (size_t)n;
+    return n;
+}
+
+/* Also behind an answer: that carries the acknowledgement only if the peer's window lets it go. */
+static void fetching_settle(struct transport *transport) {
+    platform_tcp_acknowledge(transport->fd);
+    transport->owed = 0;
+}
+
+static const struct transport_ops fetching_ops = {"tcp", fetching_read, fetching_settle, tcp_write, tcp_close};
+
+bool transport_tcp_fetch(struct transport *transport) {
+    if (transport->ops != &tcp_ops)
+        return false;
+    tcp_settle(transport);
+    if (transport->owed || !platform_tcp_acknowledge(transport->fd))
+        return false;
+    transport->ops = &fetching_ops;
+    return true;
+}
+
+int transport_tcp_port(const struct transport *transport, bool own) {
+    struct sockaddr_storage address = {0};
+    socklen_t size = sizeof address;
+    if (own ? getsockname(transport->fd, (struct sockaddr *)&address, &size) : getpeername(transport->fd, (struct sockaddr *)&address, &size))
+        return -1;
+    if (address.ss_family == AF_INET)
+        return ntohs(((struct sockaddr_in *)&address)->sin_port);
+    return address.ss_family == AF_INET6 ? ntohs(((struct sockaddr_in6 *)&address)->sin6_port) : -1;
+}
 
 static bool is_same_host(int fd) {
     struct sockaddr_storage own, peer;

@@ -7,7 +7,8 @@
 
 all() -> [around_fragment_sizes, fragments_interleaved, big_echo, big_in, big_out, small_calls_meanwhile, other_peer_meanwhile,
           big_from_two_peers, many_small, large_in_a_row] ++ [idle_memory || target:kind() =:= hermod, gives_memory_back()] ++
-         [Case || target:kind() =:= hermod, os:getenv("TEST_TLS", "") =:= "", Case <- [who_gets_much_reads_more_at_once, a_chosen_buffer_stays]].
+         [Case || target:kind() =:= hermod, os:getenv("TEST_TLS", "") =:= "",
+                  Case <- [who_gets_much_reads_more_at_once, a_chosen_buffer_stays, who_sends_much_gathers_its_writes, nobody_gathers_behind_a_proxy]].
 
 %% A sanitizer's malloc keeps what was freed, and with PORTABLE=1 it is left to itself.
 -spec gives_memory_back() -> boolean().
@@ -144,6 +145,56 @@ who_gets_much_reads_more_at_once(_) ->
 -spec a_chosen_buffer_stays([tuple()]) -> ok.
 a_chosen_buffer_stays(_) ->
     ?assertMatch([{buffer, 4000} | _], socket_after_much(["-kernel", "inet_dist_connect_options", "[{buffer,4000}]"], "keeps its buffer")).
+
+%% Whoever has dialled. With PORTABLE=1 nothing acknowledges at once, so nobody may gather.
+-spec who_sends_much_gathers_its_writes([tuple()]) -> ok.
+who_sends_much_gathers_its_writes(_) ->
+    Nodelay = os:getenv("HERMOD_VARIANT") =:= "portable",
+    [begin
+         P = #{node := Peer} = target:start_peer(),
+         T = #{node := N} = target:start(#{args => ["--log-level", "debug"] ++ ["--connect=" ++ atom_to_list(Peer) || HermodDials]}),
+         [target:await_line(T, "peer\\.up .*" ++ atom_to_list(Peer)) || HermodDials],
+         ?assertEqual(Nodelay, nodelay_after_much(T, P)),
+         ?ON(P, begin
+             Callers = [spawn_monitor(fun() -> [I = given:call(N, {echo, I}) || I <- lists:seq(1, 500)] end) || _ <- lists:seq(1, 20)],
+             [receive {'DOWN', Ref, _, _, Why} -> normal = Why end || {_, Ref} <- Callers]
+         end),
+         [target:stop(X) || X <- [T, P]]
+     end || HermodDials <- [false, true]],
+    ok.
+
+-spec nobody_gathers_behind_a_proxy([tuple()]) -> ok.
+nobody_gathers_behind_a_proxy(_) ->
+    P = #{node := Peer} = target:start_peer(),
+    [Name, Host] = string:split(atom_to_list(Peer), "@"),
+    {_, PeerPort} = lists:keyfind(Name, 1, target:epmd_names()),
+    {ok, Address} = inet:getaddr(Host, inet),
+    {ok, Listener} = gen_tcp:listen(0, [binary, {ip, Address}]),
+    {ok, Port} = inet:port(Listener),
+    spawn_link(fun() ->
+        {ok, In} = gen_tcp:accept(Listener),
+        {ok, Out} = gen_tcp:connect(Address, PeerPort, [binary]),
+        relay(#{In => Out, Out => In})
+    end),
+    T = target:start(#{args => ["--log-level", "debug", "--dial-port", integer_to_list(Port), "--connect", atom_to_list(Peer)]}),
+    target:await_line(T, "peer\\.up .*" ++ atom_to_list(Peer)),
+    ?assert(nodelay_after_much(T, P)),
+    [target:stop(X) || X <- [T, P]],
+    ok.
+
+-spec relay(#{port() => port()}) -> ok.
+relay(Other) ->
+    receive
+        {tcp, From, Bytes} -> _ = gen_tcp:send(maps:get(From, Other), Bytes), relay(Other);
+        {tcp_closed, _} -> ok
+    end.
+
+-spec nodelay_after_much(map(), map()) -> boolean().
+nodelay_after_much(T = #{node := N}, P) ->
+    ?ON(P, gen_server:cast({nobody, N}, pattern(2 bsl 20))),
+    target:await_line(T, "peer\\.buffer .*writes"),
+    {ok, [{nodelay, Nodelay}]} = ?ON(P, net_kernel:getopts(N, [nodelay])),
+    Nodelay.
 
 %% The options of a BEAM's socket when it has got 2 MiB, and the log has these words.
 -spec socket_after_much([string()], string()) -> [tuple()].

@@ -15,27 +15,89 @@ static bool is_default_buffer(int64_t bytes) {
     return bytes == OLD_BUFFER_BYTES || bytes == NEW_BUFFER_BYTES;
 }
 
-static enum hm_verdict on_socket_set(hm_process *self, void *arg, int error, hm_term reply) {
-    bool is_set = error == HM_OK && hm_is_atom(reply, "ok");
-    log_debug(&self->node->log, "peer.buffer", "node=%s %s", hm_node_name_text(arg), is_set ? "has set its buffer" : "did not set its buffer");
+/* NULL when the connection is gone: a call would dial it again. */
+static struct channel *channel_to(hm_process *self, const hm_node_name *name) {
+    const struct peer *peer = peers_find(self->node, name);
+    return peer ? peer_channel(peer) : NULL;
+}
+
+static enum hm_verdict log_outcome(hm_process *self, const hm_node_name *peer, const char *outcome) {
+    log_debug(&self->node->log, "peer.buffer", "node=%s %s", hm_node_name_text(peer), outcome);
     return HM_CONTINUE;
 }
 
-static enum hm_verdict on_socket_told(hm_process *self, void *arg, int error, hm_term reply) {
-    const struct peer *peer = peers_find(self->node, arg);
+/* ---- how it writes ---- */
+
+static enum hm_verdict ask_for_ports(hm_process *self, void *peer, hm_call_done *done) {
+    hm_callf(self, hm_to_name("rex", peer), ANSWER_MS, done, peer, "{call, erlang, system_info, [dist_ctrl], user}");
+    return HM_CONTINUE;
+}
+
+static bool find_our_port(hm_process *self, hm_term ports, hm_term *port) {
+    struct hm_list list;
+    hm_term entry, node;
+    if (!hm_list_begin(ports, &list))
+        return false;
+    while (hm_list_next(&list, &entry))
+        if (hm_match(entry, "{~t, ~t}", &node, port) && hm_is_atom(node, hm_node_name_text(self->node->name)))
+            return hm_term_type(*port) == HM_TYPE_PORT;
+    return false;
+}
+
+static enum hm_verdict on_gathering_set(hm_process *self, void *peer, int error, hm_term reply) {
+    return log_outcome(self, peer, !error && hm_is_atom(reply, "ok") ? "gathers its writes" : "writes as before");
+}
+
+static enum hm_verdict on_ports_to_set(hm_process *self, void *peer, int error, hm_term ports) {
+    hm_term port;
+    if (!error && channel_to(self, peer) && find_our_port(self, ports, &port))
+        hm_callf(self, hm_to_name("rex", peer), ANSWER_MS, on_gathering_set, peer, "{call, inet, setopts, [~t, [{nodelay, false}]], user}", port);
+    return HM_CONTINUE;
+}
+
+static enum hm_verdict on_address_told(hm_process *self, void *peer, int error, hm_term reply) {
+    struct channel *channel = error ? NULL : channel_to(self, peer);
+    int64_t number;
+    if (!channel || !hm_match(reply, "{ok, {_, ~i}}", &number) || !channel_fetch(channel, number))
+        return log_outcome(self, peer, "writes as before");
+    return ask_for_ports(self, peer, on_ports_to_set); /* again, so that nothing has to be kept meanwhile */
+}
+
+static enum hm_verdict on_ports_to_check(hm_process *self, void *peer, int error, hm_term ports) {
+    const struct channel *channel = error ? NULL : channel_to(self, peer);
+    hm_term port;
+    if (!channel || !find_our_port(self, ports, &port))
+        return log_outcome(self, peer, "writes as before");
+    hm_callf(self, hm_to_name("rex", peer), ANSWER_MS, on_address_told, peer, "{call, inet, ~a, [~t], user}",
+             channel_is_dialled(channel) ? "peername" : "sockname", port);
+    return HM_CONTINUE;
+}
+
+/* ---- how it reads, which is asked first ---- */
+
+static enum hm_verdict on_buffer_set(hm_process *self, void *peer, int error, hm_term reply) {
+    const struct channel *channel = channel_to(self, peer);
+    if (error || !hm_is_atom(reply, "ok"))
+        return log_outcome(self, peer, "did not set its buffer");
+    log_outcome(self, peer, "has set its buffer");
+    if (!channel || !channel_can_fetch(channel))
+        return log_outcome(self, peer, "writes as before");
+    return ask_for_ports(self, peer, on_ports_to_check);
+}
+
+static enum hm_verdict on_buffer_told(hm_process *self, void *peer, int error, hm_term reply) {
     int64_t bytes;
-    if (error || !peer || !peer_is_up(peer)) /* a call would dial it again */
+    if (error || !channel_to(self, peer))
         return HM_CONTINUE;
-    if (hm_match(reply, "{ok, [{buffer, ~i}]}", &bytes) && is_default_buffer(bytes))
-        hm_callf(self, hm_to_name("net_kernel", arg), ANSWER_MS, on_socket_set, arg, "{setopts, ~a, [{buffer, ~i}, {mode, binary}]}",
-                 hm_node_name_text(self->node->name), (int64_t)NEW_BUFFER_BYTES);
-    else
-        log_debug(&self->node->log, "peer.buffer", "node=%s keeps its buffer", hm_node_name_text(arg));
+    if (!hm_match(reply, "{ok, [{buffer, ~i}]}", &bytes) || !is_default_buffer(bytes))
+        return log_outcome(self, peer, "keeps its buffer");
+    hm_callf(self, hm_to_name("net_kernel", peer), ANSWER_MS, on_buffer_set, peer, "{setopts, ~a, [{buffer, ~i}, {mode, binary}]}",
+             hm_node_name_text(self->node->name), (int64_t)NEW_BUFFER_BYTES);
     return HM_CONTINUE;
 }
 
-void peer_socket_widen(struct hm_node *node, const hm_node_name *peer) {
+void peer_socket_tune(struct hm_node *node, const hm_node_name *peer) {
     hm_process *asker = node->stopping ? NULL : process_lookup(node, otp_of(node)->net_kernel);
     if (asker)
-        hm_callf(asker, hm_to_name("net_kernel", peer), ANSWER_MS, on_socket_told, (void *)peer, "{getopts, ~a, [buffer]}", hm_node_name_text(node->name));
+        hm_callf(asker, hm_to_name("net_kernel", peer), ANSWER_MS, on_buffer_told, (void *)peer, "{getopts, ~a, [buffer]}", hm_node_name_text(node->name));
 }

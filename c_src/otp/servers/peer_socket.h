@@ -1,10 +1,13 @@
 /*
- * otp/servers/peer_socket: asks a BEAM that gets much from us to read it more cheaply.
+ * otp/servers/peer_socket: asks a BEAM with which we have much traffic to read and write more cheaply.
  *
  * A BEAM reads a connection in pieces of 1460 bytes (9216 in OTP 29), with a poll before each; and where it dialled, the socket may be in list
  * mode, which costs a copy of every large frame (tcp_recv and inet_port_binary_data in erts' inet_drv.c). Both bound what we can hand to it. So its
  * net_kernel gets the request of net_kernel:setopts/2, for this one connection. A buffer of another size is its operator's choice: then nothing is set.
- * How it writes stays as it is: delay_send would be faster, too, but has crashed VMs whose peer closed (OTP-15536, erlang/otp#5285).
+ *
+ * It writes each signal by itself, three for a call, and on one machine each write runs through both ends of TCP: most of what a call costs it. Without
+ * nodelay the kernel gathers them while we are busy, and we fetch them (channel_fetch). That is set on the port and not by the node's name, which may have
+ * another connection by then. delay_send would gather, too, but has crashed VMs whose peer closed (OTP-15536, erlang/otp#5285).
  *
  * Nothing depends on an answer. One thread.
  */
@@ -13,6 +16,6 @@
 
 #include "otp/otp.h"
 
-void peer_socket_widen(struct hm_node *node, const hm_node_name *peer);
+void peer_socket_tune(struct hm_node *node, const hm_node_name *peer);
 
 #endif
