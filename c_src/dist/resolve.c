@@ -58,6 +58,13 @@ uint16_t address_port(const union address *address) {
     return ntohs(address->any.sa_family == AF_INET6 ? address->in6.sin6_port : address->in.sin_port);
 }
 
+bool address_is_loopback(const union address *address) {
+    const struct in6_addr *six = &address->in6.sin6_addr;
+    if (address->any.sa_family == AF_INET)
+        return ntohl(address->in.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
+    return IN6_IS_ADDR_LOOPBACK(six) || (IN6_IS_ADDR_V4MAPPED(six) && six->s6_addr[12] == IN_LOOPBACKNET);
+}
+
 bool address_equal(const union address *a, const union address *b) {
     if (a->any.sa_family != b->any.sa_family)
         return false;

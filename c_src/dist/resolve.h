@@ -52,6 +52,7 @@ void addresses_add(struct addresses *addresses, enum dist_family family, const s
 socklen_t address_size(const union address *address);
 void address_set_port(union address *address, uint16_t port);
 uint16_t address_port(const union address *address);
+bool address_is_loopback(const union address *address);
 bool address_equal(const union address *a, const union address *b); /* without the port */
 
 #endif

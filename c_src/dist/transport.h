@@ -33,7 +33,7 @@ struct transport {
     const struct transport_ops *ops; /* NULL: not there */
     int fd;                          /* for the loop to watch; after a read of lanes it may be another one */
     bool wide;                       /* messages of the handshake have 4 bytes of length, as frames have, and not 2 */
-    bool is_near;                    /* the peer is on this machine, by the same address */
+    bool is_near;                    /* the peer is on this machine, by the same address or loopback */
     bool is_plain_tcp;               /* neither TLS nor a Unix socket */
     bool greets;                     /* not ready to carry anything yet */
     bool more;                       /* the last read left something of which the socket will not tell */
@@ -54,7 +54,7 @@ void transport_tcp_init(struct transport *transport, int fd);
 /* From now on the peer may gather its writes, and waits for nothing by that. false: not with this transport or system. */
 bool transport_tcp_fetch(struct transport *transport);
 /* Of our end, or of the other; -1: it has none. */
-int transport_tcp_port(const struct transport *transport, bool own);
+int transport_tcp_port(const struct transport *transport, bool is_own);
 
 /* For transports: is the peer on this machine? Then little waits in the socket. */
 bool transport_set_near(int fd);

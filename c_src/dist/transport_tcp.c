@@ -11,11 +11,11 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/platform.h"
+#include "dist/resolve.h"
 
 enum {
     TALK_BYTES = 2048, /* less than this is a small read */
@@ -100,25 +100,23 @@ bool transport_tcp_fetch(struct transport *transport) {
     return true;
 }
 
-int transport_tcp_port(const struct transport *transport, bool own) {
-    struct sockaddr_storage address = {0};
-    socklen_t size = sizeof address;
-    if (own ? getsockname(transport->fd, (struct sockaddr *)&address, &size) : getpeername(transport->fd, (struct sockaddr *)&address, &size))
-        return -1;
-    if (address.ss_family == AF_INET)
-        return ntohs(((struct sockaddr_in *)&address)->sin_port);
-    return address.ss_family == AF_INET6 ? ntohs(((struct sockaddr_in6 *)&address)->sin6_port) : -1;
+/* false: it is no socket of IP. */
+static bool tcp_addresses(int fd, union address *own, union address *peer) {
+    socklen_t own_size = sizeof *own, peer_size = sizeof *peer;
+    *own = *peer = (union address){.in6 = {0}};
+    return getsockname(fd, &own->any, &own_size) == 0 && getpeername(fd, &peer->any, &peer_size) == 0 &&
+           (own->any.sa_family == AF_INET || own->any.sa_family == AF_INET6);
 }
 
+int transport_tcp_port(const struct transport *transport, bool is_own) {
+    union address own, peer;
+    return tcp_addresses(transport->fd, &own, &peer) ? address_port(is_own ? &own : &peer) : -1;
+}
+
+/* Debian gives a machine's name the address 127.0.1.1, which is dialled from 127.0.0.1. */
 static bool is_same_host(int fd) {
-    struct sockaddr_storage own, peer;
-    socklen_t own_size = sizeof own, peer_size = sizeof peer;
-    if (getsockname(fd, (struct sockaddr *)&own, &own_size) || getpeername(fd, (struct sockaddr *)&peer, &peer_size) || own.ss_family != peer.ss_family)
-        return false;
-    if (own.ss_family == AF_INET)
-        return ((struct sockaddr_in *)&own)->sin_addr.s_addr == ((struct sockaddr_in *)&peer)->sin_addr.s_addr;
-    return own.ss_family == AF_INET6 &&
-           memcmp(&((struct sockaddr_in6 *)&own)->sin6_addr, &((struct sockaddr_in6 *)&peer)->sin6_addr, sizeof(struct in6_addr)) == 0;
+    union address own, peer;
+    return tcp_addresses(fd, &own, &peer) && (address_equal(&own, &peer) || (address_is_loopback(&own) && address_is_loopback(&peer)));
 }
 
 bool transport_set_near(int fd) {

@@ -6,6 +6,8 @@
 
 #include <hermod/error.h>
 
+#include "dist/resolve.h"
+
 static int complain(char *why, size_t capacity, const char *text) {
     snprintf(why, capacity, "\"%.60s\" is no ADDRESS:PORT: give a port, such as 9100, for this machine alone, or an address with it, "
              "such as 10.0.0.5:9100 or [::]:9100", text);
@@ -42,10 +44,7 @@ static bool add_numeric(struct http_address *address, const char *host, bool bra
     union http_socket_address one = {.any = {.sa_family = bracketed ? AF_INET6 : AF_INET}};
     if (bracketed ? inet_pton(AF_INET6, host, &one.in6.sin6_addr) != 1 : inet_pton(AF_INET, host, &one.in.sin_addr) != 1)
         return false;
-    const uint8_t *mapped = one.in6.sin6_addr.s6_addr;
-    address->loopback = !bracketed ? ntohl(one.in.sin_addr.s_addr) >> 24 == IN_LOOPBACKNET
-                                   : IN6_IS_ADDR_LOOPBACK(&one.in6.sin6_addr) ||
-                                         (IN6_IS_ADDR_V4MAPPED(&one.in6.sin6_addr) && mapped[12] == IN_LOOPBACKNET);
+    address->loopback = address_is_loopback(bracketed ? &(union address){.in6 = one.in6} : &(union address){.in = one.in});
     add(address, &one);
     return true;
 }

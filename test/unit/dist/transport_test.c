@@ -23,7 +23,7 @@ struct ends {
 };
 
 static struct ends connect_tcp(void) {
-    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(0x7f000101)}; /* what Debian gives a machine's name */
     socklen_t size = sizeof address;
     struct ends ends;
     int on = 1, listener = socket(AF_INET, SOCK_STREAM, 0);
