@@ -88,6 +88,7 @@ struct channel {
     struct event read_event, write_event;
     struct alarm alarm;          /* the limit of dialling and handshake, then ticks */
     struct alarm next_helping;
+    struct alarm stream_end;     /* sooner than a timer of libevent can be */
     struct event coalesce_timer; /* of libevent: 1 ms, and often set anew */
     bool has_events;
 
