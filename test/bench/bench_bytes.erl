@@ -16,7 +16,7 @@
 run(Hermod, Beam) ->
     lists:sum([bench_load:rows(io_lib:format("~ts, ~ts", [Size, title(Way)]), fun(T) -> once(Way, T, Bytes, Count) end, Hermod, Beam,
                                [{rate, "MB/s", target(Way)}, {cpu_us, "us CPU of the receiver for each", none},
-                                {beside, "small calls beside them, to alone", beside_target(Way)},
+                                {beside_us, "us p50 of small calls beside them", none}, {beside, "that to alone", beside_target(Way)},
                                 {elsewhere, "and those to an idle node, to alone", none}])
                || {Size, Bytes, Messages, Calls} <- [{"100 bytes", 100, 40000, 4000}, {"64 KiB", 64 bsl 10, 1000, 1000}, {"1 MiB", 1 bsl 20, 100, 100},
                                                      {"16 MiB", 16 bsl 20, 8, 8}],
@@ -49,7 +49,7 @@ once(Way, {Node, Pid}, Size, Count) ->
     Result = #{rate := Rate} = bench_load:measure(Receiver, Times * Count, fun() -> _ = [Send() || _ <- lists:seq(1, Times)], #{} end),
     {Idle, _} = bench_load:target("BENCH_FLOODER"),
     [Alone, Beside, Elsewhere] = [small_calls(Node), beside(Node, Send), beside(Idle, Send)],
-    Result#{rate := Rate * Size / 1.0e6, beside => Beside / Alone, elsewhere => Elsewhere / Alone}.
+    Result#{rate := Rate * Size / 1.0e6, beside_us => Beside, beside => Beside / Alone, elsewhere => Elsewhere / Alone}.
 
 %% How often it went.
 -spec warm_up(fun(() -> ok), integer()) -> pos_integer().

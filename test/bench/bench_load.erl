@@ -296,18 +296,14 @@ memory(IsHermod) ->
 %% the new scope answers a call that came behind all the groups.
 pg(IsHermod) ->
     {_, Node, Port, Pid} = start_node(IsHermod),
-    {ok, Here} = pg:start(bench_in),
     Members = [spawn(fun() -> receive stop -> ok end end) || _ <- lists:seq(1, ?MEMBERS_EACH)],
-    [ok = pg:join(bench_in, {bench, <<"room">>, G}, Members) || G <- lists:seq(1, ?GROUPS)],
+    InMs = pg_learn(Node, bench_in, Members),
+    %% Of a second scope: the memory in which the first one arrived is kept for a while.
     Before = resident_kb(Pid),
-    InMs = elapsed_ms(fun() ->
-        {ok, _} = rpc:call(Node, pg, start, [bench_in]),
-        await_members(fun() -> rpc:call(Node, pg, get_members, [bench_in, {bench, <<"room">>, 1}]) end),
-        false = gen_server:call({bench_in, Node}, {demonitor, make_ref()}, ?PATIENCE)
-    end),
+    pg_learn(Node, bench_again, Members),
     After = resident_kb(Pid),
     ?GROUPS = length(rpc:call(Node, pg, which_groups, [bench_in])),
-    gen_server:stop(Here),
+    [gen_server:stop(Scope) || Scope <- [bench_in, bench_again]],
     [P ! stop || P <- Members],
     There = lists:duplicate(?MEMBERS_EACH, rpc:call(Node, erlang, whereis, [bench])),
     {ok, _} = rpc:call(Node, pg, start, [bench_out]),
@@ -321,6 +317,16 @@ pg(IsHermod) ->
     gen_server:stop(bench_out),
     stop_node(Node, Port, Pid),
     #{in_ms => InMs, out_ms => OutMs, bytes => (After - Before) * 1024 / (?GROUPS * ?MEMBERS_EACH)}.
+
+-spec pg_learn(node(), atom(), [pid()]) -> number().
+pg_learn(Node, Scope, Members) ->
+    {ok, _} = pg:start(Scope),
+    [ok = pg:join(Scope, {bench, <<"room">>, G}, Members) || G <- lists:seq(1, ?GROUPS)],
+    elapsed_ms(fun() ->
+        {ok, _} = rpc:call(Node, pg, start, [Scope]),
+        await_members(fun() -> rpc:call(Node, pg, get_members, [Scope, {bench, <<"room">>, 1}]) end),
+        false = gen_server:call({Scope, Node}, {demonitor, make_ref()}, ?PATIENCE)
+    end).
 
 %% The subscribers are here.
 publish_to({Node, Pid}, On, Count, Size, Times) ->
@@ -712,7 +718,7 @@ rows(Rounds, Title, Fun, Hermod, Beam, Rows) ->
     end || {Key, Label, Target} <- Rows]).
 
 %% For the end of the report. Of a rate more is better, of everything else less; the rest are no figures of the two servers.
-note_behind(_, Key, _, _) when Key =:= floor_us; Key =:= busy; Key =:= client_busy; Key =:= elsewhere -> ok;
+note_behind(_, Key, _, _) when Key =:= floor_us; Key =:= busy; Key =:= client_busy; Key =:= beside; Key =:= elsewhere -> ok;
 note_behind(Title, Key, Label, [Ours, Theirs]) ->
     Ratio = median(Ours) / max(median(Theirs), 1.0e-9),
     case Key of
