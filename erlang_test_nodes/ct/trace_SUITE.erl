@@ -411,9 +411,11 @@ full_recording(_) ->
         1 = hits(N, 'trace-memory'),
         #{hermod_trace_events_total := Count} = rpc:call(N, hermod, metrics, []),
         {ok, New} = ask(N, {trace, Pid, 1, [record]}),
-        gen_server:cast(Pid, new),
+        %% Larger than the event that did not fit: how much room is left depends on the length of the nodes' names.
+        Larger = {new, <<0:4000>>},
+        gen_server:cast(Pid, Larger),
         target:wait(fun() -> ask(N, list) =:= [] end),
-        [#{args := [new]}] = ask(N, {playback, New}),
+        [#{args := [Larger]}] = ask(N, {playback, New}),
         ?assert(length(ask(N, {playback, Id})) < Count),
         x = given:call(N, {echo, x})
     end),
