@@ -1,6 +1,6 @@
 %% @private
 %% What a Phoenix.Socket is told when a browser connects, as Phoenix.Transports.WebSocket tells it: params, and connect_info as the endpoint's `socket' asks for
-%% it. Where Phoenix and Plug are, they make it of a Plug.Conn: sessions are theirs. Without them there is what the request says.
+%% it. Phoenix makes it of a Plug.Conn, so sessions and origins are judged by its code.
 -module(hermod_socket_info).
 -export([connection/2, get_peer_data/1]).
 
@@ -9,62 +9,62 @@
 -define(CONN, 'Elixir.Plug.Conn').
 -define(TOKEN, "base64url.bearer.phx."). % phoenix.js gives its authToken as a subprotocol
 
-%% The argument of Phoenix.Socket.Transport.connect/1; error: the query makes no sense.
+%% The argument of Phoenix.Socket.Transport.connect/1; error: the query makes no sense, or the application lets no pages of this origin in.
 -spec connection(map(), hermod_socket:config()) -> {ok, map()} | error.
 connection(Request = #{query := Query}, Config) ->
     case params(Query) of
-        {ok, Params} -> {ok, connection(Request, Params, Config)};
+        {ok, Params} -> connection(Request, Params, Config);
         error -> error
     end.
 
-connection(Request, Params, #{socket := Socket, endpoint := Endpoint}) ->
-    Options = options(Endpoint, Socket, Request),
-    Keys = proplists:get_value(connect_info, Options, []),
-    Info = case is_there(?TRANSPORT, connect_info, 3) andalso is_there(?CONN, get_peer_data, 1) of
-        true -> ?TRANSPORT:connect_info(conn(Request, Params), Endpoint, Keys);
-        false -> maps:from_list(lists:append([plain(Key, Request) || Key <- Keys]))
-    end,
-    #{endpoint => Endpoint, transport => websocket, options => Options, params => Params, connect_info => Info}.
+connection(Request = #{path := Path}, QueryParams, #{socket := Socket, endpoint := Endpoint}) ->
+    {Given, PathParams} = mount(Endpoint, Socket, Path),
+    Options = options(Given),
+    Params = maps:merge(QueryParams, PathParams),
+    case ?TRANSPORT:check_origin(conn(Request, Params, Options), Socket, Endpoint, Options, fun(Unsent) -> Unsent end) of
+        #{halted := true} -> error;
+        Conn -> {ok, #{endpoint => Endpoint, transport => websocket, options => Options, params => Params, connect_info => connect_info(Conn, Endpoint, Options)}}
+    end.
 
-is_there(Module, Function, Arity) ->
-    code:ensure_loaded(Module) =:= {module, Module} andalso erlang:function_exported(Module, Function, Arity).
+%% check_csrf is of Phoenix 1.8.
+connect_info(Conn, Endpoint, Options) ->
+    Keys = proplists:get_value(connect_info, Options, []),
+    case erlang:function_exported(?TRANSPORT, connect_info, 4) of
+        true -> ?TRANSPORT:connect_info(Conn, Endpoint, Keys, proplists:lookup_all(check_csrf, Options));
+        false -> ?TRANSPORT:connect_info(Conn, Endpoint, Keys)
+    end.
 
 %% ---- the options of `socket "/socket", MyAppWeb.UserSocket, websocket: ...'
 
-options(Endpoint, Socket, #{path := Path}) ->
-    Mounted = case is_there(Endpoint, '__sockets__', 0) of
-        true -> [{<<(unicode:characters_to_binary(Mount))/binary, "/websocket">>, Given} || {Mount, Module, Given} <- Endpoint:'__sockets__'(), Module =:= Socket];
-        false -> []
-    end,
-    Given = case {lists:keyfind(Path, 1, Mounted), Mounted} of
-        {{_, Exact}, _} -> Exact;
-        {false, [{_, First} | _]} -> First;
-        {false, []} -> []
-    end,
-    All = case proplists:get_value(websocket, Given, true) of
-        false -> load(true); % Phoenix itself serves none
-        WebSocket -> load(WebSocket)
-    end,
-    lists:keystore(serializer, 1, All, {serializer, hermod_socket_serializer:wrap(proplists:get_value(serializer, All))}).
-
-load(Given) ->
-    case is_there(?TRANSPORT, load_config, 2) andalso is_there(?WEBSOCKET, default_config, 0) of
-        true -> ?TRANSPORT:load_config(Given, ?WEBSOCKET);
-        false when is_list(Given) -> Given;
-        false -> []
+%% Those of the line with this path, and the params in it ("/team/:id"); for another path those of the socket's first line.
+mount(Endpoint, Socket, Path) ->
+    Mounted = [{Given, match(segments([Mount, "/websocket"]), segments(Path), #{})} || {Mount, Module, Given} <- Endpoint:'__sockets__'(), Module =:= Socket],
+    case {[Found || {_, #{}} = Found <- Mounted], Mounted} of
+        {[Found | _], _} -> Found;
+        {[], [{First, _} | _]} -> {First, #{}};
+        {[], []} -> {[], #{}}
     end.
+
+segments(Path) -> binary:split(iolist_to_binary(Path), <<"/">>, [global, trim_all]).
+
+match([], [], Params) -> Params;
+match([<<":_", _/binary>> | Mount], [_ | Path], Params) -> match(Mount, Path, Params);
+match([<<":", Name/binary>> | Mount], [Value | Path], Params) -> match(Mount, Path, Params#{Name => Value});
+match([Same | Mount], [Same | Path], Params) -> match(Mount, Path, Params);
+match(_, _, _) -> false.
+
+options(Given) ->
+    WebSocket = case proplists:get_value(websocket, Given) of
+        List when is_list(List) -> List;
+        _ -> [] % also where Phoenix itself serves none
+    end,
+    All = ?TRANSPORT:load_config(proplists:lookup_all(auth_token, Given) ++ WebSocket, ?WEBSOCKET),
+    lists:keystore(serializer, 1, All, {serializer, hermod_socket_serializer:wrap(proplists:get_value(serializer, All))}).
 
 %% ---- the request
 
 params(Query) ->
-    try
-        {ok, case is_there('Elixir.Plug.Conn.Query', decode, 1) of
-            true -> 'Elixir.Plug.Conn.Query':decode(Query);
-            false -> maps:from_list([Pair || {_, Value} = Pair <- uri_string:dissect_query(Query), is_binary(Value)])
-        end}
-    catch
-        error:_ -> error
-    end.
+    try {ok, 'Elixir.Plug.Conn.Query':decode(Query)} catch error:_ -> error end.
 
 headers(#{headers := Headers}) -> [{string:lowercase(Name), Value} || {Name, Value} <- Headers].
 
@@ -78,16 +78,23 @@ host(Request) ->
         nomatch -> {Host, Default}
     end.
 
-%% A proxy that takes TLS off says so; its word is as good as its X-Forwarded-For, which the node has judged.
 scheme(#{secure := true}) -> https;
 scheme(_) -> http.
 
-conn(Request = #{path := Path, query := Query}, Params) ->
+conn(Request = #{path := Path, query := Query}, Params, Options) ->
     {Host, Port} = host(Request),
+    Headers = case proplists:get_bool(auth_token, Options) of
+        true -> lists:map(fun without_token/1, headers(Request));
+        false -> headers(Request)
+    end,
     (?CONN:'__struct__'())#{
         adapter := {?MODULE, Request}, method := <<"GET">>, host := Host, port := Port, scheme := scheme(Request),
-        remote_ip := address(Request), req_headers := headers(Request), request_path := Path, path_info := string:lexemes(Path, "/"),
+        remote_ip := address(Request), req_headers := Headers, request_path := Path, path_info := segments(Path),
         query_string := Query, query_params := Params, params := Params, private := #{phoenix_transport_auth_token => token(Request)}}.
+
+without_token({<<"sec-websocket-protocol">> = Name, Text}) ->
+    {Name, iolist_to_binary(lists:join(", ", [Protocol || Protocol <- string:lexemes(Text, ", "), string:prefix(Protocol, ?TOKEN) =:= nomatch]))};
+without_token(Header) -> Header.
 
 address(#{address := Text}) ->
     {ok, Address} = inet:parse_address(unicode:characters_to_list(Text)),
@@ -108,15 +115,3 @@ decode(Coded) ->
     Padding = binary:copy(<<"=">>, -byte_size(Coded) band 3),
     Usual = << <<case C of $- -> $+; $_ -> $/; _ -> C end>> || <<C>> <= Coded >>,
     try base64:decode(<<Usual/binary, Padding/binary>>) catch error:_ -> nil end.
-
-%% ---- without Phoenix
-
-plain(peer_data, Request) -> [{peer_data, get_peer_data(Request)}];
-plain(user_agent, Request) -> [{user_agent, header(<<"user-agent">>, Request)}];
-plain(x_headers, Request) -> [{x_headers, [Header || {<<"x-", _/binary>>, _} = Header <- headers(Request)]}];
-plain(auth_token, Request) -> [{auth_token, token(Request)}];
-plain(uri, Request = #{path := Path, query := Query}) ->
-    {Host, Port} = host(Request),
-    [{uri, #{scheme => atom_to_binary(scheme(Request)), host => Host, port => Port, path => Path, query => Query}}];
-plain({Key, Value}, _) when Key =/= session -> [{Key, Value}];
-plain(_, _) -> [].

@@ -10,8 +10,7 @@
 -define(IS_LOW(C), (C >= $c andalso C =< $f orelse C >= $C andalso C =< $F)).
 
 %% The serializers of a socket. Others than Phoenix's are taken as they are, and their broadcasts go to each browser by itself.
--spec wrap([{module(), binary()}] | undefined) -> [{module(), binary()}].
-wrap(undefined) -> [{?MODULE, <<"~> 2.0.0">>}];
+-spec wrap([{module(), binary()}]) -> [{module(), binary()}].
 wrap(Serializers) -> [{case Module of ?PHOENIX -> ?MODULE; _ -> Module end, Versions} || {Module, Versions} <- Serializers].
 
 -spec 'fastlane!'(map()) -> {socket_push, text | binary, term()}.

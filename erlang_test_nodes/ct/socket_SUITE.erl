@@ -1,4 +1,4 @@
-%% Browsers on Hermod whose socket an application holds (Hermod.Socket): lib/socket.ex restates what it calls of a Phoenix.Socket, and how Phoenix sends a
+%% Browsers on Hermod whose socket an application holds (Hermod.Socket): lib/socket.ex and lib/phoenix.ex restate what it calls, and how Phoenix sends a
 %% broadcast. What a browser hears is then the application's doing: who is refused, who a broadcast is for, what a crash costs.
 -module(socket_SUITE).
 -include("conformance.hrl").
@@ -12,7 +12,8 @@ all() ->
      a_crash_costs_one_channel, an_intercepted_broadcast_is_seen_by_whom_it_is_for, who_sends_it_may_be_left_out, a_broadcast_crosses_the_network_once,
      what_one_is_sent_keeps_its_order, the_application_may_disconnect, the_socket_hears_of_the_end, who_left_with_a_broadcast_is_forgotten,
      a_yes_that_is_too_late_is_a_no, a_flood_has_to_wait, who_comes_back_finds_the_application_again,
-     an_application_that_is_away_is_said_so, other_paths_are_other_sockets, several_nodes_share_them, wrong_options_are_named].
+     an_application_that_is_away_is_said_so, other_paths_are_other_sockets, several_nodes_share_them, wrong_options_are_named,
+     the_options_of_the_mount_count].
 
 init_per_suite(C) ->
     case target:kind() of
@@ -76,6 +77,17 @@ one_connect_for_all_topics(C) ->
     {match, _} = re:run(Info, "peer_data: %{[^}]*address: {127, 0, 0, 1}"),
     {match, _} = re:run(Info, "peer_data: %{.*port: [1-9]"),
     {ok, _} = browser:heartbeat(B).
+
+the_options_of_the_mount_count(C) ->
+    Node = node_for(given:peer(C), ["--channels-origin", "*"]),
+    Url = "ws://127.0.0.1:" ++ integer_to_list(listens(Node)) ++ "/team/red/7",
+    {ok, B} = browser:connect(Url, #{params => #{<<"team">> => <<"blue">>}, auth_token => "t0k?en>>", origin => "http://app.test"}),
+    T = topic(),
+    {ok, _} = browser:join(B, T),
+    ?assertEqual({ok, #{<<"team">> => <<"red">>, <<"auth_token">> => <<"t0k?en>>">>, <<"protocols">> => <<"phoenix">>, <<"session">> => <<"unchecked">>}},
+                 browser:push(B, T, <<"team">>, #{})),
+    {error, {403, _}} = browser:connect(Url, #{origin => "http://other.test"}),
+    target:stop(Node).
 
 any_payload_is_taken(C) ->
     T = topic(),

@@ -1,36 +1,17 @@
-defmodule Phoenix.Socket.V2.JSONSerializer do
-  @moduledoc """
-  Phoenix's serializer as `Hermod.Socket` calls it, stated again without Phoenix.
-  """
-
-  @compile {:no_warn_undefined, :json_text}
-
-  def fastlane!(%{topic: topic, event: event, payload: payload}),
-    do: text([nil, nil, topic, event, payload])
-
-  def encode!(%{status: status} = reply) do
-    response = %{status: status, response: reply.payload}
-    text([reply.join_ref, reply.ref, reply.topic, "phx_reply", response])
-  end
-
-  def encode!(push), do: text([push.join_ref, push.ref, push.topic, push.event, push.payload])
-
-  def decode!(raw, opcode: :text) do
-    [join_ref, ref, topic, event, payload] = :json_text.read(raw)
-    %{join_ref: join_ref, ref: ref, topic: topic, event: event, payload: payload}
-  end
-
-  defp text(message), do: {:socket_push, :text, :json_text.write(message)}
-end
-
 defmodule Conformance.Endpoint do
   @moduledoc """
   An endpoint with its PubSub: a broadcast reaches subscribers as `Phoenix.Channel.Server.dispatch/3` has it.
   """
   @registry Conformance.PubSub
 
-  def __sockets__,
-    do: [{"/socket", Conformance.Socket, websocket: [connect_info: [:peer_data, :x_headers]]}]
+  def __sockets__ do
+    team = [check_csrf: false, check_origin: ["http://app.test"], connect_info: [:protocols, :session]]
+
+    [
+      {"/socket", Conformance.Socket, websocket: [connect_info: [:peer_data, :session]]},
+      {"/team/:team/:_any", Conformance.Socket, auth_token: true, websocket: team}
+    ]
+  end
 
   def start_link, do: Registry.start_link(keys: :duplicate, name: @registry)
   def subscribe(topic, how), do: {:ok, _} = Registry.register(@registry, topic, how)
@@ -78,6 +59,7 @@ defmodule Conformance.Socket do
 
   def connect(%{params: params, connect_info: info, options: options}) do
     [{serializer, "~> 2.0.0"}] = options[:serializer]
+    info = Map.put(info, :team, params["team"])
     {:ok, %{user: params["user"], info: info, serializer: serializer, channels: %{}}}
   end
 
@@ -148,6 +130,7 @@ defmodule Conformance.Socket do
 
   defp handle_in("echo", message, state), do: reply(state, message, %{got: message.payload})
   defp handle_in("info", message, state), do: reply(state, message, %{info: inspect(state.info)})
+  defp handle_in("team", message, state), do: reply(state, message, state.info)
   defp handle_in("later", message, _), do: Process.send_after(self(), {:later, message}, 10)
   defp handle_in("crash", _, _), do: exit(:crash)
 

@@ -16,7 +16,8 @@ defmodule Hermod.Socket do
           --channels-socket '{MyAppWeb.UserSocket, :"web@host"}'
 
   Browsers then use `new Socket("wss://that-machine/socket")`. The endpoint has to have the socket mounted,
-  `socket "/socket", MyAppWeb.UserSocket`, whose options `connect_info` and `serializer` count here, too.
+  `socket "/socket", MyAppWeb.UserSocket`, whose options `connect_info`, `auth_token`, `check_origin`,
+  `check_csrf` and `serializer` count here, too.
 
   Nothing is different for a channel: `handle_in/3`, `handle_out/3`, `intercept/1`, assigns, timers,
   `terminate/2`, presences, and `MyAppWeb.Endpoint.broadcast(id, "disconnect", %{})`. One that raises costs one
