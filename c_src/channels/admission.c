@@ -2,7 +2,8 @@
  * The request with which a WebSocket begins stays in the input until it is answered, and is read again then.
  *
  * Who comes back after a broken link finds its former connection still there, of whose end nobody has heard. So a full server asks all for a sign of life
- * and lets the new ones wait for it, instead of refusing the people to whom its connections belong.
+ * and lets the new ones wait for it, instead of refusing the people to whom its connections belong. It is full, too, when the system gives it no more
+ * descriptors: then they wait in the kernel.
  */
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
@@ -17,6 +18,7 @@ enum {
     SILENT_MS = 35000, /* phoenix.js has a heartbeat every 30 s */
     SIGN_MS = 3000,    /* for the answer to a ping */
     AGAIN_MS = 10000,  /* between two of them */
+    FILES_AT_ONCE = 256,
 };
 
 /* ---- room ---- */
@@ -25,6 +27,8 @@ enum room { ROOM, ROOM_SOON, ROOM_NONE };
 
 static void ask_for_signs(struct websocket_server *server) {
     struct client *client;
+    if (server->probed.ns && mono_ms_between(server->probed, mono_now()) < AGAIN_MS)
+        return;
     server->probed = mono_now();
     TAILQ_FOREACH(client, &server->clients[CLIENT_OPEN], link)
         websocket_ping(&client->socket);
@@ -39,19 +43,45 @@ static struct client *find_gone(const struct websocket_server *server) {
     return first && first->since.ns < server->probed.ns ? first : NULL;
 }
 
-static enum room find_room(struct websocket_server *server) {
-    struct client *gone, *first;
-    if (server->counts[CLIENT_OPEN] + server->counts[CLIENT_DECIDED] < server->options.max_connections)
-        return ROOM;
-    if ((gone = find_gone(server))) {
-        websocket_finish(&gone->socket, WEBSOCKET_SILENT, 1001);
-        return ROOM;
+/* All at once: one by one, each would be told that the others have left, and the kernel would keep gigabytes for them. Whether there were any. */
+static bool dismiss_gone(struct websocket_server *server) {
+    static const struct linger reset = {.l_onoff = 1};
+    struct client *client;
+    bool any = false;
+    char sign;
+    while ((client = find_gone(server))) {
+        int fd = bufferevent_getfd(client->stream);
+        if (recv(fd, &sign, 1, MSG_PEEK | MSG_DONTWAIT) > 0) { /* it is we who are late */
+            client_enter(client, CLIENT_OPEN);
+            continue;
+        }
+        setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+        websocket_finish(&client->socket, WEBSOCKET_SILENT, 1001);
+        any = true;
     }
-    if (!server->probed.ns || mono_ms_between(server->probed, mono_now()) >= AGAIN_MS)
-        ask_for_signs(server);
+    return any;
+}
+
+static enum room find_room(struct websocket_server *server) {
+    struct client *first;
+    if (server->counts[CLIENT_OPEN] + server->counts[CLIENT_DECIDED] < server->options.max_connections || dismiss_gone(server))
+        return ROOM;
+    ask_for_signs(server);
     first = TAILQ_FIRST(&server->clients[CLIENT_OPEN]);
     bool all_live = !first || first->since.ns >= server->probed.ns;
     return all_live || server->counts[CLIENT_HELD] > server->options.max_connections ? ROOM_NONE : ROOM_SOON;
+}
+
+bool admission_free_files(void *arg) {
+    struct websocket_server *server = arg;
+    struct client *client;
+    size_t freed = 0;
+    for (; freed < FILES_AT_ONCE && (client = TAILQ_FIRST(&server->clients[CLIENT_LEAVING])); freed++)
+        client_drop(client);
+    if (freed || dismiss_gone(server)) /* these leave, and go the next time */
+        return true;
+    ask_for_signs(server);
+    return false;
 }
 
 /* ---- the answer ---- */

@@ -5,6 +5,7 @@
 
 #include <hermod/metrics.h>
 
+#include "base/json_value.h"
 #include "base/turn.h"
 #include "node/node.h"
 
@@ -237,6 +238,7 @@ int channels_open(hm_node *node, const struct channels_options *options, struct 
     all->options.sockets.events = browser_events;
     all->options.sockets.arg = all;
     all->options.sockets.has_more = has_more;
+    (void)json_value_load(why, capacity); /* it is tried once, and by the first message browsers may have taken all descriptors */
     return websocket_server_open(&all->options.sockets, &all->server, why, capacity);
 }
 

@@ -74,6 +74,8 @@ struct client *client_overdue(const struct websocket_server *server, enum client
 void admission_read(struct client *client);
 /* Its request did not come, or nobody has decided about it, in time. */
 void admission_give_up(struct client *client);
+/* As free_files of http/listeners.h, for a struct websocket_server. */
+bool admission_free_files(void *arg);
 /* Once in a while: those that wait for room. */
 void admission_go_on(struct websocket_server *server);
 

@@ -357,6 +357,7 @@ static int open_listeners(struct websocket_server *server, char *why, size_t cap
         .base = server->options.base,
         .address = server->options.address,
         .take = take_listener,
+        .free_files = admission_free_files,
         .arg = server,
         .log = server->options.log,
         .paused = "channels.paused",

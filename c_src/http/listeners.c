@@ -59,7 +59,7 @@ static void on_error(struct evconnlistener *listener, void *arg) {
     struct timeval wait = timeval_of_ms(PAUSE_MS);
     (void)arg;
     event_base_foreach_event(evconnlistener_get_base(listener), compare, &search);
-    if (!search.found)
+    if (!search.found || (search.found->free_files && search.found->free_files(search.found->arg)))
         return;
     log_warn(search.found->log, search.found->paused, "cannot accept (%s); trying again in %d ms: raise the limit of open files", strerror(cause),
              PAUSE_MS);
@@ -115,7 +115,8 @@ static bool is_absent(int cause) {
 int listeners_init(struct listeners *listeners, const struct listeners_options *options, char *why, size_t capacity) {
     char text[HTTP_ADDRESS_TEXT];
     size_t count = options->address->count;
-    *listeners = (struct listeners){.address = *options->address, .log = options->log, .paused = options->paused};
+    *listeners = (struct listeners){
+        .address = *options->address, .log = options->log, .paused = options->paused, .free_files = options->free_files, .arg = options->arg};
     listeners->resume = evtimer_new(options->base, on_resume, listeners);
     if (!listeners->resume || event_add(listeners->resume, &NEVER) != 0) {
         snprintf(why, capacity, "%s", hm_strerror(HM_ENOMEM));

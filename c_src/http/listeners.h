@@ -1,8 +1,8 @@
 /*
  * http/listeners: the sockets on which a server listens: one for each address of an http_address, all with the same port.
  *
- * Knows nothing of what comes in. When there are no more file descriptors all of them pause for a second, instead of turning the loop in circles. One
- * thread.
+ * Knows nothing of what comes in. When there are no more file descriptors, and their owner has none to give up, all of them pause for a second, instead of
+ * turning the loop in circles. One thread.
  */
 #ifndef HM_HTTP_LISTENERS_H
 #define HM_HTTP_LISTENERS_H
@@ -20,6 +20,8 @@ struct listeners {
     struct event *resume; /* while they pause */
     const struct log *log;
     const char *paused;
+    bool (*free_files)(void *arg);
+    void *arg;
 };
 
 struct listeners_options {
@@ -27,6 +29,8 @@ struct listeners_options {
     const struct http_address *address;
     /* Takes a listener: says what becomes of its connections, and frees it before listeners_fini. false without memory: it is not taken. */
     bool (*take)(void *arg, struct evconnlistener *listener);
+    /* Or NULL. No connection can be accepted: true when some descriptors will be closed in this round of the loop. */
+    bool (*free_files)(void *arg);
     void *arg;
     const struct log *log; /* borrowed until listeners_fini */
     const char *paused;    /* the id of the line that says that they pause; a literal */

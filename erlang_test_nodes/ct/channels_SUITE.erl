@@ -30,7 +30,7 @@ all() ->
      %% limits, and strangers
      only_known_pages_connect, too_many_connections_are_refused, too_large_a_message_ends_its_connection, who_is_silent_is_closed, who_does_not_read_is_closed,
      frames_that_no_browser_sends, messages_that_phoenix_js_does_not_send, requests_for_something_else, other_versions_are_refused, with_a_certificate,
-     who_is_there_when_the_node_stops_comes_back].
+     who_is_there_when_the_node_stops_comes_back, dead_connections_make_room, dead_connections_give_up_their_descriptors].
 
 %% The node `away' is started by the case that is about it.
 init_per_suite(C) ->
@@ -696,6 +696,39 @@ too_many_connections_are_refused(C) ->
         browser:close(First),
         target:wait(fun() -> case browser:connect(Port) of {ok, _} -> true; {error, {503, _}} -> false end end)
     end).
+
+dead_connections_make_room(C) ->
+    node_with(C, ["--channels-connections", "6"], fun(_, Port) -> break_link(Port, 5, fun() -> ok end) end).
+
+dead_connections_give_up_their_descriptors(C) ->
+    node_with(C, [], fun(#{ospid := OsPid}, Port) ->
+        break_link(Port, 40, fun() ->
+            {ok, Open} = file:list_dir(io_lib:format("/proc/~b/fd", [OsPid])),
+            "" = os:cmd(io_lib:format("prlimit --pid ~b --nofile=~b", [OsPid, length(Open)]))
+        end)
+    end).
+
+%% So many browsers go without a word and come back. One has stayed, and is not taken for dead.
+break_link(Port, Count, Meanwhile) ->
+    Stays = browser(Port, #{}),
+    Dead = [begin
+        {ok, Socket} = gen_tcp:connect({127, 0, 0, 1}, Port, [binary, {active, false}]),
+        ok = gen_tcp:send(Socket, "GET /socket/websocket?vsn=2.0.0 HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n"
+                                  "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n\r\n"),
+        {ok, <<"HTTP/1.1 101">>} = gen_tcp:recv(Socket, 12),
+        Socket
+    end || _ <- lists:seq(1, Count)],
+    Meanwhile(),
+    First = browser(Port, #{}),
+    [closed = read_to_end(Socket) || Socket <- Dead], % all at once, and not one for each who comes
+    Others = [browser(Port, #{}) || _ <- tl(Dead)],
+    [{ok, _} = browser:heartbeat(B) || B <- [Stays, First | Others]].
+
+read_to_end(Socket) ->
+    case gen_tcp:recv(Socket, 0, 20000) of
+        {ok, _} -> read_to_end(Socket);
+        {error, Why} -> gen_tcp:close(Socket), Why
+    end.
 
 %% In one frame, in several, and one that has only said how large it will be.
 too_large_a_message_ends_its_connection(C) ->
