@@ -12,6 +12,9 @@
 
 -include("hermod_call.hrl").
 
+-define(LARGE, 65536).    % bytes of an answer that has come in memory of its own
+-define(REF_BYTES, 2048). % more than a reference takes, with the longest name of a node
+
 -type option() ::
     {name, atom()}                                  % registered; C functions appear under it in stack traces
   | {otp_app, atom()}                               % whose priv/native.so is loaded
@@ -127,7 +130,7 @@ program(Programs, Busy, At, End, Size) ->
     end.
 
 result({done, Outcome}, Module, Function, Arguments) ->
-    case binary_to_term(Outcome) of
+    case outcome(Outcome) of
         {_, return, Value} -> {ok, Value};
         {_, error, undef, [{Module, Function, _, _} | _]} -> no_function(Module, Function, Arguments);
         {_, error, Reason, Stack} -> erlang:raise(error, Reason, Stack ++ callers());
@@ -136,6 +139,16 @@ result({done, Outcome}, Module, Function, Arguments) ->
     end;
 result({refused, Reason}, _, _, _) -> erlang:error(Reason);
 result({ended, Why}, _, _, _) -> {error, Why}.
+
+%% A value that is one large binary stays where it was received: binary_to_term/1 would copy it. The bytes are those of {Ref, return, Binary}.
+outcome(<<131, 104, 3, Elements/binary>> = Outcome) when byte_size(Elements) > ?LARGE, binary_part(Elements, 0, 1) =:= <<90>> ->
+    {Ref, Used} = binary_to_term(<<131, Elements:?REF_BYTES/binary>>, [used]),
+    case Elements of
+        <<_:(Used - 1)/binary, 119, 6, "return", 109, Size:32, Binary:Size/binary>> -> {Ref, return, Binary};
+        _ -> binary_to_term(Outcome)
+    end;
+outcome(Outcome) ->
+    binary_to_term(Outcome).
 
 %% Who called, without this package's own functions.
 callers() ->

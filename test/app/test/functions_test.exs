@@ -27,9 +27,16 @@ defmodule MyApp.FunctionsTest do
   test "terms come back as they went, also large ones" do
     terms = [1, -1.5, :atom, "text", ~c"list", {1, [2 | 3]}, %{a: self()}, make_ref(), 1 <<< 100]
 
-    for term <- [:binary.copy("x", 1 <<< 20) | terms] do
+    large = :binary.copy("x", 1 <<< 20)
+
+    for term <- [large, {large, 1}, [large], <<large::binary, 1::1>> | terms] do
       assert Hermod.call(MyApp.Text, :echo, [term]) == {:ok, term}
     end
+  end
+
+  test "a large binary stays in the frame that brought it" do
+    {:ok, binary} = Hermod.call(MyApp.Text, :echo, [:binary.copy("x", 1 <<< 20)])
+    assert (:binary.referenced_byte_size(binary) - byte_size(binary)) in 1..1000
   end
 
   test "a wrong argument is the caller's exception, with its function in the stack" do
