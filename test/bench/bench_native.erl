@@ -23,7 +23,10 @@ run(Beam) ->
 -spec measure(node()) -> non_neg_integer().
 measure(Beam) ->
     File = os:getenv("HOME") ++ "/bench_native.so",
-    {StartUs, {ok, Functions}} = timer:tc(fun() -> hermod:start_link([{name, bench_functions}, {load, File}]) end),
+    Rounds = list_to_integer(os:getenv("BENCH_ROUNDS")),
+    Start = fun() -> {ok, Pid} = hermod:start_link([{name, bench_functions}, {load, File}]), Pid end,
+    [FirstUs | Later] = [begin {Us, Pid} = timer:tc(Start), gen_server:stop(Pid), Us end || _ <- lists:seq(0, 5)],
+    Functions = Start(),
     #{programs := [#{os_pid := OsPid}]} = hermod:info(bench_functions),
     Kb = resident_kb(OsPid),
     {ok, Servers} = hermod:start_link([{name, bench_servers}, {load, File}, {servers, [bench_echo]}]),
@@ -37,12 +40,13 @@ measure(Beam) ->
         {"erpc:call, a function of a second BEAM", fun(M) -> erpc:call(Beam, lists, last, [[M]], ?PATIENCE) end}
     ],
     [call_times(Way, {item, 1}, ?CALLS) || {_, Way} <- Ways],
-    Small = in_turns(Ways, {item, 1}, ?TURNS, ?CALLS),
-    Large = in_turns(Ways, binary:copy(<<"x">>, ?LARGE), ?LARGE_TURNS, ?LARGE_CALLS),
+    Small = in_turns(Ways, {item, 1}, Rounds * ?TURNS, ?CALLS),
+    Large = in_turns(Ways, binary:copy(<<"x">>, ?LARGE), Rounds * ?LARGE_TURNS, ?LARGE_CALLS),
     io:format("~nnative code, one caller~n  ~-46ts ~10ts ~10ts ~12ts ~14ts~n", ["", "us p50", "us p99", "1 MiB, us", "calls/s, 16"]),
     [io:format("  ~-46ts ~10.1f ~10.1f ~12b ~14b~n", [Name, percentile(50, S), percentile(99, S), round(percentile(50, L)), rate(Way)])
      || {{Name, Way}, S, L} <- lists:zip3(Ways, Small, Large)],
-    io:format("  a program is ready after ~.1f ms and has ~b KB resident~n", [StartUs / 1000, Kb]),
+    io:format("  a program is ready after ~.1f ms (the VM's first, which loads crypto: ~b) and has ~b KB resident~n",
+              [lists:nth(3, lists:sort(Later)) / 1000, FirstUs div 1000, Kb]),
     [PortSmall, CallSmall, ServerSmall | _] = [percentile(50, S) || S <- Small],
     [PortLarge, CallLarge | _] = [percentile(50, L) || L <- Large],
     [gen_server:stop(P) || P <- [Functions, Servers, Port, Local]],
