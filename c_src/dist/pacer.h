@@ -5,6 +5,9 @@
  * helpings, the next one when the peer has nearly read the last. The system tells what is unread (platform_unread); how fast it is read, and so when to look
  * again, follows from that.
  *
+ * Smaller helpings shorten that line at the cost of the large messages. With two processors and messages of 1 MiB, a small call takes 4.8 times as long as
+ * alone while they have 1.4 times a BEAM's rate; with helpings of 128 KiB 2.6 times at 0.9; with 64 KiB into an empty socket 1.9 times at 0.5.
+ *
  * Arithmetic only. Where nobody tells what is unread, there is no pacer.
  */
 #ifndef HM_DIST_PACER_H
