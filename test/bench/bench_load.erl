@@ -112,7 +112,10 @@ figure(pg, Hermod, Beam) ->
          [{in_ms, "ms until it knows a BEAM's", {ratio_at_most, 1.1}},
           {out_ms, "ms until a BEAM knows its", {ratio_at_most, 1.1}}, {bytes, "bytes each", {at_most, 64.0}}]);
 
-figure(pubsub, Hermod, Beam) ->
+%% On nodes of its own: subscribers that stayed would hear what later figures publish, and take a processor from all that follow.
+figure(pubsub, _, _) ->
+    Servers = [start_node(IsHermod) || IsHermod <- [true, false]],
+    [Hermod, Beam] = [{Node, Pid} || {_, Node, _, Pid} <- Servers],
     Others = [start_node(false) || _ <- lists:seq(1, ?NODES)],
     Ten = [Node || {_, Node, _, _} <- Others],
     Remote = lists:sum([rows(io_lib:format("~b bytes to ~b subscribers on ~b other node~s", [Size, Count, length(On), [$s || tl(On) =/= []]]),
@@ -122,9 +125,11 @@ figure(pubsub, Hermod, Beam) ->
                                                         {[node()], ?LOCAL, 16, 4}, {Ten, 1000, 16, 200}, {Ten, ?LOCAL, 16, 4}]]),
     [stop_node(Node, Port, Pid) || {_, Node, Port, Pid} <- Others],
     [{ok, _} = gen_server:call({bench_pubsub, Node}, {subscribers, ?LOCAL}, ?PATIENCE) || {Node, _} <- [Hermod, Beam]],
-    Remote + lists:sum([rows(io_lib:format("~b bytes to 100 000 subscribers of the node", [Size]), fun(T) -> dispatch(T, Size, Times) end, Hermod, Beam,
-                             [{rate, "deliveries/s", none}, {cpu_us, "us CPU per delivery", none}])
-                        || {Size, Times} <- [{16, 10}, {4096, 5}, {65536, 2}]]);
+    Local = lists:sum([rows(io_lib:format("~b bytes to 100 000 subscribers of the node", [Size]), fun(T) -> dispatch(T, Size, Times) end, Hermod, Beam,
+                            [{rate, "deliveries/s", none}, {cpu_us, "us CPU per delivery", none}])
+                       || {Size, Times} <- [{16, 10}, {4096, 5}, {65536, 2}]]),
+    [stop_node(Node, Port, Pid) || {_, Node, Port, Pid} <- Servers],
+    Remote + Local;
 figure(cluster, _, _) ->
     lists:sum([cluster(Count) || Count <- [1, ?NODES]]);
 figure(topics, _, _) ->
@@ -452,7 +457,6 @@ nodes() ->
     Requests = [gen_server:send_request({bench_pubsub, N}, {subscribers, ?LOCAL}) || N <- Nodes],
     [{reply, {ok, _}} = gen_server:receive_response(R, ?PATIENCE) || R <- Requests],
     Subscribed = os:perf_counter(nanosecond),
-    %% The node of other figures may have subscribers, too, and be connected.
     await(fun() -> lists:all(fun(N) -> ?LOCAL * ?NODES =< gen_server:call({pubsub, N}, {subscriber_count, <<"bench">>}, ?PATIENCE) end, Nodes) end),
     Ms = lists:min([begin
         [ok = gen_server:call({bench_pubsub, N}, {expect, ?LOCAL}, ?PATIENCE) || N <- Nodes],
