@@ -125,13 +125,17 @@ place({File, Symbol, Offset}) ->
         false -> [Known];
         Program ->
             case run(Program, ["-fpsie", File, Address]) of
-                [<<"??", _/binary>> | _] -> [Known];
                 [] -> [Known];
-                Lines -> [string:replace(Line, " (inlined by) ", "") || Line <- Lines]
+                Lines ->
+                    %% Of a stripped library it names whatever is exported before that place
+                    case binary:match(hd(Lines), <<"??">>) of
+                        nomatch -> [string:replace(Line, " (inlined by) ", "") || Line <- Lines];
+                        _ -> [Known]
+                    end
             end
     end.
 
-%% The lines that a program prints.
+%% The lines that a program prints; none when it fails.
 run(Program, Arguments) ->
     Port = open_port({spawn_executable, Program}, [binary, exit_status, stderr_to_stdout, {line, 1000}, {args, Arguments}]),
     lines(Port, []).
@@ -139,5 +143,6 @@ run(Program, Arguments) ->
 lines(Port, Lines) ->
     receive
         {Port, {data, {_, Line}}} -> lines(Port, [Line | Lines]);
-        {Port, {exit_status, _}} -> lists:reverse(Lines)
+        {Port, {exit_status, 0}} -> lists:reverse(Lines);
+        {Port, {exit_status, _}} -> []
     end.

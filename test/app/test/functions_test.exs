@@ -93,7 +93,7 @@ defmodule MyApp.FunctionsTest do
     assert Hermod.call(MyApp.Text, :quit, [3]) == {:error, {:exit_status, 3}}
     assert Hermod.call(MyApp.Text, :overflow, []) == {:error, {:signal, :sigsegv}}
 
-    logged(~r/'std::out_of_range'/, fn ->
+    logged(~r/terminat.*std::out_of_range/, fn ->
       assert Hermod.call(MyApp.Text, :out_of_range, []) == {:error, {:signal, :sigabrt}}
     end)
   end
