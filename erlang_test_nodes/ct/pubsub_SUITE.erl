@@ -6,7 +6,8 @@
 all() ->
     [subscribe_and_publish, another_process, tagged, not_own_messages, publish_from, patterns, any_term, casts, counts, listing,
      unsubscribe, subscriber_ends, refused, both_nodes, order, new_node_learns, service_restarted, large_messages,
-     once_for_a_node, two_encodings, a_flood_of_subscriptions, junk, agrees_with_a_model, {group, in_c}, {group, shell}, {group, slow}].
+     once_for_a_node, two_encodings, a_flood_of_subscriptions, news_of_topics_do_not_pile_up, junk,
+     agrees_with_a_model, {group, in_c}, {group, shell}, {group, slow}].
 groups() -> [{shell, [], [sub_and_pub, sub_counts, sub_as_json, sub_ends_with_the_service, lines, tool_errors]}, {in_c, [], [c_hears, c_hears_each_topic, c_publishes, c_takes_it_back, c_is_refused, c_ends, c_after_a_restart]}, {slow, [], [drop_newest, drop_oldest, disconnect, kept_memory, a_service_that_does_not_read]}].
 
 init_per_suite(C) ->
@@ -308,6 +309,18 @@ new_node_learns(C) ->
     ?ON(Peer, begin
         known(S, T, 1),
         stays ! stop
+    end).
+
+%% The service stands still behind these subscriptions, as it is busy behind the first of a million.
+news_of_topics_do_not_pile_up(C) ->
+    {S, Other, T} = {here(C), there(C), topic()},
+    ?ON(given:peer(C), begin
+        ok = call(S, {subscribe, T}),
+        known(Other, T, 1),
+        ok = sys:suspend(S),
+        [gen_server:cast(S, {subscribe, {T, I}, self()}) || I <- lists:seq(1, 600)],
+        [S ! {system, {self(), make_ref()}, Order} || Order <- [resume, suspend]],
+        try known(Other, {T, 1}, 1) after sys:resume(S) end
     end).
 
 %% Whoever was subscribed there is not any more, and the others know it.

@@ -166,6 +166,8 @@ void pubsub_peers_changed(struct pubsub_peers *peers, hm_term topic, uint32_t co
     struct change *change;
     if (!peers || !peers->peers)
         return;
+    if (HASH_COUNT(peers->changes) >= TELL_TOPICS) /* the tick may stand behind a million more */
+        tell_changes(peers);
     HASH_FIND(hh, peers->changes, topic.bytes, topic.size, change);
     if (!change) {
         change = calloc(1, sizeof *change + topic.size);
