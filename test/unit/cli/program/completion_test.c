@@ -19,7 +19,7 @@ static char folder[] = "/tmp/hermod_completion_XXXXXX";
 /* A zsh completes at a terminal only. It writes down what is offered, and ends at the next key. */
 static const char zsh_driver[] = "zmodload zsh/zpty\n"
                                  "zpty it zsh -f -i\n"
-                                 "zpty -w it \"PROMPT= RPROMPT=; unset zle_bracketed_paste; autoload -Uz compinit; compinit -u -D; source $1/zsh\n"
+                                 "zpty -w it \"PROMPT= RPROMPT=; unset zle_bracketed_paste; autoload -Uz compinit; compinit -C -d $1/dump; source $1/zsh\n"
                                  "compadd() {\n"
                                  "    [[ \\$* == *-[OAD]* ]] && { builtin compadd \\\"\\$@\\\"; return }\n"
                                  "    local -a all; builtin compadd -O all \\\"\\$@\\\"; print -rl -- \\$all >>$1/offers\n"
