@@ -8,10 +8,7 @@
 
 #include "etf/names.h"
 
-enum {
-    WRITE_BUDGET = 1024 * 1024, /* of one turn: a fast peer must not keep us in its bulk */
-    MUCH_BYTES = 1024 * 1024,
-};
+enum { WRITE_BUDGET = 1024 * 1024 }; /* of one turn: a fast peer must not keep us in its bulk */
 
 static const struct {
     const char *name, *text;
@@ -97,6 +94,7 @@ static void shut(struct channel *channel, enum down_reason reason) {
         handshake_abort(channel->handshake);
     alarm_clear(channel->dist->alarms, &channel->alarm);
     alarm_clear(channel->dist->alarms, &channel->stream_end);
+    alarm_clear(channel->dist->alarms, &channel->wide_end);
     pace_end(channel);
     if (channel->has_events) {
         event_del(&channel->read_event);
@@ -158,26 +156,6 @@ static bool is_too_slow(struct channel *channel) {
     dist->counters.over_output++;
     snprintf(detail, sizeof detail, "it does not read, and more than %zu bytes wait for it (output-max)", dist->output_max);
     channel_down(channel, DOWN_LIMIT, detail);
-    return true;
-}
-
-void channel_note_traffic(struct channel *channel) {
-    const struct dist *dist = channel->dist;
-    if (channel->told_much || channel->stats.bytes_in + channel->stats.bytes_out + output_pending(&channel->output) < MUCH_BYTES)
-        return;
-    channel->told_much = true;
-    if (channel->state == CHANNEL_UP && channel->beam && channel->transport.is_plain_tcp && dist->events->on_much_traffic)
-        dist->events->on_much_traffic(dist->arg, channel);
-}
-
-bool channel_can_fetch(const struct channel *channel) {
-    return channel->unread != NULL; /* the kernel knows the other end */
-}
-
-bool channel_fetch(struct channel *channel, int64_t port) {
-    if (port <= 0 || port != transport_tcp_port(&channel->transport, channel->dialled) || !transport_tcp_fetch(&channel->transport))
-        return false;
-    channel->coalesce.peer_gathers = true;
     return true;
 }
 

@@ -70,6 +70,11 @@ enum name_verdict {
     NAME_ALIVE,           /* there is a channel to it that is up */
 };
 
+enum traffic_news {
+    TRAFFIC_MUCH,      /* once, when a MiB has gone to and fro */
+    TRAFFIC_READ_SIZE, /* after that: channel_read_size is another one */
+};
+
 struct channel_events {
     /* Acceptor: a peer has said who it is (its required flags were checked already). For a peer that asks to
      * be named (NAME_ME) the name has been made up before. */
@@ -88,8 +93,8 @@ struct channel_events {
     void (*on_busy)(void *arg, struct channel *channel, bool busy);
     /* Once, unless channel_close was called. detail: a sentence for the log, may be "". */
     void (*on_down)(void *arg, struct channel *channel, enum down_reason reason, const char *detail);
-    /* Once, when a MiB has gone to and from a BEAM over plain TCP. May send, and may be NULL. */
-    void (*on_much_traffic)(void *arg, struct channel *channel);
+    /* Only of a BEAM over plain TCP. May send, and may be NULL. */
+    void (*on_traffic)(void *arg, struct channel *channel, enum traffic_news news);
 };
 
 /* Events since the beginning, of all channels. */
@@ -185,6 +190,8 @@ int channel_send(struct channel *channel, const struct control *control, hm_term
  */
 bool channel_can_fetch(const struct channel *channel);
 bool channel_fetch(struct channel *channel, int64_t port);
+/* The buffer that suits what we send, for a BEAM (dist/read_size.h). */
+int channel_read_size(const struct channel *channel);
 
 struct channel_stats {
     uint64_t frames_in, frames_out, bytes_in, bytes_out, ticks_in, ticks_out, fragments_in, fragments_out;

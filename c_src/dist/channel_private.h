@@ -2,7 +2,7 @@
  * dist/channel_private: what the files of a channel share, and nobody else: channel.c (life, writing),
  * channel_dial.c (from a name to a socket), channel_input.c (from bytes to frames), channel_message.c
  * (from frames to events), channel_send.c (from messages to bytes), channel_lanes.c (pipes beside the socket), channel_pace.c (large messages to a peer
- * on this machine).
+ * on this machine), channel_traffic.c (what a BEAM's socket should be like).
  */
 #ifndef HM_DIST_CHANNEL_PRIVATE_H
 #define HM_DIST_CHANNEL_PRIVATE_H
@@ -18,6 +18,7 @@
 #include "dist/handshake.h"
 #include "dist/output.h"
 #include "dist/pacer.h"
+#include "dist/read_size.h"
 #include "dist/sharing.h"
 #include "dist/tick.h"
 #include "dist/transport.h"
@@ -88,6 +89,7 @@ struct channel {
     struct event read_event, write_event;
     struct alarm alarm;          /* the limit of dialling and handshake, then ticks */
     struct alarm next_helping;
+    struct alarm wide_end;       /* of read_size */
     struct alarm stream_end;     /* sooner than a timer of libevent can be */
     struct event coalesce_timer; /* of libevent: 1 ms, and often set anew */
     bool has_events;
@@ -98,6 +100,7 @@ struct channel {
     bool is_near_beam;
     struct sharing sharing;
     struct pacer pacer;
+    struct read_size read_size;
     struct platform_unread *unread; /* NULL: there is no need to pace, or no way */
     struct writer scratch; /* control tuples that are not hot, handshake messages */
     struct memo memo;
@@ -119,7 +122,6 @@ void channel_is_proved(struct channel *channel); /* the handshake is done */
 void channel_arm_setup(struct channel *channel);
 /* Queues what the handshake has put into scratch. false: the channel is down. */
 bool channel_put_handshake(struct channel *channel);
-void channel_note_traffic(struct channel *channel); /* after a read or write; may tell on_much_traffic */
 void channel_write_later(struct channel *channel);
 void channel_put_tick(struct channel *channel);
 
@@ -144,6 +146,9 @@ __attribute__((cold)) void message_on_head(struct channel *channel, struct bytes
 void pace_begin(struct channel *channel);
 enum output_result pace_write(struct channel *channel, size_t budget, size_t *written); /* as output_write */
 void pace_end(struct channel *channel);
+
+/* channel_traffic.c */
+void channel_note_traffic(struct channel *channel); /* after a read or write; may tell on_traffic */
 
 /* channel_lanes.c */
 /* A frame that is none of the protocol. false: nor is it about lanes. */

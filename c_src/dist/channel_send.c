@@ -110,6 +110,7 @@ int channel_send(struct channel *channel, const struct control *control, hm_term
     if (error)
         return error;
     channel->stats.frames_out++;
+    read_size_count(&channel->read_size, payload.size);
     coalesce_sent(&channel->coalesce);
     if (output_pending(&channel->output) > channel->dist->output_high)
         channel->busy = true;

@@ -36,8 +36,8 @@ struct node_hooks {
     /* A peer asks for a process. Starts one (process_spawn) and stores its pid: 0. Otherwise a negative error; *refusal may name the
      * atom of the answer ("notsup", "badopt", "system_limit"). The answer, link and monitor are made by node/spawn. */
     int (*on_spawn)(struct hm_node *node, const struct spawn_request *request, hm_pid *pid, const char **refusal);
-    /* As on_much_traffic of dist/channel.h. */
-    void (*on_much_traffic)(struct hm_node *node, const hm_node_name *peer);
+    /* As on_traffic of dist/channel.h. */
+    void (*on_traffic)(struct hm_node *node, const hm_node_name *peer, enum traffic_news news);
 };
 
 struct node_counters {

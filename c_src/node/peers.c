@@ -490,10 +490,10 @@ static void on_busy(void *arg, struct channel *channel, bool busy) {
         ready_tell(peer);
 }
 
-static void on_much_traffic(void *arg, struct channel *channel) {
+static void on_traffic(void *arg, struct channel *channel, enum traffic_news news) {
     struct hm_node *node = arg;
-    if (node->hooks && node->hooks->on_much_traffic)
-        node->hooks->on_much_traffic(node, channel_peer(channel));
+    if (node->hooks && node->hooks->on_traffic)
+        node->hooks->on_traffic(node, channel_peer(channel), news);
 }
 
 /* Names are cheap for strangers: what is left of one that came to nothing, or went, goes too. */
@@ -597,7 +597,7 @@ const struct channel_events peers_events = {
     .on_control = on_control,
     .on_busy = on_busy,
     .on_down = on_down,
-    .on_much_traffic = on_much_traffic,
+    .on_traffic = on_traffic,
 };
 
 void peers_free(struct hm_node *node) {

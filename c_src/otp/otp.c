@@ -30,7 +30,7 @@ static int (*const EXPORTS[])(struct hm_node *node) = {
     bif_observer_export,
 };
 
-static const struct node_hooks hooks = {.on_spawn = erpc_on_spawn, .on_much_traffic = peer_socket_tune};
+static const struct node_hooks hooks = {.on_spawn = erpc_on_spawn, .on_traffic = peer_socket_tune};
 
 int otp_start(struct hm_node *node) {
     static const struct {

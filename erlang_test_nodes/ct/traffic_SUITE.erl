@@ -4,11 +4,13 @@
 -compile([export_all, nowarn_export_all]).
 
 -define(BIG, (64 bsl 20)).
+-define(WIDE, (272 * 1024)).
 
 all() -> [around_fragment_sizes, fragments_interleaved, big_echo, big_in, big_out, small_calls_meanwhile, other_peer_meanwhile,
           big_from_two_peers, many_small, large_in_a_row] ++ [idle_memory || target:kind() =:= hermod, gives_memory_back()] ++
          [Case || target:kind() =:= hermod, os:getenv("TEST_TLS", "") =:= "",
-                  Case <- [who_gets_much_reads_more_at_once, a_chosen_buffer_stays, who_sends_much_gathers_its_writes, nobody_gathers_behind_a_proxy]].
+                  Case <- [who_gets_much_reads_more_at_once, a_chosen_buffer_stays, the_buffer_suits_the_messages, a_buffer_chosen_later_stays,
+                           who_sends_much_gathers_its_writes, nobody_gathers_behind_a_proxy]].
 
 %% A sanitizer's malloc keeps what was freed, and with PORTABLE=1 it is left to itself.
 -spec gives_memory_back() -> boolean().
@@ -145,6 +147,41 @@ who_gets_much_reads_more_at_once(_) ->
 -spec a_chosen_buffer_stays([tuple()]) -> ok.
 a_chosen_buffer_stays(_) ->
     ?assertMatch([{buffer, 4000} | _], socket_after_much(["-kernel", "inet_dist_connect_options", "[{buffer,4000}]"], "keeps its buffer")).
+
+-spec the_buffer_suits_the_messages([tuple()]) -> ok.
+the_buffer_suits_the_messages(_) ->
+    T = #{node := N} = target:start(#{}),
+    P = target:start_peer(),
+    ?ON(P, begin
+        Echo = fun(Size) -> Bin = pattern(Size), fun() -> echo_together(N, Bin) end end,
+        [until_buffer(N, Buffer, Meanwhile)
+         || {Buffer, Meanwhile} <- [{?WIDE, Echo(20000)}, {9216, Echo(100)}, {?WIDE, Echo(70000)}, {9216, Echo(300000)}, {?WIDE, Echo(5000)},
+                                    {9216, fun() -> ok end}]]
+    end),
+    [target:stop(X) || X <- [T, P]],
+    ok.
+
+-spec a_buffer_chosen_later_stays([tuple()]) -> ok.
+a_buffer_chosen_later_stays(_) ->
+    T = #{node := N} = target:start(#{args => ["--log-level", "debug"]}),
+    P = target:start_peer(),
+    Bin = pattern(20000),
+    Sender = ?ON(P, spawn(fun Send() -> echo_together(N, Bin), Send() end)),
+    target:await_line(T, "peer\\.buffer .*has changed its buffer"),
+    ?ON(P, begin ok = net_kernel:setopts(N, [{buffer, 4000}]), exit(Sender, kill) end),
+    target:await_line(T, "peer\\.buffer .*keeps its buffer"),
+    ?assertEqual({ok, [{buffer, 4000}]}, ?ON(P, net_kernel:getopts(N, [buffer]))),
+    [target:stop(X) || X <- [T, P]],
+    ok.
+
+-spec echo_together(node(), binary()) -> ok.
+echo_together(N, Bin) ->
+    Asked = [gen_server:send_request({subject, N}, {echo, {I, Bin}}) || I <- lists:seq(1, 200)],
+    ?assert([{reply, {I, Bin}} || I <- lists:seq(1, 200)] =:= [gen_server:receive_response(Request, infinity) || Request <- Asked]).
+
+-spec until_buffer(node(), pos_integer(), fun(() -> ok)) -> term().
+until_buffer(N, Buffer, Meanwhile) ->
+    target:wait(fun() -> Meanwhile(), net_kernel:getopts(N, [buffer]) =:= {ok, [{buffer, Buffer}]} end, 60000).
 
 %% Whoever has dialled. With PORTABLE=1 nothing acknowledges at once, so nobody may gather.
 -spec who_sends_much_gathers_its_writes([tuple()]) -> ok.

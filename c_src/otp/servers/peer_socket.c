@@ -1,18 +1,16 @@
 #include "otp/servers/peer_socket.h"
 
+#include "dist/read_size.h"
 #include "node/peers.h"
 #include "node/process.h"
 
 enum {
     OLD_BUFFER_BYTES = 1460,
-    /* No more, though it would be faster: a BEAM delivers all that it has read in one go, and with 136 KiB of small messages its calls to other nodes
-     * took 22 times as long. */
-    NEW_BUFFER_BYTES = 9216,
     ANSWER_MS = 60 * 1000, /* the question stands behind all that it has not read */
 };
 
 static bool is_default_buffer(int64_t bytes) {
-    return bytes == OLD_BUFFER_BYTES || bytes == NEW_BUFFER_BYTES;
+    return bytes == OLD_BUFFER_BYTES || bytes == READ_SIZE_NARROW;
 }
 
 /* NULL when the connection is gone: a call would dial it again. */
@@ -86,18 +84,39 @@ static enum hm_verdict on_buffer_set(hm_process *self, void *peer, int error, hm
 }
 
 static enum hm_verdict on_buffer_told(hm_process *self, void *peer, int error, hm_term reply) {
+    const struct channel *channel = error ? NULL : channel_to(self, peer);
     int64_t bytes;
-    if (error || !channel_to(self, peer))
+    if (!channel)
         return HM_CONTINUE;
     if (!hm_match(reply, "{ok, [{buffer, ~i}]}", &bytes) || !is_default_buffer(bytes))
         return log_outcome(self, peer, "keeps its buffer");
     hm_callf(self, hm_to_name("net_kernel", peer), ANSWER_MS, on_buffer_set, peer, "{setopts, ~a, [{buffer, ~i}, {mode, binary}]}",
-             hm_node_name_text(self->node->name), (int64_t)NEW_BUFFER_BYTES);
+             hm_node_name_text(self->node->name), (int64_t)channel_read_size(channel));
     return HM_CONTINUE;
 }
 
-void peer_socket_tune(struct hm_node *node, const hm_node_name *peer) {
+/* ---- another buffer, later ---- */
+
+static enum hm_verdict on_buffer_changed(hm_process *self, void *peer, int error, hm_term reply) {
+    return log_outcome(self, peer, !error && hm_is_atom(reply, "ok") ? "has changed its buffer" : "did not change its buffer");
+}
+
+/* What it tells may be older than our last request, so the size is set also when it seems to be the right one. */
+static enum hm_verdict on_buffer_told_again(hm_process *self, void *peer, int error, hm_term reply) {
+    const struct channel *channel = error ? NULL : channel_to(self, peer);
+    int64_t bytes;
+    if (!channel)
+        return HM_CONTINUE;
+    if (!hm_match(reply, "{ok, [{buffer, ~i}]}", &bytes) || (!is_default_buffer(bytes) && bytes != READ_SIZE_WIDE))
+        return log_outcome(self, peer, "keeps its buffer");
+    hm_callf(self, hm_to_name("net_kernel", peer), ANSWER_MS, on_buffer_changed, peer, "{setopts, ~a, [{buffer, ~i}]}", hm_node_name_text(self->node->name),
+             (int64_t)channel_read_size(channel));
+    return HM_CONTINUE;
+}
+
+void peer_socket_tune(struct hm_node *node, const hm_node_name *peer, enum traffic_news news) {
     hm_process *asker = node->stopping ? NULL : process_lookup(node, otp_of(node)->net_kernel);
     if (asker)
-        hm_callf(asker, hm_to_name("net_kernel", peer), ANSWER_MS, on_buffer_told, (void *)peer, "{getopts, ~a, [buffer]}", hm_node_name_text(node->name));
+        hm_callf(asker, hm_to_name("net_kernel", peer), ANSWER_MS, news == TRAFFIC_MUCH ? on_buffer_told : on_buffer_told_again, (void *)peer,
+                 "{getopts, ~a, [buffer]}", hm_node_name_text(node->name));
 }

@@ -1,0 +1,48 @@
+/* Tells the layer above when a BEAM's socket should be set up for the traffic that it has. */
+#include "dist/channel_private.h"
+
+enum { MUCH_BYTES = 1024 * 1024 };
+
+static bool can_be_tuned(const struct channel *channel) {
+    return channel->state == CHANNEL_UP && channel->beam && channel->transport.is_plain_tcp && channel->dist->events->on_traffic;
+}
+
+static void judge_read_size(struct alarm *alarm) {
+    struct channel *channel = alarm_owner(alarm, struct channel, wide_end);
+    const struct dist *dist = channel->dist;
+    bool has_changed = read_size_judge(&channel->read_size, mono_now());
+    if (channel->read_size.is_wide && !alarm->is_set) {
+        alarm->fire = judge_read_size;
+        alarm_set(dist->alarms, alarm, channel->read_size.wide_until);
+    }
+    if (has_changed)
+        dist->events->on_traffic(dist->arg, channel, TRAFFIC_READ_SIZE);
+}
+
+void channel_note_traffic(struct channel *channel) {
+    const struct dist *dist = channel->dist;
+    if (!can_be_tuned(channel))
+        return;
+    if (channel->told_much) {
+        if (read_size_is_due(&channel->read_size))
+            judge_read_size(&channel->wide_end);
+    } else if (channel->stats.bytes_in + channel->stats.bytes_out + output_pending(&channel->output) >= MUCH_BYTES) {
+        channel->told_much = true;
+        dist->events->on_traffic(dist->arg, channel, TRAFFIC_MUCH);
+    }
+}
+
+int channel_read_size(const struct channel *channel) {
+    return read_size_bytes(&channel->read_size);
+}
+
+bool channel_can_fetch(const struct channel *channel) {
+    return channel->unread != NULL; /* the kernel knows the other end */
+}
+
+bool channel_fetch(struct channel *channel, int64_t port) {
+    if (port <= 0 || port != transport_tcp_port(&channel->transport, channel->dialled) || !transport_tcp_fetch(&channel->transport))
+        return false;
+    channel->coalesce.peer_gathers = true;
+    return true;
+}
