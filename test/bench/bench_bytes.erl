@@ -1,12 +1,15 @@
-%% The figure bytes: how fast messages of some size come and go, what that costs who receives them, and what it does to small calls beside them: to the same
-%% node, and to one that does nothing else, which shows what the callers' own load does.
+%% The figure bytes: how fast messages of some size come and go, what that costs who receives them, and what they and small calls do to each other.
+%%
+%% A caller that has one call after the other makes few while it has to wait and many while it has not, so its median leaves out the long waits. One that
+%% calls now and then meets them all. Its calls to a node that does nothing else show what the load does to the callers' own VM.
 -module(bench_bytes).
 -export([run/2]).
 
 -define(PATIENCE, 120000).
 -define(CALLERS, 4). % of answers, results and calls
--define(SMALL, 200). % calls beside the others
--define(WARM_MS, 300). % then the connection has its buffers, and the small calls of the round before are forgotten (dist/sharing.h)
+-define(ALONE, 1000). % small calls
+-define(NOW_AND_THEN_MS, 2).
+-define(SPAN_MS, 300). % of each measurement, and of warming up: then the connection has its buffers, and the small calls of the round before are forgotten (dist/sharing.h)
 
 -type target() :: {node(), string()}.
 -type way() :: messages_out | answers | results | messages_in | calls_in.
@@ -17,9 +20,10 @@ run(Hermod, Beam) ->
     lists:sum([bench_load:rows(io_lib:format("~ts, ~ts", [Size, title(Way)]), fun(T) -> once(Way, T, Bytes, Count) end, Hermod, Beam,
                                [{rate, "MB/s", target(Way)}, {cpu_us, "us CPU of the receiver for each", none},
                                 {beside_us, "us p50 of small calls beside them", none}, {beside, "that to alone", beside_target(Way)},
-                                {elsewhere, "and those to an idle node, to alone", none}])
-               || {Size, Bytes, Messages, Calls} <- [{"100 bytes", 100, 40000, 4000}, {"64 KiB", 64 bsl 10, 1000, 1000}, {"1 MiB", 1 bsl 20, 100, 100},
-                                                     {"16 MiB", 16 bsl 20, 8, 8}],
+                                {rate_beside, "MB/s beside those", none}, {rare_us, "us p50 of a small call now and then", none},
+                                {elsewhere_us, "and of one to an idle node", none}])
+               || {Size, Bytes, Messages, Calls} <- [{"100 bytes", 100, 40000, 4000}, {"16 KiB", 16 bsl 10, 2000, 2000}, {"64 KiB", 64 bsl 10, 1000, 1000},
+                                                     {"1 MiB", 1 bsl 20, 100, 100}, {"16 MiB", 16 bsl 20, 8, 8}],
                   {Way, Count} <- [{messages_out, Messages}, {answers, Calls}, {results, Calls}, {messages_in, Messages}, {calls_in, Calls}]]).
 
 -spec title(way()) -> string().
@@ -44,39 +48,48 @@ once(Way, {Node, Pid}, Size, Count) ->
     Bytes = binary:copy(<<"b">>, Size),
     ok = gen_server:call({bench, Node}, reset, ?PATIENCE),
     Send = fun() -> send(Way, Node, Bytes, Count) end,
-    Times = warm_up(Send, erlang:monotonic_time(millisecond) + ?WARM_MS),
+    Times = repeat(Send),
     Receiver = case beside_target(Way) of none -> Pid; _ -> os:getpid() end,
     Result = #{rate := Rate} = bench_load:measure(Receiver, Times * Count, fun() -> _ = [Send() || _ <- lists:seq(1, Times)], #{} end),
     {Idle, _} = bench_load:target("BENCH_FLOODER"),
-    [Alone, Beside, Elsewhere] = [small_calls(Node), beside(Node, Send), beside(Idle, Send)],
-    Result#{rate := Rate * Size / 1.0e6, beside_us => Beside, beside => Beside / Alone, elsewhere => Elsewhere / Alone}.
+    Alone = median([small_call(Node) || _ <- lists:seq(1, ?ALONE)]),
+    {Elsewhere, _} = beside(Send, Idle, ?NOW_AND_THEN_MS),
+    {Beside, SendsPerUs} = beside(Send, Node, 0),
+    {Rare, _} = beside(Send, Node, ?NOW_AND_THEN_MS),
+    Result#{rate := Rate * Size / 1.0e6, beside_us => Beside, beside => Beside / Alone, rate_beside => SendsPerUs * Count * Size,
+            rare_us => Rare, elsewhere_us => Elsewhere}.
 
 %% How often it went.
--spec warm_up(fun(() -> ok), integer()) -> pos_integer().
-warm_up(Send, End) ->
-    Send(),
-    case erlang:monotonic_time(millisecond) < End of true -> 1 + warm_up(Send, End); false -> 1 end.
+-spec repeat(fun(() -> ok)) -> pos_integer().
+repeat(Send) -> repeat(Send, erlang:monotonic_time(millisecond) + ?SPAN_MS).
 
-%% The others go on until all small calls to this node are answered.
--spec beside(node(), fun(() -> ok)) -> float().
-beside(Node, Send) ->
+-spec repeat(fun(() -> ok), integer()) -> pos_integer().
+repeat(Send, End) ->
+    Send(),
+    case erlang:monotonic_time(millisecond) < End of true -> 1 + repeat(Send, End); false -> 1 end.
+
+%% The median of small calls with pauses of so many ms, and how often Send went in a µs.
+-spec beside(fun(() -> ok), node(), non_neg_integer()) -> {float(), float()}.
+beside(Send, Node, Pause) ->
     Self = self(),
-    Pid = spawn_link(fun() -> Self ! {small_calls(Node), self()} end),
-    until(Pid, Send).
+    Pid = spawn_link(fun() -> Self ! {self(), median(small_calls(Node, Pause, []))} end),
+    {Us, Times} = timer:tc(fun() -> repeat(Send) end),
+    Pid ! stop,
+    receive {Pid, P50} -> {P50, Times / Us} end.
 
--spec until(pid(), fun(() -> ok)) -> float().
-until(Pid, Send) ->
-    Send(),
-    receive {P50, Pid} -> P50 after 0 -> until(Pid, Send) end.
+-spec small_calls(node(), non_neg_integer(), [integer()]) -> [integer()].
+small_calls(Node, Pause, Before) ->
+    Times = [small_call(Node) | Before],
+    receive stop -> Times after Pause -> small_calls(Node, Pause, Times) end.
 
--spec small_calls(node()) -> float().
-small_calls(Node) ->
-    Times = [begin
-        Before = erlang:monotonic_time(),
-        pong = gen_server:call({beside, Node}, ping, ?PATIENCE),
-        erlang:monotonic_time() - Before
-    end || _ <- lists:seq(1, ?SMALL)],
-    bench_load:percentile(50, lists:sort(Times)).
+-spec small_call(node()) -> integer().
+small_call(Node) ->
+    Before = erlang:monotonic_time(),
+    pong = gen_server:call({beside, Node}, ping, ?PATIENCE),
+    erlang:monotonic_time() - Before.
+
+-spec median([integer()]) -> float().
+median(Times) -> bench_load:percentile(50, lists:sort(Times)).
 
 -spec send(way(), node(), binary(), pos_integer()) -> ok.
 send(messages_out, Node, Bytes, Count) ->

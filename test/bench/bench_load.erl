@@ -722,14 +722,11 @@ rows(Rounds, Title, Fun, Hermod, Beam, Rows) ->
     end || {Key, Label, Target} <- Rows]).
 
 %% For the end of the report. Of a rate more is better, of everything else less; the rest are no figures of the two servers.
-note_behind(_, Key, _, _) when Key =:= floor_us; Key =:= busy; Key =:= client_busy; Key =:= beside; Key =:= elsewhere -> ok;
+note_behind(_, Key, _, _) when Key =:= floor_us; Key =:= busy; Key =:= client_busy; Key =:= beside -> ok;
 note_behind(Title, Key, Label, [Ours, Theirs]) ->
     Ratio = median(Ours) / max(median(Theirs), 1.0e-9),
-    case Key of
-        rate when Ratio < 1 -> put(behind, [{Title, Label, Ratio} | get(behind)]);
-        _ when Key =/= rate, Ratio > 1 -> put(behind, [{Title, Label, Ratio} | get(behind)]);
-        _ -> ok
-    end.
+    IsBehind = case lists:member(Key, [rate, rate_beside]) of true -> Ratio < 1; false -> Ratio > 1 end,
+    IsBehind andalso put(behind, [{Title, Label, Ratio} | get(behind)]).
 
 %% What has no counterpart on a BEAM.
 alone(Title, Fun, Rows) ->
