@@ -201,6 +201,7 @@ static void flush(struct channel *channel) {
         return;
     }
     tell_busy(channel);
+    pace_tell_room(channel);
     channel_note_traffic(channel);
 }
 

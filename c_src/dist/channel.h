@@ -95,6 +95,8 @@ struct channel_events {
     void (*on_down)(void *arg, struct channel *channel, enum down_reason reason, const char *detail);
     /* Only of a BEAM over plain TCP. May send, and may be NULL. */
     void (*on_traffic)(void *arg, struct channel *channel, enum traffic_news news);
+    /* Once after channel_want_room, unless it goes down first. */
+    void (*on_room)(void *arg, struct channel *channel);
 };
 
 /* Events since the beginning, of all channels. */
@@ -175,6 +177,9 @@ uint32_t channel_creation(const struct channel *channel);  /* the peer's */
 bool channel_is_visible(const struct channel *channel);    /* both sides are PUBLISHED, as far as they have said so */
 bool channel_is_beam(const struct channel *channel);       /* the peer runs Erlang code, when up */
 bool channel_is_busy(const struct channel *channel);
+/* For a process that sends much and can wait (dist/room.h). */
+bool channel_has_room(struct channel *channel, hm_pid sender);
+void channel_want_room(struct channel *channel);
 void channel_set_user(struct channel *channel, void *user);
 void *channel_user(const struct channel *channel);
 

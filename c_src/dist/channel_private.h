@@ -1,8 +1,8 @@
 /*
  * dist/channel_private: what the files of a channel share, and nobody else: channel.c (life, writing),
  * channel_dial.c (from a name to a socket), channel_input.c (from bytes to frames), channel_message.c
- * (from frames to events), channel_send.c (from messages to bytes), channel_lanes.c (pipes beside the socket), channel_pace.c (large messages to a peer
- * on this machine), channel_traffic.c (what a BEAM's socket should be like).
+ * (from frames to events), channel_send.c (from messages to bytes), channel_lanes.c (pipes beside the socket), channel_pace.c (who sends much
+ * gives way), channel_traffic.c (what a BEAM's socket should be like).
  */
 #ifndef HM_DIST_CHANNEL_PRIVATE_H
 #define HM_DIST_CHANNEL_PRIVATE_H
@@ -19,6 +19,7 @@
 #include "dist/output.h"
 #include "dist/pacer.h"
 #include "dist/read_size.h"
+#include "dist/room.h"
 #include "dist/sharing.h"
 #include "dist/tick.h"
 #include "dist/transport.h"
@@ -100,6 +101,7 @@ struct channel {
     bool is_near_beam;
     struct sharing sharing;
     struct pacer pacer;
+    struct room room;
     struct read_size read_size;
     struct platform_unread *unread; /* NULL: there is no need to pace, or no way */
     struct writer scratch; /* control tuples that are not hot, handshake messages */
@@ -145,6 +147,7 @@ __attribute__((cold)) void message_on_head(struct channel *channel, struct bytes
 /* channel_pace.c */
 void pace_begin(struct channel *channel);
 enum output_result pace_write(struct channel *channel, size_t budget, size_t *written); /* as output_write */
+void pace_tell_room(struct channel *channel); /* after a write; may tell on_room */
 void pace_end(struct channel *channel);
 
 /* channel_traffic.c */

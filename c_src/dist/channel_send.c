@@ -104,7 +104,9 @@ int channel_send(struct channel *channel, const struct control *control, hm_term
         return HM_ENOCONNECTION;
     bool small = payload.size > 0 && payload.size <= FRAME_PIECE; /* and never fragmented */
     if (channel->is_near_beam && (!small || channel->sharing.large_bytes))
-        sharing_queued(&channel->sharing, control->from, payload.size, output_pending(&channel->output));
+        sharing_queued(&channel->sharing, control->from, payload.size, output_pending(&channel->output) + (channel->room.is_wanted ? ROOM_BYTES : 0));
+    if (channel->room.is_rationed && small)
+        room_take(&channel->room, payload.size);
     size_t hot = small && !output_has_bulk(&channel->output) ? control_hot_size(control, channel->flags) : 0;
     int error = hot ? put_hot(channel, control, hot, payload, shared) : put_cold(channel, control, payload, shared);
     if (error)

@@ -47,6 +47,7 @@ struct bulk {
     STAILQ_ENTRY(bulk) link;
     struct block *block;
     size_t from, left; /* of the payload, in the block */
+    size_t piece;      /* is settled when it starts */
     uint64_t sequence, fragments_left;
     bool started;
     size_t held;
@@ -286,7 +287,6 @@ static struct bulk *new_fragmented(struct output *output, const struct outgoing 
     if (message->shared)
         bulk->from = (size_t)(payload.at - block->at);
     bulk->sequence = output->next_sequence++;
-    bulk->fragments_left = (payload.size + output->piece - 1) / output->piece;
     memcpy(bulk->own, message->control.at, message->control.size);
     return bulk;
 }
@@ -319,9 +319,13 @@ int output_message(struct output *output, const struct outgoing *message) {
 static bool put_next_bulk(struct output *output) {
     struct sender *sender = TAILQ_FIRST(&output->bulk);
     struct bulk *bulk = STAILQ_FIRST(&sender->queue);
+    if (!bulk->started) {
+        bulk->piece = output->piece;
+        bulk->fragments_left = (bulk->left + bulk->piece - 1) / bulk->piece;
+    }
     size_t front = bulk->started ? 0 : bulk->size;
     bool is_whole = bulk->block && !bulk->started && (bulk->fragments_left == 1 || bulk->left <= output->whole);
-    size_t piece = is_whole || bulk->left < output->piece ? bulk->left : output->piece;
+    size_t piece = is_whole || bulk->left < bulk->piece ? bulk->left : bulk->piece;
     uint8_t *at = output_reserve(output, FRAME_FIRST_HEAD + front + (bulk->block ? reference_size(bulk->block, bulk->from, piece) : 0));
     if (!at)
         return false;

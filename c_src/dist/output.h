@@ -36,7 +36,7 @@ struct output {
     size_t held; /* memory that is kept until it was written: about, and a shared payload once for all messages in a row that have it */
     size_t spare_count, spare_max;
     bool header_mode;
-    size_t piece; /* bytes of a payload in one fragment */
+    size_t piece; /* bytes of a payload in one fragment, for messages that have not begun */
     size_t whole; /* a payload up to this size goes in one frame all the same, if it has not begun */
     size_t helping; /* so many bytes of the bulk lane may go now, and the rest of a piece; SIZE_MAX: all */
     uint64_t next_sequence;

@@ -4,17 +4,38 @@
 
 enum {
     MUCH_SMALLER = 16,
+    MUCH_UNREAD = 32 * 1024,
     FAST_BYTES = 16 * 1024 * 1024, /* more than the buffers of a tunnel take, */
     FAST_MS = 100,                 /* in this time */
 };
 
 void sharing_queued(struct sharing *sharing, hm_pid sender, size_t size, size_t behind) {
-    if (behind > FRAME_PIECE && size > 0 && size < sharing->large_bytes / MUCH_SMALLER && !hm_pid_equal(sender, sharing->large_sender))
-        sharing->has_met = true;
+    if (size > 0 && size < sharing->large_bytes / MUCH_SMALLER && !hm_pid_equal(sender, sharing->large_sender)) {
+        sharing->has_small = true;
+        if (behind > FRAME_PIECE)
+            sharing->has_met = true;
+    }
     if (size > FRAME_PIECE) {
         sharing->large_sender = sender;
         sharing->large_bytes = size;
     }
+}
+
+void sharing_streams(struct sharing *sharing, hm_pid sender) {
+    sharing->large_sender = sender;
+    if (sharing->large_bytes < FRAME_PIECE)
+        sharing->large_bytes = FRAME_PIECE;
+}
+
+void sharing_unread(struct sharing *sharing, size_t unread) {
+    if (sharing->has_small && unread > MUCH_UNREAD)
+        sharing->has_met = true;
+}
+
+void sharing_writes(struct sharing *sharing, bool has_much, struct mono now) {
+    if (sharing->has_small && !has_much && !sharing_is_shared(sharing, now))
+        sharing->large_bytes = 0;
+    sharing->has_small = false;
 }
 
 void sharing_wrote(struct sharing *sharing, size_t size, struct mono now) {

@@ -100,6 +100,7 @@ struct peer *peers_get(struct hm_node *node, const hm_node_name *name) {
     LIST_INIT(&peer->relations.spawns);
     LIST_INIT(&peer->relations.news);
     STAILQ_INIT(&peer->relations.ready_waits);
+    STAILQ_INIT(&peer->relations.room_waits);
     peer->timer = evtimer_new(node->base, on_timer, peer);
     if (peer->timer)
         HASH_ADD(hh, node->peers, name, sizeof peer->name, peer);
@@ -256,6 +257,7 @@ static void give_up(struct peer *peer, int error, const char *text) {
     links_on_peer_down(node, peer);
     monitors_on_peer_down(node, peer);
     ready_tell(peer);
+    ready_tell_room(peer);
     answer_waiters(peer, error, text);
 }
 
@@ -490,6 +492,13 @@ static void on_busy(void *arg, struct channel *channel, bool busy) {
         ready_tell(peer);
 }
 
+static void on_room(void *arg, struct channel *channel) {
+    struct peer *peer = channel_user(channel);
+    (void)arg;
+    if (peer)
+        ready_tell_room(peer);
+}
+
 static void on_traffic(void *arg, struct channel *channel, enum traffic_news news) {
     struct hm_node *node = arg;
     if (node->hooks && node->hooks->on_traffic)
@@ -598,6 +607,7 @@ const struct channel_events peers_events = {
     .on_busy = on_busy,
     .on_down = on_down,
     .on_traffic = on_traffic,
+    .on_room = on_room,
 };
 
 void peers_free(struct hm_node *node) {

@@ -43,13 +43,15 @@ bool peer_is_visible(const struct peer *peer);
 int64_t peer_up_ms(const struct peer *peer); /* since it is up */
 struct channel *peer_channel(const struct peer *peer); /* NULL when not up */
 
+STAILQ_HEAD(ready_waits, ready_wait);
+
 /* Lists that links.c, monitors.c, spawn_out.c, node_watches.c and ready.c keep for the peer. */
 struct peer_relations {
     LIST_HEAD(, link) links;
     LIST_HEAD(, monitor) monitors;
     LIST_HEAD(, spawn_out) spawns;
     LIST_HEAD(, node_news) news; /* while it is up */
-    STAILQ_HEAD(, ready_wait) ready_waits; /* while it is busy */
+    struct ready_waits ready_waits, room_waits; /* while it is busy; while it has no room */
 };
 struct peer_relations *peer_relations(struct peer *peer);
 

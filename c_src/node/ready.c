@@ -23,22 +23,48 @@ static void tell(const struct hm_node *node, struct ready_wait *wait) {
         message_free(&wait->message);
 }
 
-void ready_tell(struct peer *peer) {
+static void tell_all(const struct hm_node *node, struct ready_waits *waits) {
     struct ready_wait *wait;
-    while ((wait = STAILQ_FIRST(&peer_relations(peer)->ready_waits))) {
-        STAILQ_REMOVE_HEAD(&peer_relations(peer)->ready_waits, link);
-        tell(peer_node(peer), wait);
+    while ((wait = STAILQ_FIRST(waits))) {
+        STAILQ_REMOVE_HEAD(waits, link);
+        tell(node, wait);
     }
 }
 
-int hm_when_ready(hm_process *self, const hm_node_name *name, hm_peer_ready *ready, void *arg) {
+void ready_tell(struct peer *peer) {
+    tell_all(peer_node(peer), &peer_relations(peer)->ready_waits);
+}
+
+void ready_tell_room(struct peer *peer) {
+    tell_all(peer_node(peer), &peer_relations(peer)->room_waits);
+}
+
+/* waits NULL: for nothing. */
+static int wait_in(struct ready_waits *waits, const hm_process *self, hm_peer_ready *ready, void *arg) {
     struct ready_wait *wait = malloc(sizeof *wait);
     if (!wait)
         return HM_ENOMEM;
     *wait = (struct ready_wait){.message = {.kind = MESSAGE_CALL, .run = run, .arg = wait}, .pid = self->pid, .ready = ready, .arg = arg};
-    if (hm_is_busy(self->node, name))
-        STAILQ_INSERT_TAIL(&peer_relations(peers_find(self->node, name))->ready_waits, wait, link);
+    if (waits)
+        STAILQ_INSERT_TAIL(waits, wait, link);
     else
         tell(self->node, wait);
     return HM_OK;
+}
+
+int hm_when_ready(hm_process *self, const hm_node_name *name, hm_peer_ready *ready, void *arg) {
+    return wait_in(hm_is_busy(self->node, name) ? &peer_relations(peers_find(self->node, name))->ready_waits : NULL, self, ready, arg);
+}
+
+bool hm_has_room(hm_process *self, const hm_node_name *name) {
+    const struct peer *peer = peers_find(self->node, name);
+    return !peer || !peer_is_up(peer) || channel_has_room(peer_channel(peer), self->pid);
+}
+
+int hm_when_room(hm_process *self, const hm_node_name *name, hm_peer_ready *ready, void *arg) {
+    if (hm_has_room(self, name))
+        return wait_in(NULL, self, ready, arg);
+    struct peer *peer = peers_find(self->node, name);
+    channel_want_room(peer_channel(peer));
+    return wait_in(&peer_relations(peer)->room_waits, self, ready, arg);
 }

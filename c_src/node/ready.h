@@ -1,5 +1,5 @@
 /*
- * node/ready: who waits until a busy peer may be sent to again: hm_when_ready.
+ * node/ready: who waits until a peer may be sent to again: hm_when_ready, hm_when_room.
  *
  * Owns each wait, in a list of its peer. A wait is the message that its process will get, so that telling cannot fail. One thread.
  */
@@ -10,5 +10,7 @@
 
 /* Less waits for the peer now, or it is gone. */
 void ready_tell(struct peer *peer);
+/* It has room, or is gone. */
+void ready_tell_room(struct peer *peer);
 
 #endif

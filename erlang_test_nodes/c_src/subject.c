@@ -17,6 +17,7 @@
 #include "device.h"
 #include "subject_global.h"
 #include "subject_pg.h"
+#include "subject_stream.h"
 #include "toil.h"
 
 struct event {
@@ -563,6 +564,8 @@ static enum hm_verdict on_call(hm_process *self, hm_term request, const hm_from 
         verdict = subject_global_call(self, request, from);
     if (verdict == HM_UNKNOWN)
         verdict = on_pubsub_call(self, request, from);
+    if (verdict == HM_UNKNOWN)
+        verdict = subject_stream_call(self, request, from);
     return verdict == HM_UNKNOWN ? on_outward_call(self, request, from) : verdict;
 }
 

@@ -4,10 +4,12 @@
 -compile([export_all, nowarn_export_all]).
 
 -define(BIG, (64 bsl 20)).
+-define(STREAM, 600000). % several times what sockets hold
 -define(WIDE, (272 * 1024)).
 
 all() -> [around_fragment_sizes, fragments_interleaved, big_echo, big_in, big_out, small_calls_meanwhile, other_peer_meanwhile,
           big_from_two_peers, many_small, large_in_a_row] ++ [idle_memory || target:kind() =:= hermod, gives_memory_back()] ++
+         [calls_beside_a_stream || target:kind() =:= hermod] ++
          [Case || target:kind() =:= hermod, os:getenv("TEST_TLS", "") =:= "",
                   Case <- [who_gets_much_reads_more_at_once, a_chosen_buffer_stays, the_buffer_suits_the_messages, a_buffer_chosen_later_stays,
                            who_sends_much_gathers_its_writes, nobody_gathers_behind_a_proxy]].
@@ -139,6 +141,34 @@ large_in_a_row(C) ->
          end || IsShared <- [false, false, true, false]],
         ok
     end).
+
+%% Counted, not timed: what came between a call and its answer. Only Linux tells what the peer has not read, and a BEAM's TLS reads ahead.
+-spec calls_beside_a_stream([tuple()]) -> ok.
+calls_beside_a_stream(C) ->
+    N = given:target(C),
+    Between = ?ON(given:peer(C), begin
+        [Streamer, Other] = [given:child(N) || _ <- [1, 2]],
+        ok = given:call(Streamer, {stream, self(), ?STREAM}),
+        Counts = call_beside_stream(Other, 0, 200),
+        _ = [?assertEqual(I, receive {stream, Next} -> Next end) || I <- lists:seq(lists:sum(Counts) + 1, ?STREAM)],
+        lists:sort(Counts)
+    end),
+    ct:pal("messages before an answer: ~w", [Between]),
+    [?assert(lists:nth(length(Between) div 2 + 1, Between) < 500) || os:getenv("HERMOD_VARIANT") =/= "portable", os:getenv("TEST_TLS", "") =:= ""],
+    ok.
+
+-spec call_beside_stream(pid(), non_neg_integer(), non_neg_integer()) -> [non_neg_integer()].
+call_beside_stream(_, Last, Calls) when Calls =:= 0; Last =:= ?STREAM -> [];
+call_beside_stream(Other, Last, Calls) ->
+    Now = hear_stream(gen_server:send_request(Other, {echo, Calls}), Last),
+    [Now - Last | call_beside_stream(Other, Now, Calls - 1)].
+
+-spec hear_stream(term(), non_neg_integer()) -> non_neg_integer().
+hear_stream(Request, Last) ->
+    receive
+        {stream, Next} -> ?assertEqual(Last + 1, Next), hear_stream(Request, Next);
+        Answer -> {reply, _} = gen_server:check_response(Answer, Request), Last
+    end.
 
 -spec who_gets_much_reads_more_at_once([tuple()]) -> ok.
 who_gets_much_reads_more_at_once(_) ->

@@ -53,7 +53,8 @@
 %%   events                      the events since `clear', oldest first
 %%   clear                       ok
 %% Only in C: {pubsub_subscribe, T}, {pubsub_subscribe_not_own, T}, {pubsub_unsubscribe, T}, {pubsub_publish, T, M},
-%% {pubsub_publish_from, T, M}: ok, {error, Number}; and the events {heard, {T, M}}, {refused, Reason}; toil: works until its caller is gone
+%% {pubsub_publish_from, T, M}: ok, {error, Number}; and the events {heard, {T, M}}, {refused, Reason}; toil: works until its caller is gone;
+%% {stream, Pid, N}: ok, and Pid gets {stream, 1} to {stream, N} as there is room
 %% Events: {cast, T}, {info, T} (also 'EXIT', 'DOWN', nodeup and nodedown tuples as Erlang has them,
 %% and `timeout'), {continue, T}, {terminate, Reason}.
 %% Casts: {crash, Reason} and {stop, Reason} end the process; any other is recorded.

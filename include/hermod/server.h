@@ -165,6 +165,10 @@ HM_API bool hm_is_busy(hm_node *node, const hm_node_name *peer);
  * others heard it, too: ask hm_is_busy. Once for each hm_when_ready, except when this process ends first; arg is yours. HM_ENOMEM. */
 typedef enum hm_verdict hm_peer_ready(hm_process *self, void *arg);
 HM_API int hm_when_ready(hm_process *self, const hm_node_name *peer, hm_peer_ready *ready, void *arg);
+/* The same for a process that sends much and can wait. There is no room long before a node is busy: as soon as more would come no sooner, and only stand
+ * in front of what other processes send. So leave nothing out for that reason. Ask before each message. */
+HM_API bool hm_has_room(hm_process *self, const hm_node_name *peer);
+HM_API int hm_when_room(hm_process *self, const hm_node_name *peer, hm_peer_ready *ready, void *arg);
 
 /* The outcome of hm_call, as a message of the process that called: error 0 and the reply; HM_ENOPROC, HM_ENOCONNECTION, HM_ETIMEOUT, HM_ELIMIT
  * (the reply was larger, or nested deeper, than hm_options allows), or HM_EEXIT and the exit reason of the server. The term is borrowed until it

@@ -22,7 +22,7 @@
 enum {
     STEP_DELIVERIES = 4000, /* of publish and flood in one turn, so that the node does other things between */
     LARGE_DELIVERIES = 100, /* so many does a large message count for */
-    LOOK_EVERY = 64,        /* casts between two looks whether the peer is busy */
+    LOOK_EVERY = 64,        /* casts between two looks whether there is room */
     CALL_MS = 60000,
     LEND_BYTES = 4096, /* from here on */
 };
@@ -195,14 +195,14 @@ static hm_peer_ready step;
 
 /* The rest is for a later turn, when the peer takes more. */
 static void go_on(hm_process *self, struct bench *bench, const hm_node_name *peer) {
-    bench->stepping = hm_when_ready(self, peer, step, bench) == 0;
+    bench->stepping = hm_when_room(self, peer, step, bench) == 0;
 }
 
 static void publish_some(hm_process *self, struct bench *bench) {
     size_t budget = STEP_DELIVERIES, each = bench->subscriber_count * (bench->large ? LARGE_DELIVERIES : 1);
     if (bench->subscriber_count == 0)
         bench->publishes = 0;
-    while (bench->publishes > 0 && budget > 0 && !hm_is_busy(hm_node_of(self), bench->subscribers[0].node)) {
+    while (bench->publishes > 0 && budget > 0 && hm_has_room(self, bench->subscribers[0].node)) {
         publish_once(self, bench);
         budget -= each < budget ? each : budget;
         bench->publishes--;
@@ -214,7 +214,7 @@ static void publish_some(hm_process *self, struct bench *bench) {
 static void flood_some(hm_process *self, struct bench *bench) {
     hm_address to = hm_to_name("bench", bench->target);
     for (size_t i = 0; bench->casts > 0 && i < STEP_DELIVERIES; i++, bench->casts--) {
-        if (i % LOOK_EVERY == 0 && hm_is_busy(hm_node_of(self), bench->target))
+        if (i % LOOK_EVERY == 0 && !hm_has_room(self, bench->target))
             break;
         hm_cast(self, to, bench->message);
     }

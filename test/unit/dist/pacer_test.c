@@ -93,11 +93,62 @@ static void test_a_peer_that_stops(void **state) {
     is_served(&peer, second);
 }
 
+/* The helping that goes behind an answer, so long after the last thing that happened. The peer has read all. */
+static size_t answer(struct peer *peer, int64_t after_us) {
+    peer->now += after_us * 1000;
+    pacer_hear(&peer->pacer, (struct mono){peer->now});
+    assert_true(pacer_is_due(&peer->pacer, (struct mono){peer->now}));
+    size_t helping = pacer_look(&peer->pacer, 0, (struct mono){peer->now});
+    pacer_wrote(&peer->pacer, helping);
+    return helping;
+}
+
+static bool is_due_after(const struct peer *peer, int64_t us) {
+    return pacer_is_due(&peer->pacer, (struct mono){peer->now + us * 1000});
+}
+
+static void test_a_talk_has_one_small_helping_behind_each_answer(void **state) {
+    (void)state;
+    struct peer peer = peer_new(2);
+    assert_int_equal(answer(&peer, 0), PACER_HELPING);
+    for (int i = 0; i < 100; i++) {
+        assert_int_equal(answer(&peer, 150), PACER_TALK_HELPING);
+        assert_false(is_due_after(&peer, 200));
+        assert_true(is_due_after(&peer, 300));
+    }
+    assert_int_equal(pacer_piece(&peer.pacer), PACER_TALK_HELPING);
+    run(&peer, second / 5); /* the caller has gone */
+    assert_int_equal(pacer_piece(&peer.pacer), PACER_HELPING);
+    run(&peer, second);
+    is_served(&peer, second);
+}
+
+static void test_nothing_waits_for_a_call_now_and_then(void **state) {
+    (void)state;
+    struct peer peer = peer_new(2);
+    for (int i = 0; i < 100; i++) {
+        assert_int_equal(answer(&peer, 1000), PACER_HELPING);
+        assert_true(is_due_after(&peer, 100));
+    }
+}
+
+static void test_a_talk_does_not_fill_the_socket(void **state) {
+    (void)state;
+    struct peer peer = peer_new(2);
+    for (int i = 0; i < 100; i++, peer.now += 10000) {
+        pacer_hear(&peer.pacer, (struct mono){peer.now});
+        assert_int_equal(pacer_look(&peer.pacer, (size_t)2 * PACER_HELPING, (struct mono){peer.now}), 0);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_peer_is_served_as_fast_as_it_reads),
         cmocka_unit_test(test_a_peer_that_becomes_slower_or_faster),
         cmocka_unit_test(test_a_peer_that_stops),
+        cmocka_unit_test(test_a_talk_has_one_small_helping_behind_each_answer),
+        cmocka_unit_test(test_nothing_waits_for_a_call_now_and_then),
+        cmocka_unit_test(test_a_talk_does_not_fill_the_socket),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

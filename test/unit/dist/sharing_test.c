@@ -65,12 +65,47 @@ static void fragments_would_not_help_these(void **state) {
     assert_false(sharing_is_shared(&sharing, at_ms(0)));
 }
 
+static void what_is_in_the_sockets_is_waited_for_too(void **state) {
+    (void)state;
+    struct sharing sharing = busy_with_one();
+    sharing_unread(&sharing, MIB);
+    assert_false(sharing_is_shared(&sharing, at_ms(0))); /* by nobody */
+    sharing_queued(&sharing, other, SMALL, 0);
+    sharing_unread(&sharing, MIB);
+    assert_true(sharing_is_shared(&sharing, at_ms(0)));
+}
+
+/* Each look at what is unread costs two system calls. */
+static void calls_after_a_large_message_are_looked_at_once(void **state) {
+    (void)state;
+    struct sharing sharing = busy_with_one();
+    sharing_queued(&sharing, other, SMALL, 0);
+    assert_true(sharing.has_small);
+    sharing_unread(&sharing, 0);
+    sharing_writes(&sharing, false, at_ms(0));
+    sharing_queued(&sharing, other, SMALL, 0);
+    assert_false(sharing.has_small);
+}
+
+static void a_stream_of_small_messages_is_met_by_others_only(void **state) {
+    (void)state;
+    struct sharing sharing = {0};
+    sharing_streams(&sharing, one);
+    sharing_queued(&sharing, one, SMALL, MIB);
+    assert_false(sharing_is_shared(&sharing, at_ms(0)));
+    sharing_queued(&sharing, other, SMALL, MIB);
+    assert_true(sharing_is_shared(&sharing, at_ms(0)));
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_slow_tunnel_never_gets_large_frames),
         cmocka_unit_test(who_had_to_wait_is_let_by_for_a_while),
         cmocka_unit_test(a_large_message_is_small_behind_a_huge_one),
         cmocka_unit_test(fragments_would_not_help_these),
+        cmocka_unit_test(what_is_in_the_sockets_is_waited_for_too),
+        cmocka_unit_test(calls_after_a_large_message_are_looked_at_once),
+        cmocka_unit_test(a_stream_of_small_messages_is_met_by_others_only),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

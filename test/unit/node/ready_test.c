@@ -1,4 +1,4 @@
-/* Who waits until a busy peer may be sent to again. */
+/* Who waits until a peer may be sent to again. */
 #include "neighbour_fixture.h"
 
 enum { LARGE = 2 * 1024 * 1024 }; /* more than the mark, and than a socket takes */
@@ -108,6 +108,54 @@ static void nobody_hears_for_a_process_that_ended(void **state) {
     assert_int_equal(told, 0);
 }
 
+/* To a peer that does not read. */
+static void send_until_there_is_no_room(void) {
+    event_del(&them.other.channel->read_event);
+    for (int i = 0; hm_has_room(sender, them.peer); i++) {
+        assert_true(i < LARGE / 1000);
+        while (hm_has_room(sender, them.peer))
+            send_bytes(1000);
+        neighbours_settle();
+    }
+    assert_int_equal(hm_when_room(sender, them.peer, on_ready, &told), HM_OK);
+    neighbours_settle();
+    assert_int_equal(told, 0);
+}
+
+static void room_ends_before_a_peer_is_busy_and_comes_when_it_reads(void **state) {
+    (void)state;
+    send_until_there_is_no_room();
+    assert_false(hm_is_busy(them.node, them.peer));
+    event_add(&them.other.channel->read_event, NULL);
+    while (told == 0)
+        event_base_loop(fixture_base, EVLOOP_ONCE);
+    assert_true(hm_has_room(sender, them.peer));
+    neighbours_settle();
+    assert_int_equal(told, 1);
+}
+
+static void a_busy_peer_has_no_room(void **state) {
+    (void)state;
+    them.node->dist.output_high = 1000;
+    them.node->dist.output_low = 100;
+    send_bytes(2000);
+    assert_false(hm_has_room(sender, them.peer));
+    assert_int_equal(hm_when_room(sender, them.peer, on_ready, &told), HM_OK);
+    neighbours_settle();
+    assert_int_equal(told, 1);
+}
+
+static void nobody_waits_for_room_of_a_peer_that_is_gone(void **state) {
+    (void)state;
+    send_until_there_is_no_room();
+    neighbours_disconnect(&them);
+    assert_int_equal(told, 1);
+    assert_int_equal(hm_when_room(sender, them.peer, on_ready, &told), HM_OK);
+    assert_int_equal(hm_when_room(sender, NULL, on_ready, &told), HM_OK);
+    neighbours_settle();
+    assert_int_equal(told, 3);
+}
+
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
@@ -116,6 +164,9 @@ int main(void) {
         TEST(hears_at_once_of_one_that_is_not_busy),
         TEST(hears_when_the_peer_is_gone),
         TEST(nobody_hears_for_a_process_that_ended),
+        TEST(room_ends_before_a_peer_is_busy_and_comes_when_it_reads),
+        TEST(a_busy_peer_has_no_room),
+        TEST(nobody_waits_for_room_of_a_peer_that_is_gone),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
