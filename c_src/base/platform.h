@@ -71,9 +71,6 @@ void platform_wake(const struct platform_wake *wake);
 void platform_wake_taken(const struct platform_wake *wake);
 void platform_wake_close(struct platform_wake *wake); /* as platform_timer_close */
 
-/* This program's peers on this machine finish what they are sending before it reads, so that it comes in one piece. */
-void platform_let_others_finish(void);
-
 /* These pages will all be used. */
 void platform_huge_pages(void *pages, size_t size);
 /* For secrets: no compiler leaves it out. */

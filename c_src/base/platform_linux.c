@@ -5,7 +5,6 @@
 #include <linux/sockios.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
@@ -173,19 +172,6 @@ void platform_wake_close(struct platform_wake *wake) {
         close(wake->in);
     }
     wake->event = NULL;
-}
-
-/* ---- scheduling ---- */
-
-/*
- * SCHED_BATCH: same share of the CPU, but who wakes up does not push the running program aside. The peers of
- * this machine, whose write wakes us, finish what they were sending first, and we read it in one piece: 5 to
- * 15 % less CPU for each call, and at the median no later answers. A policy that somebody chose (chrt) stays.
- */
-void platform_let_others_finish(void) {
-    struct sched_param param = {0};
-    if (sched_getscheduler(0) == SCHED_OTHER)
-        sched_setscheduler(0, SCHED_BATCH, &param);
 }
 
 /* ---- memory ---- */

@@ -115,9 +115,6 @@ void platform_wake_close(struct platform_wake *wake) {
     wake->event = NULL;
 }
 
-void platform_let_others_finish(void) {
-}
-
 /* ---- memory ---- */
 
 void platform_huge_pages(void *pages, size_t size) {

@@ -6,13 +6,14 @@
 %% and BENCH_START_BEAM, shell commands that start a node named by $NODE.
 -module(bench_load).
 -export([main/0, listeners/4]).
-%% for bench_bytes
--export([rows/5, measure/3, percentile/2, target/1]).
+%% for bench_bytes and bench_native
+-export([rows/5, measure/3, percentile/2, target/1, while_busy/1]).
 
 -define(CASTS, 400000).
 -define(FLOOD_HERMOD, 3000000).
 -define(FLOOD_BEAM, 300000).
 -define(CALLS, 5000).
+-define(BUSY_CALLS, 2000).
 -define(CALLERS, 64).
 -define(CALLS_EACH, 800).
 -define(SUBSCRIBERS, 1000).
@@ -67,7 +68,9 @@ figure(casts, Hermod, Beam) ->
 figure(call, Hermod, Beam) ->
     rows("calls, one caller", fun(T) -> calls(T, 1, ?CALLS) end, Hermod, Beam,
          [{p50_us, "us p50", {ratio_at_most, 0.7}}, {p99_us, "us p99", none}, {rate, "calls/s", none},
-          {cpu_us, "us CPU per call", {ratio_at_most, 0.55}}]);
+          {cpu_us, "us CPU per call", {ratio_at_most, 0.55}}]) +
+    rows("calls, one caller whose VM keeps all processors busy", fun(T) -> while_busy(fun() -> calls(T, 1, ?BUSY_CALLS) end) end, Hermod, Beam,
+         [{p50_us, "us p50", none}, {rate, "calls/s", none}]);
 figure(echo, _, Beam) ->
     {Node, Port, Pid} = start_echo(),
     Missed = rows("calls, one caller; instead of Hermod a C node that only answers", fun(T) -> calls(T, 1, ?CALLS) end, {Node, Pid}, Beam,
@@ -185,6 +188,12 @@ calls({Node, Pid}, Callers, Each) ->
         Times = lists:sort(lists:append([receive {P, Ts} -> Ts end || P <- Pids])),
         #{p50_us => percentile(50, Times), p99_us => percentile(99, Times)}
     end).
+
+-spec while_busy(fun(() -> Result)) -> Result.
+while_busy(Fun) ->
+    Spinners = [spawn(fun Spin() -> Spin() end) || _ <- lists:seq(1, erlang:system_info(schedulers_online))],
+    receive after 100 -> ok end, % until each has a scheduler
+    try Fun() after _ = [exit(Pid, kill) || Pid <- Spinners] end.
 
 start_echo() ->
     Name = "echo" ++ integer_to_list(erlang:unique_integer([positive])) ++ os:getpid() ++ "@" ++ lists:last(string:lexemes(atom_to_list(node()), "@")),

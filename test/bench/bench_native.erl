@@ -6,6 +6,7 @@
 
 -define(TURNS, 100).
 -define(CALLS, 100).
+-define(BUSY_TURNS, 4).
 -define(LARGE, 1 bsl 20).
 -define(LARGE_TURNS, 10).
 -define(LARGE_CALLS, 20).
@@ -42,9 +43,10 @@ measure(Beam) ->
     [call_times(Way, {item, 1}, ?CALLS) || {_, Way} <- Ways],
     Small = in_turns(Ways, {item, 1}, Rounds * ?TURNS, ?CALLS),
     Large = in_turns(Ways, binary:copy(<<"x">>, ?LARGE), Rounds * ?LARGE_TURNS, ?LARGE_CALLS),
-    io:format("~nnative code, one caller~n  ~-46ts ~10ts ~10ts ~12ts ~14ts~n", ["", "us p50", "us p99", "1 MiB, us", "calls/s, 16"]),
-    [io:format("  ~-46ts ~10.1f ~10.1f ~12b ~14b~n", [Name, percentile(50, S), percentile(99, S), round(percentile(50, L)), rate(Way)])
-     || {{Name, Way}, S, L} <- lists:zip3(Ways, Small, Large)],
+    Busy = bench_load:while_busy(fun() -> in_turns(Ways, {item, 1}, Rounds * ?BUSY_TURNS, ?CALLS) end),
+    io:format("~nnative code, one caller~n  ~-46ts ~10ts ~10ts ~12ts ~14ts ~18ts~n", ["", "us p50", "us p99", "1 MiB, us", "calls/s, 16", "VM busy, us mean"]),
+    [io:format("  ~-46ts ~10.1f ~10.1f ~12b ~14b ~18b~n", [Name, percentile(50, S), percentile(99, S), round(percentile(50, L)), rate(Way), mean(B)])
+     || {{Name, Way}, {S, L, B}} <- lists:zip(Ways, lists:zip3(Small, Large, Busy))],
     io:format("  a program is ready after ~.1f ms (the VM's first, which loads crypto: ~b) and has ~b KB resident~n",
               [lists:nth(3, lists:sort(Later)) / 1000, FirstUs div 1000, Kb]),
     [PortSmall, CallSmall, ServerSmall | _] = [percentile(50, S) || S <- Small],
@@ -80,6 +82,9 @@ rate(Way) ->
 
 percentile(Percent, Sorted) ->
     erlang:convert_time_unit(lists:nth(max(1, length(Sorted) * Percent div 100), Sorted), native, nanosecond) / 1000.
+
+-spec mean([integer()]) -> integer().
+mean(Times) -> erlang:convert_time_unit(lists:sum(Times) div length(Times), native, microsecond).
 
 resident_kb(OsPid) ->
     {ok, Text} = file:read_file(["/proc/", integer_to_list(OsPid), "/status"]),

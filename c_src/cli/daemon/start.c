@@ -426,8 +426,6 @@ static int run_daemon(struct daemon *daemon) {
     if (error)
         return give_up(exit_code_of(error), "%s", why);
     raise_descriptor_limit();
-    if (!settings->child) /* whose parent waits for each answer */
-        platform_let_others_finish();
     daemon->setup.options.keep_memory = kept_memory(settings->child);
     daemon->base = loop_new();
     if (!daemon->base || !watch_signals(daemon))
