@@ -148,6 +148,7 @@ struct dist {
 
     uint32_t half_open;    /* dist's own counts */
     bool is_waiting;           /* for the next message, without sleeping */
+    struct mono linger_from;   /* until then the processors are too busy for it */
     struct channel *lingering; /* the one that does; NULL: none, or it has been freed meanwhile */
     LIST_HEAD(, channel) strangers; /* the half-open ones: until they have a name, nobody else knows them */
     uint64_t dynamic_seed; /* of names made up for NAME_ME */

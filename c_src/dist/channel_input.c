@@ -14,6 +14,9 @@ enum {
     READ_BUDGET = 64 * 1024,   /* of one callback, then others have their turn */
     LINGER_TIMES = 64,         /* then others have theirs */
     LINGER_LOOKS = 8,          /* between two offers to give the processor away */
+    LOST_NS = 500 * 1000,      /* such an offer was taken by somebody with work of its own; */
+    LOST_TIMES = 50,           /* then it sleeps between messages for so many times as long, */
+    LOST_MOST_NS = 250 * 1000 * 1000,
     OVERSIZED_HEAD = 16 * 1024 - 4, /* with its length; control tuples of nodes have 8 KiB at most, what LEFT_OUT_HEAD is for 4 */
 };
 
@@ -297,17 +300,31 @@ static bool read_socket(struct channel *channel, bool timeout) {
     return taken > 0;
 }
 
+/* Who sleeps gets a busy processor when its message comes, who has yielded only after a time slice. false: that has happened. */
+static bool offer_processor(struct dist *dist) {
+    struct mono before = mono_now();
+    sched_yield();
+    int64_t lost = mono_now().ns - before.ns;
+    if (lost < LOST_NS)
+        return true;
+    dist->linger_from.ns = before.ns + lost + (lost < LOST_MOST_NS / LOST_TIMES ? lost * LOST_TIMES : LOST_MOST_NS);
+    return false;
+}
+
 /* Serves the next message when it is there within linger_us. To sleep and be woken takes longer than a short call does, and who waits for each answer
  * has the next call soon. Others who want this processor get it. */
 static bool serve_next(struct channel *channel) {
     struct dist *dist = channel->dist;
-    int64_t end = mono_now().ns + dist->linger_us * 1000ll;
+    struct mono now = mono_now();
+    int64_t end = now.ns + dist->linger_us * 1000ll;
     bool came;
+    if (now.ns < dist->linger_from.ns)
+        return false;
     turn_enter(dist->turn);
     dist->is_waiting = true;
     for (int i = 1; !(came = read_socket(channel, false)) && mono_now().ns < end; i++)
-        if (i % LINGER_LOOKS == 0)
-            sched_yield();
+        if (i % LINGER_LOOKS == 0 && !offer_processor(dist))
+            break;
     dist->is_waiting = false;
     turn_leave(dist->turn); /* which answers, and may free the channel */
     return came;

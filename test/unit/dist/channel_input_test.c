@@ -1,6 +1,7 @@
 /* What a hostile or broken peer may send: the channel ends with the right reason, and the node goes on. */
 #include "dist_cmocka.h"
 
+#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -536,6 +537,34 @@ static void hears_of_the_end_while_it_waits(void **state) {
     assert_null(b->dist.lingering);
 }
 
+static unsigned yields;
+
+/* In place of the C library's: somebody else has the processor for a millisecond. */
+int sched_yield(void) {
+    yields++;
+    for (struct mono end = mono_after_ms(mono_now(), 1); mono_now().ns < end.ns;)
+        ;
+    return 0;
+}
+
+static void sleeps_between_messages_while_others_need_the_processor(void **state) {
+    struct fixture *f = *state;
+    struct side *b = &f->pair->b;
+    shake_hands(f, FLAGS_OFFERED, "", 0);
+    b->dist.linger_us = 10 * 1000 * 1000;
+    struct mono before = mono_now();
+    yields = 0;
+    put(f, cast, CAST);
+    event_base_loop(f->pair->base, EVLOOP_ONCE);
+    assert_int_equal(yields, 1);
+    assert_true(mono_ms_between(before, b->dist.linger_from) >= 50);
+    b->dist.linger_from = mono_after_ms(before, 3600 * 1000);
+    put(f, cast, CAST);
+    event_base_loop(f->pair->base, EVLOOP_ONCE);
+    assert_int_equal(b->controls, 2);
+    assert_int_equal(yields, 1);
+}
+
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
@@ -557,6 +586,7 @@ int main(void) {
         TEST(refuses_long_handshake_messages),
         TEST(waits_for_the_next_message_without_sleeping),
         TEST(hears_of_the_end_while_it_waits),
+        TEST(sleeps_between_messages_while_others_need_the_processor),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
