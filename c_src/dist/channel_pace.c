@@ -73,7 +73,7 @@ enum output_result pace_write(struct channel *channel, size_t budget, size_t *wr
         helping = next_helping(channel, now);
     channel->room.is_rationed = sharing_is_shared(sharing, now) && channel->unread;
     output->whole = channel->transport.is_plain_tcp ? sharing_whole_bytes(sharing, now) : 0;
-    sharing_writes(sharing, has_much(channel), now);
+    sharing_before_write(sharing, has_much(channel), now);
     enum output_result result =
         channel->room.is_rationed ? write_helpings(channel, helping, budget, written) : output_write(output, &channel->transport, budget, written);
     sharing_wrote(sharing, *written, now);

@@ -98,13 +98,18 @@ static int put_cold(struct channel *channel, const struct control *control, hm_t
     return error;
 }
 
+/* What a sender holds back for want of room would stand in line, too. */
+static size_t bytes_ahead(const struct channel *channel) {
+    return output_pending(&channel->output) + (channel->room.is_wanted ? ROOM_BYTES : 0);
+}
+
 int channel_send(struct channel *channel, const struct control *control, hm_term payload,
                  struct block *shared) {
     if (channel->state != CHANNEL_UP)
         return HM_ENOCONNECTION;
     bool small = payload.size > 0 && payload.size <= FRAME_PIECE; /* and never fragmented */
     if (channel->is_near_beam && (!small || channel->sharing.large_bytes))
-        sharing_queued(&channel->sharing, control->from, payload.size, output_pending(&channel->output) + (channel->room.is_wanted ? ROOM_BYTES : 0));
+        sharing_queued(&channel->sharing, control->from, payload.size, bytes_ahead(channel));
     if (channel->room.is_rationed && small)
         room_take(&channel->room, payload.size);
     size_t hot = small && !output_has_bulk(&channel->output) ? control_hot_size(control, channel->flags) : 0;

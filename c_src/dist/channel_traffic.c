@@ -7,16 +7,21 @@ static bool can_be_tuned(const struct channel *channel) {
     return channel->state == CHANNEL_UP && channel->beam && channel->transport.is_plain_tcp && channel->dist->events->on_traffic;
 }
 
-static void judge_read_size(struct alarm *alarm) {
-    struct channel *channel = alarm_owner(alarm, struct channel, wide_end);
+static void on_wide_end(struct alarm *alarm);
+
+static void judge_read_size(struct channel *channel) {
     const struct dist *dist = channel->dist;
     bool has_changed = read_size_judge(&channel->read_size, mono_now());
-    if (channel->read_size.is_wide && !alarm->is_set) {
-        alarm->fire = judge_read_size;
-        alarm_set(dist->alarms, alarm, channel->read_size.wide_until);
+    if (channel->read_size.is_wide && !channel->wide_end.is_set) {
+        channel->wide_end.fire = on_wide_end;
+        alarm_set(dist->alarms, &channel->wide_end, channel->read_size.wide_until);
     }
     if (has_changed)
         dist->events->on_traffic(dist->arg, channel, TRAFFIC_READ_SIZE);
+}
+
+static void on_wide_end(struct alarm *alarm) {
+    judge_read_size(alarm_owner(alarm, struct channel, wide_end));
 }
 
 void channel_note_traffic(struct channel *channel) {
@@ -25,7 +30,7 @@ void channel_note_traffic(struct channel *channel) {
         return;
     if (channel->told_much) {
         if (read_size_is_due(&channel->read_size))
-            judge_read_size(&channel->wide_end);
+            judge_read_size(channel);
     } else if (channel->stats.bytes_in + channel->stats.bytes_out + output_pending(&channel->output) >= MUCH_BYTES) {
         channel->told_much = true;
         dist->events->on_traffic(dist->arg, channel, TRAFFIC_MUCH);

@@ -11,7 +11,7 @@
  * Calls and helpings share one scheduler of the BEAM, so what one gains the other loses. With two processors and messages of 1 MiB, a call of a talk takes
  * 1.7 times as long as alone while they have 0.9 of a BEAM's rate; with helpings of 256 KiB 2.6 times at 1.4.
  *
- * vmsplice instead of writing gains a tenth to a third of the rate. But the peer then reads our memory itself, also after a connection has ended and what
+ * vmsplice instead of writing is up to half as fast again. But the peer then reads our memory itself, also after a connection has ended and what
  * was lent is given back: a message could arrive with other bytes.
  *
  * Arithmetic only. Where nobody tells what is unread, there is no pacer.

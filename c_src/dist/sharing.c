@@ -32,7 +32,7 @@ void sharing_unread(struct sharing *sharing, size_t unread) {
         sharing->has_met = true;
 }
 
-void sharing_writes(struct sharing *sharing, bool has_much, struct mono now) {
+void sharing_before_write(struct sharing *sharing, bool has_much, struct mono now) {
     if (sharing->has_small && !has_much && !sharing_is_shared(sharing, now))
         sharing->large_bytes = 0;
     sharing->has_small = false;

@@ -27,7 +27,7 @@ enum {
 struct sharing {
     hm_pid large_sender; /* of the last large message, or of a stream */
     size_t large_bytes;  /* 0: nothing of that kind is under way */
-    bool has_small;      /* a small message of another process was queued, since sharing_writes */
+    bool has_small;      /* a small message of another process was queued, since sharing_before_write */
     bool has_met;        /* and stands behind much, since sharing_is_shared */
     struct mono shared_until;
     bool is_fast;
@@ -42,7 +42,7 @@ void sharing_streams(struct sharing *sharing, hm_pid sender);
 /* So many bytes stand before what is queued, in the sockets. */
 void sharing_unread(struct sharing *sharing, size_t unread);
 /* What is queued is about to be written. has_much: more than small messages waits. */
-void sharing_writes(struct sharing *sharing, bool has_much, struct mono now);
+void sharing_before_write(struct sharing *sharing, bool has_much, struct mono now);
 void sharing_wrote(struct sharing *sharing, size_t size, struct mono now);
 bool sharing_is_shared(struct sharing *sharing, struct mono now);
 /* Payloads up to this size need no fragments now. */

@@ -82,7 +82,7 @@ static void calls_after_a_large_message_are_looked_at_once(void **state) {
     sharing_queued(&sharing, other, SMALL, 0);
     assert_true(sharing.has_small);
     sharing_unread(&sharing, 0);
-    sharing_writes(&sharing, false, at_ms(0));
+    sharing_before_write(&sharing, false, at_ms(0));
     sharing_queued(&sharing, other, SMALL, 0);
     assert_false(sharing.has_small);
 }
