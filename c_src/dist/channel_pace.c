@@ -55,6 +55,7 @@ static enum output_result write_helpings(struct channel *channel, size_t helping
             break;
     }
     output->helping = SIZE_MAX;
+    output->piece = PACER_HELPING;
     if (output_has_bulk(output) || (channel->room.is_wanted && !channel->room.helping))
         alarm_set(channel->dist->alarms, &channel->next_helping, pacer->due);
     return result;
