@@ -6,7 +6,7 @@
 all() ->
     [peer_dials, target_dials, target_dials_nobody, ping, ping_nobody, lists, hidden_target, hidden_peer, hidden_connection, not_allowed, monitor_nodes_on_peer,
      monitor_nodes_on_target, nodedown_reasons, names, wrong_cookie_in, wrong_cookie_out, cookie_for_one_node, long_names,
-     short_meets_long, ipv6, many_at_once, both_dial_at_once, dynamic_name, name_in_use, orderly_stop, killed_and_restarted,
+     short_meets_long, ipv6, many_at_once, both_dial_at_once, old_mail_dials_nobody, dynamic_name, name_in_use, orderly_stop, killed_and_restarted,
      reconnects_on_send, disconnected_and_back, stays_for_others].
 
 init_per_suite(C) -> given:nodes(C).
@@ -358,6 +358,33 @@ both_dial_at_once(_) ->
           end || I <- lists:seq(1, 10)]
      end || P <- Peers],
     [target:stop(X) || X <- [T, P0 | Peers]].
+
+%% A server that reads what a node said only when that has gone again leaves it alone. The question at the end goes the way of a dial, and comes later.
+-spec old_mail_dials_nobody([tuple()]) -> ok | {skip, string()}.
+old_mail_dials_nobody(_) ->
+    case target:kind() of
+        beam -> {skip, "not what a BEAM has"};
+        hermod ->
+            T = #{node := N} = target:start(#{}),
+            [Asker, P, Later] = Peers = [target:start_peer(#{args => ["-connect_all", "false"]}) || _ <- [1, 2, 3]],
+            [#{node := Gone}, #{node := Other}] = [P, Later],
+            ?ON(P, begin
+                [] = gen_server:call({user_list, N}, get_users),
+                ok = sys:suspend({user_list, N}),
+                gen_server:cast({user_list, N}, {sync, node(), []}),
+                here = given:call(N, {echo, here}),
+                true = erlang:disconnect_node(N)
+            end),
+            ?ON(Asker, begin
+                target:wait(fun() -> not lists:member(Gone, erpc:call(N, erlang, nodes, [])) end),
+                ok = sys:resume({user_list, N}),
+                [] = gen_server:call({user_list, N}, get_users),
+                true = given:call(N, {connect, Other}),
+                ?assertEqual([Other], erpc:call(N, erlang, nodes, []) -- [node()])
+            end),
+            [target:stop(X) || X <- [T | Peers]],
+            ok
+    end.
 
 %% `erl -remsh' and `-sname undefined': the node gets its name from the first one it dials.
 dynamic_name(C) ->
