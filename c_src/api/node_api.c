@@ -476,11 +476,6 @@ bool hm_disconnect(hm_node *node, const hm_node_name *name) {
     return peer && peers_disconnect(peer);
 }
 
-bool hm_is_connected(hm_node *node, const hm_node_name *name) {
-    const struct peer *peer = peers_find(node, name);
-    return peer && peer_is_up(peer);
-}
-
 struct nodes_call {
     enum hm_nodes kinds;
     void (*each)(void *arg, const hm_node_name *peer);

@@ -103,6 +103,7 @@ struct hm_node {
     struct peer *peers;              /* peers.c */
     struct spawn_out *spawns;        /* spawn_out.c */
     TAILQ_HEAD(, node_watch) watches; /* node_watches.c */
+    LIST_HEAD(, mail_reader) mail_readers; /* old_mail.c */
     struct pool *pool;               /* pool.c: worker threads, made on first use */
 
     struct {

@@ -21,6 +21,7 @@
 #include "node/links.h"
 #include "node/monitors.h"
 #include "node/node_watches.h"
+#include "node/old_mail.h"
 #include "node/ready.h"
 #include "node/signals.h"
 #include "node/spawn_out.h"
@@ -99,6 +100,7 @@ struct peer *peers_get(struct hm_node *node, const hm_node_name *name) {
     LIST_INIT(&peer->relations.monitors);
     LIST_INIT(&peer->relations.spawns);
     LIST_INIT(&peer->relations.news);
+    LIST_INIT(&peer->relations.marks);
     STAILQ_INIT(&peer->relations.ready_waits);
     STAILQ_INIT(&peer->relations.room_waits);
     peer->timer = evtimer_new(node->base, on_timer, peer);
@@ -337,6 +339,8 @@ int peers_send(struct peer *peer, const struct control *control, hm_term payload
         trace_control(peer, true, control, payload, shared);
         return channel_send(peer->up, control, payload, shared);
     }
+    if (!peer_takes_signals(peer) && old_mail_is_left(peer, control->from))
+        return HM_ENOCONNECTION;
     int error = dial(peer);
     if (error != HM_OK)
         return error == HM_ENOMEM ? error : HM_ENOCONNECTION;
@@ -365,6 +369,7 @@ static void went_down(struct peer *peer, const char *why) {
     log_write(&node->log, level, "peer.down", "node=%s %s", node_name_bytes(peer->name).at, why);
     give_up(peer, HM_ENOCONNECTION, why);
     node_watches_tell_down(peer);
+    old_mail_mark(peer);
     peer->visible = false;
     if (is_kept(peer) && !node->stopping && !peer->accepting)
         dial_later(peer);
@@ -505,11 +510,10 @@ static void on_traffic(void *arg, struct channel *channel, enum traffic_news new
         node->hooks->on_traffic(node, channel_peer(channel), news);
 }
 
-/* Names are cheap for strangers: what is left of one that came to nothing, or went, goes too. */
-static void drop_if_idle(struct peer *peer) {
+void peers_drop_if_idle(struct peer *peer) {
     if (peer->up || peer->dialing || peer->accepting || is_kept(peer) || peer->yielded ||
         !STAILQ_EMPTY(&peer->pending) || !STAILQ_EMPTY(&peer->waiters) || !LIST_EMPTY(&peer->relations.links) ||
-        !LIST_EMPTY(&peer->relations.monitors) || !LIST_EMPTY(&peer->relations.spawns))
+        !LIST_EMPTY(&peer->relations.monitors) || !LIST_EMPTY(&peer->relations.spawns) || !LIST_EMPTY(&peer->relations.marks))
         return;
     HASH_DEL(peer->node->peers, peer);
     turn_remove(peer->node->turn, &peer->cut);
@@ -526,7 +530,7 @@ void peers_cut(struct peer *peer) {
 static void run_cut(struct turn_task *task) {
     struct peer *peer = turn_owner(task, struct peer, cut);
     peers_disconnect(peer);
-    drop_if_idle(peer);
+    peers_drop_if_idle(peer);
 }
 
 int peers_keep_candidate(struct peer *peer) {
@@ -547,7 +551,7 @@ void peers_forget_candidate(struct peer *peer) {
         channel_close(peer->dialing);
         peer->dialing = NULL;
     }
-    drop_if_idle(peer);
+    peers_drop_if_idle(peer);
 }
 
 static void on_down(void *arg, struct channel *channel, enum down_reason reason, const char *detail) {
@@ -582,7 +586,7 @@ static void on_down(void *arg, struct channel *channel, enum down_reason reason,
                 peer->yielded = true;
                 event_add(peer->timer, &limit);
             }
-            drop_if_idle(peer);
+            peers_drop_if_idle(peer);
             return;
         }
         log_info(&node->log, "peer.dial_failed", "node=%s %s", node_name_bytes(peer->name).at, why);
@@ -595,7 +599,7 @@ static void on_down(void *arg, struct channel *channel, enum down_reason reason,
         if (is_kept(peer) && !node->stopping && !peer->up)
             dial_later(peer);
     }
-    drop_if_idle(peer);
+    peers_drop_if_idle(peer);
 }
 
 const struct channel_events peers_events = {

@@ -18,7 +18,7 @@ extern const struct channel_events peers_events; /* arg: struct hm_node * */
 struct peer *peers_get(struct hm_node *node, const hm_node_name *name);
 struct peer *peers_find(const struct hm_node *node, const hm_node_name *name);
 /* Sends a control message: now when up, else dials and keeps it (copied) until up. When the dialling fails, what was kept is dropped; links and
- * monitors in it fire noconnection. HM_ENOMEM, HM_EFLAGS, HM_ELIMIT, HM_ENOCONNECTION (the node stops). */
+ * monitors in it fire noconnection. HM_ENOMEM, HM_EFLAGS, HM_ELIMIT, HM_ENOCONNECTION (the node stops, or node/old_mail.h). */
 int peers_send(struct peer *peer, const struct control *control, hm_term payload, struct block *shared);
 /* A signal to the peer, or of it, is lost: the connection ends as soon as no handler runs, and who counts on that signal hears noconnection. */
 void peers_cut(struct peer *peer);
@@ -30,6 +30,8 @@ bool peers_is_candidate(const struct peer *peer);
 /* Dials it no more unless something else needs it. A connection that is up stays. The peer may be gone after this. */
 void peers_forget_candidate(struct peer *peer);
 bool peers_disconnect(struct peer *peer);
+/* Names are cheap for strangers: what is left of one that came to nothing, or went, goes too. */
+void peers_drop_if_idle(struct peer *peer);
 void peers_each(struct hm_node *node, void (*each)(void *arg, struct peer *peer), void *arg);
 /* Closes all connections (without dialling again) and frees the table. */
 void peers_free(struct hm_node *node);
@@ -45,12 +47,13 @@ struct channel *peer_channel(const struct peer *peer); /* NULL when not up */
 
 STAILQ_HEAD(ready_waits, ready_wait);
 
-/* Lists that links.c, monitors.c, spawn_out.c, node_watches.c and ready.c keep for the peer. */
+/* Lists that links.c, monitors.c, spawn_out.c, node_watches.c, old_mail.c and ready.c keep for the peer. */
 struct peer_relations {
     LIST_HEAD(, link) links;
     LIST_HEAD(, monitor) monitors;
     LIST_HEAD(, spawn_out) spawns;
     LIST_HEAD(, node_news) news; /* while it is up */
+    LIST_HEAD(, mail_mark) marks;
     struct ready_waits ready_waits, room_waits; /* while it is busy; while it has no room */
 };
 struct peer_relations *peer_relations(struct peer *peer);

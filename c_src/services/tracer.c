@@ -314,6 +314,8 @@ static void put_state(hm_process *self, hm_build *state) {
 }
 
 static int init(hm_process *self, void *argument) {
+    if (hm_no_redial(self))
+        return HM_ENOMEM;
     (void)argument;
     struct tracer *tracer = calloc(1, sizeof *tracer);
     if (!tracer || !(tracer->build = hm_build_new())) {

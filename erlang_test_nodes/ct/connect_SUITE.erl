@@ -359,32 +359,42 @@ both_dial_at_once(_) ->
      end || P <- Peers],
     [target:stop(X) || X <- [T, P0 | Peers]].
 
-%% A server that reads what a node said only when that has gone again leaves it alone. The question at the end goes the way of a dial, and comes later.
+%% A service that reads what a node said only when that has gone again leaves it alone.
 -spec old_mail_dials_nobody([tuple()]) -> ok | {skip, string()}.
 old_mail_dials_nobody(_) ->
     case target:kind() of
         beam -> {skip, "not what a BEAM has"};
         hermod ->
-            T = #{node := N} = target:start(#{}),
-            [Asker, P, Later] = Peers = [target:start_peer(#{args => ["-connect_all", "false"]}) || _ <- [1, 2, 3]],
-            [#{node := Gone}, #{node := Other}] = [P, Later],
-            ?ON(P, begin
-                [] = gen_server:call({user_list, N}, get_users),
-                ok = sys:suspend({user_list, N}),
-                gen_server:cast({user_list, N}, {sync, node(), []}),
-                here = given:call(N, {echo, here}),
-                true = erlang:disconnect_node(N)
-            end),
-            ?ON(Asker, begin
-                target:wait(fun() -> not lists:member(Gone, erpc:call(N, erlang, nodes, [])) end),
-                ok = sys:resume({user_list, N}),
-                [] = gen_server:call({user_list, N}, get_users),
-                true = given:call(N, {connect, Other}),
-                ?assertEqual([Other], erpc:call(N, erlang, nodes, []) -- [node()])
-            end),
+            T = #{node := N} = target:start(#{args => ["--phoenix-presence", "Old.Presence,pubsub=Old.PubSub", "--bus", "name=bus,group=bus,message={'$topic', '$message'}"]}),
+            Peers = [target:start_peer(#{args => ["-connect_all", "false"]}) || _ <- [1, 2, 3]],
+            Asks = fun(To) -> To ! {'$gen_call', {self(), make_ref()}, which} end,
+            [old_mail(N, Peers, Service, Mail)
+             || {Service, Mail} <- [{user_list, fun(To) -> gen_server:cast(To, {sync, node(), []}) end},
+                                    {pubsub, fun(To) -> gen_server:cast(To, {subscribe, <<"old">>, whereis(init)}) end},
+                                    % a nodeup, for the next call connects again
+                                    {'Elixir.DistributedHelloWorld.Greeter', fun(_) -> true = erlang:disconnect_node(N) end}] ++
+                                   [{Service, Asks} || Service <- [message_server, tracer, pg, bus, 'Elixir.Old.PubSub', 'Elixir.Old.Presence']]],
             [target:stop(X) || X <- [T | Peers]],
             ok
     end.
+
+%% The question at the end goes the way of a dial, and comes later.
+-spec old_mail(node(), [map()], atom(), fun(({atom(), node()}) -> term())) -> term().
+old_mail(N, [Asker, P = #{node := Gone}, #{node := Other}], Service, Mail) ->
+    ?ON(P, begin
+        ok = sys:suspend({Service, N}),
+        Mail({Service, N}),
+        here = given:call(N, {echo, here}),
+        true = erlang:disconnect_node(N)
+    end),
+    ?ON(Asker, begin
+        target:wait(fun() -> not lists:member(Gone, erpc:call(N, erlang, nodes, [])) end),
+        ok = sys:resume({Service, N}),
+        _ = sys:get_state({Service, N}),
+        true = given:call(N, {connect, Other}),
+        ?assertEqual({Service, [Other]}, {Service, erpc:call(N, erlang, nodes, []) -- [node()]}),
+        true = erpc:call(N, erlang, disconnect_node, [Other])
+    end).
 
 %% `erl -remsh' and `-sname undefined': the node gets its name from the first one it dials.
 dynamic_name(C) ->

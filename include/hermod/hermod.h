@@ -182,8 +182,6 @@ HM_API int hm_candidate_add(hm_node *node, const char *name);
 HM_API void hm_candidate_remove(hm_node *node, const char *name);
 /* Closes the connection; false when there is none. */
 HM_API bool hm_disconnect(hm_node *node, const hm_node_name *peer);
-/* Now: nodeup and nodedown are mail, and may be out of date when they are read. What is sent to a node that has gone dials it again. */
-HM_API bool hm_is_connected(hm_node *node, const hm_node_name *peer);
 
 enum hm_nodes { HM_NODES_VISIBLE = 1, HM_NODES_HIDDEN = 2, HM_NODES_CONNECTED = 3 };
 

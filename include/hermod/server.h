@@ -209,6 +209,10 @@ HM_API bool hm_unalias(hm_process *self, const hm_ref *alias);
 /* {nodeup, Node} and {nodedown, Node} for visible nodes (all: hidden ones too) from now on, as net_kernel:monitor_nodes. on false: no more.
  * Of each connection it hears both or neither: one for which they cannot be made does not come up. HM_ENOMEM (nothing has changed). */
 HM_API int hm_monitor_nodes(hm_process *self, bool on, bool all);
+/* What is sent to a node that has gone dials it, so a server that lags behind its mail undoes a disconnect. Not this one, from now on: while it handles
+ * what came before a connection ended, that end's 'DOWN' and nodedown included, its messages to that node are lost, and its monitors, links and calls
+ * fail with noconnection. HM_ENOMEM. */
+HM_API int hm_no_redial(hm_process *self);
 /* The pid of a registered name, HM_NO_PID when there is none. */
 HM_API hm_pid hm_whereis(const hm_node *node, const char *name);
 /* Whether a process of this node has this pid; false for pids of other nodes. */

@@ -292,7 +292,9 @@ static int on_init(hm_process *self, void *argument) {
     if (!scope)
         return HM_ENOMEM;
     self->keeps_track = true;
-    int error = hm_monitor_nodes(self, true, false);
+    int error = hm_no_redial(self);
+    if (error == HM_OK)
+        error = hm_monitor_nodes(self, true, false);
     if (error != HM_OK) {
         free(scope);
         return error;

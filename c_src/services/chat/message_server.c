@@ -470,6 +470,8 @@ static size_t number_or(size_t number, size_t otherwise) {
 }
 
 static int init(hm_process *self, void *argument) {
+    if (hm_no_redial(self))
+        return HM_ENOMEM;
     const struct service_config *config = argument;
     struct chat *chat = calloc(1, sizeof *chat);
     uint64_t seed;

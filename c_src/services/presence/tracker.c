@@ -325,6 +325,8 @@ static int start_shard(struct tracker_process *server, unsigned number) {
 }
 
 static int init(hm_process *self, void *argument) {
+    if (hm_no_redial(self))
+        return HM_ENOMEM;
     static const struct dispatch_events events = {0};
     const struct tracker *tracker = argument;
     struct dispatch_limits limits = {

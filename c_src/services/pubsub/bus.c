@@ -212,6 +212,8 @@ static void collect(void *arg, size_t metric, hm_metrics_out *out) {
 }
 
 static int init(hm_process *self, void *argument) {
+    if (hm_no_redial(self))
+        return HM_ENOMEM;
     struct coordinator *coordinator = calloc(1, sizeof *coordinator);
     if (!coordinator)
         return HM_ENOMEM;

@@ -449,6 +449,8 @@ static void free_server(struct server *server) {
 }
 
 static int init(hm_process *self, void *argument) {
+    if (hm_no_redial(self))
+        return HM_ENOMEM;
     static const struct dispatch_events events = {0};
     struct phoenix *phoenix = argument;
     struct dispatch_limits limits = {

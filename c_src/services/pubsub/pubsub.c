@@ -446,6 +446,8 @@ static uint32_t number_or(uint32_t number, uint32_t otherwise) {
 }
 
 static int init(hm_process *self, void *argument) {
+    if (hm_no_redial(self))
+        return HM_ENOMEM;
     const struct service_config *config = argument;
     struct pubsub *pubsub = calloc(1, sizeof *pubsub);
     struct dispatch_limits limits = {

@@ -91,6 +91,8 @@ static void collect(void *arg, size_t metric, hm_metrics_out *out) {
 }
 
 static int init(hm_process *self, void *argument) {
+    if (hm_no_redial(self))
+        return HM_ENOMEM;
     struct greeter *greeter = calloc(1, sizeof *greeter);
     if (!greeter)
         return HM_ENOMEM;

@@ -215,6 +215,8 @@ static int open_replica(struct user_list *users) {
 }
 
 static int init(hm_process *self, void *argument) {
+    if (hm_no_redial(self))
+        return HM_ENOMEM;
     const struct service_config *config = argument;
     struct user_list *users = calloc(1, sizeof *users);
     if (!users)

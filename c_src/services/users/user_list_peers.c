@@ -44,15 +44,6 @@ static void start_flush(struct user_list *users) {
 
 /* ---- to the others ---- */
 
-/* Its nodedown may stand behind the mail that is read now, and any signal would dial it again. */
-static bool is_there(const struct user_list *users, const struct place *place) {
-    return hm_is_connected(hm_node_of(users->self), place->node);
-}
-
-static bool takes_more(const struct user_list *users, const struct place *place) {
-    return is_there(users, place) && !hm_is_busy(hm_node_of(users->self), place->node);
-}
-
 static int build_sync(struct user_list *users) {
     hm_term list = user_list_own(users);
     if (!list.size)
@@ -84,7 +75,7 @@ static void flush_syncs(struct user_list *users) {
         return;
     }
     TAILQ_FOREACH (place, &users->places, next)
-        if (is_due(place) && takes_more(users, place) &&
+        if (is_due(place) && !hm_is_busy(hm_node_of(users->self), place->node) &&
             hm_cast(users->self, hm_to_name(USER_LIST, place->node), hm_build_term(users->scratch)) == 0)
             place->owed = false;
 }
@@ -117,7 +108,7 @@ static void ask_form(struct user_list *users, struct place *place) {
     place->form = PLACE_ASKED;
     place->asked = 0;
     place->owed = place->visible;
-    if (!place->bell && is_there(users, place))
+    if (!place->bell)
         place->bell = hm_monitor(users->self, hm_to_name(USER_BELL, place->node), &place->bell_monitor) == 0;
     user_replica_greet(users->replica, hm_node_name_text(place->node));
 }
@@ -224,7 +215,7 @@ static bool on_send(void *arg, const char *name, hm_term list, hm_term message) 
     hm_node *node = hm_node_of(users->self);
     const struct place *place = places_find_name(&users->places, (struct hm_text){name, strlen(name)});
     hm_pid pid;
-    if (!place || !takes_more(users, place))
+    if (!place || hm_is_busy(node, place->node))
         return false;
     if (!list.size)
         return hm_cast(users->self, hm_to_name(USER_BELL, place->node), message) == 0;
@@ -236,7 +227,7 @@ static bool on_admit(void *arg, struct hm_text name, hm_term list) {
     struct place *place = places_find_name(&users->places, name);
     hm_pid pid;
     hm_ref monitor;
-    if (!place || !is_there(users, place) || !hm_get_pid(hm_node_of(users->self), list, &pid) || pid.node != place->node ||
+    if (!place || !hm_get_pid(hm_node_of(users->self), list, &pid) || pid.node != place->node ||
         hm_monitor(users->self, hm_to_pid(pid), &monitor) != 0)
         return false;
     stop_monitor(users, place);
@@ -308,7 +299,7 @@ void user_list_sync(struct user_list *users, struct hm_text node, hm_term list) 
     keep_list(users, place, list);
     if (place->form == PLACE_ASKED)
         speak_in_syncs(users, place);
-    if (place->heard || !is_there(users, place))
+    if (place->heard)
         return;
     place->heard = hm_monitor(users->self, hm_to_name(USER_LIST, place->node), &place->monitor) == 0;
     place->owed |= place->heard;
