@@ -150,15 +150,15 @@ figure(native, _, {Beam, _}) ->
     bench_native:run(Beam);
 figure(browsers, _, _) ->
     N = list_to_integer(os:getenv("BENCH_BROWSERS")),
-    [Hermod, Beam] = Sides = [browsers(IsHermod, N) || IsHermod <- [true, false]],
-    Memory = rows(1, io_lib:format("~b browsers", [N]), fun({_, _, Kb}) -> Kb end, Hermod, Beam,
+    Memory = rows(io_lib:format("~b browsers", [N]), fun(IsHermod) -> stop_browsers(browsers(IsHermod, N)) end, true, false,
                   [{idle, "KB resident for each that is connected", none}, {joined, "and has joined a topic", none},
-                   {join_ms, "ms until all who ask at once have joined", none}]),
+                   {join_ms, "ms until all who ask at once have joined", none}, {cpu_us, "us CPU per join", none}]),
+    [Hermod, Beam] = Sides = [browsers(IsHermod, N) || IsHermod <- [true, false]],
     Missed = lists:sum([rows(io_lib:format("~b broadcasts to ~b browsers, ~ts", [?BROADCASTS, N, How]), fun(Side) -> broadcast(Side, N, How) end, Hermod, Beam,
                              [{ms, "ms until the last browser has the last", none}, {rate, "deliveries/s", none}, {cpu_us, "us CPU per delivery", none},
                               {busy, "processors that the server kept busy", none}, {client_busy, "and all browsers", none}])
                         || How <- [together, alone]]),
-    [begin port_close(Client), stop_node(Node, Port, Pid) end || {{_, Node, Port, Pid}, Client, _} <- Sides],
+    lists:foreach(fun stop_browsers/1, Sides),
     Memory + Missed.
 
 way(true, each) -> changes;
@@ -580,8 +580,16 @@ browsers(IsHermod, N) ->
     Client = open_port({spawn_executable, os:getenv("HOME") ++ "/browsers"}, [{args, [integer_to_list(Listens), integer_to_list(N)]}, {line, 100}, exit_status]),
     "connected" = line_of(Client),
     Idle = resident_kb(Pid),
-    JoinMs = elapsed_ms(fun() -> port_command(Client, "join\n"), "joined" = line_of(Client) end),
-    {Started, Client, #{join_ms => JoinMs, idle => (Idle - Before) / N, joined => (resident_kb(Pid) - Before) / N}}.
+    Join = fun() -> port_command(Client, "join\n"), "joined" = line_of(Client) end,
+    Result = measure(Pid, N, fun() -> #{join_ms => elapsed_ms(Join)} end),
+    {Started, Client, Result#{idle => (Idle - Before) / N, joined => (resident_kb(Pid) - Before) / N}}.
+
+%% What was measured when they joined.
+-spec stop_browsers({tuple(), port(), Figures}) -> Figures.
+stop_browsers({{_, Node, Port, Pid}, Client, Figures}) ->
+    port_close(Client),
+    stop_node(Node, Port, Pid),
+    Figures.
 
 free_port() ->
     {ok, Socket} = gen_tcp:listen(0, [{ip, {127, 0, 0, 1}}]),
