@@ -19,7 +19,7 @@
 run(Hermod, Beam) ->
     lists:sum([bench_load:rows(io_lib:format("~ts, ~ts", [Size, title(Way)]), fun(T) -> once(Way, T, Bytes, Count) end, Hermod, Beam,
                                [{rate, "MB/s", target(Way)}, {cpu_us, "us CPU of the receiver for each", none},
-                                {beside_us, "us p50 of small calls beside them", none}, {beside, "that to alone", beside_target(Way)},
+                                {beside_us, "us p50 of small calls beside them", none}, {beside, "that to alone", {at_most, 2.0}},
                                 {rate_beside, "MB/s beside those", none}, {rare_us, "us p50 of a small call now and then", none},
                                 {elsewhere_us, "and of one to an idle node", none}])
                || {Size, Bytes, Messages, Calls} <- [{"100 bytes", 100, 40000, 4000}, {"16 KiB", 16 bsl 10, 2000, 2000}, {"64 KiB", 64 bsl 10, 1000, 1000},
@@ -33,15 +33,12 @@ title(results) -> "results of functions to a BEAM";
 title(messages_in) -> "messages of a BEAM";
 title(calls_in) -> "calls of a BEAM".
 
-%% What leaves the node that is measured, and what is sent to it.
--spec target(way()) -> {ratio_at_least, float()}.
-target(Way) when Way =:= messages_in; Way =:= calls_in -> {ratio_at_least, 1.0};
-target(_) -> {ratio_at_least, 1.3}.
+%% To the node that is measured.
+-spec is_inward(way()) -> boolean().
+is_inward(Way) -> Way =:= messages_in orelse Way =:= calls_in.
 
-%% Behind what a BEAM sends its own small calls wait in its own queue.
--spec beside_target(way()) -> none | {at_most, float()}.
-beside_target(Way) ->
-    case target(Way) of {_, 1.0} -> none; _ -> {at_most, 2.0} end.
+-spec target(way()) -> {ratio_at_least, float()}.
+target(Way) -> {ratio_at_least, case is_inward(Way) of true -> 1.0; false -> 1.3 end}.
 
 -spec once(way(), target(), pos_integer(), pos_integer()) -> #{atom() => number()}.
 once(Way, {Node, Pid}, Size, Count) ->
@@ -49,7 +46,7 @@ once(Way, {Node, Pid}, Size, Count) ->
     ok = gen_server:call({bench, Node}, reset, ?PATIENCE),
     Send = fun() -> send(Way, Node, Bytes, Count) end,
     Times = repeat(Send),
-    Receiver = case beside_target(Way) of none -> Pid; _ -> os:getpid() end,
+    Receiver = case is_inward(Way) of true -> Pid; false -> os:getpid() end,
     Result = #{rate := Rate} = bench_load:measure(Receiver, Times * Count, fun() -> _ = [Send() || _ <- lists:seq(1, Times)], #{} end),
     {Idle, _} = bench_load:target("BENCH_FLOODER"),
     Alone = median([small_call(Node) || _ <- lists:seq(1, ?ALONE)]),
