@@ -181,6 +181,9 @@ bool channel_is_busy(const struct channel *channel);
 /* For a process that sends much and can wait (dist/room.h). */
 bool channel_has_room(struct channel *channel, hm_pid sender);
 void channel_want_room(struct channel *channel);
+/* Before a message that is one of many. true: they have become a flood, and what other processes send passes it, until channel_let_go. */
+bool channel_hold_back(struct channel *channel, hm_pid sender, size_t size);
+void channel_let_go(struct channel *channel, hm_pid sender);
 void channel_set_user(struct channel *channel, void *user);
 void *channel_user(const struct channel *channel);
 

@@ -6,7 +6,10 @@
 #include "base/parts.h"
 #include "etf/tags.h"
 
-enum { SCRATCH_KEPT = 4096 };
+enum {
+    SCRATCH_KEPT = 4096,
+    FRONT_BYTES = 64, /* of a frame before its payload, about */
+};
 
 static bool same_pid(hm_pid a, hm_pid b) {
     return a.id == b.id && a.serial == b.serial && a.node == b.node && a.creation == b.creation;
@@ -54,7 +57,7 @@ static int put_hot(struct channel *channel, const struct control *control, size_
     assert(!block_is_in_parts(shared)); /* those are larger than FRAME_PIECE (etf/lend.c) */
     bool header = channel->header_mode, refer = output_refers(shared, payload.size);
     size_t head = header ? FRAME_WHOLE_HEAD : FRAME_PASS_HEAD;
-    uint8_t *at = output_reserve(&channel->output, head + most + 1 + (refer ? OUTPUT_REFERENCE : payload.size));
+    uint8_t *at = output_reserve_for(&channel->output, control->from, head + most + 1 + (refer ? OUTPUT_REFERENCE : payload.size));
     if (!at)
         return HM_ENOMEM;
     size_t size = head + put_control(channel, control, at + head);
@@ -112,7 +115,7 @@ int channel_send(struct channel *channel, const struct control *control, hm_term
         sharing_queued(&channel->sharing, control->from, payload.size, bytes_ahead(channel));
     if (channel->room.is_rationed && small)
         room_take(&channel->room, payload.size);
-    size_t hot = small && !output_has_bulk(&channel->output) ? control_hot_size(control, channel->flags) : 0;
+    size_t hot = small ? control_hot_size(control, channel->flags) : 0;
     int error = hot ? put_hot(channel, control, hot, payload, shared) : put_cold(channel, control, payload, shared);
     if (error)
         return error;
@@ -124,4 +127,18 @@ int channel_send(struct channel *channel, const struct control *control, hm_term
     if (!channel->flush.queued)
         channel_write_later(channel);
     return HM_OK;
+}
+
+bool channel_hold_back(struct channel *channel, hm_pid sender, size_t size) {
+    if (size > FRAME_PIECE || channel->state != CHANNEL_UP || !output_hold_back(&channel->output, sender, FRONT_BYTES + size))
+        return false;
+    sharing_streams(&channel->sharing, sender);
+    return true;
+}
+
+void channel_let_go(struct channel *channel, hm_pid sender) {
+    size_t before = channel->output.wire_bytes;
+    output_let_go(&channel->output, sender);
+    if (channel->output.wire_bytes > before)
+        channel_write_later(channel);
 }

@@ -1,14 +1,8 @@
-#include "dist/output.h"
+#include "dist/output_private.h"
 
-/* Of a pid that stands in a place of 24 bytes the last 4 are nothing. */
-#define HASH_FUNCTION(key, size, hash) ((void)(size), (hash) = hash_pid(key))
-#define HASH_KEYCMP(a, b, size) ((void)(size), !hm_pid_equal(*(const hm_pid *)(a), *(const hm_pid *)(b)))
-#define HASH_NONFATAL_OOM 1
-#define uthash_nonfatal_oom(element) ((element)->lost = true)
 #include <errno.h>
 #include <stdalign.h>
 #include <stdlib.h>
-#include <uthash.h>
 
 #include "base/parts.h"
 #include "dist/frame.h"
@@ -16,7 +10,6 @@
 
 enum {
     CHUNK_FIRST = 4 * 1024 - 64,  /* most turns write a few hundred bytes */
-    CHUNK_USUAL = 64 * 1024 - 64,
     WIRE_LOW = 256 * 1024,        /* below this the bulk lane is asked for more */
     PARTS_MAX = 256,              /* of one system call, */
     BYTES_MAX = 4 * 1024 * 1024,  /* and about so much: the budget is looked at in between */
@@ -32,42 +25,6 @@ struct reference {
 };
 
 _Static_assert(sizeof(struct reference) + alignof(struct reference) <= OUTPUT_REFERENCE, "what a reference takes");
-
-struct chunk {
-    TAILQ_ENTRY(chunk) link;
-    uint8_t *at, *end; /* its own bytes that are not written yet, and what lies among them */
-    size_t capacity;
-    struct reference *first, *last;
-    uint8_t own[];
-};
-
-/* A message of the bulk lane: in fragments (block), or frames that are ready (own bytes) and wait for their
- * sender. */
-struct bulk {
-    STAILQ_ENTRY(bulk) link;
-    struct block *block;
-    size_t from, left; /* of the payload, in the block */
-    size_t piece;      /* is settled when it starts */
-    uint64_t sequence, fragments_left;
-    bool started;
-    size_t held;
-    size_t size; /* of own: the control tuple, or ready frames */
-    uint8_t own[];
-};
-
-struct sender {
-    UT_hash_handle hh;
-    bool lost;
-    TAILQ_ENTRY(sender) link;
-    hm_pid pid;
-    const struct block *last; /* of the last one in the queue */
-    STAILQ_HEAD(, bulk) queue;
-};
-
-static unsigned hash_pid(const void *key) {
-    const hm_pid *pid = key;
-    return (unsigned)((((uint64_t)pid->serial << 32 | pid->id) * 0x9E3779B97F4A7C15u) >> 32);
-}
 
 void output_init(struct output *output, size_t spare) {
     *output = (struct output){.next_sequence = 1, .piece = FRAME_PIECE, .helping = SIZE_MAX, .spare_max = spare / CHUNK_USUAL};
@@ -86,7 +43,7 @@ static void drop_reference(struct output *output, struct chunk *chunk) {
     block_release(reference->block);
 }
 
-static void free_chunk(struct output *output, struct chunk *chunk) {
+void output_free_chunk(struct output *output, struct chunk *chunk) {
     while (chunk->first)
         drop_reference(output, chunk);
     output->held -= chunk->capacity;
@@ -102,57 +59,59 @@ static void free_chunk(struct output *output, struct chunk *chunk) {
     free(chunk);
 }
 
-static struct chunk *take_spare(struct output *output, bool begins, size_t size) {
+static struct chunk *take_spare(struct output *output, size_t capacity) {
     struct chunk *chunk = output->first;
-    if (chunk && begins && size <= CHUNK_FIRST) {
+    if (chunk && capacity == CHUNK_FIRST) {
         output->first = NULL;
         return chunk;
     }
     chunk = TAILQ_FIRST(&output->spare);
-    if (!chunk || size > CHUNK_USUAL)
+    if (!chunk || capacity != CHUNK_USUAL)
         return NULL;
     TAILQ_REMOVE(&output->spare, chunk, link);
     output->spare_count--;
     return chunk;
 }
 
-static struct chunk *new_chunk(struct output *output, size_t size) {
-    bool begins = TAILQ_EMPTY(&output->wire);
-    struct chunk *chunk = take_spare(output, begins, size);
-    if (!chunk) {
-        size_t capacity = begins ? CHUNK_FIRST : CHUNK_USUAL;
-        if (capacity < size)
-            capacity = size <= CHUNK_USUAL ? CHUNK_USUAL : size;
-        chunk = malloc(sizeof *chunk + capacity);
-        if (!chunk)
-            return NULL;
-        chunk->capacity = capacity;
-    }
-    chunk->at = chunk->end = chunk->own;
-    chunk->first = chunk->last = NULL;
-    output->held += chunk->capacity;
+struct chunk *output_new_chunk(struct output *output, size_t capacity) {
+    struct chunk *chunk = take_spare(output, capacity);
+    if (!chunk && !(chunk = malloc(sizeof *chunk + capacity)))
+        return NULL;
+    *chunk = (struct chunk){.at = chunk->own, .end = chunk->own, .capacity = capacity};
+    output->held += capacity;
     return chunk;
 }
 
 uint8_t *output_reserve(struct output *output, size_t size) {
     struct chunk *last = TAILQ_LAST(&output->wire, chunk_queue);
-    if (!last || (size_t)(last->own + last->capacity - last->end) < size) {
-        last = new_chunk(output, size);
+    if (!last || !chunk_has_room(last, size)) {
+        last = output_new_chunk(output, !last && size <= CHUNK_FIRST ? CHUNK_FIRST : size <= CHUNK_USUAL ? CHUNK_USUAL : size);
         if (!last)
             return NULL;
         TAILQ_INSERT_TAIL(&output->wire, last, link);
     }
+    output->open = last;
+    output->open_for = NULL;
     return last->end;
 }
 
+static void count_in(struct output *output, size_t size) {
+    if (output->open_for) {
+        output->open->run_bytes += size;
+        output->bulk_bytes += size;
+    } else {
+        output->wire_bytes += size;
+        output->passed += size;
+    }
+}
+
 void output_commit(struct output *output, size_t size) {
-    struct chunk *last = TAILQ_LAST(&output->wire, chunk_queue);
-    last->end += size;
-    output->wire_bytes += size;
+    output->open->end += size;
+    count_in(output, size);
 }
 
 static void refer_to_piece(struct output *output, struct block *block, struct bytes part, size_t held) {
-    struct chunk *last = TAILQ_LAST(&output->wire, chunk_queue);
+    struct chunk *last = output->open;
     size_t pad = -(uintptr_t)last->end % alignof(struct reference);
     struct reference *reference = (void *)(last->end + pad);
     *reference = (struct reference){NULL, block_hold(block), part, last->end, held};
@@ -162,19 +121,18 @@ static void refer_to_piece(struct output *output, struct block *block, struct by
         last->first = reference;
     last->last = reference;
     last->end = (uint8_t *)(reference + 1);
-    output->wire_bytes += part.size;
+    count_in(output, part.size);
     output->held += held;
 }
 
-/* What that takes of a chunk. */
-static size_t reference_size(const struct block *block, size_t from, size_t size) {
+size_t output_reference_size(const struct block *block, size_t from, size_t size) {
     size_t count = 0;
     for (size_t at = from; at < from + size; count++)
         at += block_piece(block, at).size;
     return count * OUTPUT_REFERENCE;
 }
 
-static void refer(struct output *output, struct block *block, size_t from, size_t size, size_t held) {
+void output_refer_to(struct output *output, struct block *block, size_t from, size_t size, size_t held) {
     while (size > 0) {
         struct bytes piece = block_piece(block, from);
         if (piece.size > size)
@@ -187,8 +145,9 @@ static void refer(struct output *output, struct block *block, size_t from, size_
 }
 
 static size_t newly_held(const struct output *output, const struct block *block) {
-    const struct chunk *last = TAILQ_LAST(&output->wire, chunk_queue);
-    return last->last && last->last->block == block ? 0 : block->size;
+    if (output->open_for)
+        return output_bulk_newly_held(output->open_for, block);
+    return output->open->last && output->open->last->block == block ? 0 : block->size;
 }
 
 void output_refer(struct output *output, struct block *block, struct bytes part) {
@@ -213,7 +172,7 @@ static int put_whole(struct output *output, const struct outgoing *message) {
     size_t front = FRAME_WHOLE_HEAD + message->control.size + 1;
     bool refers = output_refers(message->shared, payload.size);
     size_t from = refers ? (size_t)(payload.at - message->shared->at) : 0;
-    uint8_t *at = output_reserve(output, front + (refers ? reference_size(message->shared, from, payload.size) : payload.size));
+    uint8_t *at = output_reserve_for(output, message->sender, front + (refers ? output_reference_size(message->shared, from, payload.size) : payload.size));
     if (!at)
         return HM_ENOMEM;
     size_t used = put_front(at, output->header_mode, message->control, payload.size);
@@ -223,143 +182,12 @@ static int put_whole(struct output *output, const struct outgoing *message) {
     }
     output_commit(output, used);
     if (refers)
-        refer(output, message->shared, from, payload.size, newly_held(output, message->shared));
+        output_refer_to(output, message->shared, from, payload.size, newly_held(output, message->shared));
     return HM_OK;
-}
-
-static struct sender *find_sender(struct output *output, hm_pid pid) {
-    struct sender *sender;
-    HASH_FIND(hh, output->senders, &pid, sizeof pid, sender);
-    return sender;
-}
-
-static struct sender *new_sender(struct output *output, hm_pid pid) {
-    struct sender *sender = malloc(sizeof *sender);
-    if (!sender)
-        return NULL;
-    *sender = (struct sender){.pid = pid};
-    HASH_ADD(hh, output->senders, pid, sizeof sender->pid, sender);
-    if (sender->lost) {
-        free(sender);
-        return NULL;
-    }
-    STAILQ_INIT(&sender->queue);
-    TAILQ_INSERT_TAIL(&output->bulk, sender, link);
-    return sender;
-}
-
-static void free_sender(struct output *output, struct sender *sender) {
-    HASH_DEL(output->senders, sender);
-    TAILQ_REMOVE(&output->bulk, sender, link);
-    free(sender);
-}
-
-static void free_bulk(struct output *output, struct bulk *bulk) {
-    output->held -= bulk->held;
-    block_release(bulk->block);
-    free(bulk);
-}
-
-/* A small message that must not overtake its sender's large one. */
-static struct bulk *new_ready(const struct output *output, const struct outgoing *message) {
-    size_t front = FRAME_WHOLE_HEAD + message->control.size + 1;
-    struct bulk *bulk = malloc(sizeof *bulk + front + message->payload.size);
-    if (!bulk)
-        return NULL;
-    *bulk = (struct bulk){.size = put_front(bulk->own, output->header_mode, message->control,
-                                            message->payload.size)};
-    if (message->payload.size)
-        memcpy(bulk->own + bulk->size, message->payload.bytes, message->payload.size);
-    bulk->size += message->payload.size;
-    return bulk;
-}
-
-static struct bulk *new_fragmented(struct output *output, const struct outgoing *message) {
-    struct bulk *bulk = malloc(sizeof *bulk + message->control.size);
-    struct bytes payload = bytes_of(message->payload.bytes, message->payload.size);
-    struct block *block = message->shared ? block_hold(message->shared) : block_copy(payload);
-    if (!bulk || !block) {
-        free(bulk);
-        block_release(block);
-        return NULL;
-    }
-    *bulk = (struct bulk){.block = block, .left = payload.size, .size = message->control.size};
-    if (message->shared)
-        bulk->from = (size_t)(payload.at - block->at);
-    bulk->sequence = output->next_sequence++;
-    memcpy(bulk->own, message->control.at, message->control.size);
-    return bulk;
 }
 
 int output_message(struct output *output, const struct outgoing *message) {
-    bool fragmented = output->header_mode && message->payload.size > FRAME_PIECE;
-    struct sender *sender = output_has_bulk(output) ? find_sender(output, message->sender) : NULL;
-    if (!fragmented && !sender)
-        return put_whole(output, message);
-    if (!sender) {
-        sender = new_sender(output, message->sender);
-        if (!sender)
-            return HM_ENOMEM;
-    }
-    struct bulk *bulk = fragmented ? new_fragmented(output, message) : new_ready(output, message);
-    if (!bulk) {
-        if (STAILQ_EMPTY(&sender->queue))
-            free_sender(output, sender);
-        return HM_ENOMEM;
-    }
-    bulk->held = bulk->size + (bulk->block && bulk->block != sender->last ? bulk->block->size : 0);
-    sender->last = bulk->block;
-    STAILQ_INSERT_TAIL(&sender->queue, bulk, link);
-    output->held += bulk->held;
-    output->bulk_bytes += bulk->size + bulk->left;
-    return HM_OK;
-}
-
-/* Moves one frame from the bulk lane to the wire lane. false: no memory, nothing was moved. */
-static bool put_next_bulk(struct output *output) {
-    struct sender *sender = TAILQ_FIRST(&output->bulk);
-    struct bulk *bulk = STAILQ_FIRST(&sender->queue);
-    if (!bulk->started) {
-        bulk->piece = output->piece;
-        bulk->fragments_left = (bulk->left + bulk->piece - 1) / bulk->piece;
-    }
-    size_t front = bulk->started ? 0 : bulk->size;
-    bool is_whole = bulk->block && !bulk->started && (bulk->fragments_left == 1 || bulk->left <= output->whole);
-    size_t piece = is_whole || bulk->left < bulk->piece ? bulk->left : bulk->piece;
-    uint8_t *at = output_reserve(output, FRAME_FIRST_HEAD + front + (bulk->block ? reference_size(bulk->block, bulk->from, piece) : 0));
-    if (!at)
-        return false;
-    size_t used = 0;
-    if (is_whole) {
-        used = frame_whole_head(at, output->header_mode, front + piece);
-    } else if (bulk->block) {
-        used = bulk->started
-                   ? frame_next_head(at, bulk->sequence, bulk->fragments_left, piece)
-                   : frame_first_head(at, bulk->sequence, bulk->fragments_left, front + piece);
-        output->fragments++;
-    }
-    memcpy(at + used, bulk->own, front);
-    output_commit(output, used + front);
-    if (bulk->block)
-        refer(output, bulk->block, bulk->from, piece, piece);
-    output->bulk_bytes -= front + piece;
-    if (output->helping != SIZE_MAX)
-        output->helping -= piece < output->helping ? piece : output->helping;
-    bulk->started = true;
-    bulk->from += piece;
-    bulk->left -= piece;
-    bulk->fragments_left -= bulk->block != NULL;
-    if (bulk->left == 0) {
-        STAILQ_REMOVE_HEAD(&sender->queue, link);
-        free_bulk(output, bulk);
-    }
-    if (STAILQ_EMPTY(&sender->queue)) {
-        free_sender(output, sender);
-    } else {
-        TAILQ_REMOVE(&output->bulk, sender, link);
-        TAILQ_INSERT_TAIL(&output->bulk, sender, link);
-    }
-    return true;
+    return output->header_mode && message->payload.size > FRAME_PIECE ? output_bulk_add(output, message) : put_whole(output, message);
 }
 
 /* ---- writing ---- */
@@ -393,13 +221,15 @@ static size_t take_from(struct output *output, struct chunk *chunk, size_t size)
 
 static void drop_written(struct output *output, size_t written) {
     output->wire_bytes -= written;
+    if (output->wire_bytes == 0)
+        output->fanned_out = 0;
     struct chunk *chunk;
     while ((chunk = TAILQ_FIRST(&output->wire))) {
         written = take_from(output, chunk, written);
         if (chunk->first || chunk->at < chunk->end)
             return;
         TAILQ_REMOVE(&output->wire, chunk, link);
-        free_chunk(output, chunk);
+        output_free_chunk(output, chunk);
     }
 }
 
@@ -426,12 +256,17 @@ static int gather(const struct output *output, struct iovec parts[PARTS_MAX], si
     return count;
 }
 
+/* Also behind a wire lane that others never let run low. */
+static bool is_turn_of_bulk(const struct output *output) {
+    return output_has_bulk(output) && output->helping > 0 && (output->wire_bytes < WIRE_LOW || output->passed >= WIRE_LOW);
+}
+
 enum output_result output_write(struct output *output, struct transport *transport, size_t budget,
                                 size_t *written) {
     *written = 0;
     for (;;) {
-        while (output->wire_bytes < WIRE_LOW && output->helping > 0 && output_has_bulk(output))
-            if (!put_next_bulk(output)) {
+        while (is_turn_of_bulk(output))
+            if (!output_bulk_give(output)) {
                 if (output->wire_bytes == 0)
                     return OUTPUT_MEMORY;
                 break;
@@ -469,19 +304,11 @@ void output_shrink(struct output *output) {
 }
 
 void output_fini(struct output *output) {
-    struct sender *sender;
-    struct bulk *bulk;
-    while ((sender = TAILQ_FIRST(&output->bulk))) {
-        while ((bulk = STAILQ_FIRST(&sender->queue))) {
-            STAILQ_REMOVE_HEAD(&sender->queue, link);
-            free_bulk(output, bulk);
-        }
-        free_sender(output, sender);
-    }
     struct chunk *chunk;
+    output_bulk_fini(output);
     while ((chunk = TAILQ_FIRST(&output->wire))) {
         TAILQ_REMOVE(&output->wire, chunk, link);
-        free_chunk(output, chunk);
+        output_free_chunk(output, chunk);
     }
     output_shrink(output);
     output_init(output, 0);

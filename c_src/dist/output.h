@@ -3,9 +3,9 @@
  *
  * Two lanes. The wire lane is a list of chunks: messages are appended to the last chunk, their payloads copied
  * or, when shared and of OUTPUT_REFER bytes or more, referenced from there; both without an allocation for
- * most. The bulk lane holds messages that go out in fragments, one queue for each sending process; whenever
- * the wire lane is nearly empty, each sender in turn gives one fragment. So a small message waits for at most WIRE_LOW bytes of bulk and a frame, and
- * messages of one sender keep their order: while it has something in the bulk lane, its small messages queue there, too.
+ * most. The bulk lane has a queue for each process that sends a message in fragments, or floods the peer with messages to many; whenever the wire lane is
+ * nearly empty, each sender in turn gives one fragment, or one run of small messages. So a small message waits for at most WIRE_LOW bytes of bulk and a
+ * frame, and messages of one sender keep their order: while it has something in the bulk lane, all its others queue there, too.
  *
  * Chunks instead of one growing buffer: towards a slow peer that would be moved again and again.
  * Owned by one channel, calls nobody back.
@@ -30,9 +30,13 @@ struct output {
     struct chunk_queue wire;
     struct chunk_queue spare; /* empty chunks of the usual size, for the next burst */
     struct chunk *first;      /* or NULL: an empty one of the first size, for the next turn */
+    struct chunk *open;       /* where room was reserved last, */
+    struct sender *open_for;  /* and in whose queue; NULL: in the wire lane */
     struct sender_queue bulk;
     struct sender *senders; /* the same by pid */
     size_t wire_bytes, bulk_bytes;
+    size_t passed;     /* bytes that went to the wire lane since the bulk lane gave something */
+    size_t fanned_out; /* bytes of messages to many, since the wire lane was empty */
     size_t held; /* memory that is kept until it was written: about, and a shared payload once for all messages in a row that have it */
     size_t spare_count, spare_max;
     bool header_mode;
@@ -68,6 +72,16 @@ static inline bool output_has_bulk(const struct output *output) {
  * used. */
 uint8_t *output_reserve(struct output *output, size_t size);
 void output_commit(struct output *output, size_t size);
+/* The same for a frame of this sender: behind what it has in the bulk lane. */
+uint8_t *output_reserve_in_turn(struct output *output, hm_pid from, size_t size);
+static inline uint8_t *output_reserve_for(struct output *output, hm_pid from, size_t size) {
+    return output_has_bulk(output) ? output_reserve_in_turn(output, from, size) : output_reserve(output, size);
+}
+
+/* The sender's next message is one of many, of about this size. true: they are a flood, and from now on others pass them. */
+bool output_hold_back(struct output *output, hm_pid from, size_t size);
+/* Nobody passes the small messages that it has queued by now, unless they stand behind a large one. */
+void output_let_go(struct output *output, hm_pid from);
 
 enum {
     OUTPUT_REFER = 1024, /* copying less costs less than an entry of its own in writev */

@@ -20,6 +20,7 @@
 #include "node/pool.h"
 #include "node/reasons.h"
 #include "node/registry.h"
+#include "node/route.h"
 #include "node/timers.h"
 #include "node/trace.h"
 
@@ -442,6 +443,7 @@ static void end(hm_process *process, hm_term reason, struct block *shared) {
         process->class->ended(process, reason);
     /* What terminate left behind with hm_stop is not the reason any more. */
     registry_remove(process);
+    route_let_go(process);
     end_waiters(process, reason);
     links_on_end(process, reason);
     monitors_on_end(process, reason, shared);

@@ -8,10 +8,24 @@
 #include "node/registry.h"
 #include "node/trace.h"
 
+static void let_go(void *sender, struct peer *peer) {
+    if (peer_is_up(peer))
+        channel_let_go(peer_channel(peer), ((hm_process *)sender)->pid);
+}
+
+void route_let_go(hm_process *sender) {
+    if (!sender || !sender->is_held_back)
+        return;
+    sender->is_held_back = false;
+    peers_each(sender->node, let_go, sender);
+}
+
 /* To one of this node; behind what the sender has sent to many and not all have. What a peer had started sends with that peer's rights,
  * not with ours. */
-static int deliver(struct hm_node *node, hm_pid from, hm_process *process, hm_term message, struct block *shared) {
+static int deliver(struct hm_node *node, hm_pid from, hm_process *process, hm_term message, struct block *shared, bool is_of_many) {
     hm_process *sender = process_lookup(node, from);
+    if (!is_of_many && process != sender)
+        route_let_go(sender);
     if (fanout_waits(sender)) {
         size_t here;
         if (fanout_send(sender, &process->pid, 1, message, shared, &here) == HM_OK)
@@ -31,7 +45,7 @@ hm_term route_give(const struct hm_node *node, const hm_node_name *to, hm_build 
     return to && to != node->name && !node->trace ? build_give_away(build, shared) : build_give(build, shared);
 }
 
-int route_send(struct hm_node *node, hm_pid from, hm_address to, hm_term message, struct block *shared) {
+static int send_one(struct hm_node *node, hm_pid from, hm_address to, hm_term message, struct block *shared, bool is_of_many) {
     const hm_node_name *on = to.name ? (to.node ? to.node : node->name) : to.pid.node;
     if (!on)
         return HM_EINVAL;
@@ -42,7 +56,7 @@ int route_send(struct hm_node *node, hm_pid from, hm_address to, hm_term message
         hm_process *process = name.size ? registry_lookup(node, name) : process_lookup(node, to.pid);
         node->counters.messages_local++;
         if (process)
-            return deliver(node, from, process, message, shared);
+            return deliver(node, from, process, message, shared, is_of_many);
         node->counters.dead_letters++;
         return HM_OK;
     }
@@ -56,10 +70,22 @@ int route_send(struct hm_node *node, hm_pid from, hm_address to, hm_term message
     return error == HM_ENOCONNECTION || error == HM_EFLAGS ? HM_OK : error;
 }
 
+int route_send(struct hm_node *node, hm_pid from, hm_address to, hm_term message, struct block *shared) {
+    return send_one(node, from, to, message, shared, false);
+}
+
+static int send_one_of_many(struct peer *peer, hm_process *sender, const struct control *control, hm_term message, struct block *shared) {
+    struct channel *channel = peer_channel(peer);
+    if (sender && channel && channel_hold_back(channel, sender->pid, message.size))
+        sender->is_held_back = true;
+    return peers_send(peer, control, message, shared);
+}
+
 int route_send_many(struct hm_node *node, hm_pid from, const hm_pid to[], size_t count, hm_term message,
                     struct block *shared) {
     struct control control = {.kind = CONTROL_SEND, .from = from};
     struct peer *peer = NULL;
+    hm_process *sender = process_lookup(node, from);
     int result = HM_OK;
     size_t here = 0;
     bool done_here = deliver_to_many(node, from, to, count, message, shared, &here);
@@ -72,14 +98,14 @@ int route_send_many(struct hm_node *node, hm_pid from, const hm_pid to[], size_t
         if (!to[i].node || to[i].node == node->name) {
             if (done_here && node->trace)
                 node->trace->on_send(node, from, hm_to_pid(to[i]), NULL, message);
-            error = done_here ? HM_OK : route_send(node, from, hm_to_pid(to[i]), message, shared);
+            error = done_here ? HM_OK : send_one(node, from, hm_to_pid(to[i]), message, shared, true);
         } else {
             if (node->trace)
                 node->trace->on_send(node, from, hm_to_pid(to[i]), NULL, message);
             if (!peer || peer_name(peer) != to[i].node)
                 peer = peers_get(node, to[i].node);
             control.to = to[i];
-            error = peer ? peers_send(peer, &control, message, shared) : HM_ENOMEM;
+            error = peer ? send_one_of_many(peer, sender, &control, message, shared) : HM_ENOMEM;
             if (error == HM_ENOCONNECTION || error == HM_EFLAGS)
                 error = HM_OK;
         }
@@ -89,14 +115,21 @@ int route_send_many(struct hm_node *node, hm_pid from, const hm_pid to[], size_t
     return result;
 }
 
+/* What it has sent before comes first. */
+static void settle(struct hm_node *node, hm_pid from) {
+    hm_process *sender = process_lookup(node, from);
+    if (fanout_waits(sender))
+        fanout_settle(node);
+    route_let_go(sender);
+}
+
 int route_send_alias(struct hm_node *node, hm_pid from, const hm_ref *ref, hm_term message, struct block *shared) {
     if (node->trace)
         node->trace->on_send(node, from, (hm_address){0}, ref, message);
     if (ref->node == node->name) {
         struct alias *alias = aliases_lookup(node, ref);
         node->counters.messages_local++;
-        if (fanout_waits(process_lookup(node, from)))
-            fanout_settle(node);
+        settle(node, from);
         if (alias)
             aliases_deliver(alias, message, shared);
         else
@@ -114,8 +147,7 @@ int route_send_alias(struct hm_node *node, hm_pid from, const hm_ref *ref, hm_te
 int route_exit(struct hm_node *node, hm_pid from, hm_pid to, hm_term reason, bool from_link) {
     if (to.node == node->name) {
         hm_process *process = process_lookup(node, to);
-        if (fanout_waits(process_lookup(node, from)))
-            fanout_settle(node);
+        settle(node, from);
         bool kill = !from_link && hm_is_atom(reason, "kill");
         return process ? process_deliver_exit(process, from, reason, kill) : HM_OK;
     }

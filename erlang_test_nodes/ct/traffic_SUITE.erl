@@ -9,7 +9,7 @@
 
 all() -> [around_fragment_sizes, fragments_interleaved, big_echo, big_in, big_out, small_calls_meanwhile, other_peer_meanwhile,
           big_from_two_peers, many_small, large_in_a_row] ++ [idle_memory || target:kind() =:= hermod, gives_memory_back()] ++
-         [calls_beside_a_stream || target:kind() =:= hermod] ++
+         [Case || target:kind() =:= hermod, Case <- [calls_beside_a_stream, a_call_passes_publications]] ++
          [Case || target:kind() =:= hermod, os:getenv("TEST_TLS", "") =:= "",
                   Case <- [who_gets_much_reads_more_at_once, a_chosen_buffer_stays, the_buffer_suits_the_messages, a_buffer_chosen_later_stays,
                            who_sends_much_gathers_its_writes, nobody_gathers_behind_a_proxy]].
@@ -169,6 +169,32 @@ hear_stream(Request, Last) ->
         {stream, Next} -> ?assertEqual(Last + 1, Next), hear_stream(Request, Next);
         Answer -> {reply, _} = gen_server:check_response(Answer, Request), Last
     end.
+
+%% Counted, too. The publisher's own answer does not pass, and each subscriber has its messages in order.
+-spec a_call_passes_publications([tuple()]) -> ok.
+a_call_passes_publications(_) ->
+    T = #{node := N} = target:start(#{args => ["--output-high", "1G"]}),
+    P = target:start_peer(),
+    {Subscribers, Times} = {1000, ?STREAM div 1000},
+    Passed = ?ON(P, begin
+        Heard = counters:new(1, []),
+        Hear = fun() -> [receive Next -> I = Next, counters:add(Heard, 1, 1) end || I <- lists:seq(1, Times)] end,
+        Hearers = [spawn_monitor(Hear) || _ <- lists:seq(1, Subscribers)],
+        [ok = gen_server:call({pubsub, N}, {subscribe, flood, Pid}) || {Pid, _} <- Hearers],
+        [gen_server:cast({pubsub, N}, {publish, flood, I}) || I <- lists:seq(1, Times)],
+        Behind = gen_server:send_request({pubsub, N}, {subscriber_count, flood}),
+        target:wait(fun() -> erpc:call(N, erlang, process_info, [erpc:call(N, erlang, whereis, [pubsub]), message_queue_len]) =:= {message_queue_len, 0} end),
+        here = given:call(N, {echo, here}),
+        Left = ?STREAM - counters:get(Heard, 1),
+        ?assertEqual(timeout, gen_server:wait_response(Behind, 0)),
+        {reply, _} = gen_server:receive_response(Behind, infinity),
+        [receive {'DOWN', Ref, _, _, Why} -> normal = Why end || {_, Ref} <- Hearers],
+        Left
+    end),
+    ct:pal("messages that the call has passed: ~b", [Passed]),
+    ?assert(Passed > ?STREAM div 10),
+    [target:stop(X) || X <- [T, P]],
+    ok.
 
 -spec who_gets_much_reads_more_at_once([tuple()]) -> ok.
 who_gets_much_reads_more_at_once(_) ->

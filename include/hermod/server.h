@@ -150,7 +150,8 @@ static inline hm_address hm_to_name(const char *name, const hm_node_name *node) 
 HM_API int hm_send(hm_process *self, hm_address to, hm_term message);
 /* The same with a pattern as for hm_put_format. */
 HM_API int hm_sendf(hm_process *self, hm_address to, const char *pattern, ...);
-/* One message to many: encoded once, large ones shared. An error is that of the last who could not be sent to; the others have it. */
+/* One message to many: encoded once, large ones shared. An error is that of the last who could not be sent to; the others have it. When much of it
+ * waits for a node, what other processes send there passes it, until this one ends, or sends to another of this node with hm_send, hm_reply and the like. */
 HM_API int hm_send_many(hm_process *self, const hm_pid to[], size_t count, hm_term message);
 /* One message to one or many, as hm_reply_built sends an answer: takes the builder, also when it fails. HM_ENOMEM when it is NULL. */
 HM_API int hm_send_built(hm_process *self, const hm_pid to[], size_t count, hm_build *message);

@@ -335,6 +335,89 @@ static void reports_errors(void **state) {
     /* tear_down frees what is left in both lanes */
 }
 
+/* ---- floods ---- */
+
+enum { FLOOD = 20000, FLOOD_SIZE = 100 };
+
+static char flood_text[2 * FLOOD];
+
+/* Whether the sender was held back. */
+static bool flood(struct fixture *f, hm_pid sender, char mark, int count, size_t size, struct block *shared) {
+    bool is_held_back = false;
+    for (int i = 0; i < count; i++) {
+        is_held_back |= output_hold_back(&f->output, sender, size);
+        put(f, sender, mark, size, shared);
+    }
+    return is_held_back;
+}
+
+static const char *all_written(struct fixture *f) {
+    f->sink.room = SIZE_MAX;
+    assert_int_equal(write_all(f), OUTPUT_EMPTY);
+    assert_int_equal(output_pending(&f->output), 0);
+    describe(f, flood_text);
+    return flood_text;
+}
+
+static void others_pass_a_flood_and_its_sender_does_not(void **state) {
+    struct fixture *f = *state;
+    assert_true(flood(f, f->one, 'a', FLOOD, FLOOD_SIZE, NULL));
+    put(f, f->one, 'b', BIG, NULL);
+    put(f, f->one, 'c', 10, NULL);
+    put(f, f->two, 'd', 10, NULL);
+    const char *text = all_written(f);
+    assert_in_range(strchr(text, 'd') - text, 1, FLOOD / 4);
+    assert_string_equal(text + FLOOD, "aB...!c");
+}
+
+static void nobody_passes_a_few_messages_to_many(void **state) {
+    struct fixture *f = *state;
+    for (int i = 0; i < FLOOD; i++)
+        put(f, f->two, 'a', FLOOD_SIZE, NULL);
+    assert_false(flood(f, f->one, 'b', 2, FLOOD_SIZE, NULL));
+    put(f, f->two, 'c', 10, NULL);
+    assert_string_equal(all_written(f) + FLOOD, "bbc");
+}
+
+static void nobody_passes_a_flood_that_was_let_go(void **state) {
+    struct fixture *f = *state;
+    assert_true(flood(f, f->one, 'a', FLOOD, FLOOD_SIZE, NULL));
+    output_let_go(&f->output, f->one);
+    put(f, f->two, 'b', 10, NULL);
+    assert_string_equal(all_written(f) + FLOOD - 1, "ab");
+}
+
+static void a_flood_is_not_passed_for_ever(void **state) {
+    struct fixture *f = *state;
+    assert_true(flood(f, f->one, 'a', FLOOD / 4, FLOOD_SIZE, NULL));
+    for (int round = 0; round < 10; round++) {
+        for (int i = 0; i < 5; i++)
+            put(f, f->two, 'b', FRAME_PIECE, NULL);
+        f->sink.room = 1;
+        assert_int_equal(write_all(f), OUTPUT_BLOCKED);
+    }
+    assert_false(output_has_bulk(&f->output));
+}
+
+static void a_flood_holds_its_payload_once(void **state) {
+    struct fixture *f = *state;
+    struct block *block = block_copy(bytes_of(f->big, FRAME_PIECE));
+    assert_true(flood(f, f->one, 'a', FLOOD, FRAME_PIECE, block));
+    assert_in_range(f->output.held, FRAME_PIECE, FLOOD * 100);
+    output_fini(&f->output);
+    assert_int_equal(block->references, 1);
+    block_release(block);
+}
+
+/* As when there was no memory for its message. */
+static void who_is_held_back_may_send_nothing(void **state) {
+    struct fixture *f = *state;
+    while (!output_hold_back(&f->output, f->one, FLOOD_SIZE))
+        put(f, f->one, 'a', FLOOD_SIZE, NULL);
+    assert_non_null(strchr(all_written(f), 'a'));
+    assert_false(output_has_bulk(&f->output));
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(writes_a_turn_at_once, set_up, tear_down),
@@ -350,6 +433,12 @@ int main(void) {
         cmocka_unit_test_setup_teardown(does_not_fragment_without_the_flag, set_up, tear_down),
         cmocka_unit_test_setup_teardown(stops_at_its_budget, set_up, tear_down),
         cmocka_unit_test_setup_teardown(reports_errors, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(others_pass_a_flood_and_its_sender_does_not, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(nobody_passes_a_few_messages_to_many, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(nobody_passes_a_flood_that_was_let_go, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_flood_is_not_passed_for_ever, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_flood_holds_its_payload_once, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(who_is_held_back_may_send_nothing, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
