@@ -192,6 +192,9 @@ void *channel_user(const struct channel *channel);
  * HM_EFLAGS when the peer cannot be told (see control_encode). */
 int channel_send(struct channel *channel, const struct control *control, hm_term payload,
                  struct block *shared);
+/* The CONTROL_SEND that was just queued, for the first few of these pids, as far as they are of that node: much cheaper than one by one. For how many;
+ * 0 also when the payload is too large for that, or without memory. */
+size_t channel_repeat(struct channel *channel, const struct control *sent, const hm_pid to[], size_t count, hm_term payload);
 
 /*
  * Gets ready for a BEAM on this machine that gathers its writes (dist/transport_tcp.c). port: from which the connection was dialled, as the BEAM sees it.

@@ -8,7 +8,8 @@
 
 enum {
     SCRATCH_KEPT = 4096,
-    FRONT_BYTES = 64, /* of a frame before its payload, about */
+    REPEAT_BYTES = 4000, /* are reserved at once: so much of a chunk may stay empty */
+    FRONT_BYTES = 64,    /* of a frame before its payload, about */
 };
 
 static bool same_pid(hm_pid a, hm_pid b) {
@@ -53,17 +54,24 @@ static size_t put_control(struct channel *channel, const struct control *control
     return size;
 }
 
-static int put_hot(struct channel *channel, const struct control *control, size_t most, hm_term payload, struct block *shared) {
-    assert(!block_is_in_parts(shared)); /* those are larger than FRAME_PIECE (etf/lend.c) */
-    bool header = channel->header_mode, refer = output_refers(shared, payload.size);
+/* All of a frame that comes before the payload. */
+static size_t put_hot_front(struct channel *channel, const struct control *control, size_t payload_size, uint8_t *at) {
+    bool header = channel->header_mode;
     size_t head = header ? FRAME_WHOLE_HEAD : FRAME_PASS_HEAD;
-    uint8_t *at = output_reserve_for(&channel->output, control->from, head + most + 1 + (refer ? OUTPUT_REFERENCE : payload.size));
-    if (!at)
-        return HM_ENOMEM;
     size_t size = head + put_control(channel, control, at + head);
     if (!header)
         at[size++] = ETF_VERSION;
-    frame_whole_head(at, header, size - head + payload.size);
+    frame_whole_head(at, header, size - head + payload_size);
+    return size;
+}
+
+static int put_hot(struct channel *channel, const struct control *control, size_t most, hm_term payload, struct block *shared) {
+    assert(!block_is_in_parts(shared)); /* those are larger than FRAME_PIECE (etf/lend.c) */
+    bool refer = output_refers(shared, payload.size);
+    uint8_t *at = output_reserve_for(&channel->output, control->from, FRAME_WHOLE_HEAD + most + 1 + (refer ? OUTPUT_REFERENCE : payload.size));
+    if (!at)
+        return HM_ENOMEM;
+    size_t size = put_hot_front(channel, control, payload.size, at);
     if (!refer) {
         memcpy(at + size, payload.bytes, payload.size);
         size += payload.size;
@@ -106,6 +114,17 @@ static size_t bytes_ahead(const struct channel *channel) {
     return output_pending(&channel->output) + (channel->room.is_wanted ? ROOM_BYTES : 0);
 }
 
+static void note_queued(struct channel *channel, size_t size, size_t count) {
+    for (size_t i = 0; i < count; i++)
+        read_size_count(&channel->read_size, size);
+    channel->stats.frames_out += count;
+    coalesce_sent(&channel->coalesce);
+    if (output_pending(&channel->output) > channel->dist->output_high)
+        channel->busy = true;
+    if (!channel->flush.queued)
+        channel_write_later(channel);
+}
+
 int channel_send(struct channel *channel, const struct control *control, hm_term payload,
                  struct block *shared) {
     if (channel->state != CHANNEL_UP)
@@ -117,16 +136,36 @@ int channel_send(struct channel *channel, const struct control *control, hm_term
         room_take(&channel->room, payload.size);
     size_t hot = small ? control_hot_size(control, channel->flags) : 0;
     int error = hot ? put_hot(channel, control, hot, payload, shared) : put_cold(channel, control, payload, shared);
-    if (error)
-        return error;
-    channel->stats.frames_out++;
-    read_size_count(&channel->read_size, payload.size);
-    coalesce_sent(&channel->coalesce);
-    if (output_pending(&channel->output) > channel->dist->output_high)
-        channel->busy = true;
-    if (!channel->flush.queued)
-        channel_write_later(channel);
-    return HM_OK;
+    if (!error)
+        note_queued(channel, payload.size, 1);
+    return error;
+}
+
+/* ---- messages to many ---- */
+
+/* The receiver ends the control tuple, with or without SEND_SENDER. */
+size_t channel_repeat(struct channel *channel, const struct control *sent, const hm_pid to[], size_t count, hm_term payload) {
+    if (!count || to[0].node != sent->to.node || payload.size >= OUTPUT_REFER || channel->state != CHANNEL_UP)
+        return 0;
+    size_t hot = control_hot_size(sent, channel->flags), most = FRAME_WHOLE_HEAD + hot + 1 + payload.size, done = 0;
+    if (count > REPEAT_BYTES / most)
+        count = REPEAT_BYTES / most;
+    uint8_t *first = hot && count ? output_reserve_for(&channel->output, sent->from, count * most) : NULL;
+    if (!first)
+        return 0;
+    size_t front = put_hot_front(channel, sent, payload.size, first), frame = front + payload.size, tuple_end = front - !channel->header_mode;
+    memcpy(first + front, payload.bytes, payload.size);
+    for (uint8_t *at = first; done < count && to[done].node == sent->to.node; done++, at += frame) {
+        if (done)
+            memcpy(at, first, frame);
+        pid_put_numbers(&to[done], at + tuple_end);
+        if (channel->room.is_rationed)
+            room_take(&channel->room, payload.size);
+    }
+    output_commit(&channel->output, done * frame);
+    channel->output.fanned_out += done * frame;
+    note_queued(channel, payload.size, done);
+    return done;
 }
 
 bool channel_hold_back(struct channel *channel, hm_pid sender, size_t size) {

@@ -60,11 +60,9 @@ size_t pid_size(hm_pid pid) {
 size_t pid_encode(hm_pid pid, uint8_t *out) {
     uint8_t *p = out;
     *p++ = ETF_NEW_PID;
-    p = put_node(p, pid.node);
-    set_be32(p, pid.id);
-    set_be32(p + 4, pid.serial);
-    set_be32(p + 8, pid.creation);
-    return (size_t)(p + 12 - out);
+    p = put_node(p, pid.node) + PID_NUMBERS;
+    pid_put_numbers(&pid, p);
+    return (size_t)(p - out);
 }
 
 size_t ref_size(const hm_ref *ref) {

@@ -26,6 +26,13 @@ bool id_node_decode(struct names *names, hm_term term, const hm_node_name **node
  * bytes written. */
 size_t pid_size(hm_pid pid);
 size_t pid_encode(hm_pid pid, uint8_t *out);
+/* Makes the pid that ends there another one of the same node. */
+enum { PID_NUMBERS = 12 };
+static inline void pid_put_numbers(const hm_pid *pid, uint8_t *end) {
+    set_be32(end - PID_NUMBERS, pid->id);
+    set_be32(end - 8, pid->serial);
+    set_be32(end - 4, pid->creation);
+}
 size_t ref_size(const hm_ref *ref);
 size_t ref_encode(const hm_ref *ref, uint8_t *out);
 /* At most 3 bytes more than the text, which is known to be that of an atom. */

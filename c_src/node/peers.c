@@ -347,6 +347,12 @@ int peers_send(struct peer *peer, const struct control *control, hm_term payload
     return keep_pending(peer, control, payload, shared);
 }
 
+size_t peers_repeat(struct peer *peer, const struct control *sent, const hm_pid to[], size_t count, hm_term payload) {
+    size_t done = peer->up ? channel_repeat(peer->up, sent, to, count, payload) : 0;
+    peer->node->counters.messages_out += done;
+    return done;
+}
+
 /* ---- up and down ---- */
 
 /* A hidden node that connects to us is mostly a tool with one question, as a health check every few seconds: that is no news, unless it stays. */

@@ -106,6 +106,8 @@ int route_send_many(struct hm_node *node, hm_pid from, const hm_pid to[], size_t
                 peer = peers_get(node, to[i].node);
             control.to = to[i];
             error = peer ? send_one_of_many(peer, sender, &control, message, shared) : HM_ENOMEM;
+            if (error == HM_OK && !node->trace)
+                i += peers_repeat(peer, &control, to + i + 1, count - i - 1, message);
             if (error == HM_ENOCONNECTION || error == HM_EFLAGS)
                 error = HM_OK;
         }
