@@ -3,7 +3,7 @@
 %% A caller that has one call after the other makes few while it has to wait and many while it has not, so its median leaves out the long waits. One that
 %% calls now and then meets them all. Its calls to a node that does nothing else show what the load does to the callers' own VM.
 -module(bench_bytes).
--export([run/2]).
+-export([run/2, calls_beside/2]).
 
 -define(PATIENCE, 120000).
 -define(CALLERS, 4). % of answers, results and calls
@@ -73,6 +73,16 @@ beside(Send, Node, Pause) ->
     {Us, Times} = timer:tc(fun() -> repeat(Send) end),
     Pid ! stop,
     receive {Pid, P50} -> {P50, Times / Us} end.
+
+%% Small calls now and then while Load runs once. Each counts for as long as it took: what somebody meets who calls at any moment.
+-spec calls_beside(fun(() -> map()), node()) -> map().
+calls_beside(Load, Node) ->
+    Self = self(),
+    Pid = spawn_link(fun() -> Self ! {self(), small_calls(Node, ?NOW_AND_THEN_MS, [])} end),
+    Result = Load(),
+    Pid ! stop,
+    Ms = receive {Pid, Times} -> [erlang:convert_time_unit(Time, native, microsecond) / 1000 || Time <- Times] end,
+    Result#{mean_ms => lists:sum([M * (M + ?NOW_AND_THEN_MS) || M <- Ms]) / lists:sum([M + ?NOW_AND_THEN_MS || M <- Ms]), longest_ms => lists:max(Ms)}.
 
 -spec small_calls(node(), non_neg_integer(), [integer()]) -> [integer()].
 small_calls(Node, Pause, Before) ->

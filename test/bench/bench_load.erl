@@ -123,7 +123,8 @@ figure(pubsub, _, _) ->
     Ten = [Node || {_, Node, _, _} <- Others],
     Remote = lists:sum([rows(io_lib:format("~b bytes to ~b subscribers on ~b other node~s", [Size, Count, length(On), [$s || tl(On) =/= []]]),
                              fun(T) -> publish_to(T, On, Count, Size, Times) end, Hermod, Beam,
-                             [{rate, "deliveries/s", none}, {cpu_us, "us CPU per delivery", {ratio_at_most, 1 / 20}}])
+                             [{rate, "deliveries/s", none}, {cpu_us, "us CPU per delivery", {ratio_at_most, 1 / 20}},
+                              {mean_ms, "ms that a call beside them takes", none}, {longest_ms, "the longest", none}])
                         || {On, Count, Size, Times} <- [{[node()], 1000, 16, 200}, {[node()], 1000, 4096, 50}, {[node()], 1000, 65536, 5},
                                                         {[node()], ?LOCAL, 16, 4}, {Ten, 1000, 16, 200}, {Ten, ?LOCAL, 16, 4}]]),
     [stop_node(Node, Port, Pid) || {_, Node, Port, Pid} <- Others],
@@ -344,16 +345,22 @@ pg_learn(Node, Scope, Members) ->
 
 %% The subscribers are here.
 publish_to({Node, Pid}, On, Count, Size, Times) ->
+    Alone = publish_with(Node, On, Count, Size, Times, fun(Publish) -> measure(Pid, Count * Times, Publish) end),
+    maps:merge(publish_with(Node, On, Count, Size, Times, fun(Publish) -> bench_bytes:calls_beside(Publish, Node) end), Alone).
+
+-spec publish_with(node(), [node()], pos_integer(), pos_integer(), pos_integer(), fun((fun(() -> map())) -> map())) -> map().
+publish_with(Node, On, Count, Size, Times, How) ->
     Payload = binary:copy(<<"x">>, Size),
     Topic = <<"remote">>,
     Pids = lists:append([erpc:call(N, ?MODULE, listeners, [Count div length(On), Size, Times, self()]) || N <- On]),
     To = service(Node),
     [ok = gen_server:cast({To, Node}, {subscribe, Topic, P}) || P <- Pids],
     await(fun() -> Count =:= gen_server:call({To, Node}, {subscriber_count, Topic}, ?PATIENCE) end),
-    #{owners := Owners} = Result = measure(Pid, Count * Times, fun() ->
+    Publish = fun() ->
         [gen_server:cast({To, Node}, {publish, Topic, Payload}) || _ <- lists:seq(1, Times)],
         #{owners => [receive {heard, N, Owner} -> Owner after ?PATIENCE -> exit({lost, N}) end || N <- On]}
-    end),
+    end,
+    #{owners := Owners} = Result = How(Publish),
     [Owner ! stop || Owner <- Owners],
     await(fun() -> 0 =:= gen_server:call({To, Node}, {subscriber_count, Topic}, ?PATIENCE) end),
     Result.
