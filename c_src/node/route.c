@@ -36,9 +36,8 @@ static int deliver(struct hm_node *node, hm_pid from, hm_process *process, hm_te
 }
 
 /* To many, of whom those of this node are served at once (*here of them), or nobody: false. */
-static bool deliver_to_many(struct hm_node *node, hm_pid from, const hm_pid to[], size_t count, hm_term message, struct block *shared, size_t *here) {
-    hm_process *sender = count >= FANOUT_LEAST ? process_lookup(node, from) : NULL;
-    return sender && fanout_send(sender, to, count, message, shared, here) == HM_OK;
+static bool deliver_to_many(hm_process *sender, const hm_pid to[], size_t count, hm_term message, struct block *shared, size_t *here) {
+    return sender && count >= FANOUT_LEAST && fanout_send(sender, to, count, message, shared, here) == HM_OK;
 }
 
 hm_term route_give(const struct hm_node *node, const hm_node_name *to, hm_build *build, struct block **shared) {
@@ -88,7 +87,7 @@ int route_send_many(struct hm_node *node, hm_pid from, const hm_pid to[], size_t
     hm_process *sender = process_lookup(node, from);
     int result = HM_OK;
     size_t here = 0;
-    bool done_here = deliver_to_many(node, from, to, count, message, shared, &here);
+    bool done_here = deliver_to_many(sender, to, count, message, shared, &here);
     if (done_here)
         node->counters.messages_local += here;
     if (done_here && here == count && !node->trace)
@@ -117,8 +116,8 @@ int route_send_many(struct hm_node *node, hm_pid from, const hm_pid to[], size_t
     return result;
 }
 
-/* What it has sent before comes first. */
-static void settle(struct hm_node *node, hm_pid from) {
+/* What it has sent before comes first, here and at peers. */
+static void settle_earlier_sends(struct hm_node *node, hm_pid from) {
     hm_process *sender = process_lookup(node, from);
     if (fanout_waits(sender))
         fanout_settle(node);
@@ -131,7 +130,7 @@ int route_send_alias(struct hm_node *node, hm_pid from, const hm_ref *ref, hm_te
     if (ref->node == node->name) {
         struct alias *alias = aliases_lookup(node, ref);
         node->counters.messages_local++;
-        settle(node, from);
+        settle_earlier_sends(node, from);
         if (alias)
             aliases_deliver(alias, message, shared);
         else
@@ -149,7 +148,7 @@ int route_send_alias(struct hm_node *node, hm_pid from, const hm_ref *ref, hm_te
 int route_exit(struct hm_node *node, hm_pid from, hm_pid to, hm_term reason, bool from_link) {
     if (to.node == node->name) {
         hm_process *process = process_lookup(node, to);
-        settle(node, from);
+        settle_earlier_sends(node, from);
         bool kill = !from_link && hm_is_atom(reason, "kill");
         return process ? process_deliver_exit(process, from, reason, kill) : HM_OK;
     }
