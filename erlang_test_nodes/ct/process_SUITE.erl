@@ -290,7 +290,7 @@ subject_links_ends(C) ->
         %% the other way round: its end is ours
         Sub = given:child(N),
         Pid2 = given:idle(),
-        Ref = monitor(process, Pid2),
+        Ref = given:watch(Pid2),
         ok = given:call(Sub, {link, Pid2}),
         gen_server:cast(Sub, {stop, took_you_along}),
         ?EXPECT({'DOWN', Ref, process, Pid2, took_you_along})
@@ -475,7 +475,7 @@ exit_out(C) ->
         ok = given:call(Sub, {exit, self(), {from, there}}),
         ?EXPECT({'EXIT', Sub, {from, there}}),
         Pid = given:idle(),
-        Ref = monitor(process, Pid),
+        Ref = given:watch(Pid),
         ok = given:call(Sub, {exit, Pid, normal}),
         ok = given:call(Sub, {exit, Pid, gone}),
         ?EXPECT({'DOWN', Ref, process, Pid, gone})
@@ -678,7 +678,7 @@ disconnected(C) ->
         ok = given:call(Sub, {trap_exit, true}),
         MineRef = given:call(Sub, {monitor, Mine}),
         ok = given:call(Sub, {link, Mine}),
-        MineDown = monitor(process, Mine),
+        MineDown = given:watch(Mine),
         link(Sub),
         Ref = monitor(process, Sub),
         true = erlang:disconnect_node(N),

@@ -470,7 +470,7 @@ spawners_that_end(C) ->
         {ok, Watched} = given:call(Server, {spawn_on, node(), callable, wait, [self()], [monitor]}),
         [?EXPECT({waiting, _}) || _ <- [1, 2]],
         {monitored_by, [Server]} = process_info(Watched, monitored_by),
-        Ref = monitor(process, Linked),
+        Ref = given:watch(Linked),
         exit(Server, because),
         ?EXPECT({'DOWN', Ref, process, Linked, because}),
         target:wait(fun() -> {monitored_by, []} =:= process_info(Watched, monitored_by) end),

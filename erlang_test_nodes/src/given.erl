@@ -4,7 +4,7 @@
 -compile({no_auto_import, [nodes/1, nodes/2]}).
 -export([nodes/1, nodes/2, no_nodes/1, parallel/1, target/1, peer/1, peer/2, kind_of/1]).
 -export([call/2, call/3, child/1, child/2, linked_child/1, gone/1, mailbox/0, visible/1, not_connected/1, reporting/1,
-         ended/1, ended/2, idle/0, death/1]).
+         ended/1, ended/2, idle/0, death/1, watch/1, arrived/3]).
 
 %% ---- in the driver
 
@@ -54,6 +54,22 @@ gone(Pid) -> death(Pid), ok.
 death(Pid) ->
     Ref = monitor(process, Pid),
     receive {'DOWN', Ref, process, _, Why} -> Why after 30000 -> error({still_there, Pid}) end.
+
+%% A monitor that is in place, for a process that somebody else is going to end. Even that of a local process needs the wait: a BEAM keeps it back while
+%% its owner runs, also past is_process_alive/1 and sends to other nodes, and the reason is then noproc.
+-spec watch(pid()) -> reference().
+watch(Pid) ->
+    Ref = monitor(process, Pid),
+    arrived(Pid, monitored_by, self()),
+    Ref.
+
+%% Signals of two senders are in no order: waits until the link or monitor of the first has arrived.
+-spec arrived(pid(), links | monitored_by, pid()) -> term().
+arrived(Pid, Item, From) ->
+    target:wait(fun() ->
+        {Item, L} = erpc:call(node(Pid), erlang, process_info, [Pid, Item]),
+        lists:member(From, L)
+    end).
 
 %% A process here that waits to be told how to end: ended(Pid, Reason) ends it.
 idle() -> spawn(fun() -> receive {'end', Reason} -> exit(Reason) end end).
