@@ -30,13 +30,12 @@ static bool b_is_up(struct pair *pair) {
     return pair->b.ups > 0;
 }
 
-int raw_connect(struct pair *pair, uint64_t flags, const void *more, size_t more_size) {
+void raw_greet(struct pair *pair, int fd, uint64_t flags, const void *more, size_t more_size) {
     struct handshake_name name = {false, flags, 7, bytes_of("golden@localhost", 16)};
     struct handshake_challenge challenge;
     struct handshake_reply reply = {.challenge = 1};
     struct writer out;
     uint8_t bytes[256];
-    int fd = pair_raw_peer(pair);
     writer_init(&out, 1 << 20);
     handshake_write_name(&out, &name);
     raw_put(fd, out.at, out.size);
@@ -53,5 +52,10 @@ int raw_connect(struct pair *pair, uint64_t flags, const void *more, size_t more
     raw_take(pair, fd, bytes, 19);
     writer_fini(&out);
     assert_true(pair_until(pair, b_is_up));
+}
+
+int raw_connect(struct pair *pair, uint64_t flags, const void *more, size_t more_size) {
+    int fd = pair_raw_peer(pair);
+    raw_greet(pair, fd, flags, more, more_size);
     return fd;
 }
