@@ -339,11 +339,11 @@ void hm_node_stop(hm_node *node) {
         listener_close(node->listener);
     node->listener = NULL;
     end_processes(node);
-    peers_free(node);
-    dist_close_strangers(&node->dist);
-    if (node->registration)
+    if (node->registration) /* first: who has seen nodedown may start a node of this name */
         registration_close(node->registration);
     node->registration = NULL;
+    peers_free(node);
+    dist_close_strangers(&node->dist);
 }
 
 static void end_names_queries(struct hm_node *node) {

@@ -168,6 +168,10 @@ struct channel *channel_accept(struct dist *dist, int fd);
 /* Ends it without on_down. What was sent before is written as far as the socket takes it now. Idempotent
  * within a turn. */
 void channel_close(struct channel *channel);
+enum { CHANNEL_LEAVE_MS = 500 };
+/* When the node stops: blocks until those that are BEAMs have read all that was sent, CHANNEL_LEAVE_MS at most for all of them together. They are up;
+ * only channel_close may follow. */
+void channels_take_leave(struct channel *const channels[], size_t count);
 
 /* The peer's name: NULL for an accepted channel that has not told it yet. */
 const hm_node_name *channel_peer(const struct channel *channel);

@@ -2,7 +2,7 @@
  * dist/channel_private: what the files of a channel share, and nobody else: channel.c (life, writing),
  * channel_dial.c (from a name to a socket), channel_input.c (from bytes to frames), channel_message.c
  * (from frames to events), channel_send.c (from messages to bytes), channel_lanes.c (pipes beside the socket), channel_pace.c (who sends much
- * gives way), channel_traffic.c (what a BEAM's socket should be like).
+ * gives way), channel_traffic.c (what a BEAM's socket should be like), channel_leave.c (the last words).
  */
 #ifndef HM_DIST_CHANNEL_PRIVATE_H
 #define HM_DIST_CHANNEL_PRIVATE_H

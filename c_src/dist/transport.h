@@ -27,6 +27,8 @@ struct transport_ops {
     ssize_t (*write)(struct transport *transport, const struct iovec *parts, int count);
     /* Only once. */
     void (*close)(struct transport *transport);
+    /* Nothing more is written: the peer reads the end behind what was. Only close may follow. NULL: this transport can't. */
+    void (*finish)(struct transport *transport);
 };
 
 struct transport {

@@ -241,7 +241,7 @@ static void lanes_close(struct transport *transport) {
     *transport = (struct transport){.fd = -1};
 }
 
-static const struct transport_ops lanes_ops = {"lanes", lanes_read, lanes_settle, lanes_write, lanes_close};
+static const struct transport_ops lanes_ops = {"lanes", lanes_read, lanes_settle, lanes_write, lanes_close, NULL};
 
 bool transport_lanes_init(struct transport *transport, int in, int out) {
     struct lanes *lanes = calloc(1, sizeof *lanes);

@@ -73,7 +73,11 @@ static void tcp_close(struct transport *transport) {
     *transport = (struct transport){.fd = -1};
 }
 
-static const struct transport_ops tcp_ops = {"tcp", tcp_read, tcp_settle, tcp_write, tcp_close};
+static void tcp_finish(struct transport *transport) {
+    shutdown(transport->fd, SHUT_WR);
+}
+
+static const struct transport_ops tcp_ops = {"tcp", tcp_read, tcp_settle, tcp_write, tcp_close, tcp_finish};
 
 static ssize_t fetching_read(struct transport *transport, void *bytes, size_t size) {
     ssize_t n = recv(transport->fd, bytes, size, MSG_DONTWAIT);
@@ -88,7 +92,7 @@ static void fetching_settle(struct transport *transport) {
     transport->owed = 0;
 }
 
-static const struct transport_ops fetching_ops = {"tcp", fetching_read, fetching_settle, tcp_write, tcp_close};
+static const struct transport_ops fetching_ops = {"tcp", fetching_read, fetching_settle, tcp_write, tcp_close, tcp_finish};
 
 bool transport_tcp_fetch(struct transport *transport) {
     if (transport->ops != &tcp_ops)

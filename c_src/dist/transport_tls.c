@@ -24,7 +24,7 @@ struct tls_session {
     struct tls *tls;
     SSL *ssl;
     int fd;
-    bool dialled;
+    bool dialled, has_notified;
     bool is_empty, ended; /* the socket, by the last read of it */
     size_t begun;         /* not 0: a record of this size that was not taken whole, and must be given again */
     char problem[256];
@@ -203,11 +203,22 @@ static void tls_settle(struct transport *transport) {
     (void)transport;
 }
 
-static void tls_close(struct transport *transport) {
+static void notify_close(struct transport *transport) {
     struct tls_session *session = transport->tls;
     library.clear_errors();
-    if (!transport->greets)
+    if (!transport->greets && !session->has_notified)
         library.shutdown(session->ssl);
+    session->has_notified = true;
+}
+
+static void tls_finish(struct transport *transport) {
+    notify_close(transport);
+    shutdown(transport->fd, SHUT_WR);
+}
+
+static void tls_close(struct transport *transport) {
+    struct tls_session *session = transport->tls;
+    notify_close(transport);
     library.ssl_free(session->ssl);
     library.clear_errors();
     close(session->fd);
@@ -215,7 +226,7 @@ static void tls_close(struct transport *transport) {
     *transport = (struct transport){.fd = -1};
 }
 
-static const struct transport_ops tls_ops = {"tls", tls_read, tls_settle, tls_write, tls_close};
+static const struct transport_ops tls_ops = {"tls", tls_read, tls_settle, tls_write, tls_close, tls_finish};
 
 /* ---- begin ---- */
 

@@ -620,8 +620,23 @@ const struct channel_events peers_events = {
     .on_room = on_room,
 };
 
+/* Without memory they are closed as they are. */
+static void take_leave(struct hm_node *node) {
+    struct channel **channels = node->peers ? calloc(HASH_COUNT(node->peers), sizeof(struct channel *)) : NULL;
+    struct peer *peer, *next;
+    size_t count = 0;
+    if (!channels)
+        return;
+    HASH_ITER(hh, node->peers, peer, next)
+        if (peer->up)
+            channels[count++] = peer->up;
+    channels_take_leave(channels, count);
+    free(channels);
+}
+
 void peers_free(struct hm_node *node) {
     struct peer *peer, *next;
+    take_leave(node);
     HASH_ITER(hh, node->peers, peer, next) {
         peer->keep = peer->candidate = false;
         if (peer->accepting)

@@ -9,7 +9,7 @@
 
 all() -> [around_fragment_sizes, fragments_interleaved, big_echo, big_in, big_out, small_calls_meanwhile, other_peer_meanwhile,
           big_from_two_peers, many_small, large_in_a_row] ++ [idle_memory || target:kind() =:= hermod, gives_memory_back()] ++
-         [Case || target:kind() =:= hermod, Case <- [calls_beside_a_stream, a_call_passes_publications]] ++
+         [Case || target:kind() =:= hermod, Case <- [calls_beside_a_stream, a_call_passes_publications, last_words_reach_who_sends]] ++
          [Case || target:kind() =:= hermod, os:getenv("TEST_TLS", "") =:= "",
                   Case <- [who_gets_much_reads_more_at_once, a_chosen_buffer_stays, the_buffer_suits_the_messages, a_buffer_chosen_later_stays,
                            who_sends_much_gathers_its_writes, nobody_gathers_behind_a_proxy]].
@@ -320,3 +320,25 @@ resident(OsPid) ->
     {ok, Status} = file:read_file("/proc/" ++ integer_to_list(OsPid) ++ "/status"),
     {match, [KiB]} = re:run(Status, "VmRSS:\\s+(\\d+) kB", [{capture, all_but_first, list}]),
     list_to_integer(KiB).
+
+%% A socket that is just closed loses them 99 times in 100. The node waits only so long, which a starved peer may miss: hence three of five.
+-spec last_words_reach_who_sends([tuple()]) -> ok.
+last_words_reach_who_sends(_) ->
+    P = target:start_peer(),
+    Reasons = [reason_of_stop(P) || _ <- lists:seq(1, 5)],
+    target:stop(P),
+    ?assertMatch([shutdown, shutdown, shutdown | _], lists:reverse(lists:sort(Reasons))).
+
+-spec reason_of_stop(map()) -> term().
+reason_of_stop(P) ->
+    T = #{node := N, ospid := OsPid} = target:start(#{}),
+    Reason = ?ON(P, begin
+        Ref = given:watch(given:child(N)),
+        Sender = spawn(fun Send() -> erlang:send({nobody, N}, x, [noconnect]), Send() end),
+        os:cmd("kill -TERM " ++ integer_to_list(OsPid)),
+        Why = ?EXPECT({'DOWN', Ref, process, _, R}, R),
+        exit(Sender, kill),
+        Why
+    end),
+    0 = target:await_exit(T),
+    Reason.

@@ -144,8 +144,9 @@ typedef void hm_node_ready(void *arg, int error, const char *text);
  * then. */
 HM_API int hm_node_start(hm_node *node, hm_node_ready *ready, void *arg);
 
-/* Ends in order: every process gets the exit reason shutdown and runs its terminate, what they sent is written as far
- * as sockets take it, peers see nodedown at once, epmd forgets the name. Idempotent. Not from inside a handler. */
+/* Ends in order: every process gets the exit reason shutdown and runs its terminate, epmd forgets the name, what was sent is
+ * written, and peers see nodedown behind it. It blocks until BEAMs have read that, half a second at most; other nodes get what their sockets take at
+ * once. Idempotent. Not from inside a handler. */
 HM_API void hm_node_stop(hm_node *node);
 
 /* Stops it when it is not stopped, and frees it. NULL is allowed. Not from inside a handler. */
