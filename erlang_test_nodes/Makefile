@@ -1,5 +1,5 @@
 # Builds what the suites need into OUT (a directory of the caller's, outside of the tree):
-# ebin/ with every BEAM module, and for `hermod start --load' subject.so, the subject in C, and native.so, an application's native code.
+# ebin/ with every BEAM module, and for `hermod start --load' subject.so, the subject in C, and native.so and unruly.so, the native code of applications.
 # Used by ./run.
 OUT ?= $(error say where to build: make OUT=dir)
 ROOT := $(abspath $(dir $(lastword $(MAKEFILE_LIST)))/..)
@@ -9,17 +9,18 @@ CFLAGS ?= -O2 -g
 
 .PHONY: beams subject
 beams: $(OUT)/ebin/.erlang $(OUT)/ebin/.elixir $(OUT)/lib/hermod/ebin/.erlang
-subject: $(OUT)/subject.so $(OUT)/native.so
+subject: $(OUT)/subject.so $(OUT)/native.so $(OUT)/unruly.so
 
 # Those that changed, or all when a header did.
-$(OUT)/ebin/.erlang: $(wildcard $(HERE)/src/*.erl $(HERE)/src/*.hrl $(HERE)/ct/*.erl)
+$(OUT)/ebin/.erlang: $(wildcard $(HERE)/src/*.erl $(HERE)/src/*.hrl $(HERE)/ct/*.erl $(ROOT)/src/native/*.hrl)
 	@mkdir -p $(OUT)/ebin
 	erlc -Werror +nowarn_deprecated_catch +debug_info -I $(HERE)/src -o $(OUT)/ebin $(if $(filter %.hrl,$?),$(filter %.erl,$^),$(filter %.erl,$?))
 	@touch $@
 
 # What an application has of this tree, as its dependency.
-$(OUT)/lib/hermod/ebin/.erlang: $(wildcard $(ROOT)/src/*.erl $(ROOT)/src/*.hrl)
+$(OUT)/lib/hermod/ebin/.erlang: $(wildcard $(ROOT)/src/*.erl $(ROOT)/src/*/*.[eh]rl)
 	@mkdir -p $(@D)
+	rm -f $(@D)/*.beam
 	erlc -Werror +debug_info -o $(@D) $(filter %.erl,$^)
 	@touch $@
 
@@ -36,3 +37,7 @@ $(OUT)/subject.so: $(wildcard $(HERE)/c_src/*.c $(HERE)/c_src/*.h) $(wildcard $(
 $(OUT)/native.so: $(HERE)/c_src/native/native.c $(wildcard $(ROOT)/include/hermod/*.h)
 	@mkdir -p $(OUT)
 	$(CC) -std=gnu11 $(CFLAGS) -Wall -Wextra -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $<
+
+$(OUT)/unruly.so: $(wildcard $(HERE)/c_src/unruly/*.[ch]) $(wildcard $(ROOT)/include/hermod/*.h)
+	@mkdir -p $(OUT)
+	$(CC) -std=gnu11 $(CFLAGS) -Wall -Wextra -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $(filter %.c,$^)

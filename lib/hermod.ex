@@ -34,25 +34,34 @@ defmodule Hermod do
 
       compilers: [:hermod] ++ Mix.compilers()
 
-  The C code runs in programs of its own. When one crashes, the caller gets `{:error, {:signal, :sigsegv}}`,
-  the log names the line, and the next call works. A program has one call at a time, so a timeout
-  ends the work, and so does the end of the calling process.
+  The C code runs in workers: OS processes that the child starts, watches and replaces. When one
+  crashes, the caller gets `{:error, {:signal, :sigsegv}}`, the log names the line, and the next call
+  works. A worker runs one call at a time. `docs/workers.md` says what is promised, and what happens
+  at each limit.
 
   ## Options
 
   Of `use Hermod`, and of a child without a module: `{Hermod, name: MyApp.Native, otp_app: :my_app}`.
+  Times are in milliseconds.
 
-    * `:name` - registered; C functions appear under it in stack traces. The module, with `use Hermod`
-    * `:otp_app` - the application whose `priv/native.so` is loaded
-    * `:load` - another file, or several
-    * `:size` - how many programs, so how many calls at a time. 1
-    * `:servers` - names registered in the program (`HM_SERVER`) that get a local process of the
-      same name, for `GenServer.call/3` and everything else. With these, `:size` is 1
-    * `:max_memory` - resident bytes; a program that has more is replaced after its call. `:infinity`
-    * `:max_silence` - how long, in ms, a handler of a server may block. 10 000
-    * `:start_timeout` - how long, in ms, a program may take to be ready. 5000
-    * `:shutdown` - how long, in ms, it may take to end in order. 5000
-    * `:env`, `:args` - environment of the program, and further options of `hermod start`
+    * `:name` - the registered name of the child. Defaults to the module with `use Hermod`.
+    * `:otp_app` - the application whose `priv/native.so` is loaded.
+    * `:load` - another file to load, or several.
+    * `:module` - the module under which the C functions appear in stack traces. Defaults to `:name`.
+    * `:size` - the number of workers. Defaults to `1`, and has to be `1` with `:servers`.
+    * `:servers` - names of C servers (`HM_SERVER`) that get a local process of the same name.
+    * `:grace` - how long a cancelled call may go on before its worker is killed. Defaults to `1000`.
+    * `:max_silence` - how long a handler of a server may block. Defaults to `10_000`.
+    * `:start_timeout` - how long a worker may take to start. Defaults to `5000`.
+    * `:shutdown` - how long a worker may take to stop gracefully. Defaults to `5000`.
+    * `:max_memory` - resident bytes beyond which a worker is replaced. Defaults to `:infinity`.
+    * `:max_result` - bytes that one result or message may take in the VM. Defaults to 1 GiB, of
+      which 256 MiB may be other than large binaries.
+    * `:max_unread` - bytes of unread messages at which a worker has to wait. Defaults to 128 MiB.
+    * `:max_atoms` - new atoms that the child's workers may create. Defaults to `100_000`.
+    * `:max_processes` - processes that one worker may have in the VM. Defaults to `10_000`.
+    * `:max_lines` - lines of output that are logged in a second. Defaults to `250`.
+    * `:env`, `:args` - environment variables of the workers, and further options of `hermod start`.
 
   ## Telemetry
 
@@ -68,15 +77,16 @@ defmodule Hermod do
   @spec child_spec([:hermod.option()]) :: Supervisor.child_spec()
   defdelegate child_spec(options), to: :hermod
 
-  @doc "Starts the programs; returns when all are ready."
+  @doc "Starts the workers; returns when all are ready."
   @spec start_link([:hermod.option()]) :: {:ok, pid()} | :ignore | {:error, term()}
   defdelegate start_link(options), to: :hermod
 
   @doc """
   Calls a C function of a child.
 
-  What the function raises is raised here. The time, in ms, includes the wait for a free program. When it
-  is over, or the calling process ends, the program that works on the call is ended.
+  Raises what the function raises. The timeout, in milliseconds, includes the wait for a free worker.
+  `{:error, :busy}` means that the call never started. A call that has started is cancelled when the
+  timeout is over, or when the calling process exits.
 
       iex> Hermod.call(MyApp.Text, :vowels, ["hello world"])
       {:ok, 3}
@@ -101,25 +111,20 @@ defmodule Hermod do
   end
 
   @doc """
-  How many calls wait for a free program, and the programs.
+  Returns how many calls wait, and a map for each worker.
 
       iex> Hermod.info(MyApp.Text)
       %{waiting: 0, programs: [%{os_pid: 4711, calls: 3, ready: true, busy: false}]}
   """
-  @spec info(atom()) :: %{
-          waiting: non_neg_integer(),
-          programs: [
-            %{
-              os_pid: non_neg_integer() | :undefined,
-              calls: non_neg_integer(),
-              ready: boolean(),
-              busy: boolean()
-            }
-          ]
-        }
+  @spec info(atom()) :: :hermod.info()
   defdelegate info(name), to: :hermod
 
-  @doc "Replaces the programs of a child by new ones, each after its call."
+  @doc """
+  Replaces the workers of a child.
+
+  An old worker takes calls until its successor is ready, and stays if that fails to start. Returns
+  when the new workers are ready, or after 250 ms if they take longer.
+  """
   @spec restart(atom()) :: :ok
   defdelegate restart(name), to: :hermod
 

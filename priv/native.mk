@@ -5,8 +5,10 @@
 # and rebar.config has {pre_hooks, [{compile, "make -C c_src"}, {clean, "make -C c_src clean"}]}. Before that line, or on make's command line,
 # CFLAGS, CXXFLAGS, LDFLAGS and LDLIBS (-lvips) may be set.
 
-# Where the file really is: Gleam links priv/ into its build folder, and nothing else.
-HERMOD := $(patsubst %/priv/native.mk,%,$(realpath $(lastword $(MAKEFILE_LIST))))
+quote = '$(subst ','\'',$1)'
+# Where the file really is: Gleam links priv/ into its build folder, and nothing else. The shell looks for it, since make splits a path at its spaces.
+HERMOD := $(shell file=$(call quote,$(MAKEFILE_LIST)); \
+	while [ ! -f "$$file" ] && rest=$$(expr "x$$file" : '[^ ]* \(.*\)'); do file=$$rest; done; cd -P "$$(dirname "$$file")/.." && pwd)
 CFLAGS ?= -O2 -g -Wall -Wextra
 CXXFLAGS ?= $(CFLAGS)
 
@@ -14,7 +16,7 @@ NATIVE := ../priv/native.so
 SOURCES := $(wildcard *.c *.cc *.cpp *.cxx)
 HAS_CXX := $(filter-out %.c,$(SOURCES))
 OBJECTS := $(SOURCES:%=.objects/%.o)
-FLAGS = -fPIC -MMD -MP -I$(HERMOD)/include
+FLAGS = -fPIC -MMD -MP -I$(call quote,$(HERMOD)/include)
 
 # Programs have the names of Hermod, which a Mac's linker has to be told; elsewhere the C++ library goes with the code.
 MAC := $(filter Darwin,$(shell uname))

@@ -131,7 +131,6 @@ static void set_dist(struct hm_node *node, const struct hm_options *options) {
     dist->linger_us = options->linger_us;
     if (options->keep_memory)
         keep_init(&dist->keep, dist->alarms, options->keep_memory, KEEP_BUSY > options->keep_memory ? KEEP_BUSY : options->keep_memory, dist->tick_interval_ms);
-    dist->takes_pipes = options->takes_pipes;
 }
 
 static int set_tls(struct hm_node *node, const struct hm_options *options, char *why, size_t capacity) {

@@ -107,9 +107,10 @@ uint64_t platform_resident_bytes(void); /* 0: unknown */
 /* Shows all memory in which this program can have left a pointer, stacks included, in pieces. false: it cannot be read, wholly or at all. Other threads
  * may go on meanwhile. */
 bool platform_each_word(void (*look)(void *arg, const uintptr_t *words, size_t count), void *arg);
-/* Standard input and output of another program of this user, the last word of whose command is this one, when both are pipes; they don't block. That program
- * ends, since it only held them. */
-bool platform_take_pipes(uint32_t program, const char *word, int *in, int *out);
+/* Makes this process the parent of each descendant whose own parent exits. Does nothing where the system can't. */
+void platform_adopt_orphans(void);
+/* Sends SIGKILL to every child of this process. false: none was found that it may kill. */
+bool platform_kill_children(void);
 /* Whether arguments and the environment are UTF-8 to a BEAM that is started as this program was. */
 bool platform_speaks_utf8(void);
 /* When memory runs out, this program ends before others. */

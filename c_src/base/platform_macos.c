@@ -12,11 +12,13 @@
 
 /* ---- libraries ---- */
 
-/* Where Homebrew puts them on ARM and on Intel; the system's own have other numbers. */
+/* Where Homebrew puts them on ARM and on Intel; the system's own have other numbers. Loading the system's libssl or libcrypto without a
+ * number aborts the process, since macOS 10.15. */
 void *platform_library(const char *name, const char *version) {
     static const char *const forms[] = {"lib%s.%s.dylib", "/opt/homebrew/lib/lib%s.%s.dylib", "/usr/local/lib/lib%s.%s.dylib", "/usr/lib/lib%s.dylib"};
     void *library = NULL;
-    for (size_t i = 0; !library && i < sizeof forms / sizeof *forms; i++) {
+    bool is_openssl = strcmp(name, "ssl") == 0 || strcmp(name, "crypto") == 0;
+    for (size_t i = 0; !library && i < sizeof forms / sizeof *forms - is_openssl; i++) {
         char file[128];
         snprintf(file, sizeof file, forms[i], name, version);
         library = dlopen(file, RTLD_NOW | RTLD_LOCAL);
@@ -50,11 +52,10 @@ uint64_t platform_resident_bytes(void) {
     return known ? info.resident_size : 0;
 }
 
-bool platform_take_pipes(uint32_t program, const char *word, int *in, int *out) {
-    (void)program;
-    (void)word;
-    (void)in;
-    (void)out;
+void platform_adopt_orphans(void) {
+}
+
+bool platform_kill_children(void) {
     return false;
 }
 

@@ -1,3 +1,4 @@
+#include <dirent.h>
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -8,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <ucontext.h>
 #include <unistd.h>
 
@@ -50,44 +52,40 @@ uint64_t platform_resident_bytes(void) {
     return resident * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
-/* proc_pid_fd(5): to open one of these opens the pipe again. */
-static int open_pipe_of(uint32_t program, int number, int access) {
-    char path[64];
-    struct stat is;
-    snprintf(path, sizeof path, "/proc/%u/fd/%d", (unsigned)program, number);
-    int fd = open(path, access | O_NONBLOCK | O_CLOEXEC);
-    if (fd >= 0 && fstat(fd, &is) == 0 && S_ISFIFO(is.st_mode))
-        return fd;
-    if (fd >= 0)
-        close(fd);
-    return -1;
+/* ---- its descendants ---- */
+
+void platform_adopt_orphans(void) {
+    prctl(PR_SET_CHILD_SUBREAPER, 1);
 }
 
-/* Its number may belong to another program by now. */
-static bool ends_with_word(uint32_t program, const char *word) {
-    char path[64], words[PATH_MAX + 64];
-    snprintf(path, sizeof path, "/proc/%u/cmdline", (unsigned)program);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t size = fd < 0 ? -1 : read(fd, words, sizeof words);
+/* proc_pid_stat(5): "PID (NAME) STATE PARENT ...", where the name may hold any character. 0: the process is gone. */
+static pid_t parent_of(pid_t process) {
+    char text[256];
+    snprintf(text, sizeof text, "/proc/%d/stat", (int)process);
+    int fd = open(text, O_RDONLY | O_CLOEXEC);
+    ssize_t size = fd < 0 ? 0 : read(fd, text, sizeof text - 1);
     if (fd >= 0)
         close(fd);
-    ssize_t last = size - (ssize_t)strlen(word) - 1; /* each word ends with a 0 */
-    return last > 0 && words[last - 1] == '\0' && memcmp(words + last, word, strlen(word) + 1) == 0;
+    text[size > 0 ? size : 0] = '\0';
+    const char *name_end = strrchr(text, ')');
+    return name_end && strlen(name_end) > 4 ? (pid_t)strtol(name_end + 4, NULL, 10) : 0;
 }
 
-bool platform_take_pipes(uint32_t program, const char *word, int *in, int *out) {
-    if (!ends_with_word(program, word))
+bool platform_kill_children(void) {
+    DIR *processes = opendir("/proc");
+    bool any = false;
+    if (!processes)
         return false;
-    *in = open_pipe_of(program, STDIN_FILENO, O_RDONLY);
-    *out = *in < 0 ? -1 : open_pipe_of(program, STDOUT_FILENO, O_WRONLY);
-    if (*out >= 0 && kill((pid_t)program, SIGKILL) == 0)
-        return true;
-    if (*in >= 0)
-        close(*in);
-    if (*out >= 0)
-        close(*out);
-    return false;
+    for (const struct dirent *entry; (entry = readdir(processes));) {
+        pid_t process = (pid_t)strtol(entry->d_name, NULL, 10);
+        if (process > 0 && parent_of(process) == getpid() && kill(process, SIGKILL) == 0)
+            any = true;
+    }
+    closedir(processes);
+    return any;
 }
+
+/* ---- its memory ---- */
 
 /* /proc/self/mem instead of the memory itself: what goes meanwhile is an error and no signal, and tools that watch over memory are not asked.
  * /proc/self/pagemap says what was never touched: programs reserve terabytes. */

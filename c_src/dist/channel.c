@@ -151,7 +151,7 @@ static void tell_busy(struct channel *channel) {
 static bool is_too_slow(struct channel *channel) {
     struct dist *dist = channel->dist;
     char detail[128];
-    if (!channel->blocked || !dist->output_max || channel->output.held <= dist->output_max)
+    if (!channel->blocked || !dist->output_max || dist->is_worker || channel->output.held <= dist->output_max)
         return false;
     dist->counters.over_output++;
     snprintf(detail, sizeof detail, "it does not read, and more than %zu bytes wait for it (output-max)", dist->output_max);
@@ -177,8 +177,6 @@ static void flush(struct channel *channel) {
         break;
     case OUTPUT_BLOCKED:
         channel->blocked = true;
-        if (channel->transport.lanes)
-            lanes_watch_writes(channel);
         if (!channel->transport.write_waits) /* else the next read lets it go on */
             event_add(&channel->write_event, NULL);
         if (is_too_slow(channel))
@@ -246,7 +244,7 @@ static void arm_tick(struct channel *channel) {
 static void on_tick(struct channel *channel) {
     bool pending = output_pending(&channel->output) > 0;
     channel->stats.ticks_missed += !channel->tick.was_read;
-    switch (tick_fire(&channel->tick, pending, mono_now())) {
+    switch (channel->dist->is_worker ? TICK_NOTHING : tick_fire(&channel->tick, pending, mono_now())) {
     case TICK_DOWN:
         channel_down(channel, DOWN_TICK, "nothing was heard for net_ticktime");
         return;

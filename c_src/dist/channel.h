@@ -144,7 +144,8 @@ struct dist {
     struct keep keep;             /* of malloc's memory */
     uint32_t linger_us;           /* after it answered, it waits so long for the next message without sleeping; 0: not at all */
 
-    bool takes_pipes;             /* a peer on this machine may have small frames go through pipes (channel_lanes.c) */
+    bool is_worker;               /* the only peer is the VM of an application (channel_worker.c) */
+    bool writes_at_once;          /* of a worker: a function runs, and may keep the loop from writing for long */
 
     uint32_t half_open;    /* dist's own counts */
     bool is_waiting;           /* for the next message, without sleeping */

@@ -232,8 +232,6 @@ static __attribute__((noinline)) void tell_loop(struct channel *channel) {
         struct timeval now = {0};
         event_add(&channel->coalesce_timer, &now);
     }
-    if (transport->lanes)
-        lanes_watch_reads(channel);
     if (transport->read_waits)
         event_add(&channel->write_event, NULL);
     if (transport->write_waits) {
@@ -292,10 +290,10 @@ static bool read_socket(struct channel *channel, bool timeout) {
             tick_read(&channel->tick, now);
             channel_note_traffic(channel);
         }
-        if (!channel->transport.lanes)
+        if (!channel->dist->is_worker)
             coalesce_reads(channel, now, taken, timeout);
     }
-    if (channel->transport.wide || channel->transport.lanes)
+    if (channel->transport.wide)
         tell_loop(channel);
     return taken > 0;
 }

@@ -276,7 +276,7 @@ static inline __attribute__((always_inline)) void on_frame(struct channel *chann
     struct frame frame;
     channel->stats.frames_in++;
     if (frame_read(body, channel->header_mode, &frame)) {
-        if (lanes_on_frame(channel, body))
+        if (worker_on_frame(channel, body))
             return;
         channel_down(channel, DOWN_PROTOCOL, "a frame starts with neither of the agreed headers");
         return;

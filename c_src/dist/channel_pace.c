@@ -90,7 +90,7 @@ void pace_end(struct channel *channel) {
 /* ---- room ---- */
 
 static bool has_room(const struct channel *channel) {
-    return !channel->busy && room_is_left(&channel->room, output_pending(&channel->output));
+    return !channel->busy && room_is_left(&channel->room, output_pending(&channel->output)) && worker_has_credit(channel);
 }
 
 bool channel_has_room(struct channel *channel, hm_pid sender) {

@@ -1,7 +1,7 @@
 /*
  * dist/channel_private: what the files of a channel share, and nobody else: channel.c (life, writing),
  * channel_dial.c (from a name to a socket), channel_input.c (from bytes to frames), channel_message.c
- * (from frames to events), channel_send.c (from messages to bytes), channel_lanes.c (pipes beside the socket), channel_pace.c (who sends much
+ * (from frames to events), channel_send.c (from messages to bytes), channel_worker.c (a worker and its VM), channel_pace.c (who sends much
  * gives way), channel_traffic.c (what a BEAM's socket should be like), channel_leave.c (the last words).
  */
 #ifndef HM_DIST_CHANNEL_PRIVATE_H
@@ -102,6 +102,7 @@ struct channel {
     struct sharing sharing;
     struct pacer pacer;
     struct room room;
+    uint64_t credit; /* of a worker: up to which byte of its output the VM has asked for it */
     struct read_size read_size;
     struct platform_unread *unread; /* NULL: there is no need to pace, or no way */
     struct writer scratch; /* control tuples that are not hot, handshake messages */
@@ -153,11 +154,11 @@ void pace_end(struct channel *channel);
 /* channel_traffic.c */
 void channel_note_traffic(struct channel *channel); /* after a read or write; may tell on_traffic */
 
-/* channel_lanes.c */
-/* A frame that is none of the protocol. false: nor is it about lanes. */
-__attribute__((cold)) bool lanes_on_frame(struct channel *channel, struct bytes body);
-/* The loop watches what the transport waits for. */
-void lanes_watch_reads(struct channel *channel);
-void lanes_watch_writes(struct channel *channel);
+/* channel_worker.c */
+/* Handles a frame that is not of the distribution protocol. false: it is no credit from a worker's VM either. */
+__attribute__((cold)) bool worker_on_frame(struct channel *channel, struct bytes body);
+bool worker_has_credit(const struct channel *channel);
+/* Blocks the thread while too much of what a worker has sent is unwritten. Calls nobody back. */
+void worker_wait_for_vm(struct channel *channel);
 
 #endif

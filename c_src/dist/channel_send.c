@@ -123,6 +123,8 @@ static void note_queued(struct channel *channel, size_t size, size_t count) {
         channel->busy = true;
     if (!channel->flush.queued)
         channel_write_later(channel);
+    if (channel->dist->is_worker)
+        worker_wait_for_vm(channel);
 }
 
 int channel_send(struct channel *channel, const struct control *control, hm_term payload,

@@ -1,7 +1,7 @@
 /*
  * dist/transport: how bytes go to a peer and come from it. A channel knows its transport through this alone.
  *
- * There are three kinds: tcp, which serves every connected stream socket (tests use a socketpair), tls over one, and lanes, which are pipes beside one.
+ * There are two kinds: tcp, which serves every connected stream socket (tests use a socketpair), and tls over one.
  * A new one is a file that fills struct transport_ops, and a line where channels are made. All calls are non-blocking.
  *
  * Not libevent's bufferevents: those of 2.1 read 4096 bytes at a time and ask FIONREAD before each, which costs twice the CPU for a message.
@@ -33,7 +33,7 @@ struct transport_ops {
 
 struct transport {
     const struct transport_ops *ops; /* NULL: not there */
-    int fd;                          /* for the loop to watch; after a read of lanes it may be another one */
+    int fd;                          /* for the loop to watch */
     bool wide;                       /* messages of the handshake have 4 bytes of length, as frames have, and not 2 */
     bool is_near;                    /* the peer is on this machine, by the same address or loopback */
     bool is_plain_tcp;               /* neither TLS nor a Unix socket */
@@ -42,8 +42,6 @@ struct transport {
     bool read_waits, write_waits;    /* it would block until something is written (read) */
     const char *problem;             /* why it failed, a sentence about the peer; NULL: errno says it. Lent until close */
     struct tls_session *tls;
-    struct lanes *lanes;
-    int write_fd; /* of lanes: what the last write has to wait for */
     /* Of tcp. */
     size_t owed;          /* bytes that were read and are in the socket still, or, when it fetches, not acknowledged */
     unsigned char talks;  /* so many small reads in a row were answered at once */
@@ -65,9 +63,5 @@ struct tls;
 /* The same, and speaks TLS over it: as client with the node on this host, or as server (NULL). Borrows tls until close. false without memory; the
  * socket is the caller's then. */
 bool transport_tls_init(struct transport *transport, int fd, struct tls *tls, const char *host);
-
-/* Goes on with what began as tcp: small frames through these pipes, which it takes, large ones through the socket as before. They do not block, and SIGPIPE
- * is ignored. What is written begins with a frame, and the 4 bytes of its length are in one part. false without memory; nothing is taken then. */
-bool transport_lanes_init(struct transport *transport, int in, int out);
 
 #endif

@@ -40,6 +40,7 @@ HM_API void hm_build_reset(hm_build *build) {
     build->missing = 1;
     build->checked = 0;
     build->has_keys = false;
+    build->problem = NULL;
 }
 
 /* To those who read it nothing has changed. */
@@ -63,6 +64,18 @@ HM_API int hm_build_error(const hm_build *build) {
     if (build->out.error)
         return build->out.error;
     return build->out.size && (build->missing != 0 || has_key_twice(build)) ? HM_EINVAL : build->out.error;
+}
+
+const char *build_problem(const hm_build *build) {
+    if (build->out.error)
+        return build->problem ? build->problem : "it has a value that is not valid, such as NULL, an empty term or a wrong pattern";
+    return build->missing ? "it has more or fewer terms than were announced; a list ends with hm_put_nil" : "it has a map with the same key twice";
+}
+
+static void fail_with_problem(hm_build *build, const char *problem) {
+    if (!build->out.error)
+        build->problem = problem;
+    build_fail(build, HM_EINVAL);
 }
 
 HM_API hm_term hm_build_term(const hm_build *build) {
@@ -170,7 +183,7 @@ HM_API void hm_put_uint64(hm_build *build, uint64_t value) {
 HM_API void hm_put_double(hm_build *build, double value) {
     int used = 0;
     if (!isfinite(value)) { /* some builds of ei would write them */
-        build_fail(build, HM_EINVAL);
+        fail_with_problem(build, "it has a float that is not finite (NaN or infinity)");
         return;
     }
     char *room = reserve(build, NUMBER_BYTES);
@@ -259,7 +272,7 @@ void build_charlist(hm_build *build, const char *text, size_t size_bytes) {
     for (const uint8_t *p = at; p < end; length++) {
         unsigned size = utf8_next(p, end, &character);
         if (!size) {
-            build_fail(build, HM_EINVAL);
+            fail_with_problem(build, "it has a charlist that is not UTF-8");
             return;
         }
         if (character > largest)
@@ -312,7 +325,7 @@ HM_API void hm_put_atom_n(hm_build *build, const char *text, size_t size) {
     size_t characters;
     if (!text || size >= HM_ATOM_BYTES || !utf8_valid((const uint8_t *)text, size, &characters) ||
         characters > ETF_ATOM_CHARACTERS) {
-        build_fail(build, HM_EINVAL);
+        fail_with_problem(build, "it has an atom that is not UTF-8, or is longer than 255 characters");
         return;
     }
     uint8_t *room = writer_reserve(&build->out, 3 + size);

@@ -36,6 +36,8 @@ void build_wrap(hm_build *build, const hm_term first[], uint8_t count);
 
 /* What sticks, without asking whether the term is complete. */
 int build_sticky_error(const hm_build *build);
+/* Says what is wrong with a term for which hm_build_error is HM_EINVAL. Returns a static string. */
+const char *build_problem(const hm_build *build);
 /* Makes the error stick, unless there is one. */
 void build_fail(hm_build *build, int error);
 

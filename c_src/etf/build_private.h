@@ -31,6 +31,7 @@ struct hm_build {
     bool has_keys;  /* of a map that was written here, and not copied */
     size_t checked; /* at this size they were different */
     struct loans loans;
+    const char *problem; /* why it failed with HM_EINVAL, where that is known */
 };
 
 /* What was written as an own copy of all, also of what was lent. false: no memory, which sticks. */

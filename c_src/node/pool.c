@@ -15,6 +15,7 @@
 #include "base/platform.h"
 #include "etf/pattern.h"
 #include "node/monitors.h"
+#include "node/worker.h"
 
 enum { POOL_THREADS = 4 };
 
@@ -31,6 +32,7 @@ struct pool_job {
     void (*work)(void *arg);
     enum hm_verdict (*done)(hm_process *self, void *arg);
     void *arg;
+    uint64_t call_id;    /* of its owner */
     char *wrong_pattern; /* which work used; of malloc, or NULL */
 };
 
@@ -52,7 +54,7 @@ struct pool {
 static _Thread_local struct pool_job *current;
 
 bool hm_work_is_wanted(void) {
-    return !current || !atomic_load_explicit(&current->unwanted, memory_order_relaxed);
+    return !worker_is_cancelled() && (!current || !atomic_load_explicit(&current->unwanted, memory_order_relaxed));
 }
 
 /* After an overflow a program's handler for SIGSEGV needs another stack: this one lies where the thread's begins. */
@@ -72,6 +74,7 @@ static void *serve(void *arg) {
         STAILQ_REMOVE_HEAD(&pool->waiting, link);
         pthread_mutex_unlock(&pool->lock);
         current = job;
+        worker_set_call(pool->node, job->call_id);
         pattern_trouble.is_asked = true;
         job->work(job->arg);
         job->wrong_pattern = pattern_trouble.any ? strdup(pattern_trouble.text) : NULL;
@@ -222,15 +225,18 @@ static struct pool *pool_new(struct hm_node *node) {
     return pool;
 }
 
-/* One more thread when work waits and there may be more; signals stay with the loop's thread, but for those that a thread brings upon itself. */
+/* One more thread when work waits and there may be more; signals stay with the loop's thread, but for those that a thread brings upon itself.
+ * A worker's threads block none, because the programs that their work starts would inherit that. */
 static void add_thread(struct pool *pool) {
-    static const int own[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT};
+    static const int own[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP, SIGSYS};
     sigset_t all, old;
     if (pool->threads == POOL_THREADS)
         return;
     sigfillset(&all);
     for (size_t i = 0; i < sizeof own / sizeof *own; i++)
         sigdelset(&all, own[i]);
+    if (pool->node->dist.is_worker)
+        sigemptyset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &old);
     if (pthread_create(&pool->thread[pool->threads], NULL, serve, pool) == 0)
         pool->threads++;
@@ -246,7 +252,7 @@ int pool_work(hm_process *self, const struct pool_caller *caller, void (*work)(v
     struct pool_job *job = malloc(sizeof *job);
     if (!job)
         return HM_ENOMEM;
-    *job = (struct pool_job){.owner = self, .work = work, .done = done, .arg = arg};
+    *job = (struct pool_job){.owner = self, .work = work, .done = done, .arg = arg, .call_id = self->call_id};
     atomic_init(&job->unwanted, self->given_up);
     LIST_INSERT_HEAD(&self->jobs, job, of_owner);
     add_thread(pool);

@@ -23,6 +23,7 @@
 #include "node/route.h"
 #include "node/timers.h"
 #include "node/trace.h"
+#include "node/worker.h"
 
 _Static_assert(offsetof(hm_process, mailbox.count) / CACHE_LINE == (offsetof(hm_process, data) - 1) / CACHE_LINE,
                "what every message looks at is on one cache line");
@@ -319,7 +320,11 @@ static void run_process(struct turn_task *task) {
     uint64_t before = process->handled;
     struct pace pace = pace_begin();
     pattern_trouble.is_asked = true;
+    if (process->call_id)
+        worker_enter_call(process);
     bool lives = run_for_a_slice(process, &pace);
+    if (process->call_id)
+        worker_leave_call(process);
     pattern_trouble.is_asked = pattern_trouble.any = false;
     uint64_t handled = process->handled - before; /* its memory stays until the end of the turn */
     node->counters.reductions += handled;

@@ -72,6 +72,7 @@ struct hm_process {
     LIST_HEAD(, timer) timers;
     LIST_HEAD(, pool_job) jobs;      /* hm_work that is not done */
     struct node_watch *node_watch;
+    uint64_t call_id; /* of the VM's call that it runs in a worker (worker.h), or 0 */
     uint32_t drops;   /* messages that did not fit into the mailbox */
     uint32_t fanouts; /* what it sent to many and not all have: fanout.c */
     uint32_t deferred_count;

@@ -6,6 +6,7 @@
 #include "dist/left_out.h"
 #include "node/links.h"
 #include "node/monitors.h"
+#include "node/worker.h"
 
 struct options {
     bool link, monitor;
@@ -36,7 +37,7 @@ static bool read_options(hm_term term, struct options *options) {
                  (hm_tuple_elements(option, 2, parts) && hm_is_atom(parts[0], "monitor")))
             options->monitor = true;
         else if (hm_tuple_elements(option, 2, parts) && hm_is_atom(parts[0], "reply") && hm_is_atom(parts[1], "error_only"))
-            options->is_quiet = true; /* a BEAM keeps this option to itself (erlang:spawn_request/5); src/hermod.erl sends it, to have one frame less */
+            options->is_quiet = true; /* a BEAM keeps this option to itself (erlang:spawn_request/5); hermod_link.erl sends it, to have one frame less */
         else if (!is_tuning(option))
             return false;
     }
@@ -101,6 +102,7 @@ void spawn_on_request(struct hm_node *node, struct peer *peer, const struct cont
     hm_process *process = process_lookup(node, pid);
     hm_build *build = hm_build_new();
     if (process && build) {
+        process->call_id = worker_call_id(node, &control->ref);
         hm_put_pid(build, pid);
         if (!options.is_quiet)
             reply(peer, control, (options.link ? 1u : 0u) | (options.monitor ? 2u : 0u), hm_build_term(build));

@@ -8,7 +8,7 @@
 all() ->
     case target:kind() of
         hermod -> [ready_line, takes_nothing_meant_for_a_daemon, needs_a_cookie, refuses_other_cookies, stops_when_told, is_killed_when_told, is_killed_when_it_was_told_to_stop_and_hangs,
-                   ends_with_its_input, ends_with_its_parent, ends_while_it_starts, holds_pipes_as_long_as_its_parent, functions,
+                   ends_with_its_input, ends_with_its_parent, ends_while_it_starts, functions,
                    servers_come_back, says_which_name_is_taken,
                    says_where_it_fell];
         beam -> []
@@ -174,14 +174,6 @@ ends_while_it_starts(_) ->
     gone(OsPid).
 
 %% ---- its native code
-
-%% The program beside a child whose pipes nobody has taken.
-holds_pipes_as_long_as_its_parent(_) ->
-    Port = open_port({spawn_executable, target:hermod()}, [{args, ["--hold-pipes"]}, {packet, 4}, binary]),
-    {os_pid, OsPid} = erlang:port_info(Port, os_pid),
-    ?EXPECT({Port, {data, <<>>}}),
-    port_close(Port),
-    gone(OsPid).
 
 functions(_) ->
     C = start(),

@@ -13,12 +13,7 @@ all() ->
     end.
 
 init_per_suite(Config) ->
-    Application = filename:join([filename:dirname(filename:dirname(code:which(target))), "lib", "hermod"]),
-    Priv = filename:join(Application, "priv"),
-    ok = filelib:ensure_dir(filename:join(Priv, "x")),
-    _ = file:delete(filename:join(Priv, "hermod")),
-    ok = file:make_symlink(target:hermod(), filename:join(Priv, "hermod")),
-    true = code:add_patha(filename:join(Application, "ebin")),
+    unruly:load_application(),
     Config.
 end_per_suite(_) -> ok.
 

@@ -113,8 +113,7 @@ struct hm_options {
                          * waits for each answer the time to be woken; not while others need the processor. 0: not at all */
     size_t keep_memory; /* for a program that is nothing but its node: malloc keeps so many bytes of what was freed, 64 MiB while large messages come and
                          * go, and returns the rest to the system; 0: malloc is left alone */
-    bool takes_pipes;   /* a peer on this machine that knows the cookie may name another program of this user, whose pipes then carry small messages; that
-                         * program ends. Linux only, others go on with the socket */
+    bool takes_pipes;   /* has no effect */
 };
 
 #ifdef __cplusplus

@@ -1,5 +1,5 @@
 /*
- * Native code of an application: the functions and servers of one shared object, in a table. The application runs it as `hermod start --child`.
+ * Native code of an application: the functions and servers of one shared object, in a table. The application runs it in workers (docs/workers.md).
  *
  *     static enum hm_outcome add(struct hm_function_call *call) {
  *         int64_t a, b;

@@ -146,7 +146,10 @@ static inline hm_address hm_to_name(const char *name, const hm_node_name *node) 
 
 /* Sending never blocks and, as on the BEAM, says nothing about arrival: a message to nobody is lost, and the answer is HM_OK. A node that is not
  * connected is dialled first. Messages of one process to another arrive in order. Everything is borrowed until the function returns. HM_ENOMEM,
- * HM_ELIMIT (too much waits for a connection that is being made), HM_EINVAL (no pid, or a message of size 0: that of a failed builder). */
+ * HM_ELIMIT (too much waits for a connection that is being made), HM_EINVAL (no pid, or a message of size 0: that of a failed builder).
+ *
+ * In a worker of an application (native.h), sending can block. A function waits until its message is on its way to the VM. A server waits when twice
+ * output_high is unwritten, which it avoids by asking hm_has_room. */
 HM_API int hm_send(hm_process *self, hm_address to, hm_term message);
 /* The same with a pattern as for hm_put_format. */
 HM_API int hm_sendf(hm_process *self, hm_address to, const char *pattern, ...);
@@ -247,7 +250,8 @@ HM_API int hm_work_for(hm_process *self, const hm_from *from, void (*work)(void 
  * For work: does anybody still wait for it? false from the moment on at which the process that asked for it ended, hm_work_cancel was called, the caller
  * of hm_work_for was gone, or, for a function that another node called (function.h), whoever called it. Costs next to nothing: ask in each round of a
  * loop, and return when it is false. Nothing else changes: work is called also when nobody wants it before it begins, and done after it, as always.
- * On threads that work started itself, and outside of work, it is true.
+ * In a worker of an application (native.h) every function may ask, also one that is not on_pool: false means that its caller has timed out or exited.
+ * Elsewhere, and on threads that work started itself, it is true.
  */
 HM_API bool hm_work_is_wanted(void);
 /* Nobody wants the work of this process that has this arg any more. false: there is none; it is done, or never was. */

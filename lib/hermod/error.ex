@@ -1,6 +1,6 @@
 defmodule Hermod.Error do
   @moduledoc """
-  Raised by `Hermod.call!/4` when the program that ran a function gave no answer.
+  Raised by `Hermod.call!/4` when the worker that ran a function gave no answer.
 
   `reason` is what `Hermod.call/4` has in `{:error, reason}`.
   """
@@ -19,14 +19,15 @@ defmodule Hermod.Error do
   end
 
   defp explain({:signal, signal}) when is_atom(signal),
-    do: "the native program ended with #{signal |> Atom.to_string() |> String.upcase()}"
+    do: "the worker ended with #{signal |> Atom.to_string() |> String.upcase()}"
 
-  defp explain({:signal, number}), do: "the native program ended with signal #{number}"
-  defp explain({:exit_status, status}), do: "the native program ended with status #{status}"
-  defp explain(:disconnected), do: "the connection to the native program was lost"
-  defp explain(:timeout), do: "no answer in time, so the native program was ended"
-  defp explain(:busy), do: "no native program was free in time"
+  defp explain({:signal, number}), do: "the worker ended with signal #{number}"
+  defp explain({:exit_status, status}), do: "the worker ended with status #{status}"
+  defp explain(:disconnected), do: "the connection to the worker was lost"
+  defp explain(:protocol_error), do: "the worker sent malformed data, and was killed"
+  defp explain(:timeout), do: "no answer in time, so the call was cancelled"
+  defp explain(:busy), do: "no worker was free in time, so the call did not start"
   defp explain(:stopped), do: "the child was stopped during the call"
   defp explain(:not_started), do: "it is not started: is it in the children of a supervisor?"
-  defp explain(:unsupported), do: "there is no native program for this operating system"
+  defp explain(:unsupported), do: "Hermod has no program for this operating system"
 end

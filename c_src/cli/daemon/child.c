@@ -5,6 +5,7 @@
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +17,8 @@
 #include "base/platform.h"
 #include "cli/daemon/child_fall.h"
 #include "cli/program/complain.h"
+#include "cli/watchdog/watchdog.h"
+#include "node/worker.h"
 #include "services/services.h"
 
 enum { GRACE_MS = 2000 };
@@ -48,35 +51,54 @@ int child_settings(struct settings *settings, char *why, size_t capacity) {
 
 /* ---- the parent ---- */
 
-enum order { ORDER_NONE, ORDER_STOP, ORDER_KILL, ORDER_GONE };
+/* A process has one parent, and the thread that reads its orders runs until the end. */
+static struct {
+    int fd;
+    bool is_watchdog;
+    _Atomic uint64_t cancelled_call;
+} parent;
 
-/* What the parent says next. */
-static enum order next_order(int fd) {
-    struct pollfd input = {.fd = fd, .events = POLLIN};
-    char byte;
-    if (poll(&input, 1, -1) <= 0)
-        return ORDER_NONE;
-    ssize_t got = read(fd, &byte, 1);
-    if (got < 0 && (errno == EINTR || errno == EAGAIN))
-        return ORDER_NONE;
-    return got <= 0 ? ORDER_GONE : byte == 'q' ? ORDER_STOP : byte == 'k' ? ORDER_KILL : ORDER_NONE;
+enum { ORDER_GONE = -1 };
+
+/* The next byte from the parent, or ORDER_GONE. */
+static int next_order(void) {
+    for (;;) {
+        struct pollfd input = {.fd = parent.fd, .events = POLLIN};
+        unsigned char byte;
+        poll(&input, 1, -1);
+        ssize_t got = read(parent.fd, &byte, 1);
+        if (got >= 0 || (errno != EINTR && errno != EAGAIN))
+            return got > 0 ? byte : ORDER_GONE;
+    }
+}
+
+/* Once: a second SIGTERM would end the program at once. */
+static void stop_gracefully(bool *is_stopping) {
+    if (!*is_stopping)
+        kill(getpid(), SIGTERM);
+    *is_stopping = true;
 }
 
 /* A thread of its own: the event loop is deaf while a handler runs, and some never return. How long a stop may take is up to the parent, as long as
  * there is one. */
 static void *obey(void *arg) {
-    const int *input = arg;
-    bool is_told = false;
-    enum order order;
-    do {
-        order = next_order(*input);
-        if (!is_told && (order == ORDER_STOP || order == ORDER_GONE)) {
-            is_told = true;
-            kill(getpid(), SIGTERM); /* once: a second one would end it at once */
-        }
-    } while (order == ORDER_NONE || order == ORDER_STOP);
-    if (order == ORDER_GONE)
+    bool is_stopping = false;
+    uint64_t number = 0;
+    int order;
+    (void)arg;
+    while ((order = next_order()) != ORDER_GONE && order != 'k') {
+        if (order == 'q')
+            stop_gracefully(&is_stopping);
+        if (order == 'c')
+            atomic_store(&parent.cancelled_call, number);
+        number = order >= '0' && order <= '9' ? 10 * number + (uint64_t)(order - '0') : 0;
+    }
+    if (parent.is_watchdog) /* it was killed, so nobody else ends the process group */
+        kill(-getpid(), SIGKILL);
+    if (order == ORDER_GONE) {
+        stop_gracefully(&is_stopping);
         usleep(GRACE_MS * 1000);
+    }
     kill(getpid(), SIGKILL);
     return NULL;
 }
@@ -92,33 +114,89 @@ static int take_input(void) {
     return taken >= 0 ? taken : STDIN_FILENO;
 }
 
-int child_hold_pipes(void) {
-    static const char empty_frame[4];
-    struct pollfd input = {.fd = STDIN_FILENO}; /* nothing but its end */
-    if (write(STDOUT_FILENO, empty_frame, sizeof empty_frame) != sizeof empty_frame)
-        return EXIT_FAILED;
-    while (poll(&input, 1, -1) < 0 && errno == EINTR)
-        ;
-    return EXIT_FINE;
+/* ---- signals ---- */
+
+static void on_ignored_signal(int number) {
+    (void)number;
 }
 
-int child_begin(void) {
-    static int input; /* for the thread, until the end */
+/* With a handler, since exec resets handlers and keeps SIG_IGN. SIGINT is Ctrl-C in the terminal of the parent. */
+static void ignore_signals(void) {
+    static const int numbers[] = {SIGINT, SIGPIPE, SIGXFSZ};
+    struct sigaction action = {.sa_handler = on_ignored_signal, .sa_flags = SA_RESTART};
+    sigemptyset(&action.sa_mask);
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
+        sigaction(numbers[i], &action, NULL);
+}
+
+/* In a copy that native code has forked, libevent's handler would stop the node instead of the copy. */
+static void restore_signals(void) {
+    static const int numbers[] = {SIGINT, SIGPIPE, SIGXFSZ, SIGTERM, SIGHUP};
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
+        signal(numbers[i], SIG_DFL);
+    child_fall_forget();
+}
+
+/* A signal that is sent to the copy right after fork waits until it has its default handlers. */
+static _Thread_local sigset_t mask_before_fork;
+
+static void before_fork(void) {
+    sigset_t all;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &mask_before_fork);
+}
+
+static void after_fork(void) {
+    pthread_sigmask(SIG_SETMASK, &mask_before_fork, NULL);
+}
+
+static void after_fork_in_copy(void) {
+    restore_signals();
+    after_fork();
+}
+
+/* ---- the start ---- */
+
+int child_begin(const struct settings *settings) {
     sigset_t all, none;
     pthread_t thread;
     sigfillset(&all);
     sigemptyset(&none);
     setvbuf(stdout, NULL, _IOLBF, 0); /* or the last words before a crash are lost */
-    signal(SIGINT, SIG_IGN);          /* Ctrl-C in the terminal of the parent */
     signal(SIGTERM, SIG_DFL);         /* whatever the parent does with it */
-    input = take_input();
+    ignore_signals();
+    parent.fd = take_input();
+    parent.is_watchdog = settings->watched;
     pthread_sigmask(SIG_SETMASK, &all, NULL);
-    int error = pthread_create(&thread, NULL, obey, &input);
+    int error = pthread_create(&thread, NULL, obey, NULL);
     pthread_sigmask(SIG_SETMASK, &none, NULL);
     if (error)
         return give_up(EXIT_FAILED, "--child: cannot start a thread: %s", strerror(error));
     pthread_detach(thread);
+    pthread_atfork(before_fork, after_fork, after_fork_in_copy);
     platform_end_first(); /* and the parent starts another one */
-    child_fall_watch();
+    if (settings->watched)
+        child_fall_watch(parent.fd, "\n" WATCHDOG_CRASH "\n");
+    else
+        child_fall_watch(STDERR_FILENO, "");
     return EXIT_FINE;
+}
+
+int child_keep_cookie(const char *cookie) {
+    char *variable = getenv("HERMOD_COOKIE");
+    if (variable) /* /proc/PID/environ shows these bytes also after unsetenv */
+        platform_wipe(variable, strlen(variable));
+    unsetenv("HERMOD_COOKIE");
+    if (strcmp(cookie, "nocookie") == 0)
+        return give_up(EXIT_USAGE, "a child refuses the cookie \"nocookie\", which anybody can guess: give it another one, or none for ~/.erlang.cookie");
+    return EXIT_FINE;
+}
+
+void child_become_worker(hm_node *node) {
+    worker_begin(node, &parent.cancelled_call);
+}
+
+void child_report_ready(void) {
+    static const char line[] = "\n" WATCHDOG_READY "\n";
+    (void)!write(parent.fd, line, sizeof line - 1);
 }

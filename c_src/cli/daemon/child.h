@@ -8,6 +8,8 @@
 #ifndef HM_CLI_DAEMON_CHILD_H
 #define HM_CLI_DAEMON_CHILD_H
 
+#include <hermod/hermod.h>
+
 #include "cli/program/options.h"
 
 /* For settings_read_environment: getenv, but for everything that is meant for a daemon. */
@@ -16,17 +18,20 @@ char *child_getenv(const char *name);
 int child_settings(struct settings *settings, char *why, size_t capacity);
 
 /*
- * For --child and --with-parent. From now on standard input is the parent's: `q` stops this program as SIGTERM does, `k` ends it at once, and the end of
- * the input does one after the other. At SIGSEGV, SIGBUS, SIGFPE, SIGILL and SIGABRT there is a backtrace on standard error, in the form of
- * backtrace_symbols_fd, that begins with the function that fell; then the signal ends the program. For the main thread, before any other is started. An
- * exit code, after a message.
+ * For --child, --with-parent and --watched. From now on standard input is the parent's: `q` stops this program as SIGTERM does, `k` ends it at once, and the
+ * end of the input does one after the other. A decimal number and `c` cancel that call of a worker (node/worker.h).
+ *
+ * A crash writes a backtrace (child_fall.h) to standard error, or with --watched to the watchdog (cli/watchdog/watchdog.h). Processes that this one starts
+ * have default signal handlers. For the main thread, before any other is started. Returns an exit code, after a message.
  */
-int child_begin(void);
+int child_begin(const struct settings *settings);
 
-/*
- * `hermod --hold-pipes`: standard input and output are pipes of the parent, for a child that has other uses for its own. This program says with an empty frame
- * that they are there, and holds them until the child has taken them and ends it (platform_take_pipes), or the parent has gone. An exit code.
- */
-int child_hold_pipes(void);
+/* Takes the cookie out of the environment, before native code is loaded. Refuses `nocookie`, which a VM without a name reports as its cookie. Returns an
+ * exit code, after a message. */
+int child_keep_cookie(const char *cookie);
+/* For --child --watched: makes the node a worker, whose calls the parent can cancel. */
+void child_become_worker(hm_node *node);
+/* For --watched: tells the watchdog that the node can be reached. */
+void child_report_ready(void);
 
 #endif

@@ -17,7 +17,10 @@
 
 enum { FRAMES = 32, STACK_BYTES = 64 * 1024 };
 
-static const int fatal[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT};
+static const int fatal[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP, SIGSYS};
+
+static int report_fd;
+static const char *report_heading;
 
 /* What is known of the fall. A program falls once. */
 static atomic_uintptr_t thread; /* 0: nobody has fallen */
@@ -54,7 +57,8 @@ static void tell(void) {
     for (int i = begin; i < count; i++)
         if (i > begin || called)
             frames[i] = (char *)frames[i] - 1;
-    platform_backtrace_write(frames + begin, count - begin, STDERR_FILENO);
+    (void)!write(report_fd, report_heading, strlen(report_heading));
+    platform_backtrace_write(frames + begin, count - begin, report_fd);
 }
 
 static void end_with(int number) {
@@ -85,16 +89,30 @@ static void on_fall(int number, siginfo_t *info, void *context) {
     platform_backtrace(frames, FRAMES);
     tell();
     platform_set_registers(context, &before);
-    if (info->si_code <= 0)
-        end_with(number); /* somebody sent it: abort(), or kill */
-    /* What the kernel found wrong it finds again, in the same place, and a core dump shows that. */
+    /* The signal is raised again, since nothing says for sure whether it was sent or will come again by itself. It stays pending until this handler has
+     * returned, so a core dump shows the place of the crash. */
+    sigset_t one;
+    sigemptyset(&one);
+    sigaddset(&one, number);
+    pthread_sigmask(SIG_BLOCK, &one, NULL);
     signal(number, SIG_DFL);
+    raise(number);
 }
 
-void child_fall_watch(void) {
+void child_fall_forget(void) {
+    for (size_t i = 0; i < sizeof fatal / sizeof *fatal; i++) {
+        struct sigaction action;
+        if (sigaction(fatal[i], NULL, &action) == 0 && action.sa_sigaction == on_fall)
+            signal(fatal[i], SIG_DFL);
+    }
+}
+
+void child_fall_watch(int fd, const char *heading) {
     static char stack[STACK_BYTES];
     if (dlsym(RTLD_DEFAULT, "__asan_init"))
         return;
+    report_fd = fd;
+    report_heading = heading;
     platform_backtrace_load();
     sigaltstack(&(stack_t){.ss_sp = stack, .ss_size = sizeof stack}, NULL);
     struct sigaction action = {.sa_sigaction = on_fall, .sa_flags = SA_SIGINFO | SA_ONSTACK | SA_NODEFER};

@@ -4,7 +4,13 @@
 #ifndef HM_CLI_DAEMON_CHILD_FALL_H
 #define HM_CLI_DAEMON_CHILD_FALL_H
 
-/* Handlers for the signals of a crash, and a stack for them on this thread. Leaves them alone where AddressSanitizer reports more. */
-void child_fall_watch(void);
+/*
+ * Installs handlers for the signals of a crash, and a stack for them on this thread. Leaves them alone where AddressSanitizer reports more.
+ * A crash writes the heading to fd, and then a backtrace in the form of backtrace_symbols_fd that begins with the function that crashed. Then the signal
+ * ends the program. Borrows the heading for ever.
+ */
+void child_fall_watch(int fd, const char *heading);
+/* Removes the handlers, in a forked copy of the program. Async-signal-safe. */
+void child_fall_forget(void);
 
 #endif

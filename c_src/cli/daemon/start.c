@@ -6,6 +6,7 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -53,6 +54,10 @@ struct daemon {
     bool over;
     int code;
 };
+
+static bool has_parent(const struct settings *settings) {
+    return settings->child || settings->with_parent || settings->watched;
+}
 
 static void finish(struct daemon *daemon, int code) {
     daemon->over = true;
@@ -106,8 +111,9 @@ static bool watch_signals(struct daemon *daemon) {
         struct sigaction before;
         /* nohup wants SIGHUP ignored, and a child SIGINT. A shell starts background jobs with SIGINT ignored, but there it means
          * us. */
-        bool may_ignore = numbers[i] == SIGHUP || (numbers[i] == SIGINT && (daemon->settings->child || daemon->settings->with_parent));
-        if (may_ignore && sigaction(numbers[i], NULL, &before) == 0 && before.sa_handler == SIG_IGN)
+        if (numbers[i] == SIGINT && has_parent(daemon->settings))
+            continue;
+        if (numbers[i] == SIGHUP && sigaction(numbers[i], NULL, &before) == 0 && before.sa_handler == SIG_IGN)
             continue;
         daemon->signals[i] = evsignal_new(daemon->base, numbers[i], on_signal, daemon);
         if (!daemon->signals[i] || event_add(daemon->signals[i], NULL))
@@ -178,9 +184,22 @@ static int start_services(struct daemon *daemon) {
     return error ? give_up(exit_code_of(error), "%s", *why ? why : hm_strerror(error)) : EXIT_FINE;
 }
 
-/* FILE.so:ARGUMENT. The colon counts only behind ".so": both a path and an argument may have others. */
+/* Where the file ends in FILE.so:ARGUMENT, or NULL. The colon counts only behind ".so": both a path and an argument may have others. A folder may
+ * have ".so:" in its name, too. */
+static const char *find_load_argument(const char *given) {
+    const char *first = strstr(given, ".so:");
+    for (const char *end = first; end; end = strstr(end + 1, ".so:")) {
+        char path[PATH_MAX];
+        struct stat file;
+        snprintf(path, sizeof path, "%.*s", (int)(end - given) + 3, given);
+        if (stat(path, &file) == 0 && S_ISREG(file.st_mode))
+            return end;
+    }
+    return first;
+}
+
 static int load_one(struct daemon *daemon, const char *given) {
-    const char *end = strstr(given, ".so:");
+    const char *end = find_load_argument(given);
     size_t size = end ? (size_t)(end - given) + 3 : strlen(given);
     const char *argument = end ? end + 4 : "";
     char *path;
@@ -240,6 +259,10 @@ static void announce(struct daemon *daemon) {
     snprintf(status, sizeof status, "%s, port %u", hm_node_name_of(daemon->node), hm_node_port(daemon->node));
     notify_ready(daemon->notify, status);
     metrics_http_ready(daemon->http);
+    if (daemon->settings->watched) {
+        child_report_ready();
+        return;
+    }
     FILE *out = open_memstream(&text, &size);
     if (!out)
         return;
@@ -354,12 +377,15 @@ static int explain_listen(const struct settings *settings, int error) {
 
 /* ---- run ---- */
 
-/* Each peer is a descriptor, and the soft limit is often 1024. */
+/* Each peer is a descriptor, and the soft limit is often 1024. macOS reports no hard limit, and refuses more than its kernel allows. */
 static void raise_descriptor_limit(void) {
+    enum { MANY_DESCRIPTORS = 1024 * 1024 };
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < limit.rlim_max) {
-        limit.rlim_cur = limit.rlim_max;
-        setrlimit(RLIMIT_NOFILE, &limit);
+        rlim_t before = limit.rlim_cur;
+        limit.rlim_cur = limit.rlim_max == RLIM_INFINITY ? MANY_DESCRIPTORS : limit.rlim_max;
+        while (limit.rlim_cur > before && setrlimit(RLIMIT_NOFILE, &limit) != 0)
+            limit.rlim_cur /= 2;
     }
 }
 
@@ -425,6 +451,8 @@ static int run_daemon(struct daemon *daemon) {
     error = node_setup_cookie(&daemon->setup, settings, why, sizeof why);
     if (error)
         return give_up(exit_code_of(error), "%s", why);
+    if (has_parent(settings) && (code = child_keep_cookie(daemon->setup.cookie)))
+        return code;
     raise_descriptor_limit();
     daemon->setup.options.keep_memory = kept_memory(settings->child);
     daemon->base = loop_new();
@@ -434,6 +462,8 @@ static int run_daemon(struct daemon *daemon) {
     error = node_setup_node(&daemon->setup, daemon->base, &daemon->node, why, sizeof why);
     if (error)
         return give_up(exit_code_of(error), "%s", why);
+    if (settings->child && settings->watched)
+        child_become_worker(daemon->node);
     if ((code = set_rules(daemon, &settings->allow_rpc, "allow-rpc", hm_rpc_allow)) ||
         (code = set_rules(daemon, &settings->deny_rpc, "deny-rpc", hm_rpc_deny)))
         return code;
@@ -462,7 +492,7 @@ static int run(const struct settings *settings, int count, char **arguments) {
     struct daemon daemon = {.settings = settings};
     (void)count;
     (void)arguments;
-    int code = settings->child || settings->with_parent ? child_begin() : EXIT_FINE;
+    int code = has_parent(settings) ? child_begin(settings) : EXIT_FINE;
     if (!code)
         code = run_daemon(&daemon);
     daemon.over = true;

@@ -95,7 +95,6 @@ void node_setup_init(struct node_setup *setup, const struct settings *settings) 
     o->log = log_lines_write;
     o->log_arg = &setup->log;
     o->linger_us = settings->child ? LINGER_OF_CHILD_US : 0;
-    o->takes_pipes = settings->child;
 
     /* The daemon epmd takes its port and addresses from the environment, as it does when erl starts it. */
     if (o->epmd_start) {

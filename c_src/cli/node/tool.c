@@ -82,9 +82,9 @@ void tool_wait_as_long_as_it_takes(struct tool *tool) {
 
 /* Also called when there is something to read, on a pipe that was opened for both: then nobody is watched. */
 static void on_reader(evutil_socket_t fd, short what, void *arg) {
-    struct pollfd reader = {.fd = fd};
+    struct pollfd reader = {.fd = fd, .events = POLLOUT}; /* macOS reports a hang-up only with an event that was asked for */
     (void)what;
-    if (poll(&reader, 1, 0) == 1)
+    if (poll(&reader, 1, 0) == 1 && reader.revents & (POLLERR | POLLHUP | POLLNVAL))
         tool_finish(arg, EXIT_FAILED);
 }
 

@@ -16,6 +16,7 @@
 #include "cli/program/command.h"
 #include "cli/program/help.h"
 #include "cli/program/suggest.h"
+#include "cli/watchdog/watchdog.h"
 
 /* A descriptor 0 to 2 that is closed would become a socket, and what is printed would go to a peer. */
 static void hold_standard_files(void) {
@@ -92,8 +93,8 @@ static int run_option(int argc, char **argv) {
         printf("hermod %s\n", hm_version());
         return EXIT_FINE;
     }
-    if (strcmp(word, "--hold-pipes") == 0)
-        return child_hold_pipes();
+    if (strcmp(word, "--watchdog") == 0)
+        return watchdog_run(argc - 1, argv + 1);
     if (strcmp(word, "--man") == 0) {
         help_man(stdout);
         return EXIT_FINE;

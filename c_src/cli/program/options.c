@@ -221,6 +221,8 @@ const struct option option_table[] = {
              "all other variables are ignored."},
     {"with-parent", NULL, KIND_FLAG, GROUP_SERVICES, IN_START, FIELD(with_parent), .here = true,
      .help = "End when standard input does, so with the program that started this node, however that ended. For nodes that an application starts."},
+    {"watched", NULL, KIND_FLAG, GROUP_SERVICES, IN_START, FIELD(watched), .here = true,
+     .help = "Run under the watchdog of an Erlang or Elixir application, which sets this option itself. With --child, be one of its workers."},
     {"allow-rpc", "[NODE:]MODULE", KIND_LIST, GROUP_SERVICES, IN_START, FIELD(allow_rpc),
      .help = "Let other nodes call functions of these modules only; * stands for anything, as in "
              "'*@10.0.0.7:erlang'. Without it, all that this node has. May be repeated."},

@@ -141,7 +141,7 @@ struct settings {
     uint64_t max_traces, max_trace_events, max_trace_rate, trace_memory;
 
     struct text_list load, without;
-    bool child, with_parent;
+    bool child, with_parent, watched;
     struct text_list allow_rpc, deny_rpc, task_supervisor;
     struct text_list pg_scope, pg_join;
     struct text_list register_global;

@@ -97,6 +97,10 @@ static enum mfa_outcome run_here(struct mfa_call *call, const struct function *f
     if (outcome == HM_LATER && !running.pending)
         return mfa_error(call, "system_limit"); /* it could not wait, or forgot to say that it does */
     if (outcome != HM_LATER && running.pending) { /* it has the answer after all */
+        if (hm_build_error(call->result) != HM_OK) {
+            mfa_blame_result(call->node, mfa_entry_row(call->entry), call->result);
+            outcome = HM_ERROR;
+        }
         hm_finish(running.pending, outcome, hm_build_term(call->result));
         outcome = HM_LATER;
     }

@@ -18,6 +18,17 @@ enum mfa_outcome mfa_error(struct mfa_call *call, const char *reason) {
     return MFA_ERROR;
 }
 
+void mfa_blame_result(struct hm_node *node, const struct mfa_row *row, hm_build *result) {
+    bool is_invalid = hm_build_error(result) == HM_EINVAL;
+    const char *problem = is_invalid ? build_problem(result) : "it is larger than 2 GiB, or there is no memory for it";
+    log_warn(&node->log, "rpc.result", "the result of %s:%s/%u cannot be sent: %s", row->module, row->function, row->arity, problem);
+    hm_build_reset(result);
+    if (is_invalid && node->dist.is_worker)
+        hm_put_format(result, "{bad_result, ~s}", problem);
+    else
+        hm_put_atom(result, is_invalid ? "badarg" : "system_limit");
+}
+
 static bool is_proper_list(hm_term term, long *length) {
     struct hm_list reader;
     hm_term element;
@@ -158,8 +169,10 @@ enum mfa_outcome mfa_apply(hm_process *self, hm_term module, hm_term function, h
     enum mfa_outcome outcome = row->handler(&call);
     if (outcome == MFA_LATER)
         return outcome;
-    if (hm_build_error(result) != HM_OK) /* a value that makes no term, or one that is too large */
-        return fail(result, hm_build_error(result) == HM_EINVAL ? "badarg" : "system_limit", module, function, list);
+    if (hm_build_error(result) != HM_OK) {
+        mfa_blame_result(self->node, row, result);
+        return add_stack(result, module, function, list);
+    }
     if (call.traced)
         otp_of(self->node)->trace->on_outcome(self, call.traced, row, outcome, hm_build_term(result));
     return outcome == MFA_ERROR ? add_stack(result, module, function, list) : outcome;

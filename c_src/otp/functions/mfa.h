@@ -97,6 +97,8 @@ struct otp_evaluator {
 /* For handlers: badarg, or another reason of error/1. */
 enum mfa_outcome mfa_badarg(struct mfa_call *call);
 enum mfa_outcome mfa_error(struct mfa_call *call, const char *reason);
+/* Logs why the function's result is no term, and replaces it with the reason of the error that its caller gets. */
+void mfa_blame_result(struct hm_node *node, const struct mfa_row *row, hm_build *result);
 
 /* ---- answering later ---- */
 

@@ -86,11 +86,10 @@ static hm_build *with_stack(const struct mfa_later *later) {
 static enum hm_verdict end(hm_process *self, struct mfa_later *later) {
     if (!mfa_has_term(later->result)) {
         later->outcome = MFA_ERROR;
-        bool is_wrong = later->result && hm_build_error(later->result) == HM_EINVAL;
-        if (later->result || (later->result = hm_build_new())) {
-            hm_build_reset(later->result);
-            hm_put_atom(later->result, is_wrong ? "badarg" : "system_limit");
-        }
+        if (later->result && !build_is_empty(later->result))
+            mfa_blame_result(self->node, later->row, later->result);
+        else if (later->result || (later->result = hm_build_new()))
+            hm_put_atom(later->result, "system_limit");
     }
     if (later->traced)
         otp_of(self->node)->trace->on_outcome(self, later->traced, later->row, later->outcome, mfa_term(later->result));

@@ -93,6 +93,16 @@ int gen_server_send_reply(struct hm_node *node, hm_pid server, const struct hm_f
     return error;
 }
 
+/* A caller in a worker's VM monitors the server's proxy process there, so the VM has to fire that monitor (src/native/hermod_proxy.erl). */
+static void fail_call_of_vm(hm_process *self, const struct hm_from *from, hm_term reason) {
+    hm_build *reply = hm_build_new();
+    if (reply)
+        hm_put_format(reply, "{'$hermod_no_reply', ~p, ~t}", self->pid, reason);
+    if (reply && hm_build_error(reply) == HM_OK)
+        gen_server_send_reply(self->node, self->pid, from, hm_build_term(reply));
+    hm_build_free(reply);
+}
+
 void gen_server_report_lost_reply(hm_process *self, const struct hm_from *from, int error) {
     hm_ref monitor;
     if (error == HM_OK)
@@ -104,8 +114,11 @@ void gen_server_report_lost_reply(hm_process *self, const struct hm_from *from, 
     log_warn(&self->node->log, "server.reply", "%s: the answer to a process of %s could not be sent: %s",
              process_label(self).text, hm_node_name_text(from->pid.node), hm_strerror(error));
     /* He waits with a monitor on us, and hears what he would if we had failed over this answer, as a server of a BEAM does. */
-    if (gen_from_monitor(self->node->names, from, &monitor))
-        monitors_fail(self->node, &monitor, error == HM_EINVAL ? ATOM_TERM("badarg") : ATOM_TERM("system_limit"));
+    hm_term reason = error == HM_EINVAL ? ATOM_TERM("badarg") : ATOM_TERM("system_limit");
+    if (self->node->dist.is_worker && from->pid.node != self->node->name)
+        fail_call_of_vm(self, from, reason);
+    else if (gen_from_monitor(self->node->names, from, &monitor))
+        monitors_fail(self->node, &monitor, reason);
 }
 
 enum hm_verdict hm_reply_term(hm_process *self, const hm_from *from, hm_term reply) {

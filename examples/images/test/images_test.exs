@@ -69,7 +69,7 @@ defmodule ImagesTest do
 
     # The line comes a little later, since somebody has to look up the place
     assert_receive {:log, text}, 30_000
-    assert text =~ ~r/^Images: the program \(\d+\) ended: SIGSEGV in \w+ at exif\.c:\d+/
+    assert text =~ ~r/^Images: the worker \(\d+\) ended: SIGSEGV in \w+ at exif\.c:\d+/
     wait_for_new(1, programs)
   end
 

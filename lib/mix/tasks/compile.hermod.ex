@@ -12,7 +12,7 @@ defmodule Mix.Tasks.Compile.Hermod do
         ]
       end
 
-  Errors and warnings of the compiler are diagnostics of Mix, with file and line. Programs that run, as in
+  Errors and warnings of the compiler are diagnostics of Mix, with file and line. Workers that run, as in
   `iex -S mix`, finish their call and start again with the new code; after an error the old code goes on.
 
   ## Options of `:hermod` in the project
@@ -24,7 +24,7 @@ defmodule Mix.Tasks.Compile.Hermod do
   ## Environment
 
     * `CC`, `CXX`, `CFLAGS`, `CXXFLAGS`, `LDFLAGS` - as make has them
-    * `HERMOD_SANITIZE=address` - compiles with AddressSanitizer, into a file of its own that programs load
+    * `HERMOD_SANITIZE=address` - compiles with AddressSanitizer, into a file of its own that workers load
       while the variable is set. What it finds is in the log: `HERMOD_SANITIZE=address mix test`
   """
   use Mix.Task.Compiler
@@ -73,7 +73,7 @@ defmodule Mix.Tasks.Compile.Hermod do
   defp strict({status, [_ | _] = diagnostics}, true) when status in [:ok, :noop], do: {:error, diagnostics}
   defp strict(result, _), do: result
 
-  # In a shell or a test of this VM, programs may run that have loaded the file.
+  # In a shell or a test of this VM, workers may run that have loaded the file.
   defp reload(file) do
     if Code.ensure_loaded?(:hermod_pool), do: :hermod.reload(file)
   end

@@ -67,7 +67,7 @@ defmodule MyApp.FunctionsTest do
 
   test "a crash is the caller's error, the log names the line, and the next call works" do
     line = 1 + Enum.find_index(File.stream!("c_src/native.c"), &(&1 =~ "the line that the log has to name"))
-    place = ~r/^MyApp.Text: the program \(\d+\) ended: SIGSEGV in parse at native.c:#{line}/
+    place = ~r/^MyApp.Text: the worker \(\d+\) ended: SIGSEGV in parse at native.c:#{line}/
 
     {_, meta} =
       logged(place, fn ->
@@ -84,7 +84,7 @@ defmodule MyApp.FunctionsTest do
   end
 
   test "call! raises a sentence" do
-    assert_raise Hermod.Error, "MyApp.Text.parse/1: the native program ended with SIGSEGV", fn ->
+    assert_raise Hermod.Error, "MyApp.Text.parse/1: the worker ended with SIGSEGV", fn ->
       Hermod.call!(MyApp.Text, :parse, ["x"])
     end
   end

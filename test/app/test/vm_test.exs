@@ -34,40 +34,4 @@ defmodule MyApp.VmTest do
     {_, 0} = System.cmd("kill", ["-KILL", to_string(vm_pid)])
     eventually(fn -> not Enum.any?(programs, &runs?/1) end)
   end
-
-  # As on systems without abstract names
-  test "a program listens on a file, which goes when somebody is connected" do
-    file =
-      Path.join(System.tmp_dir!(), "hermod-#{System.pid()}-#{System.unique_integer([:positive])}")
-      |> to_charlist()
-
-    port =
-      Port.open({:spawn_executable, :hermod_system.program()}, [
-        :binary,
-        :stderr_to_stdout,
-        line: 1000,
-        args: ["start", "--child", "--listen", "unix:#{file}"],
-        env: [{~c"HERMOD_COOKIE", ~c"secret"}]
-      ])
-
-    assert_receive {^port, {:data, {:eol, line}}}, 5000
-    assert line =~ " is ready: "
-    assert {:ok, socket, :native@localhost} = :hermod_link.connect(file, ~c"secret")
-    assert File.exists?(file)
-    :hermod_system.forget_address(file)
-    refute File.exists?(file)
-
-    # The program has no way to this one's output, so all goes through the socket
-    holder = ~S[exec 3>&1 >/dev/null; (printf '\0\0\0\0' >&3); exec cat]
-    pipe = Port.open({:spawn_executable, ~c"/bin/sh"}, [:binary, packet: 4, args: ["-c", holder]])
-    assert {:ok, link, []} = :hermod_link.open(socket, pipe, false)
-    assert :hermod_link.pipe(link) == :undefined
-    assert Port.info(pipe) == nil
-    question = {:"$gen_call", {self(), :here}, {:is_auth, node()}}
-    :ok = :hermod_link.send(link, :hermod_link.frame({6, self(), :"", :net_kernel}, question))
-    assert_receive {:tcp, ^socket, frame}, 5000
-    assert {{2, _, pid}, answer} = :hermod_link.parse(frame)
-    assert {pid, :erlang.binary_to_term(answer)} == {self(), {:here, :yes}}
-    Port.close(port)
-  end
 end

@@ -13,7 +13,6 @@
 
 #include "base/alarms.h"
 #include "base/platform.h"
-#include "support/holder.h"
 
 static void ring(struct alarm *alarm) {
     fail_msg("an alarm that was cleared fired: %p", (void *)alarm);
@@ -50,24 +49,6 @@ static void without_descriptors_there_are_no_alarms(void **state) {
     event_base_free(base);
 }
 
-/* ---- pipes of another program ---- */
-
-static void pipes_are_taken_from_who_holds_them_for_that_and_nobody_else(void **state) {
-    (void)state;
-    struct holder other, holder;
-    int in = -1, out = -1;
-    holder_start(&other, "--hold-pipe");
-    assert_false(platform_take_pipes((uint32_t)other.pid, "--hold-pipes", &in, &out));
-    assert_int_equal(waitpid(other.pid, NULL, WNOHANG), 0);
-    holder_stop(&other);
-    holder_start(&holder, "--hold-pipes");
-    assert_true(platform_take_pipes((uint32_t)holder.pid, "--hold-pipes", &in, &out));
-    holder_wait(&holder);
-    close(in);
-    close(out);
-    holder_stop(&holder);
-}
-
 /* ---- what a peer has not read ---- */
 
 static void what_a_peer_has_not_read_is_known(void **state) {
@@ -102,7 +83,6 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_alarm_is_no_timer_of_libevent),
         cmocka_unit_test(without_descriptors_there_are_no_alarms),
-        cmocka_unit_test(pipes_are_taken_from_who_holds_them_for_that_and_nobody_else),
         cmocka_unit_test(what_a_peer_has_not_read_is_known),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

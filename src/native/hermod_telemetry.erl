@@ -3,7 +3,7 @@
 %%
 %% [hermod, call, start | stop | exception] with duration and queue_time, [hermod, program, start | stop]; times are in native units.
 -module(hermod_telemetry).
--export([is_wanted/0, call/4, program_started/2, program_stopped/3]).
+-export([is_wanted/0, call/4, worker_started/2, worker_stopped/3]).
 
 -spec is_wanted() -> boolean().
 is_wanted() ->
@@ -12,7 +12,7 @@ is_wanted() ->
         _ -> false
     end.
 
-%% Runs a call and tells of it. Run is given a place for the time at which a program began with it.
+%% Runs a call and reports it. Run returns the result, and the time at which a worker started the call.
 -spec call(atom(), atom(), arity(), fun(() -> {Result, Began :: integer() | undefined})) -> Result.
 call(Name, Function, Arity, Run) ->
     Metadata = #{name => Name, function => Function, arity => Arity},
@@ -35,17 +35,17 @@ times(Start, Began) ->
 kind({ok, _}) -> ok;
 kind(Error) -> Error.
 
--spec program_started(hermod_options:options(), non_neg_integer()) -> ok.
-program_started(Options, OsPid) ->
-    tell(start, #{}, Options, #{os_pid => OsPid}).
+-spec worker_started(Name :: atom(), OsPid :: non_neg_integer()) -> ok.
+worker_started(Name, OsPid) ->
+    tell(start, Name, #{os_pid => OsPid}).
 
--spec program_stopped(hermod_options:options(), non_neg_integer(), term()) -> ok.
-program_stopped(Options, OsPid, Reason) ->
-    tell(stop, #{}, Options, #{os_pid => OsPid, reason => Reason}).
+-spec worker_stopped(Name :: atom(), OsPid :: non_neg_integer(), Reason :: term()) -> ok.
+worker_stopped(Name, OsPid, Reason) ->
+    tell(stop, Name, #{os_pid => OsPid, reason => Reason}).
 
-tell(What, Measured, #{name := Name}, Metadata) ->
-    case is_wanted() of
-        true -> telemetry:execute([hermod, program, What], Measured#{monotonic_time => erlang:monotonic_time(), system_time => erlang:system_time()},
+tell(What, Name, Metadata) ->
+    case erlang:function_exported(telemetry, execute, 3) of % loaded when a handler was attached; asking the code server might block
+        true -> telemetry:execute([hermod, program, What], #{monotonic_time => erlang:monotonic_time(), system_time => erlang:system_time()},
                                   Metadata#{name => Name});
         false -> ok
     end.

@@ -1,20 +1,24 @@
 %% @private
 %% The options of a child, and the command that they stand for.
 -module(hermod_options).
--export([read/1, command/1, explain/1]).
+-export([read/1, default/1, command/1, explain/1]).
 -export_type([options/0]).
 
 -type options() :: #{
     name := atom(), module := atom(), load := [file:filename()], size := pos_integer(), servers := [atom()],
     max_memory := pos_integer() | infinity, max_silence := pos_integer(), start_timeout := pos_integer(), shutdown := non_neg_integer(),
-    env := [{string(), string() | false}], args := [string()]
+    grace := non_neg_integer(), max_result := pos_integer() | undefined, max_unread := pos_integer(), max_atoms := non_neg_integer(),
+    max_processes := non_neg_integer(), max_lines := pos_integer(), env := [{string(), string() | false}], args := [string()]
 }.
 
 -define(TYPING_ERRORS, 3).
 -define(DEFAULTS, #{
     name => undefined, module => undefined, otp_app => undefined, load => undefined, size => 1, servers => [], max_memory => infinity,
-    max_silence => 10000, start_timeout => 5000, shutdown => 5000, env => [], args => []
+    max_silence => 10000, start_timeout => 5000, shutdown => 5000, grace => 1000, max_result => undefined, max_unread => 128 bsl 20,
+    max_atoms => 100000, max_processes => 10000, max_lines => 250, env => [], args => []
 }).
+-define(MIN_BYTES, 1024).       % of max_result and max_unread: the answers to the VM's own questions have to fit
+-define(MAX_MS, 16#ffffffff).   % of a timer
 
 %% A list or map as users write it. What is wrong is an argument of hermod:child_spec/1, so it is told as one.
 -spec read([{atom(), term()}] | #{atom() => term()}) -> {ok, options()} | {error, term()}.
@@ -29,6 +33,9 @@ read(Given) ->
         throw:Problem -> {error, Problem}
     end.
 
+-spec default(atom()) -> term().
+default(Key) -> map_get(Key, ?DEFAULTS).
+
 to_map(Given) when is_map(Given) -> Given;
 to_map(Given) ->
     try maps:from_list(Given) catch error:_ -> throw({no_options, Given}) end.
@@ -41,7 +48,10 @@ is_good(load, V) -> V =/= [] andalso lists:all(fun is_text/1, files(V));
 is_good(size, V) -> is_integer(V) andalso V > 0;
 is_good(servers, V) -> is_list(V) andalso lists:all(fun is_atom/1, V);
 is_good(max_memory, V) -> V =:= infinity orelse is_integer(V) andalso V > 0;
-is_good(shutdown, V) -> is_integer(V) andalso V >= 0;
+is_good(max_result, undefined) -> true;
+is_good(Key, V) when Key =:= max_result; Key =:= max_unread -> is_integer(V) andalso V >= ?MIN_BYTES;
+is_good(grace, V) -> is_integer(V) andalso V >= 0 andalso V =< ?MAX_MS;
+is_good(Key, V) when Key =:= shutdown; Key =:= max_atoms; Key =:= max_processes -> is_integer(V) andalso V >= 0;
 is_good(env, V) -> is_list(V) andalso lists:all(fun({N, X}) -> is_text(N) andalso (X =:= false orelse is_text(X)); (_) -> false end, V);
 is_good(args, V) -> is_list(V) andalso lists:all(fun is_text/1, V);
 is_good(_, V) -> is_integer(V) andalso V > 0.
@@ -62,13 +72,13 @@ finish(#{servers := [_ | _], size := Size}) when Size > 1 ->
 finish(All = #{name := Name, module := Module, load := Load, otp_app := App, env := Env, args := Args}) ->
     Files = case Load of
         undefined -> [library(App)];
-        _ -> [unicode:characters_to_list(File) || File <- files(Load)]
+        _ -> [hermod_system:os_text(File) || File <- files(Load)]
     end,
     (maps:remove(otp_app, All))#{
         module := case Module of undefined -> Name; _ -> Module end,
         load := Files,
-        env := [{unicode:characters_to_list(N), case V of false -> false; _ -> unicode:characters_to_list(V) end} || {N, V} <- Env],
-        args := [unicode:characters_to_list(Arg) || Arg <- Args]
+        env := [{hermod_system:os_text(N), case V of false -> false; _ -> hermod_system:os_text(V) end} || {N, V} <- Env],
+        args := [hermod_system:os_text(Arg) || Arg <- Args]
     }.
 
 %% What the compiler has made of c_src/. With HERMOD_SANITIZE it makes another file (see Mix.Tasks.Compile.Hermod), which lies beside it.
@@ -82,14 +92,14 @@ library(App) ->
         Which -> filename:join(Directory, "native." ++ Which ++ ".so")
     end.
 
-%% The program, its arguments and its environment.
--spec command(options()) -> {file:filename(), [string()], [{string(), string() | false}]}.
+%% A worker's options for `hermod start', and its environment.
+-spec command(options()) -> {[string()], [{string(), string() | false}]}.
 command(#{module := Module, load := Files, env := Env, args := Args}) ->
     Load = lists:append([["--load", File ++ ":" ++ atom_to_list(Module)] || File <- Files]),
     %% What the node tells of itself is of no interest to an application
-    {hermod_system:program(), ["start", "--child", "--log-level", "warn"] ++ Load ++ Args, sanitizer() ++ Env}.
+    {["--child", "--log-level", "warn"] ++ Load ++ Args, sanitizer() ++ Env}.
 
-%% The sanitizer's library has to be the program's first one. It reports what falls, so the program leaves the signals to it. Without the legend, which
+%% The sanitizer's library has to be the worker's first one. It reports crashes, so the worker leaves the signals to it. Without the legend, which
 %% fills the last lines of a report; without the search for leaks at the end, which finds those of whoever was told to end at once.
 sanitizer() ->
     case os:getenv("HERMOD_SANITIZE", "") of
@@ -110,6 +120,8 @@ explain({unknown, Key}) ->
         false -> ["unknown option ", Given, "; there are ", lists:join(", ", Known)]
     end;
 explain({wrong, name, undefined}) -> "the option name is missing";
+explain({wrong, Key, Value}) when Key =:= max_result; Key =:= max_unread ->
+    io_lib:format("~ts cannot be ~tp: it is a number of bytes, at least ~b", [Key, Value, ?MIN_BYTES]);
 explain({wrong, Key, Value}) -> io_lib:format("~ts cannot be ~tp", [Key, Value]);
 explain({no_options, Given}) -> io_lib:format("not a list of options: ~tp", [Given]);
 explain(nothing_to_load) -> "otp_app is missing: the application whose c_src/ was compiled (or load, with a file)";

@@ -1,0 +1,30 @@
+/*
+ * cli/watchdog/report: what the watchdog tells the VM. A report is one line: the byte 1, a letter and a text.
+ *
+ * The first byte tells reports from what the dynamic linker prints when the watchdog itself cannot start.
+ */
+#ifndef HM_CLI_WATCHDOG_REPORT_H
+#define HM_CLI_WATCHDOG_REPORT_H
+
+#include <stdint.h>
+#include <stdio.h>
+
+enum report_kind {
+    REPORT_PID = 'P',     /* of the worker; the first report */
+    REPORT_READY = 'R',   /* the worker listens */
+    REPORT_LINE = 'O',    /* a line of its output */
+    REPORT_CUT = 'C',     /* the beginning of a line that is too long */
+    REPORT_DROPPED = 'D', /* how many lines were dropped */
+    REPORT_FRAME = 'F',   /* a line of the backtrace of a crash */
+    REPORT_LAST = 'L',    /* one of its last lines once more, dropped or not; after it has ended */
+    REPORT_STATUS = 'X',  /* its exit status; the last report */
+    REPORT_SIGNAL = 'S',  /* instead of that: the name of the signal that ended it, or the number of one without a name */
+};
+
+/* The text has no line end. */
+void report_text(FILE *vm, enum report_kind kind, const char *text, size_t size);
+void report_number(FILE *vm, enum report_kind kind, uint64_t number);
+/* status: as from waitpid. */
+void report_end(FILE *vm, int status);
+
+#endif

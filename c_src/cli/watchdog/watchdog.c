@@ -1,0 +1,264 @@
+#include "cli/watchdog/watchdog.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/platform.h"
+#include "cli/program/complain.h"
+#include "cli/watchdog/lines.h"
+#include "cli/watchdog/report.h"
+
+enum {
+    ORPHAN_MS = 2000,     /* for a worker to stop gracefully after its VM has gone */
+    MAX_FRAMES = 100,     /* lines of backtraces that reach the VM */
+    READ_BYTES = 64 * 1024,
+    LAST_READS = 32,      /* of what is left in a pipe; a process that has escaped may write for ever */
+    EXIT_CANNOT_RUN = 127 /* as in a shell */
+};
+
+/* What the watchdog waits for. A descriptor that has reached its end is -1, which poll skips. */
+enum source { ORDERS, SIGNALS, CONTROL, OUTPUT, SOURCES };
+
+struct watchdog {
+    pid_t worker;
+    struct pollfd sources[SOURCES];
+    int64_t kill_at_ms; /* 0: the VM is still there */
+    struct output_lines output;
+    struct line_reader control;
+    bool is_ready, has_crashed;
+    unsigned frames;
+};
+
+static int64_t now_ms(void) {
+    return mono_now().ns / 1000000;
+}
+
+/* ---- the start ---- */
+
+static int signal_pipe; /* the end that the handler writes to */
+
+static void on_signal(int number) {
+    int error = errno;
+    unsigned char byte = (unsigned char)number;
+    (void)!write(signal_pipe, &byte, 1);
+    errno = error;
+}
+
+static bool keep_private(const int ends[2]) {
+    return fcntl(ends[0], F_SETFD, FD_CLOEXEC) == 0 && fcntl(ends[1], F_SETFD, FD_CLOEXEC) == 0 && fcntl(ends[0], F_SETFL, O_NONBLOCK) == 0;
+}
+
+/* Returns the descriptor from which signals are read, or -1. */
+static int watch_signals(void) {
+    static const int numbers[] = {SIGCHLD, SIGTERM, SIGINT, SIGHUP};
+    struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESTART | SA_NOCLDSTOP};
+    int ends[2];
+    if (pipe(ends) != 0 || !keep_private(ends) || fcntl(ends[1], F_SETFL, O_NONBLOCK) != 0)
+        return -1;
+    signal_pipe = ends[1];
+    sigemptyset(&action.sa_mask);
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
+        sigaction(numbers[i], &action, NULL);
+    sigprocmask(SIG_SETMASK, &action.sa_mask, NULL);
+    return ends[0];
+}
+
+/* The VM ignores some signals, and exec would pass that on. */
+static _Noreturn void become_worker(int control, int output, char **command) {
+    for (int number = 1; number < NSIG; number++)
+        signal(number, SIG_DFL);
+    setpgid(0, 0);
+    dup2(control, STDIN_FILENO);
+    dup2(output, STDOUT_FILENO);
+    dup2(output, STDERR_FILENO);
+    execv(command[0], command);
+    fprintf(stderr, "hermod: cannot run %s: %s\n", command[0], strerror(errno));
+    _exit(EXIT_CANNOT_RUN);
+}
+
+/* false, with errno: the watchdog exits then, which closes what was opened. */
+static bool start_worker(struct watchdog *watchdog, char **command) {
+    int control[2], output[2], signals = watch_signals();
+    if (signals < 0 || socketpair(AF_UNIX, SOCK_STREAM, 0, control) != 0 || !keep_private(control) || pipe(output) != 0 || !keep_private(output))
+        return false;
+    watchdog->worker = fork();
+    if (watchdog->worker < 0)
+        return false;
+    if (watchdog->worker == 0)
+        become_worker(control[1], output[1], command);
+    setpgid(watchdog->worker, watchdog->worker); /* both do, so the group exists whichever runs first */
+    close(control[1]);
+    close(output[1]);
+    const int fds[SOURCES] = {[ORDERS] = STDIN_FILENO, [SIGNALS] = signals, [CONTROL] = control[0], [OUTPUT] = output[0]};
+    for (int source = 0; source < SOURCES; source++)
+        watchdog->sources[source] = (struct pollfd){.fd = fds[source], .events = POLLIN};
+    return true;
+}
+
+/* ---- while the worker runs ---- */
+
+/* The worker may have left its group. Its pid stays taken until it is reaped, so neither number can mean another process. */
+static void kill_worker(const struct watchdog *watchdog) {
+    kill(-watchdog->worker, SIGKILL);
+    kill(watchdog->worker, SIGKILL);
+}
+
+/* Does not wait: a worker that reads no orders is killed when the VM loses patience. */
+static void pass_orders(const struct watchdog *watchdog, const char *orders, size_t size) {
+    if (memchr(orders, 'k', size))
+        kill_worker(watchdog);
+    else
+        (void)!write(watchdog->sources[CONTROL].fd, orders, size);
+}
+
+static void stop_without_vm(struct watchdog *watchdog) {
+    if (watchdog->kill_at_ms)
+        return;
+    pass_orders(watchdog, "q", 1);
+    watchdog->kill_at_ms = now_ms() + ORPHAN_MS;
+}
+
+static bool is_line(const char *text, size_t size, const char *expected) {
+    return size == strlen(expected) && memcmp(text, expected, size) == 0;
+}
+
+/* Native code may write to this socket by mistake, so all other lines are skipped. */
+static void on_control_line(void *arg, const char *text, size_t size, bool is_cut) {
+    struct watchdog *watchdog = arg;
+    (void)is_cut;
+    if (!watchdog->is_ready && is_line(text, size, WATCHDOG_READY)) {
+        watchdog->is_ready = true;
+        report_text(stdout, REPORT_READY, "", 0);
+    } else if (is_line(text, size, WATCHDOG_CRASH)) {
+        watchdog->has_crashed = true;
+    } else if (watchdog->has_crashed && watchdog->frames < MAX_FRAMES) {
+        watchdog->frames++;
+        report_text(stdout, REPORT_FRAME, text, size);
+    }
+}
+
+static void on_bytes(struct watchdog *watchdog, enum source source, const char *bytes, size_t size) {
+    if (source == ORDERS)
+        pass_orders(watchdog, bytes, size);
+    else if (source == CONTROL)
+        line_reader_add(&watchdog->control, bytes, size, on_control_line, watchdog);
+    else if (source == OUTPUT)
+        output_lines_add(&watchdog->output, bytes, size, now_ms());
+    else
+        for (size_t i = 0; i < size; i++)
+            if (bytes[i] != SIGCHLD)
+                stop_without_vm(watchdog);
+}
+
+/* false: there was nothing to read. */
+static bool read_source(struct watchdog *watchdog, enum source source) {
+    char bytes[READ_BYTES];
+    ssize_t size = read(watchdog->sources[source].fd, bytes, sizeof bytes);
+    if (size > 0) {
+        on_bytes(watchdog, source, bytes, (size_t)size);
+        return true;
+    }
+    if (size == 0 || (errno != EAGAIN && errno != EINTR)) {
+        watchdog->sources[source].fd = -1;
+        if (source == ORDERS)
+            stop_without_vm(watchdog);
+    }
+    return false;
+}
+
+/* Reaps the orphans that have exited, and leaves the worker unreaped. */
+static bool has_worker_exited(const struct watchdog *watchdog) {
+    for (;;) {
+        siginfo_t exited = {0};
+        if (waitid(P_ALL, 0, &exited, WEXITED | WNOHANG | WNOWAIT) != 0 || exited.si_pid == 0)
+            return false;
+        if (exited.si_pid == watchdog->worker)
+            return true;
+        waitpid(exited.si_pid, NULL, 0);
+    }
+}
+
+/* Does what is due. Returns how long poll may wait, in ms; -1: for ever. */
+static int run_timers(struct watchdog *watchdog) {
+    int64_t now = now_ms();
+    int wait_ms = output_lines_tick(&watchdog->output, now);
+    if (!watchdog->kill_at_ms)
+        return wait_ms;
+    if (now < watchdog->kill_at_ms)
+        return (int)(watchdog->kill_at_ms - now);
+    kill_worker(watchdog);
+    return -1;
+}
+
+static void watch_worker(struct watchdog *watchdog) {
+    for (;;) {
+        int wait_ms = run_timers(watchdog);
+        fflush(stdout);
+        if (poll(watchdog->sources, SOURCES, wait_ms) <= 0)
+            continue;
+        for (enum source source = 0; source < SOURCES; source++)
+            if (watchdog->sources[source].revents)
+                read_source(watchdog, source);
+        if (watchdog->sources[SIGNALS].revents && has_worker_exited(watchdog))
+            return;
+    }
+}
+
+/* ---- the end ---- */
+
+/* Each child that dies hands its own children over to the watchdog. */
+static void kill_orphans(void) {
+    pid_t reaped;
+    while ((reaped = waitpid(-1, NULL, WNOHANG)) >= 0) {
+        if (reaped > 0)
+            continue;
+        if (!platform_kill_children())
+            return;
+        waitpid(-1, NULL, 0);
+    }
+}
+
+static void end_worker(struct watchdog *watchdog) {
+    int status = 0;
+    kill_worker(watchdog);
+    waitpid(watchdog->worker, &status, 0);
+    kill_orphans();
+    for (enum source source = CONTROL; source <= OUTPUT; source++)
+        for (int i = 0; i < LAST_READS && read_source(watchdog, source); i++)
+            continue;
+    output_lines_end(&watchdog->output);
+    report_end(stdout, status);
+}
+
+/* An order that found no reader would close the VM's port, and the last reports would be lost. */
+static void await_close(const struct watchdog *watchdog) {
+    char orders[64];
+    fflush(stdout);
+    while (read(watchdog->sources[ORDERS].fd, orders, sizeof orders) > 0)
+        continue;
+}
+
+int watchdog_run(int count, char **arguments) {
+    static struct watchdog watchdog;
+    long long per_second = count < 3 ? 0 : strtoll(arguments[0], NULL, 10);
+    if (per_second <= 0)
+        return give_up(EXIT_USAGE, "--watchdog is started by an application, for its workers: --watchdog LINES all|group PROGRAM ARGUMENT...");
+    watchdog.output.vm = stdout;
+    watchdog.output.per_second = (uint64_t)per_second;
+    if (strcmp(arguments[1], "all") == 0)
+        platform_adopt_orphans();
+    if (!start_worker(&watchdog, arguments + 2))
+        return give_up(EXIT_FAILED, "cannot start a worker: %s", strerror(errno));
+    report_number(stdout, REPORT_PID, (uint64_t)watchdog.worker);
+    watch_worker(&watchdog);
+    end_worker(&watchdog);
+    await_close(&watchdog);
+    return EXIT_FINE;
+}

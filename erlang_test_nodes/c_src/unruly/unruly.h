@@ -1,0 +1,19 @@
+/*
+ * Native code that misbehaves on request, for the worker suites. src/unruly.erl starts a child with it.
+ */
+#ifndef UNRULY_H
+#define UNRULY_H
+
+#include <hermod/native.h>
+
+/* Argument n of a call, or 0 when it is no number. */
+uint64_t number(const struct hm_function_call *call, unsigned n);
+/* So many zero bytes, until the next call. NULL without memory. */
+const void *zeros(size_t size);
+
+hm_function_handler fail, start_process, signals_of_child, print_backtrace; /* ends.c */
+hm_function_handler print, new_atoms, integers, bytes, bad_result, bad_result_later, raw_result, write_raw, send_many, cast_many, monitor_many; /* floods.c */
+hm_function_handler start_servers, is_own; /* server.c */
+extern const struct hm_server_class unruly_server;
+
+#endif

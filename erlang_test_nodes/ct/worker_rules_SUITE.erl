@@ -1,0 +1,113 @@
+%% The parts of the VM's side that need no worker: how terms are measured, and which calls get `busy'. $TEST_SEED gives other terms.
+-module(worker_rules_SUITE).
+-include("conformance.hrl").
+-include("../../src/native/hermod_call.hrl").
+-include("../../src/native/hermod_dist.hrl").
+-compile([export_all, nowarn_export_all]).
+
+all() ->
+    case target:kind() of
+        hermod -> [terms_are_never_larger_than_measured, mutated_frames_are_judged, new_funs_are_counted, a_call_without_time_left_does_not_start,
+                   a_call_behind_too_many_is_refused, the_past_refuses_nobody, a_hopeless_burst_is_refused_early];
+        beam -> []
+    end.
+
+init_per_suite(Config) ->
+    unruly:load_application(),
+    Config.
+end_per_suite(_) -> ok.
+
+init_per_testcase(_, Config) ->
+    rand:seed(exsss, list_to_integer(os:getenv("TEST_SEED", "1"))),
+    Config.
+
+%% ---- terms
+
+term(0) ->
+    Bytes = rand:bytes(rand:uniform(100)),
+    pick([rand:uniform(300), -rand:uniform(1 bsl 31), rand:uniform(1 bsl 70), 1 bsl 3000, rand:normal(), ok, 'é', 'λ', [], binary_to_list(Bytes), Bytes,
+          <<Bytes/binary, 1:3>>, self(), make_ref(), hd(erlang:ports()), fun lists:sum/1, fun() -> Bytes end]);
+term(Depth) ->
+    Terms = [term(rand:uniform(Depth) - 1) || _ <- lists:seq(1, pick([0, 1, 2, 5, 5, 40]))],
+    pick([Terms, Terms ++ term(0), list_to_tuple(Terms), maps:from_list([{Term, term(0)} || Term <- Terms])]).
+
+pick(List) -> lists:nth(rand:uniform(length(List)), List).
+
+guard(Name, Options) ->
+    {ok, Read} = hermod_options:read([{name, Name}, {load, "none"} | Options]),
+    {ok, Guard} = hermod_guard:connected(<<"native@localhost">>, hermod_guard:new(Read)),
+    Guard.
+
+message(Payload) -> <<?PASS_THROUGH, (term_to_binary({?SEND, '', self()}))/binary, Payload/binary>>.
+
+terms_are_never_larger_than_measured(_) ->
+    Guard = guard(measured, []),
+    [begin
+         Term = term(2),
+         #signal{payload = {ok, Decoded}, size = Size} = hermod_guard:signal(message(term_to_binary(Term, [{minor_version, rand:uniform(3) - 1}])), Guard),
+         ?assertEqual(Term, Decoded),
+         ?assert(Size >= 8 * erts_debug:flat_size(Decoded), Term)
+     end || _ <- lists:seq(1, 1000)].
+
+%% Nothing raises, and no atom is made around the count.
+mutated_frames_are_judged(_) ->
+    Guard = guard(mutated, [{max_atoms, 50}, {max_result, 100000}]),
+    Judge = fun() ->
+        Frame = lists:foldl(fun(_, Bytes) -> worker_chaos:mutate(<<Bytes/binary, 0>>) end, message(term_to_binary(term(1))), lists:seq(1, rand:uniform(2))),
+        case hermod_guard:signal(binary_part(Frame, 0, max(0, byte_size(Frame) - 1)), Guard) of
+            #signal{payload = {refused, _, _}} -> refused;
+            #signal{} -> ok;
+            malformed -> malformed
+        end
+    end,
+    [Judge() || _ <- lists:seq(1, 100)], % loads the modules
+    Before = erlang:system_info(atom_count),
+    Verdicts = lists:usort([Judge() || _ <- lists:seq(1, 10000)]),
+    ?assert(erlang:system_info(atom_count) =< Before + 50),
+    ?assertEqual([malformed, ok, refused], Verdicts).
+
+new_funs_are_counted(_) ->
+    Guard = guard(funs, []),
+    Export = fun(Function, Arity) -> <<?EXPORT_EXT, 119, 2, "ok", 119, (byte_size(Function)), Function/binary, 97, Arity>> end,
+    Names = [atom_to_binary(Name) || Name <- lists:sublist(lists:usort([F || {F, _} <- erlang:module_info(exports)]), 60)],
+    Verdict = fun(Name) ->
+        Funs = << <<(Export(Name, Arity))/binary>> || Arity <- lists:seq(1, 200) >>,
+        element(1, (hermod_guard:signal(message(<<?VERSION, ?SMALL_TUPLE_EXT, 200, Funs/binary>>), Guard))#signal.payload)
+    end,
+    ?assertEqual(lists:duplicate(50, ok) ++ lists:duplicate(10, refused), lists:map(Verdict, Names)),
+    ?assertEqual(ok, Verdict(hd(Names))).
+
+%% ---- the queue. Its times are in minutes, so that the speed of the machine does not matter.
+
+call(Function, TimeoutMinutes, WaitedMinutes) ->
+    Timeout = TimeoutMinutes * 60000,
+    #call{id = erlang:unique_integer([positive, monotonic]), function = Function, timeout = Timeout,
+          deadline = erlang:monotonic_time(millisecond) + Timeout - WaitedMinutes * 60000}.
+
+add(Calls, Queue) -> lists:foldl(fun(Call, Q) -> hermod_queue:add({Call, make_ref()}, Q) end, Queue, Calls).
+
+finished(Function, Minutes, Times, Queue) ->
+    lists:foldl(fun(_, {Refused, Q}) ->
+        {More, Q1} = hermod_queue:finished(Function, Minutes * 60000000, Q),
+        {Refused ++ More, Q1}
+    end, {[], Queue}, lists:seq(1, Times)).
+
+a_call_without_time_left_does_not_start(_) ->
+    {[], Queue} = finished(slow, 30, 3, hermod_queue:new(1)),
+    Verdict = fun(Call) -> element(1, hermod_queue:take(add([Call], Queue))) end,
+    ?assertEqual([ok, too_late, ok, too_late, ok],
+                 lists:map(Verdict, [call(slow, 100, 50), call(slow, 100, 70), call(other, 100, 90), call(other, 100, 99), call(slow, 20, 1)])).
+
+a_call_behind_too_many_is_refused(_) ->
+    {[], Queue} = finished(f, 10, 4, add([call(f, 1000, 0) || _ <- lists:seq(1, 19)], hermod_queue:new(2))),
+    ?assertEqual([false, true], [hermod_queue:has_time(call(f, Timeout, 0), Queue) || Timeout <- [110, 130]]).
+
+the_past_refuses_nobody(_) ->
+    {[], Queue} = finished(f, 1000, 20, hermod_queue:new(1)),
+    ?assert(hermod_queue:has_time(call(f, 1, 0), add([call(f, 1, 0) || _ <- lists:seq(1, 100)], Queue))).
+
+a_hopeless_burst_is_refused_early(_) ->
+    Calls = [call(f, 105, 0) || _ <- lists:seq(1, 100)],
+    {Refused, Queue} = finished(f, 20, 4, add(Calls, hermod_queue:new(1))),
+    ?assertEqual(lists:sublist(Calls, 11), [Call || {Call, _} <- hermod_queue:to_list(Queue)]),
+    ?assertEqual(89, length(Refused)).

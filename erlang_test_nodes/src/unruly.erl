@@ -1,0 +1,102 @@
+%% What the worker suites share: the application hermod, a child with the native code of c_src/unruly, and its log.
+-module(unruly).
+-export([load_application/0, library/0, start/1, stop/0, call/2, call/3, os_pid/0, runs/1, logged/1, logged_until/1, in_own_vm/3, is_sanitized/0]).
+-export([log/2]).
+
+-define(PATIENCE, 30000).
+
+%% Puts the application into the code path, with the program under test. Suites share its folder, so each gets a link to it.
+-spec load_application() -> ok.
+load_application() ->
+    Built = filename:join([filename:dirname(filename:dirname(code:which(?MODULE))), "lib", "hermod", "ebin"]),
+    Own = filename:join([target:log_dir(), "lib", "hermod"]),
+    ok = filelib:ensure_dir(filename:join([Own, "priv", "x"])),
+    _ = file:make_symlink(Built, filename:join(Own, "ebin")),
+    _ = file:make_symlink(target:hermod(), filename:join([Own, "priv", "hermod"])),
+    true = code:add_patha(filename:join(Own, "ebin")),
+    ok.
+
+-spec library() -> file:filename().
+library() -> filename:join(filename:dirname(os:getenv("TEST_SUBJECT")), "unruly.so").
+
+-spec is_sanitized() -> boolean().
+is_sanitized() -> os:getenv("HERMOD_VARIANT") =:= "asan".
+
+%% Starts the child `unruly'. The caller gets its log events as messages.
+-spec start([hermod:option()]) -> pid().
+start(Options) ->
+    ok = logger:add_handler(?MODULE, ?MODULE, #{config => self()}),
+    {ok, Child} = hermod:start_link([{name, unruly}, {load, library()}, {start_timeout, ?PATIENCE} | Options]),
+    unlink(Child),
+    Child.
+
+-spec stop() -> ok.
+stop() ->
+    _ = whereis(unruly) =/= undefined andalso gen_server:stop(unruly),
+    _ = logger:remove_handler(?MODULE),
+    ok.
+
+-spec call(atom(), [term()]) -> {ok, term()} | {error, term()}.
+call(Function, Arguments) -> call(Function, Arguments, 4 * ?PATIENCE).
+
+-spec call(atom(), [term()], timeout()) -> {ok, term()} | {error, term()}.
+call(Function, Arguments, Timeout) -> hermod:call(unruly, Function, Arguments, Timeout).
+
+%% Of the worker that takes the next call.
+-spec os_pid() -> pos_integer().
+os_pid() ->
+    {ok, OsPid} = call(os_pid, []),
+    OsPid.
+
+%% Whether the process is there, and is no zombie.
+-spec runs(pos_integer()) -> boolean().
+runs(OsPid) ->
+    case file:read_file("/proc/" ++ integer_to_list(OsPid) ++ "/stat") of
+        {ok, Stat} -> re:run(Stat, "\\) [ZX] ") =:= nomatch;
+        {error, _} -> false
+    end.
+
+%% ---- the log
+
+-spec log(logger:log_event(), logger:handler_config()) -> term().
+log(#{msg := {Format, Arguments}, meta := #{hermod := _}}, #{config := Test}) ->
+    Test ! {logged, unicode:characters_to_binary(io_lib:format(Format, Arguments))};
+log(_, _) ->
+    ok.
+
+%% Waits for an event that matches, and returns it.
+-spec logged(iodata()) -> binary().
+logged(Pattern) -> lists:last(logged_until(Pattern)).
+
+%% All events up to that one.
+-spec logged_until(iodata()) -> [binary()].
+logged_until(Pattern) -> logged_until(Pattern, []).
+
+logged_until(Pattern, Before) ->
+    receive
+        {logged, Text} ->
+            case re:run(Text, Pattern, [dotall]) of
+                nomatch -> logged_until(Pattern, [Text | Before]);
+                _ -> lists:reverse([Text | Before])
+            end
+    after ?PATIENCE ->
+        error({not_logged, Pattern, lists:sublist(Before, 10)})
+    end.
+
+%% ---- a VM for one test
+
+%% Runs Module:Function() in a new VM with few file descriptors and capped memory. Returns the VM's exit status and its output.
+%% AddressSanitizer reserves terabytes of addresses, so its workers could not start under the cap.
+-spec in_own_vm(module(), atom(), Flags :: [string()]) -> {non_neg_integer(), binary()}.
+in_own_vm(Module, Function, Flags) ->
+    Limits = "ulimit -n 512; " ++ case is_sanitized() of true -> ""; false -> "ulimit -v 4000000; " end,
+    Code = io_lib:format("try unruly:load_application(), ~p:~p() of _ -> halt(0) catch C:R:S -> io:format(\"~~P~~n\", [{C, R, S}, 80]), halt(1) end.",
+                         [Module, Function]),
+    Arguments = ["-c", Limits ++ "exec erl \"$@\"", "sh", "-noinput", "+S", "2", "-pa", os:getenv("TEST_EBIN") | Flags] ++ ["-eval", lists:flatten(Code)],
+    collect(open_port({spawn_executable, "/bin/sh"}, [binary, exit_status, stderr_to_stdout, {args, Arguments}, {env, [{"MALLOC_ARENA_MAX", "2"}]}]), []).
+
+collect(Port, Output) ->
+    receive
+        {Port, {data, More}} -> collect(Port, [Output, More]);
+        {Port, {exit_status, Status}} -> {Status, iolist_to_binary(Output)}
+    end.

@@ -1,0 +1,102 @@
+%% @private
+%% Names the place of a crash: the innermost function of the application's own code, and its callers.
+%%
+%% Lines come from addr2line of binutils, which reads the debug information. Without either, the names are those that the worker knew.
+-module(hermod_backtrace).
+-export([frames/1, describe/2]).
+-export_type([frame/0]).
+
+-type frame() :: {File :: binary(), Symbol :: binary(), Offset :: binary()}.
+
+-define(PLACES, 8).
+-define(TOOL_MS, 10000).
+%% Sources that are linked into an application's library, and are not its own
+-define(NOT_OWN, "^/usr/(local/)?(include|lib)/|/include/(c\\+\\+|hermod)/|/lib(stdc|supc)\\+\\+|/libgcc/").
+
+%% Reads what glibc's backtrace_symbols_fd writes: FILE(SYMBOL+OFFSET)[ADDRESS] and a line end for each frame, the innermost first. FILE may hold any
+%% character. A frame in no file has only its address.
+-spec frames(binary()) -> [frame()].
+frames(Backtrace) ->
+    Frame = "\\G(?:\\[0x[0-9a-f]+\\]\\n)*(.*?)\\(([^()\\s]*)[+-](0x[0-9a-f]+|0)\\) ?\\[0x[0-9a-f]+\\]\\n",
+    case re:run(Backtrace, Frame, [global, dotall, {capture, all_but_first, binary}]) of
+        {match, Found} -> [list_to_tuple(Parts) || Parts <- Found];
+        nomatch -> []
+    end.
+
+%% " in parse at native.c:14" and a line for each caller, or nothing without frames. Loaded: the application's libraries.
+-spec describe([frame()], Loaded :: [file:filename()]) -> unicode:chardata().
+describe([], _) ->
+    "";
+describe(Frames = [Innermost | _], Loaded) ->
+    Files = maps:from_list([{hermod_system:file_bytes(File), File} || File <- Loaded]),
+    Own = [Frame || Frame = {File, _, _} <- Frames, is_map_key(File, Files)],
+    Places = maps:fold(fun(Bytes, File, Found) -> maps:merge(Found, look_up(File, [F || F = {B, _, _} <- Own, B =:= Bytes])) end, #{}, Files),
+    [First | Callers] = case {[Place || Frame <- Own, Place <- maps:get(Frame, Places, [])], Own} of
+        {[], []} -> [symbol(Innermost)];
+        {[], _} -> [symbol(Frame) || Frame <- lists:sublist(without_runtime(Own), ?PLACES)];
+        {Lines, _} -> lists:sublist(Lines, ?PLACES)
+    end,
+    [" in ", printable(First), [["\n    called from ", printable(Caller)] || Caller <- Callers]].
+
+printable(Text) -> hermod_guard:printable(iolist_to_binary(Text)).
+
+%% The C++ runtime is linked into the library, and is where an uncaught exception aborts.
+without_runtime(Frames) ->
+    IsRuntime = fun({_, Symbol, _}) -> re:run(Symbol, "^(__cxa_|_Unwind|_Z(N?K?St|N9__gnu_cxx|N10__cxxabi))", [{capture, none}]) =:= match end,
+    case lists:splitwith(fun(Frame) -> not IsRuntime(Frame) end, lists:reverse(Frames)) of
+        {[], _} -> Frames;
+        {Outer, _} -> lists:reverse(Outer)
+    end.
+
+symbol({File, <<>>, Offset}) ->
+    [lists:last(binary:split(File, <<"/">>, [global])), "+", Offset];
+symbol({_, <<"_Z", _/binary>> = Symbol, _}) ->
+    hd(run("c++filt", [Symbol]) ++ [Symbol]);
+symbol({_, Symbol, _}) ->
+    Symbol.
+
+%% ---- addr2line
+
+%% Each frame's own places: its function, and those into which the compiler has inlined it. With a symbol the offset counts from that symbol, which
+%% addr2line understands since binutils 2.35.
+look_up(_, []) ->
+    #{};
+look_up(File, Frames) ->
+    Addresses = [case Symbol of <<>> -> Offset; _ -> <<Symbol/binary, "+", Offset/binary>> end || {_, Symbol, Offset} <- Frames],
+    case by_address(run("addr2line", ["-afpiCe", File, "--" | Addresses])) of
+        Groups when length(Groups) =:= length(Frames) -> maps:from_list(lists:zip(Frames, [lists:flatmap(fun own_place/1, Group) || Group <- Groups]));
+        _ -> #{}
+    end.
+
+by_address([]) ->
+    [];
+by_address([First | Lines]) ->
+    {Inlined, Others} = lists:splitwith(fun(Line) -> binary:longest_common_prefix([Line, <<"0x">>]) < 2 end, Lines),
+    [[First | Inlined] | by_address(Others)].
+
+%% Only a place with a line counts: in a stripped library addr2line names whatever is exported before the address.
+own_place(Line) ->
+    Place = "^(?:0x[0-9a-f]+:| \\(inlined by\\)) (.*?) at (.*/)?([^/]*:[1-9]\\d*)(?: \\(discriminator \\d+\\))?$",
+    case re:run(Line, Place, [{capture, all_but_first, binary}]) of
+        {match, [Function, Folder, FileAndLine]} -> [[Function, " at ", FileAndLine] || re:run(Folder, ?NOT_OWN, [{capture, none}]) =:= nomatch];
+        nomatch -> []
+    end.
+
+%% The lines that a tool prints; none when it is not installed, or fails.
+run(Name, Arguments) ->
+    try
+        Port = open_port({spawn_executable, os:find_executable(Name)}, [binary, exit_status, stderr_to_stdout, {args, Arguments}]),
+        [Line || Line <- binary:split(collect(Port, []), <<"\n">>, [global, trim]), binary:longest_common_prefix([Line, <<"addr2line: ">>]) < 11]
+    catch
+        error:_ -> []
+    end.
+
+collect(Port, Text) ->
+    receive
+        {Port, {data, More}} -> collect(Port, [Text, More]);
+        {Port, {exit_status, 0}} -> iolist_to_binary(Text);
+        {Port, {exit_status, _}} -> <<>>
+    after ?TOOL_MS ->
+        port_close(Port),
+        <<>>
+    end.

@@ -1,0 +1,295 @@
+%% @private
+%% The process that owns the socket to one worker. It starts calls there, answers their callers, and carries out the worker's signals.
+%%
+%% All that takes time in proportion to what a worker sends happens here, so it delays neither the pool nor the worker's life cycle. A signal whose receiver
+%% has too much unread is held. The socket is not read meanwhile, which makes the worker wait.
+%%
+%% The pool hears {hermod_connection, Worker, pool_event()}, and the worker's process hears {hermod_connection, worker_event()}.
+-module(hermod_connection).
+-behaviour(gen_server).
+
+-export([start_link/4, call/2, ping/1, finish/2]).
+-export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+-export_type([pool_event/0, worker_event/0]).
+
+-include("hermod_call.hrl").
+-include("hermod_dist.hrl").
+
+-type pool_event() ::
+    {finished, HasProxies :: boolean()}  % the call has its answer
+  | declined                             % the call was not started
+  | outdated.                            % the VM has another name, so the worker needs to be replaced
+-type worker_event() :: connected | {server, atom(), pid()} | alive | closed | {broken, Why :: term()}.
+
+-record(state, {
+    context :: hermod_pool:context(),
+    worker :: pid(),
+    os_pid :: non_neg_integer(),
+    home = node() :: node(),
+    status = open :: open | closed | broken,
+    finish :: {Reason :: term()} | undefined,   % the OS process has ended
+    guard :: hermod_guard:guard(),
+    link :: hermod_link:link() | undefined,
+    signals :: hermod_signals:signals() | undefined,
+    call :: #call{} | undefined,
+    is_pinged = false :: boolean(),
+    account :: hermod_credit:account(),
+    credit = 0 :: non_neg_integer(),            % up to which byte the worker was invited to send
+    held :: #signal{} | undefined,
+    was_held = false :: boolean(),              % since the last ping
+    waited_ms :: non_neg_integer() | undefined, % for receivers, while a timer runs for the next look at them
+    sent = 0 :: non_neg_integer(),              % bytes
+    unchecked = 0 :: non_neg_integer(),         % weight of the signals since the last check that the worker reads
+    taken = 0 :: integer(),                     % bytes that it had read by then
+    unsent = 0 :: non_neg_integer()             % bytes that waited for it when it was last seen to read
+}).
+
+-define(HEAP_WORDS, 8000).        % or every few calls would cost a garbage collection
+-define(COLLECT_BYTES, (1 bsl 20)). % the garbage of a larger payload is not left until the next call
+-define(CREDIT_BYTES, (1 bsl 20)).
+-define(MAX_POLL_MS, 50).
+-define(WARN_MS, 1000).
+-define(LAST_FRAMES_MS, 100).
+-define(SIGNAL_WEIGHT, 1024).     % beside the bytes of its payload
+-define(WEIGHT_PER_CHECK, (8 bsl 20)).
+-define(MERGED_BYTES, 65536).
+
+%% The caller is the worker's process.
+-spec start_link(hermod_pool:context(), non_neg_integer(), Address :: string(), Cookie :: string()) -> {ok, pid()}.
+start_link(Context, OsPid, Address, Cookie) ->
+    {ok, _} = gen_server:start_link(?MODULE, {Context, self(), OsPid, Address, Cookie}, [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
+
+%% Starts a call. The pool hears `finished' or `declined', unless the worker ends.
+-spec call(pid(), hermod_call:call()) -> ok.
+call(Connection, Call) -> gen_server:cast(Connection, {call, Call}).
+
+%% The worker's process hears `alive' as soon as the worker's event loop runs, or if the worker has had to wait for the VM.
+-spec ping(pid()) -> ok.
+ping(Connection) -> gen_server:cast(Connection, ping).
+
+%% The OS process has ended. The connection handles what that had sent, and exits with this reason, as do the proxies.
+-spec finish(pid(), term()) -> ok.
+finish(Connection, Reason) -> gen_server:cast(Connection, {finish, Reason}).
+
+%% ---- the process
+
+-spec init({hermod_pool:context(), pid(), non_neg_integer(), string(), string()}) -> {ok, #state{}, {continue, term()}}.
+init({Context = #{guard := Guard, credit := Credit}, Worker, OsPid, Address, Cookie}) ->
+    process_flag(trap_exit, true),
+    {ok, #state{context = Context, worker = Worker, os_pid = OsPid, guard = Guard, account = hermod_credit:open(Credit)},
+     {continue, {connect, Address, Cookie}}}.
+
+-spec handle_continue({connect, string(), string()}, #state{}) -> {noreply, #state{}}.
+handle_continue({connect, Address, Cookie}, State = #state{context = #{options := Options = #{servers := Servers}}, guard = Guard}) ->
+    Connected = hermod_link:connect(Address, Cookie, Guard),
+    hermod_system:forget_address(Address),
+    case Connected of
+        {ok, Link, Guard1} ->
+            tell_worker(connected, State),
+            {noreply, read(State#state{link = Link, guard = Guard1, signals = hermod_signals:new(hermod_guard:peer(Guard1), Servers, Options)})};
+        {error, Reason} ->
+            {noreply, break({no_connection, Reason}, State)}
+    end.
+
+-spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_call}, #state{}}.
+handle_call(_, _, State) ->
+    {reply, {error, unknown_call}, State}.
+
+-spec handle_cast(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.
+handle_cast({finish, Reason}, State) ->
+    erlang:send_after(?LAST_FRAMES_MS, self(), last_frames), % the socket stays open if a process has escaped with it
+    next(State#state{finish = {Reason}});
+handle_cast({call, Call}, State = #state{status = open, finish = undefined}) ->
+    {noreply, start_call(Call, State)};
+handle_cast(ping, State = #state{held = Held, was_held = true}) ->
+    tell_worker(alive, State),
+    {noreply, State#state{was_held = Held =/= undefined}};
+handle_cast(ping, State = #state{status = open, is_pinged = false}) ->
+    Question = {'$gen_call', {self(), ping}, {is_auth, node()}},
+    {noreply, send(hermod_link:frame({?REG_SEND, self(), '', net_kernel}, Question), State#state{is_pinged = true})};
+handle_cast(_, State) -> % the pool gives a call that was not started to the next worker
+    {noreply, State}.
+
+-spec handle_info(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.
+handle_info({inet_reply, _, _}, State) ->
+    {noreply, State};
+handle_info(last_frames, State = #state{finish = {Reason}}) ->
+    {stop, Reason, State};
+handle_info(_, State = #state{status = broken}) ->
+    {noreply, State};
+handle_info({tcp, _, Data}, State = #state{link = Link}) when byte_size(Data) > ?COLLECT_BYTES ->
+    State1 = read(State#state{link = hermod_link:add(Data, Link)}),
+    garbage_collect(),
+    next(State1);
+handle_info({tcp, _, Data}, State = #state{link = Link}) ->
+    next(read(State#state{link = hermod_link:add(Data, Link)}));
+handle_info({tcp_closed, _}, State) ->
+    tell_worker(closed, State),
+    next(State#state{status = closed});
+handle_info({look_at_receivers, Ms}, State) ->
+    next(look_at_receivers(Ms, State));
+handle_info(Message, State = #state{signals = Signals}) ->
+    {noreply, apply_effects(State#state{signals = hermod_signals:info(Message, Signals)})}.
+
+-spec terminate(term(), #state{}) -> ok.
+terminate(_, #state{signals = undefined}) ->
+    ok;
+terminate(_, #state{signals = Signals, account = Account}) ->
+    hermod_signals:close(Signals),
+    hermod_credit:close(Account).
+
+next(State = #state{finish = {Reason}, status = Status, held = Held}) when Status =:= broken; Status =:= closed, Held =:= undefined ->
+    {stop, Reason, State};
+next(State) ->
+    {noreply, State}.
+
+%% Nothing more of the worker reaches the VM.
+break(Why, State) ->
+    tell_worker({broken, Why}, State),
+    State#state{status = broken}.
+
+tell_worker(Event, #state{worker = Worker}) -> Worker ! {?MODULE, Event}.
+tell_pool(Event, #state{context = #{pool := Pool}, worker = Worker}) -> Pool ! {?MODULE, Worker, Event}.
+
+warn(Format, Arguments, #state{context = #{output := Output}, os_pid = OsPid}) ->
+    hermod_output:event(Output, OsPid, warning, Format, Arguments).
+
+%% ---- calls
+
+start_call(_, State = #state{home = Home}) when Home =/= node() ->
+    tell_pool(outdated, State),
+    tell_pool(declined, State),
+    State;
+start_call(Call = #call{id = Id, caller = Caller, leader = Leader, request = Request}, State = #state{signals = Signals}) ->
+    Arguments = case Request of
+        {encoded, Encoded} -> Encoded;
+        {term, Term} -> hermod_signals:encode(Term, Signals)
+    end,
+    case hermod_call:start(Call) of
+        true ->
+            send(hermod_link:call_frame(Id, Caller, Leader, Arguments), State#state{call = Call#call{request = {encoded, []}}});
+        false ->
+            tell_pool(declined, State),
+            State
+    end.
+
+%% The pool hears first, so that the worker is free when the caller calls again.
+answer(Answer, State = #state{call = Call, signals = Signals}) ->
+    tell_pool({finished, hermod_signals:has_proxies(Signals)}, State),
+    hermod_call:answer(Call, Answer),
+    State#state{call = undefined}.
+
+%% ---- reading
+
+read(State = #state{status = broken}) ->
+    State;
+read(State = #state{held = undefined, link = Link, guard = Guard}) ->
+    case hermod_link:next(Link, Guard) of
+        {more, Link1} -> give_credit(apply_effects(State#state{link = Link1}));
+        {malformed, _} -> break(protocol_error, State);
+        {Signal, Link1} -> read(admit(Signal, State#state{link = Link1}))
+    end;
+read(State) ->
+    apply_effects(State).
+
+admit(Signal = #signal{size = Size}, State = #state{signals = Signals, account = Account}) ->
+    case hermod_credit:spend(hermod_signals:receivers(Signal, Signals), Size, Account) of
+        {ok, Account1} -> handle(Signal, State#state{account = Account1, held = undefined});
+        {wait, Account1} -> wait_for_receivers(State#state{account = Account1, held = Signal, was_held = true})
+    end.
+
+handle(Signal = #signal{control = {result, Id}}, State = #state{call = #call{id = Id, function = Function}, signals = Signals}) ->
+    case hermod_signals:localize(Signal, Signals) of
+        {{ok, Outcome}, Signals1} ->
+            answer({done, Outcome}, State#state{signals = Signals1});
+        {{refused, Excess, _}, _} ->
+            warn("the result of ~ts was refused: ~ts", [Function, hermod_guard:explain(Excess)], State),
+            answer({too_much, Excess}, State)
+    end;
+handle(#signal{control = {call_refused, Id, Reason}}, State = #state{call = #call{id = Id}}) ->
+    answer({refused, Reason}, State);
+handle(#signal{control = Control}, State) when element(1, Control) =:= result; element(1, Control) =:= call_refused ->
+    break(protocol_error, State);
+handle(#signal{control = {send, Self}, payload = {ok, {ping, _}}}, State) when Self =:= self() ->
+    tell_worker(alive, State),
+    State#state{is_pinged = false};
+handle(Signal = #signal{size = Size}, State = #state{signals = Signals, unchecked = Unchecked}) ->
+    check_reading(State#state{signals = hermod_signals:handle(Signal, Signals), unchecked = Unchecked + ?SIGNAL_WEIGHT + Size}).
+
+%% Many signals have an answer. For a worker that goes on asking and does not read, these would pile up in the VM.
+check_reading(State = #state{unchecked = Unchecked}) when Unchecked < ?WEIGHT_PER_CHECK ->
+    State;
+check_reading(State = #state{context = #{options := #{max_unread := Max}}, link = Link, sent = Sent, taken = Taken, unsent = Before}) ->
+    case hermod_link:unsent(Link) of
+        Unsent when Sent - Unsent =/= Taken -> State#state{unchecked = 0, taken = Sent - Unsent, unsent = Unsent};
+        Unsent when Unsent - Before > Max -> break(not_reading, State);
+        _ -> State#state{unchecked = 0}
+    end.
+
+%% ---- flow control
+
+give_credit(State = #state{context = #{options := #{max_unread := Max}}, link = Link, credit = Credit, account = Account}) ->
+    Window = min(?CREDIT_BYTES, Max div 4),
+    Received = hermod_link:received(Link),
+    case Credit - Received < Window * 3 div 4 andalso hermod_credit:behind(Account) of
+        false -> State;
+        [] -> send(hermod_link:credit_frame(Received + Window), State#state{credit = Received + Window});
+        _ -> wait_for_receivers(State)
+    end.
+
+wait_for_receivers(State = #state{waited_ms = undefined}) -> look_later(0, State);
+wait_for_receivers(State) -> State.
+
+%% The pauses double, since a receiver that is only a little slower is soon ready again.
+look_later(WaitedMs, State) ->
+    Ms = min(?MAX_POLL_MS, WaitedMs + 1),
+    erlang:send_after(Ms, self(), {look_at_receivers, Ms}),
+    State#state{waited_ms = WaitedMs}.
+
+look_at_receivers(Ms, State = #state{held = Held, account = Account, link = Link, credit = Credit, waited_ms = WaitedMs}) ->
+    State1 = case Held of
+        undefined -> read(State#state{account = hermod_credit:refresh(Account)});
+        _ -> read(admit(Held, State))
+    end,
+    IsWaiting = State1#state.held =/= undefined orelse hermod_credit:behind(State1#state.account) =/= [],
+    HasMoved = hermod_link:received(State1#state.link) > hermod_link:received(Link) orelse State1#state.credit > Credit,
+    if
+        not IsWaiting -> State1#state{waited_ms = undefined};
+        HasMoved -> look_later(0, State1);
+        true -> look_later(WaitedMs + Ms, warn_of_waiting(WaitedMs, WaitedMs + Ms, State1))
+    end.
+
+warn_of_waiting(BeforeMs, NowMs, State = #state{held = #signal{}, account = Account, context = #{options := #{max_unread := Max}}})
+        when BeforeMs < ?WARN_MS, NowMs >= ?WARN_MS ->
+    warn("the worker waits because ~p has not read its messages, which have reached max_unread (~b bytes)",
+         [hd(hermod_credit:behind(Account) ++ [somebody]), Max], State),
+    State;
+warn_of_waiting(_, _, State) ->
+    State.
+
+%% ---- writing
+
+apply_effects(State = #state{signals = Signals}) ->
+    case hermod_signals:take_effects(Signals) of
+        {[], _} ->
+            State;
+        {Effects, Signals1} ->
+            lists:foreach(fun(Effect) -> report(Effect, State) end, Effects),
+            send([Frame || {frame, Frame} <- Effects], State#state{signals = Signals1})
+    end.
+
+report({frame, _}, _) -> ok;
+report({server, _, _} = Event, State) -> tell_worker(Event, State);
+report(renamed, State) -> tell_pool(outdated, State);
+report({refused, What, Excess}, State) -> warn("~ts was refused: ~ts", [What, explain(Excess)], State).
+
+explain(monitors) -> "the worker has too many links and monitors in the VM; max_processes allows ten for each process";
+explain(spawned_bytes) -> "the arguments of its running calls have reached max_unread";
+explain(Excess) -> hermod_guard:explain(Excess).
+
+%% Many small pieces would take several times their size while they wait in the socket.
+send([], State) ->
+    State;
+send(Frames, State = #state{link = Link, sent = Sent}) ->
+    Size = iolist_size(Frames),
+    State#state{link = hermod_link:send(Link, if Size =< ?MERGED_BYTES -> iolist_to_binary(Frames); true -> Frames end), sent = Sent + Size}.

@@ -1,0 +1,258 @@
+%% @private
+%% Stands between a worker and the VM. It is the only module that makes terms or atoms of a worker's bytes.
+%%
+%% A frame has three possible outcomes. It becomes a #signal{}. Or its payload is over a limit: then the signal says so, and the worker stays. Or it is
+%% malformed, and the worker has to be killed. Every check comes before the allocation that it protects.
+%%
+%% The limits that need a memory of the past are in hermod_credit (unread messages), hermod_signals (processes and monitors) and hermod_output (lines).
+-module(hermod_guard).
+-export([new/1, connected/2, peer/1, frame_size/2, signal/2, oversized/2, printable/1, explain/1]).
+-export_type([guard/0, control/0, payload/0, excess/0]).
+-dialyzer(no_improper_lists).
+
+-include("hermod_dist.hrl").
+
+-record(guard, {
+    max_bytes :: pos_integer(),          % of a decoded payload
+    max_heap :: pos_integer(),           % of those, outside of large binaries
+    max_atoms :: non_neg_integer(),
+    created :: atomics:atomics_ref(),    % atoms and funs, by all workers that the child has ever had
+    funs :: ets:table(),                 % that are counted already
+    peer :: node() | undefined,
+    peer_name = <<>> :: binary()
+}).
+-opaque guard() :: #guard{}.
+
+-type control() ::
+    {result, CallId :: non_neg_integer()}
+  | {call_refused, CallId :: non_neg_integer(), Reason :: atom()}
+  | {send, To :: pid() | atom() | reference()}
+  | {exit, To :: pid()}
+  | {link, From :: pid(), To :: pid()}
+  | {unlink, From :: pid(), To :: pid(), Id :: integer()}
+  | {monitor, From :: pid(), What :: pid() | atom(), reference()}
+  | {demonitor, reference()}
+  | {down, From :: pid() | atom(), reference()}
+  | {spawn, From :: pid(), reference(), Leader :: pid(), module(), atom(), Monitored :: boolean()}
+  | ignored.
+%% With a refused payload comes its first element, if that could be the tag of a call that it answers.
+-type payload() :: none | {ok, term()} | {refused, excess(), Tag :: term()}.
+-type excess() :: {max_result, pos_integer()} | {max_heap, pos_integer()} | {max_atoms, non_neg_integer()} | atom_table | funs
+                | {max_processes, non_neg_integer()}.
+
+-define(DEFAULT_MAX_BYTES, (1 bsl 30)).
+-define(DEFAULT_MAX_HEAP, (256 bsl 20)). % sending and garbage collection copy a heap, so it needs several times its size
+-define(ENVELOPE_BYTES, 256).            % of the tuple around a result or a reply
+-define(CONTROL_BYTES, 8192).            % of a control message, and of a tag
+-define(SHARED_BINARY_BYTES, 65536).
+-define(MAX_FUNS, 10000).                % the VM never frees what it knows of a fun, and its tables are smaller than that of atoms
+-define(ATOMS, 1).
+-define(FUNS, 2).
+-define(IS_OF(Node, Pid), is_pid(Pid), node(Pid) =:= Node).
+
+%% For all workers of a child. The guard works as long as the calling process lives.
+-spec new(hermod_options:options()) -> guard().
+new(#{name := Name, max_result := MaxResult, max_atoms := MaxAtoms}) ->
+    {MaxBytes, MaxHeap} = case MaxResult of
+        undefined -> {?DEFAULT_MAX_BYTES, ?DEFAULT_MAX_HEAP};
+        _ -> {MaxResult, MaxResult}
+    end,
+    #guard{max_bytes = MaxBytes, max_heap = MaxHeap, max_atoms = MaxAtoms, created = created(Name), funs = ets:new(?MODULE, [public])}.
+
+%% The counts last as long as the atoms do, so a restart of the child does not reset them.
+created(Name) ->
+    case persistent_term:get({?MODULE, Name}, undefined) of
+        undefined -> persistent_term:put({?MODULE, Name}, atomics:new(2, [])), created(Name);
+        Created -> Created
+    end.
+
+%% For the worker that has given this node name in its handshake. Only a worker with --sname in its `args' has a name that is a new atom.
+-spec connected(binary(), guard()) -> {ok, guard()} | malformed.
+connected(<<"native@localhost">> = Name, Guard) ->
+    {ok, Guard#guard{peer = 'native@localhost', peer_name = Name}};
+connected(Name, Guard) ->
+    case decode(<<?VERSION, ?ATOM_UTF8_EXT, (byte_size(Name)):16, Name/binary>>, ?CONTROL_BYTES, ?CONTROL_BYTES, Guard) of
+        {ok, Peer, _} when Peer =/= node() -> {ok, Guard#guard{peer = Peer, peer_name = Name}};
+        _ -> malformed
+    end.
+
+-spec peer(guard()) -> node().
+peer(#guard{peer = Peer}) -> Peer.
+
+%% ---- frames
+
+%% Judges a frame by its first bytes. Stray bytes are found here, so that nobody waits for the rest of a frame that they seem to announce.
+-spec frame_size(binary(), guard()) -> {ok | oversized, Bytes :: pos_integer()} | incomplete | malformed.
+frame_size(<<Size:32, ?PASS_THROUGH, ?VERSION, ?SMALL_TUPLE_EXT, _/binary>>, #guard{max_bytes = Max}) when Size >= 3 ->
+    {if Size > Max + ?CONTROL_BYTES -> oversized; true -> ok end, Size};
+frame_size(<<_:7/binary, _/binary>>, _) -> malformed;
+frame_size(_, _) -> incomplete.
+
+%% Checks and decodes a frame without its length.
+-spec signal(binary(), guard()) -> #signal{} | malformed.
+signal(Frame, Guard) ->
+    case control(Frame, Guard) of
+        {Control, payload, <<?VERSION, _/binary>> = Payload} -> with_payload(Control, Payload, Guard);
+        {Control, none, <<>>} -> #signal{control = Control};
+        {refused, Excess} -> #signal{control = ignored, payload = {refused, Excess, undefined}};
+        _ -> malformed
+    end.
+
+%% The same for the first bytes of a frame that frame_size/2 has called oversized.
+-spec oversized(binary(), guard()) -> #signal{} | malformed.
+oversized(Head, Guard = #guard{max_bytes = Max}) ->
+    case control(Head, Guard) of
+        {Control, payload, Payload} -> refuse(Control, Payload, {max_result, Max}, Guard);
+        _ -> malformed
+    end.
+
+with_payload(Control, Payload, Guard = #guard{max_bytes = MaxBytes, max_heap = MaxHeap}) ->
+    case decode(Payload, MaxBytes, MaxHeap, Guard) of
+        {ok, Term, #{rest := <<>>, heap := Heap, binaries := Binaries, has_pids := HasPids}} ->
+            checked(#signal{control = Control, payload = {ok, Term}, size = Heap + Binaries, has_pids = HasPids});
+        {refused, Excess} ->
+            refuse(Control, Payload, Excess, Guard);
+        _ ->
+            malformed
+    end.
+
+checked(Signal = #signal{control = {spawn, _, _, _, _, _, _}, payload = {ok, Arguments}}) when length(Arguments) =< 255 -> Signal;
+checked(#signal{control = {spawn, _, _, _, _, _, _}}) -> malformed;
+checked(Signal) -> Signal.
+
+refuse(Control = {send, _}, <<?VERSION, ?SMALL_TUPLE_EXT, 2, Elements/binary>>, Excess, Guard) ->
+    Head = binary_part(Elements, 0, min(byte_size(Elements), ?CONTROL_BYTES)),
+    Tag = case decode(<<?VERSION, Head/binary>>, ?CONTROL_BYTES, ?CONTROL_BYTES, Guard) of
+        {ok, First, _} -> First;
+        _ -> undefined
+    end,
+    #signal{control = Control, payload = {refused, Excess, Tag}};
+refuse(Control, _, Excess, _) ->
+    #signal{control = Control, payload = {refused, Excess, undefined}}.
+
+%% ---- control messages
+
+%% Returns the control message, whether a payload belongs to it, and the bytes that follow. That of a result is recognized without decoding.
+control(<<?PASS_THROUGH, ?VERSION, ?SMALL_TUPLE_EXT, 4, ?SMALL_INTEGER_EXT, ?PAYLOAD_MONITOR_P_EXIT,
+          ?NEW_PID_EXT, ?SMALL_ATOM_UTF8_EXT, FromSize, _:FromSize/binary, _:12/binary,
+          ?NEW_PID_EXT, ?SMALL_ATOM_UTF8_EXT, ToSize, _:ToSize/binary, _:12/binary, ?CALL_REF(Id), Payload/binary>>, _) ->
+    {{result, Id}, payload, Payload};
+control(<<?PASS_THROUGH, Terms/binary>> = Frame, Guard = #guard{peer = Peer}) ->
+    case decode(Terms, ?CONTROL_BYTES, ?CONTROL_BYTES, Guard) of
+        {ok, Tuple, #{rest := Rest}} ->
+            case operation(Tuple, Frame, Peer) of
+                {Control, Follows} -> {Control, Follows, Rest};
+                malformed -> malformed
+            end;
+        {refused, {Limit, _}} when Limit =:= max_result; Limit =:= max_heap -> malformed;
+        Other -> Other
+    end;
+control(_, _) ->
+    malformed.
+
+operation({?SEND, _, To}, _, _) when is_pid(To) -> {{send, To}, payload};
+operation({?SEND_SENDER, _, To}, _, _) when is_pid(To) -> {{send, To}, payload};
+operation({?REG_SEND, _, _, Name}, _, _) when is_atom(Name) -> {{send, Name}, payload};
+operation({?ALIAS_SEND, _, Alias}, _, _) when is_reference(Alias) -> {{send, Alias}, payload};
+operation({?PAYLOAD_EXIT2, From, To}, _, Peer) when ?IS_OF(Peer, From), is_pid(To) -> {{exit, To}, payload};
+operation({?LINK, From, To}, _, Peer) when ?IS_OF(Peer, From), is_pid(To) -> {{link, From, To}, none};
+operation({?UNLINK_ID, Id, From, To}, _, Peer) when is_integer(Id), ?IS_OF(Peer, From), is_pid(To) -> {{unlink, From, To, Id}, none};
+operation({?MONITOR_P, From, What, Ref}, _, Peer) when ?IS_OF(Peer, From), is_pid(What) orelse is_atom(What), is_reference(Ref) ->
+    {{monitor, From, What, Ref}, none};
+operation({?DEMONITOR_P, _, _, Ref}, _, _) when is_reference(Ref) -> {{demonitor, Ref}, none};
+operation({?PAYLOAD_MONITOR_P_EXIT, From, _, Ref}, _, _) when is_pid(From) orelse is_atom(From), is_reference(Ref) -> {{down, From, Ref}, payload};
+operation({?SPAWN_REQUEST, Ref, From, Leader, {M, F, _}, Options}, _, Peer)
+        when is_reference(Ref), ?IS_OF(Peer, From), is_pid(Leader), is_atom(M), is_atom(F), length(Options) >= 0 ->
+    {{spawn, From, Ref, Leader, M, F, lists:member(monitor, Options)}, payload};
+operation({?SPAWN_REPLY, _, _, _, Reason}, <<_:6/binary, ?CALL_REF(Id), _/binary>>, _) when is_atom(Reason) -> {{call_refused, Id, Reason}, none};
+operation({?SPAWN_REPLY, _, _, _, _}, _, _) -> {ignored, none};
+operation({?UNLINK_ID_ACK, _, _, _}, _, _) -> {ignored, none};
+operation({?PAYLOAD_EXIT, _, _}, _, _) -> {ignored, payload}; % the proxy has the link, and its monitor reports the same exit
+operation(_, _, _) -> malformed.
+
+%% ---- terms
+
+%% Decodes the term at the beginning of the bytes.
+decode(<<?VERSION, Term/binary>> = Bytes, MaxBytes, MaxHeap, Guard = #guard{peer_name = Peer}) ->
+    case hermod_scan:measure(Term, MaxHeap + ?ENVELOPE_BYTES, Peer) of
+        #{heap := Heap, binaries := Binaries} when Heap + Binaries > MaxBytes + ?ENVELOPE_BYTES -> {refused, {max_result, MaxBytes}};
+        Measure = #{} -> decode_measured(Bytes, Measure, Guard);
+        too_large when MaxHeap < MaxBytes -> {refused, {max_heap, MaxHeap}};
+        too_large -> {refused, {max_result, MaxBytes}};
+        malformed -> malformed
+    end;
+decode(_, _, _, _) ->
+    malformed.
+
+%% A result that is one large binary stays in its frame; binary_to_term/2 would copy it.
+decode_measured(<<?VERSION, ?SMALL_TUPLE_EXT, 3, ?SMALL_INTEGER_EXT, Tag, ?SMALL_ATOM_UTF8_EXT, 6, "return", ?BINARY_EXT, Size:32, Binary:Size/binary>>,
+                Measure, _) when Size > ?SHARED_BINARY_BYTES ->
+    {ok, {Tag, return, Binary}, Measure};
+decode_measured(Bytes, Measure = #{funs := Funs}, Guard) when map_size(Funs) =:= 0 ->
+    case to_term(Bytes, [safe], Measure) of
+        malformed -> decode_with_new_atoms(Bytes, [safe], Measure, Guard);
+        Decoded -> Decoded
+    end;
+decode_measured(Bytes, Measure = #{funs := Funs}, Guard) -> % `safe' refuses funs of modules that are not loaded
+    case count_funs(maps:keys(Funs), Guard) of
+        ok -> decode_with_new_atoms(Bytes, [], Measure, Guard);
+        Refused -> Refused
+    end.
+
+decode_with_new_atoms(<<?VERSION, Term/binary>> = Bytes, Options, Measure, Guard = #guard{max_atoms = Max, created = Created}) ->
+    Result = case hermod_scan:new_atoms(Term, max(0, Max - atomics:get(Created, ?ATOMS))) of
+        Names when is_list(Names) -> create_atoms(Names, Guard);
+        too_many -> {refused, {max_atoms, Max}};
+        _ -> malformed
+    end,
+    case Result of
+        ok -> to_term(Bytes, Options, Measure);
+        _ -> Result
+    end.
+
+to_term(Bytes, Options, Measure) ->
+    try {ok, binary_to_term(Bytes, Options), Measure} catch error:_ -> malformed end.
+
+%% The last quarter of the atom table is for the VM. It is checked for each atom, since other workers create atoms at the same time.
+create_atoms([], _) ->
+    ok;
+create_atoms([Name | Names], Guard = #guard{created = Created}) ->
+    case erlang:system_info(atom_count) < erlang:system_info(atom_limit) * 3 div 4 of
+        true ->
+            atomics:add(Created, ?ATOMS, 1),
+            try binary_to_atom(Name) of _ -> create_atoms(Names, Guard) catch error:_ -> malformed end;
+        false ->
+            {refused, atom_table}
+    end.
+
+count_funs(Funs, #guard{created = Created, funs = Counted}) ->
+    New = [{Fun} || Fun <- Funs, not ets:member(Counted, Fun)],
+    case atomics:get(Created, ?FUNS) + length(New) > ?MAX_FUNS andalso New =/= [] of
+        true ->
+            {refused, funs};
+        false ->
+            ets:insert(Counted, New),
+            atomics:add(Created, ?FUNS, length(New))
+    end.
+
+%% ---- text
+
+%% Makes UTF-8 without control characters of what a worker has written, since the log may be read on a terminal.
+-spec printable(binary()) -> binary().
+printable(Bytes) ->
+    printable(Bytes, <<>>).
+
+printable(<<>>, Text) -> Text;
+printable(<<C/utf8, Rest/binary>>, Text) when C =:= $\t; C >= 16#20, C < 16#7f; C >= 16#a0 -> printable(Rest, <<Text/binary, C/utf8>>);
+printable(<<Latin1, Rest/binary>>, Text) when Latin1 >= 16#a0, Latin1 =/= 16#c2 -> printable(Rest, <<Text/binary, Latin1/utf8>>);
+printable(<<Byte, Rest/binary>>, Text) -> printable(Rest, <<Text/binary, "\\x", (binary:encode_hex(<<Byte>>))/binary>>).
+
+%% Why a result or a message was refused.
+-spec explain(excess()) -> unicode:chardata().
+explain({max_result, Max}) -> io_lib:format("it needs more than the ~b bytes of max_result", [Max]);
+explain({max_heap, Max}) -> io_lib:format("it needs more than ~b bytes without its large binaries; the option max_result can allow that", [Max]);
+explain({max_atoms, Max}) -> io_lib:format("its new atoms would exceed max_atoms (~b for all workers of this child); send binaries instead", [Max]);
+explain(atom_table) -> "it has new atoms, and three quarters of the VM's atom table are used";
+explain(funs) -> io_lib:format("the workers of this child have already sent ~b different funs", [?MAX_FUNS]);
+explain({max_processes, Max}) ->
+    io_lib:format("it needs more processes in the VM than max_processes (~b) allows, or three quarters of the VM's process table are used", [Max]).

@@ -1,0 +1,214 @@
+%% @private
+%% The socket to a worker: handshake, reading and writing of frames. A process speaks the distribution protocol here instead of the emulator, so the VM needs
+%% no name, no epmd and no cookie of its own.
+%%
+%% Neither the atom cache nor fragments are offered, so a frame is a control message and at most one payload. The socket is read in chunks, and only as long
+%% as its owner asks for the next signal. A worker that sends faster finds its socket full.
+-module(hermod_link).
+-export([connect/3, received/1, add/2, next/2, send/2, unsent/1, frame/1, frame/2, call_frame/4, credit_frame/1]).
+-export_type([link/0]).
+
+-include("hermod_dist.hrl").
+
+-record(link, {
+    socket :: port(),
+    mode = chunks :: mode(),
+    buffer = <<>> :: binary(),
+    deferred = [] :: iodata(),           % frames that wait while the mode is large, in which the socket would put a length before them
+    chunks_asked = 0 :: integer(),       % that the socket may still deliver
+    received = 0 :: non_neg_integer()    % bytes of all frames that next/2 has returned
+}).
+-opaque link() :: #link{}.
+
+-type mode() ::
+    chunks
+  | large                                % the socket collects one frame in memory of its own, so that the frame is not copied
+  | {large, Frame :: binary()}
+  | {skipping, #signal{}, Left :: non_neg_integer()}. % an oversized frame
+
+%% erts/emulator/beam/dist.h, in its order
+-define(FLAGS,
+    (16#4 bor         % EXTENDED_REFERENCES
+     16#8 bor         % DIST_MONITOR
+     16#10 bor        % FUN_TAGS
+     16#20 bor        % DIST_MONITOR_NAME
+     16#80 bor        % NEW_FUN_TAGS
+     16#100 bor       % EXTENDED_PIDS_PORTS
+     16#200 bor       % EXPORT_PTR_TAG
+     16#400 bor       % BIT_BINARIES
+     16#800 bor       % NEW_FLOATS
+     16#4000 bor      % SMALL_ATOM_TAGS
+     16#10000 bor     % UTF8_ATOMS
+     16#20000 bor     % MAP_TAG
+     16#40000 bor     % BIG_CREATION
+     16#400000 bor    % EXIT_PAYLOAD
+     16#1000000 bor   % HANDSHAKE_23
+     16#2000000 bor   % UNLINK_ID
+     16#4000000 bor   % MANDATORY_25_DIGEST
+     16#100000000 bor % SPAWN
+     16#400000000 bor % V4_NC
+     16#800000000)).  % ALIAS
+-define(HANDSHAKE_MS, 5000).
+-define(CHUNK_BYTES, 65536).
+-define(CHUNKS, 16).          % that are asked for at a time
+-define(LARGE_BYTES, 131072).
+-define(HEAD_BYTES, 8192).    % of an oversized frame, which say whom it was for
+-define(UNSENT_BYTES, 16#7fffffff).
+
+%% Connects to the worker at this address (hermod_system:new_address/0), under the name that the VM has now.
+-spec connect(string(), string(), hermod_guard:guard()) -> {ok, link(), hermod_guard:guard()} | {error, term()}.
+connect(Address, Cookie, Guard) ->
+    %% With linger, closing does not wait for a worker that no longer reads
+    Options = [{inet_backend, inet}, binary, {active, false}, {packet, 2}, {linger, {true, 0}}, {high_watermark, ?UNSENT_BYTES}],
+    case gen_tcp:connect(hermod_system:socket_address(Address), 0, Options, ?HANDSHAKE_MS) of
+        {ok, Socket} ->
+            try
+                {ok, Guard1} = hermod_guard:connected(shake_hands(Socket, Cookie), Guard),
+                ok = inet:setopts(Socket, [{packet, raw}, {buffer, ?CHUNK_BYTES}]),
+                {ok, #link{socket = Socket}, Guard1}
+            catch
+                error:_ ->
+                    gen_tcp:close(Socket),
+                    {error, handshake}
+            end;
+        Error ->
+            Error
+    end.
+
+%% erl_dist_protocol, "Distribution Handshake". Returns the worker's node name.
+shake_hands(Socket, Cookie) ->
+    Name = atom_to_binary(node(), latin1),
+    ok = gen_tcp:send(Socket, <<$N, ?FLAGS:64, (erlang:system_info(creation)):32, (byte_size(Name)):16, Name/binary>>),
+    {ok, <<"sok">>} = gen_tcp:recv(Socket, 0, ?HANDSHAKE_MS),
+    {ok, <<$N, _Flags:64, Theirs:32, _Creation:32, Size:16, Peer:Size/binary, _/binary>>} = gen_tcp:recv(Socket, 0, ?HANDSHAKE_MS),
+    Mine = rand:uniform(16#7fffffff),
+    ok = gen_tcp:send(Socket, [$r, <<Mine:32>>, digest(Cookie, Theirs)]),
+    Expected = digest(Cookie, Mine),
+    {ok, <<$a, Expected:16/binary>>} = gen_tcp:recv(Socket, 0, ?HANDSHAKE_MS),
+    Peer.
+
+digest(Cookie, Challenge) ->
+    erlang:md5([Cookie, integer_to_list(Challenge)]).
+
+%% ---- reading
+
+-spec received(link()) -> non_neg_integer().
+received(#link{received = Received}) -> Received.
+
+%% Takes the data of a message {tcp, Socket, Data}.
+-spec add(binary(), link()) -> link().
+add(Frame, Link = #link{mode = large}) -> Link#link{mode = {large, Frame}};
+add(Chunk, Link = #link{buffer = <<>>, chunks_asked = Asked}) -> Link#link{buffer = Chunk, chunks_asked = Asked - 1};
+add(Chunk, Link = #link{buffer = Buffer, chunks_asked = Asked}) -> Link#link{buffer = iolist_to_binary([Buffer, Chunk]), chunks_asked = Asked - 1}.
+
+%% The next signal. `more': it has not arrived, and the socket will send a message.
+-spec next(link(), hermod_guard:guard()) -> {#signal{} | more | malformed, link()}.
+next(Link = #link{mode = chunks, buffer = Buffer, received = Received}, Guard) ->
+    case hermod_guard:frame_size(Buffer, Guard) of
+        {ok, Size} when byte_size(Buffer) >= 4 + Size ->
+            <<_:32, Frame:Size/binary, Rest/binary>> = Buffer,
+            {hermod_guard:signal(Frame, Guard), Link#link{buffer = Rest, received = Received + 4 + Size}};
+        {ok, Size} when Size > ?LARGE_BYTES ->
+            begin_large(Size, Link, Guard);
+        {oversized, Size} when byte_size(Buffer) >= 4 + ?HEAD_BYTES ->
+            case hermod_guard:oversized(binary_part(Buffer, 4, ?HEAD_BYTES), Guard) of
+                malformed -> {malformed, Link};
+                Signal -> next(Link#link{mode = {skipping, Signal, 4 + Size}, received = Received + 4 + Size}, Guard)
+            end;
+        malformed ->
+            {malformed, Link};
+        _ ->
+            {more, ask_for_chunks(Link)}
+    end;
+next(Link = #link{mode = large}, _) ->
+    {more, Link};
+next(Link = #link{mode = {large, Frame}, socket = Socket, deferred = Deferred, received = Received}, Guard) ->
+    set_options(Socket, [{packet, raw}, {packet_size, 0}]),
+    Link1 = send(Link#link{mode = chunks, deferred = [], received = Received + 4 + byte_size(Frame)}, Deferred),
+    {hermod_guard:signal(Frame, Guard), Link1};
+next(Link = #link{mode = {skipping, Signal, Left}, buffer = Buffer}, _) ->
+    case Buffer of
+        <<_:Left/binary, Rest/binary>> -> {Signal, Link#link{mode = chunks, buffer = Rest}};
+        _ -> {more, ask_for_chunks(Link#link{mode = {skipping, Signal, Left - byte_size(Buffer)}, buffer = <<>>})}
+    end.
+
+%% Asks early: a socket that stays active is polled by the schedulers themselves, which is faster.
+ask_for_chunks(Link = #link{chunks_asked = Asked}) when Asked > ?CHUNKS div 2 ->
+    Link;
+ask_for_chunks(Link = #link{socket = Socket, chunks_asked = Asked}) ->
+    set_options(Socket, [{active, ?CHUNKS}]),
+    Link#link{chunks_asked = Asked + ?CHUNKS}.
+
+%% Gives the frame's beginning back to the socket. If there is no memory for the frame, the socket closes; a binary of ours would end the VM instead.
+begin_large(Size, Link = #link{socket = Socket, buffer = Buffer}, Guard) ->
+    set_options(Socket, [{active, false}]),
+    Chunks = [Buffer | delivered_chunks(Socket)],
+    case iolist_size(Chunks) >= 4 + Size of
+        true ->
+            next(Link#link{buffer = iolist_to_binary(Chunks), chunks_asked = 0}, Guard);
+        false ->
+            _ = gen_tcp:unrecv(Socket, Chunks),
+            set_options(Socket, [{packet, 4}, {packet_size, Size}, {active, once}]),
+            {more, Link#link{mode = large, buffer = <<>>, chunks_asked = 0}}
+    end.
+
+delivered_chunks(Socket) ->
+    receive {tcp, Socket, Chunk} -> [Chunk | delivered_chunks(Socket)] after 0 -> [] end.
+
+%% Fails only when the socket has closed, and a message says so.
+set_options(Socket, Options) ->
+    _ = inet:setopts(Socket, Options),
+    ok.
+
+%% ---- writing
+
+%% Queues frames. Waits only when 2 GiB are unsent. When the socket has closed, a message says so.
+-spec send(link(), iodata()) -> link().
+send(Link, []) ->
+    Link;
+send(Link = #link{mode = Mode, deferred = Deferred}, Frames) when Mode =:= large; element(1, Mode) =:= large ->
+    Link#link{deferred = [Deferred, Frames]};
+send(Link = #link{socket = Socket}, Frames) ->
+    write(Socket, Frames),
+    Link.
+
+-if(?OTP_RELEASE >= 26).
+write(Socket, Frames) ->
+    _ = gen_tcp:send(Socket, Frames),
+    ok.
+-else.
+%% gen_tcp:send/2 would search the whole mailbox for the socket's answer. This way {inet_reply, Socket, Status} comes as a message.
+write(Socket, Frames) ->
+    try port_command(Socket, Frames) of true -> ok catch error:badarg -> ok end.
+-endif.
+
+%% How many bytes wait because the worker has not read them.
+-spec unsent(link()) -> non_neg_integer().
+unsent(#link{socket = Socket}) ->
+    case erlang:port_info(Socket, queue_size) of
+        {queue_size, Bytes} -> Bytes;
+        undefined -> 0
+    end.
+
+-spec frame(tuple()) -> iodata().
+frame(Control) ->
+    with_length([?PASS_THROUGH, term_to_binary(Control)]).
+
+%% Large binaries in the payload are not copied.
+-spec frame(tuple(), term()) -> iodata().
+frame(Control, Payload) ->
+    with_length([?PASS_THROUGH, term_to_binary(Control) | erlang:term_to_iovec(Payload)]).
+
+%% A spawn request for erpc:execute_call/4, with the encoded list of its arguments. The worker answers with the exit reason of that process alone.
+-spec call_frame(pos_integer(), Caller :: pid(), Leader :: pid(), iodata()) -> iodata().
+call_frame(Id, Caller, Leader, Arguments) ->
+    <<?VERSION, ?SMALL_TUPLE_EXT, 4, Elements/binary>> = term_to_binary({Caller, Leader, {erpc, execute_call, 4}, [monitor, {reply, error_only}]}),
+    with_length([<<?PASS_THROUGH, ?VERSION, ?SMALL_TUPLE_EXT, 6, ?SMALL_INTEGER_EXT, ?SPAWN_REQUEST, ?CALL_REF(Id)>>, Elements, Arguments]).
+
+%% Invites the worker to send up to this byte of the connection.
+-spec credit_frame(non_neg_integer()) -> iodata().
+credit_frame(Offset) ->
+    with_length(<<?CREDIT, Offset:64>>).
+
+with_length(Body) ->
+    [<<(iolist_size(Body)):32>>, Body].

@@ -1,0 +1,174 @@
+%% @private
+%% The process that writes a child's events into the application's log: what its workers print, and why they ended.
+%%
+%% A log handler may block, and finding the place of a crash takes time, so nobody waits for this process. Its mailbox has a limit, and so has the rate of
+%% events. What is over a limit is dropped, and one event a second says how much.
+%%
+%% Events have the metadata `hermod' (the child's name) and `os_pid'. They have no domain, because OTP's default handler drops events of other domains than
+%% its own.
+-module(hermod_output).
+-behaviour(gen_server).
+
+-export([start_link/3, stop/1, write/3, event/5, label/1]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+-export_type([output/0, item/0]).
+
+-record(output, {
+    pid :: pid(),
+    counts :: atomics:atomics_ref(),
+    max_waiting :: pos_integer()
+}).
+-opaque output() :: #output{}.
+
+-type item() ::
+    {line, binary()}
+  | {dropped, pos_integer()}                % lines, by a watchdog
+  | {event, logger:level(), io:format(), [term()]}
+  | {crash, hermod_watchdog:status(), Backtrace :: binary(), LastLines :: [binary()]}.
+
+-record(state, {
+    name :: atom(),
+    loaded :: [file:filename()],
+    max_lines :: pos_integer(),
+    counts :: atomics:atomics_ref(),
+    os_pid = 0 :: non_neg_integer(),                     % of the last item
+    logged :: #{line | event | crash => pos_integer()} | undefined, % in this second; undefined while there is nothing to log
+    places = #{} :: #{term() => unicode:chardata()}      % of this second's crashes
+}).
+
+%% The elements of `counts'
+-define(WAITING, 1).
+-define(DROPPED_LINES, 2).
+-define(DROPPED_EVENTS, 3).
+
+-define(MAX_EVENTS, 20).   % in a second
+-define(MAX_CRASHES, 200).
+-define(STOP_MS, 500).
+
+%% Returns the process, too, which is linked to the caller.
+-spec start_link(Name :: atom(), Loaded :: [file:filename()], MaxLines :: pos_integer()) -> {pid(), output()}.
+start_link(Name, Loaded, MaxLines) ->
+    Counts = atomics:new(3, []),
+    {ok, Pid} = gen_server:start_link(?MODULE, #state{name = Name, loaded = Loaded, max_lines = MaxLines, counts = Counts}, []),
+    {Pid, #output{pid = Pid, counts = Counts, max_waiting = 1000 + MaxLines}}.
+
+%% Gives the process a moment to log what waits.
+-spec stop(output()) -> ok.
+stop(#output{pid = Pid}) ->
+    unlink(Pid),
+    try gen_server:stop(Pid, normal, ?STOP_MS) catch exit:_ -> exit(Pid, kill), ok end.
+
+%% Never waits. A crash still finds room when lines have filled the mailbox.
+-spec write(output(), OsPid :: non_neg_integer(), item()) -> ok.
+write(#output{pid = Pid, counts = Counts, max_waiting = Max}, OsPid, Item) ->
+    case atomics:get(Counts, ?WAITING) < Max + if element(1, Item) =:= crash -> ?MAX_CRASHES; true -> 0 end of
+        true ->
+            atomics:add(Counts, ?WAITING, 1),
+            gen_server:cast(Pid, {OsPid, Item});
+        false ->
+            drop(Item, Counts)
+    end.
+
+%% Logs a sentence about a worker, behind the child's name.
+-spec event(output(), OsPid :: non_neg_integer(), logger:level(), io:format(), [term()]) -> ok.
+event(Output, OsPid, Level, Format, Arguments) ->
+    write(Output, OsPid, {event, Level, Format, Arguments}).
+
+%% How people know a child: MyApp.Text.
+-spec label(atom()) -> binary().
+label(Name) ->
+    case atom_to_binary(Name) of
+        <<"Elixir.", Rest/binary>> -> Rest;
+        Whole -> Whole
+    end.
+
+drop({line, _}, Counts) -> atomics:add(Counts, ?DROPPED_LINES, 1);
+drop({dropped, Count}, Counts) -> atomics:add(Counts, ?DROPPED_LINES, Count);
+drop(_, Counts) -> atomics:add(Counts, ?DROPPED_EVENTS, 1).
+
+%% ---- the process
+
+-spec init(#state{}) -> {ok, #state{}}.
+init(State) ->
+    {ok, State}.
+
+-spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_call}, #state{}}.
+handle_call(_, _, State) ->
+    {reply, {error, unknown_call}, State}.
+
+-spec handle_cast({non_neg_integer(), item()}, #state{}) -> {noreply, #state{}}.
+handle_cast(Message, State = #state{logged = undefined}) ->
+    erlang:send_after(1000, self(), second_is_over),
+    handle_cast(Message, State#state{logged = #{}});
+handle_cast({OsPid, Item}, State = #state{counts = Counts, logged = Logged}) ->
+    atomics:sub(Counts, ?WAITING, 1),
+    Kind = element(1, Item),
+    Count = maps:get(Kind, Logged, 0),
+    case Count < limit(Kind, State) of
+        true ->
+            {noreply, log(Item, State#state{os_pid = OsPid, logged = Logged#{Kind => Count + 1}})};
+        false ->
+            drop(Item, Counts),
+            {noreply, State#state{os_pid = OsPid}}
+    end.
+
+-spec handle_info(term(), #state{}) -> {noreply, #state{}}.
+handle_info(second_is_over, State) ->
+    log_dropped(State),
+    {noreply, State#state{logged = undefined, places = #{}}};
+handle_info(_, State) ->
+    {noreply, State}.
+
+-spec terminate(term(), #state{}) -> ok.
+terminate(_, State) ->
+    log_dropped(State).
+
+limit(line, #state{max_lines = Max}) -> Max;
+limit(event, _) -> ?MAX_EVENTS;
+limit(crash, _) -> ?MAX_CRASHES;
+limit(dropped, _) -> 0.
+
+log({line, Line}, State) ->
+    log_line(hermod_guard:printable(Line), State),
+    State;
+log({event, Level, Format, Arguments}, State) ->
+    log(Level, Format, Arguments, State),
+    State;
+log({crash, Status, Backtrace, LastLines}, State = #state{os_pid = OsPid, counts = Counts, places = Places, loaded = Loaded}) ->
+    Frames = hermod_backtrace:frames(Backtrace),
+    Place = case Places of
+        #{Frames := Known} -> Known;
+        #{} -> hermod_backtrace:describe(Frames, Loaded)
+    end,
+    %% The last words before a crash matter most, and they may be among the dropped lines
+    LastWords = case atomics:get(Counts, ?DROPPED_LINES) > 0 andalso LastLines of
+        [_ | _] -> ["\n  its last output:" | [["\n    ", Line] || Line <- LastLines]];
+        _ -> ""
+    end,
+    log(error, "the worker (~b) ended: ~ts~ts~ts", [OsPid, cause(Status), Place, LastWords], State),
+    State#state{places = Places#{Frames => Place}}.
+
+cause({signal, Signal}) when is_atom(Signal) -> [if C >= $a, C =< $z -> C - $a + $A; true -> C end || C <- atom_to_list(Signal)];
+cause({signal, Number}) -> ["signal ", integer_to_list(Number)];
+cause({exit_status, Status}) -> ["exit status ", integer_to_list(Status)].
+
+%% A line of the node's own log keeps its level. What the node tells about itself is of no interest to an application.
+log_line(Line, State) ->
+    case re:run(Line, "^\\d\\S+T\\S+ (error|warn|info|debug) +(\\S+) +(.*)", [{capture, all_but_first, binary}]) of
+        {match, [Level, Id, Text]} -> log(level(Level), "~ts (~ts)", [Text, Id], State);
+        nomatch -> log(notice, "~ts", [Line], State)
+    end.
+
+level(<<"error">>) -> error;
+level(<<"warn">>) -> warning;
+level(_) -> debug.
+
+log_dropped(State = #state{counts = Counts, max_lines = Max}) ->
+    Lines = atomics:exchange(Counts, ?DROPPED_LINES, 0),
+    Events = atomics:exchange(Counts, ?DROPPED_EVENTS, 0),
+    _ = Lines > 0 andalso log(warning, "~b lines of output were dropped; max_lines allows ~b a second", [Lines, Max], State),
+    _ = Events > 0 andalso log(warning, "~b further log events were dropped", [Events], State),
+    ok.
+
+log(Level, Format, Arguments, #state{name = Name, os_pid = OsPid}) ->
+    logger:log(Level, "~ts: " ++ Format, [label(Name) | Arguments], #{hermod => Name, os_pid => OsPid}).

@@ -1,0 +1,449 @@
+%% @private
+%% The process that has the child's name. It gives calls to workers, and replaces workers. It waits for nobody, and handles no bytes of a worker.
+%%
+%% The pool has `size' slots, and each has one current worker (hermod_worker). A slot may also have
+%%   - a successor that is starting, after restart/2;
+%%   - a standby that is starting, because the current worker is stuck in a cancelled call while other calls wait;
+%%   - retired workers that finish their call, since a successor or standby has taken over.
+%%
+%% The pool registers the names of the servers, so that they pass from one worker to the next in one place.
+-module(hermod_pool).
+-behaviour(gen_server).
+
+-export([start_link/1, find/1, running/0, info/1, restart/2]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+-export_type([context/0]).
+
+-include("hermod_call.hrl").
+
+%% What the processes of a child share.
+-type context() :: #{pool := pid(), options := hermod_options:options(), guard := hermod_guard:guard(), credit := pid(),
+                     output := hermod_output:output(), is_first_start := boolean()}.
+
+-record(worker, {
+    slot :: pos_integer(),
+    role :: current | successor | standby | retired,
+    status = starting :: starting | ready | stopping,
+    os_pid :: pos_integer() | undefined,
+    connection :: pid() | undefined,
+    servers = #{} :: #{atom() => pid()},
+    has_state = false :: boolean(),           % that the VM knows of: servers, or other processes with a proxy
+    is_outdated = false :: boolean(),         % it stops after its call
+    calls = 0 :: non_neg_integer(),
+    running :: hermod_queue:entry() | undefined,
+    since_us = 0 :: integer(),                % when it got that call
+    cancelled :: timeout | caller | undefined
+}).
+
+-record(state, {
+    context :: context(),
+    output_pid :: pid(),
+    workers = #{} :: #{pid() => #worker{}},
+    idle = [] :: [pid()],
+    stuck = [] :: [pid()],                    % workers that get a standby as soon as a call waits
+    queue :: hermod_queue:queue(),
+    bad_starts = #{} :: #{Slot :: pos_integer() => [Ms :: integer()]},
+    restarting = [] :: [gen_server:from()]
+}).
+
+-define(HEAP_WORDS, 4000).      % or every few calls would cost a garbage collection
+-define(STUCK_MS, 50).          % for a cancelled call to return before its worker counts as stuck
+-define(PAUSE_MS, 1000).        % before a start, when
+-define(BAD_STARTS, 5).         % so many workers of a slot in
+-define(BAD_STARTS_MS, 10000).  % this time have ended before they had a call
+
+-spec start_link(hermod_options:options()) -> {ok, pid()} | {error, term()}.
+start_link(Options = #{name := Name}) ->
+    gen_server:start_link({local, Name}, ?MODULE, Options, [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
+
+%% What a caller needs to know of the child with this name.
+-spec find(atom()) -> #{pool := pid(), module := atom(), load := [file:filename()], telemetry := boolean()} | undefined.
+find(Name) ->
+    persistent_term:get({?MODULE, Name}, undefined).
+
+%% All children of this VM, with the files that they have loaded.
+-spec running() -> [{atom(), [file:filename()]}].
+running() ->
+    [{Name, Files} || {{?MODULE, Name}, #{pool := Pool, load := Files}} <- persistent_term:get(), is_process_alive(Pool)].
+
+-spec info(atom()) -> hermod:info().
+info(Name) ->
+    gen_server:call(Name, info).
+
+%% Replaces all workers. Waits at most that long for the new ones.
+-spec restart(atom(), timeout()) -> ok.
+restart(Name, Timeout) ->
+    try gen_server:call(Name, restart, Timeout) catch exit:_ -> ok end.
+
+%% ---- the process
+
+-spec init(hermod_options:options()) -> {ok, #state{}} | {stop, term()}.
+init(Options = #{name := Name, size := Size, module := Module, load := Files, max_lines := MaxLines, max_unread := MaxUnread}) ->
+    process_flag(trap_exit, true),
+    hermod_system:load_modules(),
+    HasTelemetry = hermod_telemetry:is_wanted(),
+    {OutputPid, Output} = hermod_output:start_link(Name, Files, MaxLines),
+    {ok, Credit} = hermod_credit:start_link(MaxUnread),
+    Context = #{pool => self(), options => Options, guard => hermod_guard:new(Options), credit => Credit, output => Output, is_first_start => true},
+    Empty = #state{context = Context, output_pid = OutputPid, queue = hermod_queue:new(Size)},
+    case await_workers(lists:foldl(fun(Slot, State) -> start_worker(Slot, current, State) end, Empty, lists:seq(1, Size))) of
+        {ok, State} ->
+            persistent_term:put({?MODULE, Name}, #{pool => self(), module => Module, load => Files, telemetry => HasTelemetry}),
+            {ok, State#state{context = Context#{is_first_start := false}}};
+        {failed, Reason, State} ->
+            terminate(Reason, State),
+            {stop, Reason}
+    end.
+
+await_workers(State = #state{idle = Idle, context = #{options := #{size := Size}}}) when length(Idle) =:= Size ->
+    {ok, State};
+await_workers(State = #state{workers = Workers}) ->
+    receive
+        {hermod_worker, Pid, Event} when Event =/= outdated ->
+            await_workers(on_worker(Event, Pid, map_get(Pid, Workers), State));
+        {'EXIT', Pid, {shutdown, #{why := Why, status := Status, last_lines := Lines}}} ->
+            {failed, {program, if Why =:= undefined -> Status; true -> Why end, Lines}, State#state{workers = maps:remove(Pid, Workers)}};
+        {'EXIT', Pid, Reason} ->
+            {failed, Reason, State#state{workers = maps:remove(Pid, Workers)}}
+    end.
+
+-spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}} | {noreply, #state{}}.
+handle_call(info, _, State = #state{queue = Queue}) ->
+    {reply, #{waiting => hermod_queue:size(Queue), programs => [describe(Slot, State) || Slot <- slots(State)]}, State};
+handle_call(restart, From, State = #state{restarting = Restarting}) ->
+    {noreply, restart_all(State#state{restarting = [From | Restarting]})};
+handle_call(_, _, State) -> % a child is easily taken for one of its servers
+    {reply, {error, unknown_call}, State}.
+
+-spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
+handle_cast(_, State) ->
+    {noreply, State}.
+
+-spec handle_info(term(), #state{}) -> {noreply, #state{}}.
+handle_info({call, Call = #call{}}, State) ->
+    {noreply, accept(Call, State)};
+handle_info({cancel, Id}, State) ->
+    {noreply, cancel(Id, timeout, State)};
+handle_info({{caller_exited, Id}, _, process, _, _}, State) ->
+    {noreply, cancel(Id, caller, State)};
+handle_info({Source, Pid, Event}, State = #state{workers = Workers}) when Source =:= hermod_connection orelse Source =:= hermod_worker orelse
+                                                                          Source =:= timer, is_map_key(Pid, Workers) ->
+    {noreply, on_worker(Event, Pid, map_get(Pid, Workers), State)};
+handle_info({start_again, Slot}, State) when is_integer(Slot) ->
+    {noreply, case holder(Slot, [current], State) of undefined -> start_worker(Slot, current, State); _ -> State end};
+handle_info({'EXIT', Pid, Reason}, State = #state{workers = Workers}) when is_map_key(Pid, Workers) ->
+    {noreply, answer_restarts(on_exit(Pid, Reason, State))};
+handle_info({'EXIT', Pid, _}, State = #state{output_pid = Pid, context = Context = #{options := #{name := Name, load := Files, max_lines := Max}}}) ->
+    {OutputPid, Output} = hermod_output:start_link(Name, Files, Max),
+    {noreply, restart_all(State#state{output_pid = OutputPid, context = Context#{output := Output}})};
+handle_info({'EXIT', Pid, _}, State = #state{context = Context = #{credit := Pid, options := #{max_unread := Max}}}) ->
+    {ok, Credit} = hermod_credit:start_link(Max),
+    {noreply, restart_all(State#state{context = Context#{credit := Credit}})};
+handle_info(_, State) ->
+    {noreply, State}.
+
+%% Stops all workers at the same time.
+-spec terminate(term(), #state{}) -> ok.
+terminate(_, #state{context = #{options := #{name := Name}, output := Output, credit := Credit}, workers = Workers, queue = Queue}) ->
+    persistent_term:erase({?MODULE, Name}),
+    Entries = hermod_queue:to_list(Queue) ++ [Entry || #worker{running = Entry = {_, _}} <- maps:values(Workers)],
+    lists:foreach(fun({Call, _}) -> hermod_call:answer(Call, {error, stopped}) end, Entries),
+    maps:foreach(fun shut_down/2, Workers),
+    maps:foreach(fun(Pid, Worker) -> receive {'EXIT', Pid, _} -> unregister_servers(Worker) end end, Workers),
+    exit(Credit, shutdown),
+    hermod_output:stop(Output).
+
+%% A worker in a cancelled call has had its chance to return.
+shut_down(Pid, #worker{cancelled = Why}) when Why =/= undefined ->
+    hermod_worker:kill(Pid, stopped);
+shut_down(Pid, #worker{running = Running}) ->
+    _ = [hermod_worker:cancel(Pid, Id) || {#call{id = Id}, _} <- [Running]],
+    hermod_worker:stop(Pid, stopped).
+
+slots(#state{context = #{options := #{size := Size}}}) -> lists:seq(1, Size).
+
+%% The worker that has one of these roles in the slot.
+holder(Slot, Roles, #state{workers = Workers}) ->
+    case [Pid || {Pid, #worker{slot = S, role = Role}} <- maps:to_list(Workers), S =:= Slot, lists:member(Role, Roles)] of
+        [Pid] -> Pid;
+        [] -> undefined
+    end.
+
+store(Pid, Worker, State = #state{workers = Workers}) -> State#state{workers = Workers#{Pid => Worker}}.
+
+describe(Slot, State = #state{workers = Workers}) ->
+    #worker{os_pid = OsPid, calls = Calls, status = Status, running = Running} =
+        maps:get(holder(Slot, [current], State), Workers, #worker{slot = Slot, role = current}),
+    #{os_pid => OsPid, calls => Calls, ready => Status =:= ready, busy => Running =/= undefined}.
+
+%% ---- calls
+
+accept(Call, State = #state{idle = [Pid | Idle], workers = Workers}) ->
+    run(watch(Call), Pid, map_get(Pid, Workers), State#state{idle = Idle});
+accept(Call, State = #state{queue = Queue}) ->
+    case hermod_queue:has_time(Call, Queue) of
+        true ->
+            start_standbys(State#state{queue = hermod_queue:add(watch(Call), Queue)});
+        false ->
+            hermod_call:answer(Call, {error, busy}),
+            State
+    end.
+
+watch(Call = #call{id = Id, caller = Caller}) ->
+    {Call, erlang:monitor(process, Caller, [{tag, {caller_exited, Id}}])}.
+
+fail({Call, Monitor}, Reason) ->
+    erlang:demonitor(Monitor),
+    hermod_call:answer(Call, {error, Reason}).
+
+run(Entry = {Call, _}, Pid, Worker = #worker{connection = Connection}, State) ->
+    hermod_connection:call(Connection, Call),
+    store(Pid, Worker#worker{running = Entry, since_us = erlang:monotonic_time(microsecond)}, State).
+
+%% The worker has no call.
+free(Pid, Worker = #worker{status = stopping}, State) ->
+    store(Pid, Worker, State);
+free(Pid, Worker = #worker{role = Role, is_outdated = IsOutdated}, State) when Role =:= retired; IsOutdated ->
+    stop(Pid, Worker, State);
+free(Pid, Worker, State = #state{queue = Queue, idle = Idle}) ->
+    case hermod_queue:take(Queue) of
+        {ok, Entry, Queue1} ->
+            run(Entry, Pid, Worker, State#state{queue = Queue1});
+        {too_late, Entry, Queue1} ->
+            fail(Entry, busy),
+            free(Pid, Worker, State#state{queue = Queue1});
+        empty ->
+            store(Pid, Worker, State#state{idle = [Pid | Idle]})
+    end.
+
+%% The call of a worker has not started. Unless its caller has gone, it goes to the next free worker.
+take_back(#worker{running = Entry = {Call, Monitor}, cancelled = Cancelled}, State = #state{idle = Idle, workers = Workers, queue = Queue}) ->
+    case {Cancelled =:= undefined andalso hermod_call:is_waiting(Call), Idle} of
+        {false, _} ->
+            erlang:demonitor(Monitor),
+            State;
+        {true, []} ->
+            State#state{queue = hermod_queue:add(Entry, Queue)};
+        {true, [Pid | Others]} ->
+            run(Entry, Pid, map_get(Pid, Workers), State#state{idle = Others})
+    end.
+
+%% ---- cancelled calls
+
+cancel(Id, Why, State = #state{queue = Queue, workers = Workers}) ->
+    case hermod_queue:remove(Id, Queue) of
+        {{_, Monitor}, Queue1} ->
+            erlang:demonitor(Monitor),
+            State#state{queue = Queue1};
+        error ->
+            case [{Pid, W} || {Pid, W = #worker{running = {#call{id = Running}, _}, cancelled = undefined}} <- maps:to_list(Workers), Running =:= Id] of
+                [{Pid, Worker}] -> cancel_running(Pid, Worker#worker{cancelled = Why}, State);
+                [] -> State
+            end
+    end.
+
+%% A call that has lost part of its time in the queue gets that time to finish, before its worker counts as stuck.
+cancel_running(Pid, Worker = #worker{running = {Call = #call{id = Id}, _}, since_us = Since}, State = #state{context = #{options := #{grace := Grace}}}) ->
+    WaitedMs = case Call of
+        #call{timeout = infinity} -> 0;
+        #call{timeout = Timeout, deadline = Deadline} -> max(0, Since div 1000 - (Deadline - Timeout))
+    end,
+    hermod_worker:cancel(Pid, Id),
+    erlang:send_after(?STUCK_MS + min(WaitedMs, Grace div 4), self(), {timer, Pid, {stuck, Id}}),
+    erlang:send_after(Grace, self(), {timer, Pid, {grace_is_over, Id}}),
+    store(Pid, Worker, State).
+
+start_standbys(State = #state{stuck = []}) ->
+    State;
+start_standbys(State = #state{stuck = Stuck, queue = Queue, workers = Workers}) ->
+    case hermod_queue:size(Queue) of
+        0 ->
+            State;
+        _ ->
+            Slots = [Slot || Pid <- Stuck, #worker{slot = Slot, role = current} <- [map_get(Pid, Workers)],
+                             holder(Slot, [successor, standby], State) =:= undefined],
+            lists:foldl(fun(Slot, S) -> start_worker(Slot, standby, S) end, State#state{stuck = []}, Slots)
+    end.
+
+%% The cancelled call has returned, so its worker stays.
+recover(_, #worker{cancelled = undefined}, State) ->
+    State;
+recover(Pid, #worker{slot = Slot, role = Role}, State = #state{stuck = Stuck}) ->
+    State1 = State#state{stuck = lists:delete(Pid, Stuck)},
+    case holder(Slot, [standby], State) of
+        Standby when is_pid(Standby), Role =:= current -> retire(Standby, State1);
+        _ -> State1
+    end.
+
+%% ---- workers
+
+on_worker({finished, HasProxies}, Pid, Worker = #worker{running = {#call{function = Function}, Monitor}, since_us = Since, calls = Calls},
+          State = #state{queue = Queue}) ->
+    erlang:demonitor(Monitor),
+    {Hopeless, Queue1} = hermod_queue:finished(Function, erlang:monotonic_time(microsecond) - Since, Queue),
+    lists:foreach(fun(Entry) -> fail(Entry, busy) end, Hopeless),
+    free(Pid, Worker#worker{running = undefined, cancelled = undefined, calls = Calls + 1, has_state = HasProxies},
+         recover(Pid, Worker, State#state{queue = Queue1}));
+on_worker(declined, Pid, Worker = #worker{running = {_, _}}, State) ->
+    free(Pid, Worker#worker{running = undefined, cancelled = undefined}, take_back(Worker, recover(Pid, Worker, State)));
+on_worker({stuck, Id}, Pid, #worker{running = {#call{id = Id}, _}, status = ready, has_state = false}, State = #state{stuck = Stuck}) ->
+    start_standbys(State#state{stuck = [Pid | Stuck]});
+on_worker({grace_is_over, Id}, Pid, Worker = #worker{running = {#call{id = Id}, _}, cancelled = Why}, State) ->
+    kill(Pid, Why, Worker, State);
+on_worker({started, OsPid}, Pid, Worker, State) ->
+    store(Pid, Worker#worker{os_pid = OsPid}, State);
+on_worker({ready, Connection, Servers}, Pid, Worker = #worker{status = starting}, State) ->
+    answer_restarts(take_over(Pid, Worker#worker{connection = Connection, servers = Servers, has_state = map_size(Servers) > 0}, State));
+on_worker({server, Name, Proxy}, Pid, Worker = #worker{role = current, status = ready, servers = Servers}, State) ->
+    unregister_servers(Worker#worker{servers = maps:with([Name], Servers)}),
+    case register_servers([{Name, Proxy}]) of
+        ok -> store(Pid, Worker#worker{servers = Servers#{Name => Proxy}}, State);
+        Taken -> kill(Pid, Taken, Worker, State)
+    end;
+on_worker(outdated, Pid, Worker = #worker{status = ready, running = undefined}, State) ->
+    stop(Pid, Worker, State);
+on_worker(outdated, Pid, Worker, State) ->
+    store(Pid, Worker#worker{is_outdated = true}, State);
+on_worker(_, _, _, State) -> % about a call that is over
+    State.
+
+start_worker(Slot, Role, State = #state{context = Context}) ->
+    try hermod_worker:start_link(Context) of
+        {ok, Pid} -> store(Pid, #worker{slot = Slot, role = Role}, State)
+    catch
+        error:system_limit -> start_later(Slot, State) % the process table is full
+    end.
+
+start_later(Slot, State) ->
+    erlang:send_after(?PAUSE_MS, self(), {start_again, Slot}),
+    State.
+
+%% A worker that is ready becomes the current one of its slot.
+take_over(Pid, Worker = #worker{slot = Slot, servers = Servers}, State) ->
+    State1 = case holder(Slot, [current], State) of
+        Pid -> State;
+        Old -> retire(Old, kill_stuck(Slot, Old, State))
+    end,
+    case register_servers(maps:to_list(Servers)) of
+        ok -> free(Pid, Worker#worker{role = current, status = ready}, State1);
+        Taken -> kill(Pid, Taken, Worker#worker{role = current}, State1)
+    end.
+
+%% A slot keeps one retired worker with a cancelled call at most, or a run of calls that hang would fill the machine.
+kill_stuck(Slot, Retiring, State = #state{workers = Workers}) when (map_get(Retiring, Workers))#worker.cancelled =/= undefined ->
+    maps:fold(fun
+        (Pid, Worker = #worker{slot = S, role = retired, status = ready, cancelled = Why}, Acc) when S =:= Slot, Why =/= undefined ->
+            kill(Pid, Why, Worker, Acc);
+        (_, _, Acc) ->
+            Acc
+    end, State, Workers);
+kill_stuck(_, _, State) ->
+    State.
+
+retire(Pid, State = #state{workers = Workers}) ->
+    Worker = map_get(Pid, Workers),
+    unregister_servers(Worker),
+    case Worker#worker{role = retired} of
+        Retired = #worker{running = undefined} -> stop(Pid, Retired, State);
+        Retired -> store(Pid, Retired, State)
+    end.
+
+stop(Pid, Worker, State) ->
+    hermod_worker:stop(Pid, replaced),
+    stopping(Pid, Worker, State).
+
+kill(Pid, Why, Worker, State) ->
+    hermod_worker:kill(Pid, Why),
+    stopping(Pid, Worker, State).
+
+stopping(Pid, Worker, State = #state{idle = Idle, stuck = Stuck}) ->
+    store(Pid, Worker#worker{status = stopping}, State#state{idle = lists:delete(Pid, Idle), stuck = lists:delete(Pid, Stuck)}).
+
+%% ---- the end of a worker
+
+on_exit(Pid, Reason, State = #state{workers = Workers, idle = Idle, stuck = Stuck}) ->
+    {Worker, Workers1} = maps:take(Pid, Workers),
+    {Why, Status} = case Reason of
+        {shutdown, #{why := W, status := S}} -> {W, S};
+        _ -> {disconnected, undefined} % the Erlang process has failed or was killed
+    end,
+    unregister_servers(Worker),
+    State1 = State#state{workers = Workers1, idle = lists:delete(Pid, Idle), stuck = lists:delete(Pid, Stuck)},
+    replace(Worker, Why, end_call(Worker, error_reason(Why, Status), State1)).
+
+error_reason(Why, _) when Why =:= disconnected; Why =:= protocol_error -> Why;
+error_reason(not_reading, _) -> protocol_error;
+error_reason(_, Status) -> Status.
+
+end_call(#worker{running = undefined}, _, State) ->
+    State;
+end_call(Worker = #worker{running = Entry = {Call, _}}, Reason, State) ->
+    case hermod_call:is_waiting(Call) of
+        true -> take_back(Worker, State);
+        false -> fail(Entry, Reason), State
+    end.
+
+replace(Worker = #worker{role = current, slot = Slot}, Why, State = #state{workers = Workers}) ->
+    case holder(Slot, [successor, standby], State) of
+        undefined -> start_next(Slot, is_bad_start(Worker, Why), State);
+        Next -> store(Next, (map_get(Next, Workers))#worker{role = current}, State)
+    end;
+replace(#worker{role = successor, os_pid = OsPid}, _, State = #state{context = #{output := Output}}) ->
+    hermod_output:event(Output, if is_integer(OsPid) -> OsPid; true -> 0 end, error, "the restart has failed, so the old worker stays", []),
+    State;
+replace(_, _, State) ->
+    State.
+
+%% A call that ends its worker says nothing against the next one.
+is_bad_start(#worker{calls = 0, running = undefined}, Why) -> Why =/= replaced andalso Why =/= silence;
+is_bad_start(_, _) -> false.
+
+start_next(Slot, IsBad, State = #state{bad_starts = BadStarts}) ->
+    Now = erlang:monotonic_time(millisecond),
+    Times = [Now || IsBad] ++ [At || At <- maps:get(Slot, BadStarts, []), At > Now - ?BAD_STARTS_MS],
+    State1 = State#state{bad_starts = BadStarts#{Slot => Times}},
+    case IsBad andalso length(Times) >= ?BAD_STARTS of
+        true -> start_later(Slot, State1);
+        false -> start_worker(Slot, current, State1)
+    end.
+
+%% ---- restarts
+
+restart_all(State) ->
+    lists:foldl(fun restart_slot/2, State, slots(State)).
+
+%% A worker that is starting may have loaded the old file already.
+restart_slot(Slot, State = #state{workers = Workers}) ->
+    Starting = [Pid || {Pid, #worker{slot = S, status = starting}} <- maps:to_list(Workers), S =:= Slot],
+    State1 = lists:foldl(fun retire/2, State, Starting),
+    start_worker(Slot, case holder(Slot, [current], State1) of undefined -> current; _ -> successor end, State1).
+
+answer_restarts(State = #state{restarting = []}) ->
+    State;
+answer_restarts(State = #state{restarting = Restarting, workers = Workers}) ->
+    case lists:keymember(starting, #worker.status, maps:values(Workers)) of
+        true ->
+            State;
+        false ->
+            lists:foreach(fun(From) -> gen_server:reply(From, ok) end, Restarting),
+            State#state{restarting = []}
+    end.
+
+%% ---- the names of servers
+
+%% A proxy that has exited meanwhile gets no name: its server is being started again.
+register_servers([]) ->
+    ok;
+register_servers([{Name, Proxy} | Servers]) ->
+    try register(Name, Proxy) of
+        true -> register_servers(Servers)
+    catch
+        error:badarg ->
+            case whereis(Name) of
+                undefined -> register_servers(Servers);
+                _ -> {name_taken, Name}
+            end
+    end.
+
+unregister_servers(#worker{servers = Servers}) ->
+    maps:foreach(fun(Name, Proxy) -> whereis(Name) =:= Proxy andalso try unregister(Name) catch error:badarg -> true end end, Servers).

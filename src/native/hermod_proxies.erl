@@ -1,0 +1,140 @@
+%% @private
+%% The proxies and relays of one connection (hermod_proxy), and the translation of pids between the worker and the VM.
+%%
+%% A pid of the worker becomes its proxy wherever it stands in a term, and the proxy becomes that pid again on the way back. A pid of another node becomes a
+%% relay only in tuples, up to three deep: that is where `From' and its like stand.
+-module(hermod_proxies).
+-export([new/1, count/1, find/2, target/2, ensure/3, remove/2, set_link/4, links/2, is_linked/3]).
+-export([to_vm/3, to_worker/2, with_relays/2, remove_relay/2]).
+-export_type([proxies/0]).
+-dialyzer(no_improper_lists).
+
+-record(proxies, {
+    peer :: node(),
+    by_target = #{} :: #{pid() => pid()},                       % process of the worker => its proxy
+    by_proxy = #{} :: #{pid() => {pid(), #{pid() => true}}},    % the other way, with the processes that the target has linked to
+    link_count = 0 :: non_neg_integer(),
+    relays = #{} :: #{pid() => pid()},                          % process of another node => its relay
+    remotes = #{} :: #{pid() => pid()}                          % the other way
+}).
+-opaque proxies() :: #proxies{}.
+
+-define(RELAY_DEPTH, 3).
+
+-spec new(node()) -> proxies().
+new(Peer) ->
+    #proxies{peer = Peer}.
+
+-spec count(proxies()) -> {Proxies :: non_neg_integer(), Links :: non_neg_integer()}.
+count(#proxies{by_proxy = ByProxy, link_count = Links}) -> {map_size(ByProxy), Links}.
+
+-spec find(Target :: term(), proxies()) -> pid() | undefined.
+find(Target, #proxies{by_target = ByTarget}) -> maps:get(Target, ByTarget, undefined).
+
+-spec target(Proxy :: term(), proxies()) -> pid() | undefined.
+target(Proxy, #proxies{by_proxy = ByProxy}) ->
+    case ByProxy of
+        #{Proxy := {Target, _}} -> Target;
+        #{} -> undefined
+    end.
+
+%% Starts proxies for those of the targets that have none, and returns these targets. Starts none if they are more than `Room'.
+-spec ensure([pid()], Room :: integer(), proxies()) -> {ok, New :: [pid()], proxies()} | full.
+ensure(Targets, Room, Proxies = #proxies{by_target = ByTarget}) ->
+    case [Target || Target <- Targets, not is_map_key(Target, ByTarget)] of
+        [_ | _] = New when length(New) > Room -> full;
+        New -> {ok, New, lists:foldl(fun start/2, Proxies, New)}
+    end.
+
+start(Target, Proxies = #proxies{by_target = ByTarget, by_proxy = ByProxy}) ->
+    Proxy = hermod_proxy:start_link(),
+    Proxies#proxies{by_target = ByTarget#{Target => Proxy}, by_proxy = ByProxy#{Proxy => {Target, #{}}}}.
+
+-spec remove(Proxy :: pid(), proxies()) -> proxies().
+remove(Proxy, Proxies = #proxies{by_target = ByTarget, by_proxy = ByProxy, link_count = Count}) ->
+    {{Target, Links}, ByProxy1} = maps:take(Proxy, ByProxy),
+    Proxies#proxies{by_target = maps:remove(Target, ByTarget), by_proxy = ByProxy1, link_count = Count - map_size(Links)}.
+
+%% ---- links
+
+-spec set_link(Proxy :: pid(), pid(), boolean(), proxies()) -> proxies().
+set_link(Proxy, Pid, IsLinked, Proxies = #proxies{by_proxy = ByProxy, link_count = Count}) ->
+    #{Proxy := {Target, Links}} = ByProxy,
+    Links1 = if IsLinked -> Links#{Pid => true}; true -> maps:remove(Pid, Links) end,
+    Proxies#proxies{by_proxy = ByProxy#{Proxy := {Target, Links1}}, link_count = Count - map_size(Links) + map_size(Links1)}.
+
+-spec links(Proxy :: pid(), proxies()) -> [pid()].
+links(Proxy, #proxies{by_proxy = ByProxy}) ->
+    maps:keys(element(2, map_get(Proxy, ByProxy))).
+
+-spec is_linked(Proxy :: pid(), pid(), proxies()) -> boolean().
+is_linked(Proxy, Pid, #proxies{by_proxy = ByProxy}) ->
+    is_map_key(Pid, element(2, map_get(Proxy, ByProxy))).
+
+%% ---- terms
+
+%% Replaces the worker's pids by proxies, as ensure/3 starts them. An alias of the worker becomes [hermod | Reference], so that the reply goes to the proxy.
+-spec to_vm(term(), Room :: integer(), proxies()) -> {ok, term(), New :: [pid()], proxies()} | full.
+to_vm(Term, Room, Proxies = #proxies{peer = Peer}) ->
+    Collect = fun
+        ({Pid, _}, Found) when node(Pid) =:= Peer -> {[], Found#{Pid => true}};
+        (Pid, Found) when node(Pid) =:= Peer -> {[], Found#{Pid => true}};
+        (_, Found) -> {[], Found}
+    end,
+    {_, Targets} = hermod_terms:mapfold_pids(Collect, #{}, Term),
+    case ensure(maps:keys(Targets), Room, Proxies) of
+        {ok, New, Proxies1 = #proxies{by_target = ByTarget}} -> {ok, replace(fun(Pid) -> maps:get(Pid, ByTarget, Pid) end, alias, hermod, Term), New, Proxies1};
+        full -> full
+    end.
+
+%% Replaces proxies by the pids that they stand for.
+-spec to_worker(term(), proxies()) -> term().
+to_worker(Term, #proxies{by_proxy = ByProxy}) ->
+    case map_size(ByProxy) > 0 andalso hermod_terms:any_pid(fun(Pid) -> is_map_key(Pid, ByProxy) end, Term) of
+        true -> replace(fun(Pid) -> element(1, maps:get(Pid, ByProxy, {Pid, #{}})) end, hermod, alias, Term);
+        false -> Term
+    end.
+
+%% Where the pid of a `From' changes, so does the kind of its alias.
+replace(Translate, OldKind, NewKind, Term) ->
+    Replace = fun
+        ({Pid, [Kind | Reference] = Tag}, Acc) ->
+            case Translate(Pid) of
+                Other when Other =/= Pid, Kind =:= OldKind -> {{Other, [NewKind | Reference]}, Acc};
+                Other -> {{Other, Tag}, Acc}
+            end;
+        (Pid, Acc) ->
+            {Translate(Pid), Acc}
+    end,
+    element(1, hermod_terms:mapfold_pids(Replace, [], Term)).
+
+%% ---- processes of other nodes
+
+%% Replaces the pids of other nodes in a message for the worker by relays.
+-spec with_relays(term(), proxies()) -> {term(), proxies()}.
+with_relays(Message, Proxies) when node() =:= nonode@nohost -> {Message, Proxies};
+with_relays(Message, Proxies) -> with_relays(Message, ?RELAY_DEPTH, Proxies).
+
+with_relays(Pid, _, Proxies = #proxies{relays = Relays, remotes = Remotes}) when is_pid(Pid), node(Pid) =/= node() ->
+    case Relays of
+        #{Pid := Relay} ->
+            {Relay, Proxies};
+        #{} ->
+            Relay = hermod_proxy:start_relay(Pid),
+            {Relay, Proxies#proxies{relays = Relays#{Pid => Relay}, remotes = Remotes#{Relay => Pid}}}
+    end;
+with_relays([alias | Reference] = Tag, _, Proxies) when is_reference(Reference), node(Reference) =/= node() ->
+    {[relayed | Tag], Proxies};
+with_relays(Tuple, Depth, Proxies) when is_tuple(Tuple), Depth > 0 ->
+    {Elements, Proxies1} = lists:mapfoldl(fun(Element, P) -> with_relays(Element, Depth - 1, P) end, Proxies, tuple_to_list(Tuple)),
+    {list_to_tuple(Elements), Proxies1};
+with_relays(Term, _, Proxies) ->
+    {Term, Proxies}.
+
+%% Does nothing for a process that is no relay.
+-spec remove_relay(pid(), proxies()) -> proxies().
+remove_relay(Relay, Proxies = #proxies{relays = Relays, remotes = Remotes}) ->
+    case maps:take(Relay, Remotes) of
+        {Remote, Remotes1} -> Proxies#proxies{relays = maps:remove(Remote, Relays), remotes = Remotes1};
+        error -> Proxies
+    end.

@@ -1,0 +1,126 @@
+%% @private
+%% Processes that stand in for others, because the emulator has no connection to a worker and a worker has none to other nodes.
+%%
+%% A proxy stands for a process of a worker. It hands what it receives to the connection, and exits when that process does, with the same reason. So calls,
+%% casts, monitors, links and sys work with it as with a process written in Erlang.
+%%
+%% A relay stands for a process of another node, towards a worker. It passes on what it receives, and exits with that process.
+%%
+%% Neither can be a gen_server, which would answer system messages itself. They hibernate whenever their mailbox is empty, so they hold no code while they
+%% wait, and survive a code purge.
+-module(hermod_proxy).
+-export([start_link/0, link/2, unlink/3, stop/2, start_relay/1, deliver/2, no_reply/3]).
+-export([init/1, proxy/1, init_relay/1, relay/2]).
+-export_type([report/0]).
+-dialyzer(no_improper_lists).
+
+%% What the connection receives, as {hermod_proxy, Proxy, Report}.
+-type report() :: {message, term()} | {linked, pid()} | {unlinked, pid(), Id :: integer()}.
+
+%% As c_src/otp/servers/gen_server.c has it
+-define(NO_REPLY, '$hermod_no_reply').
+
+%% ---- proxies
+
+%% The caller is the connection.
+-spec start_link() -> pid().
+start_link() ->
+    proc_lib:spawn_link(?MODULE, init, [self()]).
+
+%% The worker's process links to a process of the VM.
+-spec link(pid(), pid()) -> ok.
+link(Proxy, Pid) -> tell(Proxy, {link, Pid}).
+
+%% It unlinks. The id is that of UNLINK_ID, which needs an answer.
+-spec unlink(pid(), pid(), integer()) -> ok.
+unlink(Proxy, Pid, Id) -> tell(Proxy, {unlink, Pid, Id}).
+
+%% It has exited.
+-spec stop(pid(), term()) -> ok.
+stop(Proxy, Reason) -> tell(Proxy, {stop, Reason}).
+
+tell(Proxy, Order) ->
+    Proxy ! {?MODULE, Order},
+    ok.
+
+-spec init(pid()) -> no_return().
+init(Connection) ->
+    process_flag(trap_exit, true),
+    erlang:hibernate(?MODULE, proxy, [Connection]).
+
+-spec proxy(pid()) -> no_return().
+proxy(Connection) ->
+    receive
+        {?MODULE, {stop, Reason}} ->
+            exit(Reason);
+        {'EXIT', Connection, Reason} ->
+            exit(Reason);
+        {?MODULE, {link, Pid}} when is_pid(Pid) ->
+            report(Connection, {linked, Pid}),
+            erlang:link(Pid);
+        {?MODULE, {unlink, Pid, Id}} when is_pid(Pid) ->
+            erlang:unlink(Pid),
+            receive {'EXIT', Pid, _} -> ok after 0 -> ok end,
+            report(Connection, {unlinked, Pid, Id});
+        Message ->
+            report(Connection, {message, Message})
+    after 0 ->
+        erlang:hibernate(?MODULE, proxy, [Connection])
+    end,
+    ?MODULE:proxy(Connection).
+
+report(Connection, Report) ->
+    Connection ! {?MODULE, self(), Report}.
+
+%% ---- relays
+
+-spec start_relay(pid()) -> pid().
+start_relay(Remote) ->
+    proc_lib:spawn_link(?MODULE, init_relay, [Remote]).
+
+-spec init_relay(pid()) -> no_return().
+init_relay(Remote) ->
+    erlang:hibernate(?MODULE, relay, [Remote, erlang:monitor(process, Remote)]).
+
+%% A remote alias reaches the worker as [relayed | Tag], so that the reply comes here and does not go to the alias.
+-spec relay(pid(), reference()) -> no_return().
+relay(Remote, Monitor) ->
+    receive
+        {'DOWN', Monitor, _, _, Reason} -> exit(Reason);
+        {[relayed | [alias | Alias] = Tag], Reply} when is_reference(Alias) -> deliver(Alias, {Tag, Reply});
+        Message -> deliver(Remote, Message)
+    after 0 ->
+        erlang:hibernate(?MODULE, relay, [Remote, Monitor])
+    end,
+    ?MODULE:relay(Remote, Monitor).
+
+%% ---- messages from a worker
+
+%% Sends a worker's message. A server whose reply could not be sent has failed for this caller alone. The caller's monitor is on the proxy, which lives on,
+%% so the 'DOWN' message is made here.
+-spec deliver(pid() | reference(), term()) -> ok.
+deliver(To, {Tag, {?NO_REPLY, Server, Reason}} = Message) ->
+    case monitor_of(Tag) of
+        undefined -> To ! Message;
+        Monitor -> To ! {'DOWN', Monitor, process, Server, Reason}
+    end,
+    ok;
+deliver(To, Message) ->
+    To ! Message,
+    ok.
+
+%% Fails the call that has this tag, if it is the tag of a call.
+-spec no_reply(pid() | reference(), Tag :: term(), Reason :: term()) -> ok.
+no_reply(To, [relayed | _] = Tag, Reason) ->
+    deliver(To, {Tag, {?NO_REPLY, self(), Reason}});
+no_reply(To, Tag, Reason) ->
+    case monitor_of(Tag) of
+        undefined -> ok;
+        _ -> deliver(To, {Tag, {?NO_REPLY, self(), Reason}})
+    end.
+
+%% The forms of gen:call/4 and gen_server:multi_call/4.
+monitor_of(Monitor) when is_reference(Monitor) -> Monitor;
+monitor_of([alias | Monitor]) when is_reference(Monitor) -> Monitor;
+monitor_of([[alias | _] | Monitor]) when is_reference(Monitor) -> Monitor;
+monitor_of(_) -> undefined.

@@ -1,0 +1,73 @@
+%% @private
+%% What operating systems do differently for workers.
+-module(hermod_system).
+-export([is_supported/0, program/0, new_address/0, socket_address/1, forget_address/1, resident_bytes/1, os_text/1, file_bytes/1, load_modules/0]).
+
+-spec program() -> file:filename().
+program() ->
+    filename:join(code:priv_dir(hermod), "hermod").
+
+%% Linux without a program is a mistake, and told as one. Elsewhere there may be none: scripts/get-program has said so.
+-spec is_supported() -> boolean().
+is_supported() ->
+    os:type() =:= {unix, linux} orelse filelib:is_regular(program()).
+
+%% Where a new worker listens, as its option --listen has it after "unix:". An abstract name (unix(7)) leaves nothing behind; elsewhere it is a file,
+%% in the folder that only this user can read.
+-spec new_address() -> string().
+new_address() ->
+    Name = "hermod-" ++ binary_to_list(binary:encode_hex(crypto:strong_rand_bytes(16))),
+    case os:type() of
+        {unix, linux} -> "@" ++ Name;
+        _ -> filename:join(os:getenv("TMPDIR", "/tmp"), Name)
+    end.
+
+%% The same for gen_tcp.
+-spec socket_address(string()) -> {local, string()}.
+socket_address("@" ++ Name) -> {local, [0 | Name]};
+socket_address(File) -> {local, File}.
+
+%% Nobody else will connect to it.
+-spec forget_address(string()) -> ok.
+forget_address("/" ++ _ = File) ->
+    _ = file:delete(File),
+    ok;
+forget_address(_) -> ok.
+
+%% 0 when the process is gone, or the VM has no file descriptor to ask with.
+-spec resident_bytes(non_neg_integer()) -> non_neg_integer().
+resident_bytes(OsPid) ->
+    try
+        1024 * resident_kilobytes(os:type(), integer_to_list(OsPid))
+    catch
+        error:_ -> 0
+    end.
+
+%% proc(5). The line is in KiB, whatever the size of a page.
+resident_kilobytes({unix, linux}, OsPid) ->
+    {ok, Status} = file:read_file(["/proc/", OsPid, "/status"]),
+    {match, [Kilobytes]} = re:run(Status, "^VmRSS:\\s+(\\d+)", [multiline, {capture, all_but_first, binary}]),
+    binary_to_integer(Kilobytes);
+resident_kilobytes(_, OsPid) ->
+    list_to_integer(string:trim(os:cmd("ps -o rss= -p " ++ OsPid))).
+
+%% A file name or an argument as the VM gives it to the system. Without a UTF-8 locale the VM takes each element of a list for a byte.
+-spec os_text(unicode:chardata()) -> string().
+os_text(Text) ->
+    Characters = unicode:characters_to_list(Text),
+    case file:native_name_encoding() =:= latin1 andalso (is_binary(Text) orelse lists:any(fun(C) -> C > 255 end, Characters)) of
+        true -> binary_to_list(unicode:characters_to_binary(Text));
+        false -> Characters
+    end.
+
+%% The bytes that the system gets for such a name.
+-spec file_bytes(string()) -> binary().
+file_bytes(Name) ->
+    unicode:characters_to_binary(Name, unicode, file:native_name_encoding()).
+
+%% Loads the code that the end of a worker needs. Loading takes a file descriptor, and the VM may have none left then.
+-spec load_modules() -> ok.
+load_modules() ->
+    _ = code:ensure_modules_loaded([hermod_backtrace, hermod_call, hermod_connection, hermod_link, hermod_proxies, hermod_proxy, hermod_scan,
+                                    hermod_signals, hermod_telemetry, hermod_terms, gb_trees, io_lib, io_lib_format, io_lib_pretty, re, sys]),
+    ok.

@@ -1,0 +1,108 @@
+%% @private
+%% Runs a program under `hermod --watchdog', and reads the watchdog's reports. c_src/cli/watchdog/watchdog.h says what a watchdog does and why.
+%%
+%% The owner of the port has to trap exits. When the owner exits, the watchdog stops the program. Output goes straight on to hermod_output.
+-module(hermod_watchdog).
+-export([open/5, read/2, stop/1, kill/1, cancel/2, close/1, os_pid/1, last_lines/1, log_crash/2]).
+-export_type([watchdog/0, status/0, event/0]).
+
+-record(watchdog, {
+    port :: port(),
+    output :: hermod_output:output(),
+    os_pid = 0 :: non_neg_integer(),  % of the program
+    frames = [] :: [binary()],        % of the backtrace of a crash, the newest first
+    last_lines = [] :: [binary()]     % the newest first
+}).
+-opaque watchdog() :: #watchdog{}.
+
+-type status() :: {signal, atom() | pos_integer()} | {exit_status, non_neg_integer()}.
+-type event() :: none | {started, OsPid :: pos_integer()} | ready | {ended, status()}.
+
+-define(REPORT(Letter, Text), {eol, <<1, Letter, Text/binary>>}). % c_src/cli/watchdog/report.h
+-define(LINE_BYTES, 8200).
+-define(LAST_LINES, 20).
+-define(SIGNALS, [sighup, sigint, sigquit, sigill, sigtrap, sigabrt, sigbus, sigfpe, sigkill, sigusr1, sigsegv, sigusr2, sigpipe, sigalrm, sigterm,
+                  sigxcpu, sigxfsz, sigprof, sigio, sigsys, sigvtalrm, sigpwr, sigstkflt, sigemt]).
+
+%% Starts `hermod start' with these options. With the scope `all', descendants that leave the program's process group end with it, too.
+%% Fails when the VM has no file descriptor or port to spare.
+-spec open([string()], [{string(), string() | false}], all | group, MaxLines :: pos_integer(), hermod_output:output()) -> {ok, watchdog()} | {error, term()}.
+open(Arguments, Environment, Scope, MaxLines, Output) ->
+    Program = hermod_system:program(),
+    Command = ["--watchdog", integer_to_list(MaxLines), atom_to_list(Scope), Program, "start", "--watched" | Arguments],
+    try open_port({spawn_executable, Program}, [binary, exit_status, stderr_to_stdout, {line, ?LINE_BYTES}, {args, Command}, {env, Environment}]) of
+        Port -> {ok, #watchdog{port = Port, output = Output}}
+    catch
+        error:Reason -> {error, Reason}
+    end.
+
+%% Reads a message of the owner. `ended' is the last event, and the owner closes the watchdog then.
+-spec read(term(), watchdog()) -> {event(), watchdog()} | unknown.
+read({Port, {data, Report}}, Watchdog = #watchdog{port = Port}) -> report(Report, Watchdog);
+%% The watchdog itself has failed or was killed. Its program notices that and kills itself.
+read({Port, {exit_status, Status}}, Watchdog = #watchdog{port = Port}) when Status =< 128 -> {{ended, {exit_status, Status}}, Watchdog};
+read({Port, {exit_status, _}}, Watchdog = #watchdog{port = Port}) -> {{ended, {signal, sigkill}}, Watchdog};
+read({'EXIT', Port, _}, Watchdog = #watchdog{port = Port}) -> {{ended, {signal, sigkill}}, Watchdog};
+read(_, _) -> unknown.
+
+report(?REPORT($P, Number), Watchdog) ->
+    OsPid = binary_to_integer(Number),
+    {{started, OsPid}, Watchdog#watchdog{os_pid = OsPid}};
+report(?REPORT($R, _), Watchdog) -> {ready, Watchdog};
+report(?REPORT($O, Line), Watchdog) -> write({line, Line}, Watchdog);
+report(?REPORT($C, Line), Watchdog) -> write({line, <<Line/binary, " [cut]">>}, Watchdog);
+report(?REPORT($D, Count), Watchdog) -> write({dropped, binary_to_integer(Count)}, Watchdog);
+report(?REPORT($F, Line), Watchdog = #watchdog{frames = Frames}) -> {none, Watchdog#watchdog{frames = [Line | Frames]}};
+report(?REPORT($L, Line), Watchdog) -> {none, remember(Line, Watchdog)};
+report(?REPORT($X, Number), Watchdog) -> {{ended, {exit_status, binary_to_integer(Number)}}, Watchdog};
+report(?REPORT($S, Signal), Watchdog) -> {{ended, {signal, signal(Signal)}}, Watchdog};
+report({_, Line}, Watchdog) -> write({line, Line}, remember(Line, Watchdog)). % why the watchdog cannot start
+
+signal(Text) ->
+    case [Name || Name <- ?SIGNALS, atom_to_binary(Name) =:= Text] of
+        [Name] -> Name;
+        [] -> binary_to_integer(Text)
+    end.
+
+write(Item, Watchdog = #watchdog{output = Output, os_pid = OsPid}) ->
+    hermod_output:write(Output, OsPid, Item),
+    {none, Watchdog}.
+
+remember(Line, Watchdog = #watchdog{last_lines = Lines}) ->
+    Watchdog#watchdog{last_lines = lists:sublist([Line | Lines], ?LAST_LINES)}.
+
+%% ---- orders
+
+%% Asks the program to stop gracefully.
+-spec stop(watchdog()) -> ok.
+stop(Watchdog) -> order("q", Watchdog).
+
+-spec kill(watchdog()) -> ok.
+kill(Watchdog) -> order("k", Watchdog).
+
+%% Makes hm_work_is_wanted false for this call.
+-spec cancel(watchdog(), CallId :: pos_integer()) -> ok.
+cancel(Watchdog, Id) -> order([integer_to_list(Id), "c"], Watchdog).
+
+order(Order, #watchdog{port = Port}) ->
+    try port_command(Port, Order, [nosuspend]) of _ -> ok catch error:badarg -> ok end.
+
+-spec close(watchdog()) -> ok.
+close(#watchdog{port = Port}) ->
+    try port_close(Port) of _ -> ok catch error:badarg -> ok end.
+
+%% ---- what is known of the program
+
+%% 0 before it has started.
+-spec os_pid(watchdog()) -> non_neg_integer().
+os_pid(#watchdog{os_pid = OsPid}) -> OsPid.
+
+%% Of a program that has ended, the oldest first.
+-spec last_lines(watchdog()) -> [binary()].
+last_lines(#watchdog{last_lines = Lines}) ->
+    lists:reverse([hermod_guard:printable(Line) || Line <- Lines]).
+
+%% Logs that the program has ended by itself, and where if it crashed.
+-spec log_crash(watchdog(), status()) -> ok.
+log_crash(Watchdog = #watchdog{output = Output, os_pid = OsPid, frames = Frames}, Status) ->
+    hermod_output:write(Output, OsPid, {crash, Status, iolist_to_binary([[Line, $\n] || Line <- lists:reverse(Frames)]), last_lines(Watchdog)}).

@@ -1,0 +1,254 @@
+%% @private
+%% The life of one worker, which is one OS process. This process exits when that one has ended, and the pool starts the next.
+%%
+%%   starting     until the watchdog reports that the worker listens
+%%   connecting   until the connection is up, and every server of `servers' has a proxy
+%%   running      the pool gives it calls
+%%   stopping     it was told to stop, or was killed
+%%   draining     it has ended, and the connection handles its last frames
+%%
+%% This process never waits for the worker, the connection or the log, so it can always kill. The pool hears {hermod_worker, Worker, event()}, and the exit
+%% reason {shutdown, ending()}.
+-module(hermod_worker).
+-behaviour(gen_statem).
+
+-export([start_link/1, cancel/2, stop/2, kill/2]).
+-export([callback_mode/0, init/1, handle_event/4]).
+-export_type([event/0, ending/0, why/0]).
+
+-type event() ::
+    {started, OsPid :: pos_integer()}
+  | {ready, Connection :: pid(), Servers :: #{atom() => pid()}}
+  | {server, atom(), Proxy :: pid()}     % it was started again
+  | outdated.                            % it has too much memory
+
+%% Why the VM has ended a worker; `undefined' if it ended by itself.
+-type why() :: undefined | stopped | replaced | timeout | caller | silence | start_timeout | disconnected | protocol_error | not_reading
+             | {no_server, [atom()]} | {name_taken, atom()} | {no_connection, term()} | {cannot_start, term()}.
+-type ending() :: #{why := why(), status := hermod_watchdog:status(), last_lines := [binary()]}.
+
+-type state() :: starting | connecting | running | stopping | draining.
+
+-record(data, {
+    context :: hermod_pool:context(),
+    watchdog :: hermod_watchdog:watchdog() | undefined,
+    address = "" :: string(),
+    cookie = "" :: string(),             % until it is used
+    connection :: pid() | undefined,
+    servers = #{} :: #{atom() => pid()},
+    was_ready = false :: boolean(),
+    silent_ms = 0 :: non_neg_integer(),
+    why :: why(),
+    status = {signal, sigkill} :: hermod_watchdog:status()
+}).
+
+-define(MEMORY_MS, 1000).
+-define(MAX_PING_MS, 1000).
+-define(END_MS, 1000).    % for a worker to end that was killed or has closed its connection
+-define(DRAIN_MS, 5000).
+
+-spec start_link(hermod_pool:context()) -> {ok, pid()}.
+start_link(Context) ->
+    {ok, _} = gen_statem:start_link(?MODULE, Context, []).
+
+%% Tells the function of this call that nobody waits for it.
+-spec cancel(pid(), CallId :: pos_integer()) -> ok.
+cancel(Worker, Id) -> gen_statem:cast(Worker, {cancel, Id}).
+
+%% Stops the worker gracefully, and kills it after `shutdown'.
+-spec stop(pid(), stopped | replaced) -> ok.
+stop(Worker, Why) -> gen_statem:cast(Worker, {stop, Why}).
+
+-spec kill(pid(), why()) -> ok.
+kill(Worker, Why) -> gen_statem:cast(Worker, {kill, Why}).
+
+%% ---- the process
+
+-spec callback_mode() -> handle_event_function.
+callback_mode() -> handle_event_function.
+
+-spec init(hermod_pool:context()) -> gen_statem:init_result(state(), #data{}).
+init(Context) ->
+    process_flag(trap_exit, true),
+    {ok, starting, #data{context = Context}, {next_event, internal, launch}}.
+
+-spec handle_event(gen_statem:event_type(), term(), state(), #data{}) -> gen_statem:event_handler_result(state(), #data{}).
+handle_event(internal, launch, starting, Data = #data{context = #{options := Options, output := Output}}) ->
+    Cookie = binary_to_list(binary:encode_hex(crypto:strong_rand_bytes(16))),
+    Address = hermod_system:new_address(),
+    {Arguments, Environment} = hermod_options:command(Options),
+    case hermod_watchdog:open(Arguments ++ ["--listen", "unix:" ++ Address], Environment ++ [{"HERMOD_COOKIE", Cookie}], all, option(max_lines, Data), Output) of
+        {ok, Watchdog} ->
+            {keep_state, Data#data{watchdog = Watchdog, address = Address, cookie = Cookie}, {{timeout, start}, option(start_timeout, Data), start}};
+        {error, Reason} ->
+            hermod_output:event(Output, 0, error, "a worker cannot be started: ~p", [Reason]),
+            {stop, {shutdown, #{why => {cannot_start, Reason}, status => Data#data.status, last_lines => []}}}
+    end;
+
+%% The pool
+handle_event(cast, {cancel, Id}, running, #data{watchdog = Watchdog}) ->
+    hermod_watchdog:cancel(Watchdog, Id),
+    keep_state_and_data;
+handle_event(cast, {stop, Why}, running, Data = #data{watchdog = Watchdog}) ->
+    hermod_watchdog:stop(Watchdog),
+    {next_state, stopping, Data#data{why = Why}, {{timeout, shutdown}, option(shutdown, Data), shutdown}};
+handle_event(cast, {Order, Why}, State, Data) when Order =:= kill; Order =:= stop, State =/= stopping ->
+    kill(Why, State, Data);
+
+%% The connection
+handle_event(info, {hermod_connection, connected}, connecting, Data) ->
+    check_ready(Data);
+handle_event(info, {hermod_connection, {server, Name, Proxy}}, connecting, Data = #data{servers = Servers}) ->
+    check_ready(Data#data{servers = Servers#{Name => Proxy}});
+handle_event(info, {hermod_connection, {server, _, _} = Event}, running, Data) ->
+    tell_pool(Event, Data),
+    keep_state_and_data;
+handle_event(info, {hermod_connection, alive}, _, Data) ->
+    {keep_state, Data#data{silent_ms = 0}};
+handle_event(info, {hermod_connection, closed}, _, _) ->
+    {keep_state_and_data, {{timeout, lost}, ?END_MS, disconnected}}; % usually its end follows, and says why
+handle_event(info, {hermod_connection, {broken, {no_connection, _} = Why}}, _, _) ->
+    {keep_state_and_data, {{timeout, lost}, ?END_MS, Why}};
+handle_event(info, {hermod_connection, {broken, Why}}, State, Data) ->
+    kill(Why, State, Data);
+handle_event(info, {'EXIT', Connection, _}, draining, Data = #data{connection = Connection}) ->
+    finish(Data);
+handle_event(info, {'EXIT', Connection, _}, State, Data = #data{connection = Connection}) ->
+    kill(disconnected, State, Data#data{connection = undefined});
+
+%% The watchdog
+handle_event(info, Message, State, Data = #data{watchdog = Watchdog}) when State =/= draining ->
+    case hermod_watchdog:read(Message, Watchdog) of
+        {Event, Watchdog1} -> on_watchdog(Event, State, Data#data{watchdog = Watchdog1});
+        unknown -> keep_state_and_data
+    end;
+
+%% Time
+handle_event({timeout, start}, _, starting, Data) ->
+    kill(start_timeout, starting, Data);
+handle_event({timeout, start}, _, connecting, Data) ->
+    kill(case missing_servers(Data) of [] -> start_timeout; Missing -> {no_server, Missing} end, connecting, Data);
+handle_event({timeout, lost}, Why, State, Data) when State =:= connecting; State =:= running ->
+    kill(Why, State, Data);
+handle_event({timeout, shutdown}, _, stopping, Data = #data{why = Why}) ->
+    kill(Why, stopping, Data);
+handle_event({timeout, killed}, _, stopping, Data) -> % a process in a system call that hangs cannot be killed
+    ended({signal, sigkill}, Data);
+handle_event(state_timeout, _, draining, #data{connection = Connection}) ->
+    exit(Connection, kill),
+    keep_state_and_data;
+handle_event({timeout, memory}, _, running, Data) ->
+    check_memory(Data);
+handle_event({timeout, ping}, _, running, Data) ->
+    check_silence(Data);
+handle_event({call, From}, _, _, _) ->
+    {keep_state_and_data, {reply, From, {error, unknown_call}}};
+handle_event(_, _, _, _) ->
+    keep_state_and_data.
+
+option(Key, #data{context = #{options := Options}}) -> map_get(Key, Options).
+
+os_pid(#data{watchdog = Watchdog}) -> hermod_watchdog:os_pid(Watchdog).
+
+tell_pool(Event, #data{context = #{pool := Pool}}) -> Pool ! {?MODULE, self(), Event}.
+
+warn(Format, Arguments, Data = #data{context = #{output := Output}}) ->
+    hermod_output:event(Output, os_pid(Data), warning, "the worker (~b) " ++ Format, [os_pid(Data) | Arguments]).
+
+%% ---- the start
+
+on_watchdog({started, _} = Event, _, Data) ->
+    tell_pool(Event, Data),
+    {keep_state, Data};
+on_watchdog(ready, starting, Data = #data{context = Context, address = Address, cookie = Cookie}) ->
+    {ok, Connection} = hermod_connection:start_link(Context, os_pid(Data), Address, Cookie),
+    {next_state, connecting, Data#data{connection = Connection, cookie = ""}};
+on_watchdog({ended, Status}, _, Data) ->
+    ended(Status, Data);
+on_watchdog(_, _, Data) ->
+    {keep_state, Data}.
+
+missing_servers(Data = #data{servers = Servers}) ->
+    [Name || Name <- option(servers, Data), not is_map_key(Name, Servers)].
+
+check_ready(Data = #data{connection = Connection, servers = Servers}) ->
+    case missing_servers(Data) of
+        [] ->
+            tell_pool({ready, Connection, Servers}, Data),
+            hermod_telemetry:worker_started(option(name, Data), os_pid(Data)),
+            Checks = [{{timeout, memory}, ?MEMORY_MS, memory} || option(max_memory, Data) =/= infinity]
+                ++ [{{timeout, ping}, ping_ms(Data), ping} || map_size(Servers) > 0],
+            {next_state, running, Data#data{was_ready = true}, [{{timeout, start}, cancel} | Checks]};
+        _ ->
+            {keep_state, Data}
+    end.
+
+%% ---- what a running worker must not do
+
+check_memory(Data) ->
+    Bytes = hermod_system:resident_bytes(os_pid(Data)),
+    case Bytes > option(max_memory, Data) of
+        true ->
+            warn("has ~b bytes of memory, more than max_memory, and is replaced", [Bytes], Data),
+            tell_pool(outdated, Data),
+            keep_state_and_data;
+        false ->
+            {keep_state_and_data, {{timeout, memory}, ?MEMORY_MS, memory}}
+    end.
+
+%% While one handler blocks, no server of the worker answers.
+check_silence(Data = #data{connection = Connection, silent_ms = SilentMs}) ->
+    case SilentMs >= option(max_silence, Data) of
+        true ->
+            kill(silence, running, Data);
+        false ->
+            hermod_connection:ping(Connection),
+            {keep_state, Data#data{silent_ms = SilentMs + ping_ms(Data)}, {{timeout, ping}, ping_ms(Data), ping}}
+    end.
+
+ping_ms(Data) -> min(?MAX_PING_MS, max(1, option(max_silence, Data) div 4)).
+
+%% ---- the end
+
+%% The first reason stays.
+kill(_, draining, Data) ->
+    {keep_state, Data};
+kill(Why, _, Data = #data{watchdog = Watchdog, why = Before}) ->
+    hermod_watchdog:kill(Watchdog),
+    {next_state, stopping, Data#data{why = if Before =:= undefined -> Why; true -> Before end}, {{timeout, killed}, ?END_MS, killed}}.
+
+ended(Status, Data = #data{watchdog = Watchdog, address = Address, connection = Connection, why = Why}) ->
+    hermod_watchdog:close(Watchdog),
+    hermod_system:forget_address(Address),
+    case Connection of
+        undefined ->
+            finish(Data#data{status = Status});
+        _ ->
+            hermod_connection:finish(Connection, if Why =:= stopped -> shutdown; true -> {shutdown, Status} end),
+            {next_state, draining, Data#data{status = Status}, {state_timeout, ?DRAIN_MS, drain}}
+    end.
+
+finish(Data = #data{watchdog = Watchdog, why = Why, status = Status, was_ready = WasReady, context = Context}) ->
+    %% When a worker of the first start fails, start_link returns the reason
+    IsNews = Why =/= stopped andalso (WasReady orelse (Why =/= replaced andalso not map_get(is_first_start, Context))),
+    _ = IsNews andalso report_end(Data),
+    {stop, {shutdown, #{why => Why, status => Status, last_lines => hermod_watchdog:last_lines(Watchdog)}}}.
+
+report_end(Data = #data{watchdog = Watchdog, why = Why, status = Status}) ->
+    case Why of
+        undefined -> hermod_watchdog:log_crash(Watchdog, Status);
+        replaced -> ok;
+        _ -> warn("was ended: ~ts", [explain(Why)], Data)
+    end,
+    hermod_telemetry:worker_stopped(option(name, Data), os_pid(Data), if Why =:= undefined -> Status; true -> Why end).
+
+explain(timeout) -> "a call took longer than its timeout, and did not return when it was cancelled";
+explain(caller) -> "the caller of its call had exited, and the call did not return when it was cancelled";
+explain(silence) -> "a handler of its servers has blocked for longer than max_silence";
+explain(start_timeout) -> "it was not ready within start_timeout";
+explain(disconnected) -> "its connection to the VM was closed";
+explain(protocol_error) -> "it sent malformed data; does the native code write to a file descriptor that is not its own?";
+explain(not_reading) -> "it went on sending and did not read, while max_unread bytes piled up for it";
+explain({no_server, Names}) -> io_lib:format("it has not registered the servers ~tp", [Names]);
+explain({name_taken, Name}) -> io_lib:format("another process has the name of its server ~tp", [Name]);
+explain({no_connection, Reason}) -> io_lib:format("the VM cannot connect to it: ~tp", [Reason]).
