@@ -1,4 +1,4 @@
-/* What native code is mostly called by: a port with {packet, 4} that gives back what it gets. */
+/* What native code is mostly called by: a port with {packet, 4} that gives back what it gets. With an argument it first sleeps so many ms. */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +24,8 @@ static int write_all(const char *from, size_t size) {
     return 1;
 }
 
-int main(void) {
+int main(int argc, char **argv) {
+    useconds_t sleep_us = argc > 1 ? 1000 * (useconds_t)strtoul(argv[1], NULL, 10) : 0;
     unsigned char head[4];
     char *frame = NULL;
     while (read_all((char *)head, sizeof head)) {
@@ -34,7 +35,11 @@ int main(void) {
             break;
         frame = larger;
         memcpy(frame, head, sizeof head);
-        if (!read_all(frame + sizeof head, size) || !write_all(frame, sizeof head + size))
+        if (!read_all(frame + sizeof head, size))
+            break;
+        if (sleep_us)
+            usleep(sleep_us);
+        if (!write_all(frame, sizeof head + size))
             break;
     }
     free(frame);

@@ -1,8 +1,17 @@
-/* The same as port_echo.c for an application's native code: a function and a server that give back what they get. */
+/* The same as port_echo.c for an application's native code: a function and a server that give back what they get, and a function that sleeps. */
 #include <hermod/native.h>
+#include <unistd.h>
 
 static enum hm_outcome echo(struct hm_function_call *call) {
     hm_put_term(call->result, call->arguments[0]);
+    return HM_VALUE;
+}
+
+static enum hm_outcome nap(struct hm_function_call *call) {
+    uint64_t ms;
+    if (!hm_get_uint64(call->arguments[0], &ms))
+        return hm_raise(call, "badarg");
+    usleep((useconds_t)ms * 1000);
     return HM_VALUE;
 }
 
@@ -12,4 +21,4 @@ static enum hm_verdict on_call(hm_process *self, hm_term request, const hm_from 
 
 static const struct hm_server_class bench_echo = {.module = "bench_echo", .call = on_call};
 
-HM_NATIVE(HM_FUNCTION(echo, 1), HM_SERVER("bench_echo", bench_echo))
+HM_NATIVE(HM_FUNCTION(echo, 1), HM_FUNCTION(nap, 1), HM_SERVER("bench_echo", bench_echo))
