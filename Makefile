@@ -461,7 +461,7 @@ prebuilt: ## the program of priv/ for other machines, in build/prebuilt/; TARGET
 # A Mac's program can be made here, and not be run.
 check-prebuilt: all ## the same for x86-64 Linux and aarch64-macos, or TARGET, and an application that takes it
 	@scripts/bootstrap prebuilt
-	@scripts/prebuilt $(or $(TARGET),aarch64-macos x86_64-linux-gnu x86_64-linux-musl)
+	@OLDER_SOURCES=1 scripts/prebuilt $(or $(TARGET),aarch64-macos x86_64-linux-gnu x86_64-linux-musl)
 	@for target in $(or $(TARGET),x86_64-linux-gnu x86_64-linux-musl); do \
 	    $(RUN_ENV) HERMOD_PREBUILT='$(abspath build/prebuilt)' TARGET=$$target test/examples/run test/prebuilt || exit; done
 
