@@ -189,6 +189,8 @@ a_stuck_receiver_stops_nobody_else(_) ->
     logged(["the worker waits because ", pid_to_list(Stuck), " has not read"]),
     spawn_link(fun() -> {ok, ok} = call(send_many, [Self, 200, 100000]) end),
     [?EXPECT({piece, N, _}) || N <- lists:seq(1, 200)],
+    ?assertEqual({ok, ok}, call(send_many, [Self, 2000, 10])), % a caller reads them only afterwards
+    [?EXPECT({piece, N, _}) || N <- lists:seq(1, 2000)],
     exit(Stuck, kill),
     ?EXPECT({result, {ok, ok}}).
 

@@ -8,7 +8,7 @@
 all() ->
     case target:kind() of
         hermod -> [terms_are_never_larger_than_measured, mutated_frames_are_judged, new_funs_are_counted, a_call_without_time_left_does_not_start,
-                   a_call_behind_too_many_is_refused, the_past_refuses_nobody, a_hopeless_burst_is_refused_early];
+                   rare_slow_calls_count_only_under_overload, a_call_behind_too_many_is_refused, the_past_refuses_nobody, a_hopeless_burst_is_refused_early];
         beam -> []
     end.
 
@@ -97,6 +97,13 @@ a_call_without_time_left_does_not_start(_) ->
     Verdict = fun(Call) -> element(1, hermod_queue:take(add([Call], Queue))) end,
     ?assertEqual([ok, too_late, ok, too_late, ok],
                  lists:map(Verdict, [call(slow, 100, 50), call(slow, 100, 70), call(other, 100, 90), call(other, 100, 99), call(slow, 20, 1)])).
+
+rare_slow_calls_count_only_under_overload(_) ->
+    Verdict = fun(Queue) ->
+        {[], Queue1} = finished(f, 1, 14, element(2, finished(f, 60, 2, Queue))),
+        element(1, hermod_queue:take(add([(call(f, 100, 50))#call{id = 0}], Queue1)))
+    end,
+    ?assertEqual([ok, too_late], [Verdict(add(Waiting, hermod_queue:new(1))) || Waiting <- [[], [call(f, 1000, 0)]]]).
 
 a_call_behind_too_many_is_refused(_) ->
     {[], Queue} = finished(f, 10, 4, add([call(f, 1000, 0) || _ <- lists:seq(1, 19)], hermod_queue:new(2))),

@@ -5,7 +5,7 @@
 %% for a child, so the bounds outlive its workers. A connection has an account, which asks the server when its allowance is spent.
 %%
 %% From half of the limit on, a connection whose receivers are behind gives its worker no credit. At the limit, a message for a receiver that is behind has
-%% to wait. Receivers that keep up are still served, so one stuck process does not stop the others.
+%% to wait. A receiver with up to an eighth of the limit is still served, until all have twice the limit. So one stuck process does not stop the others.
 -module(hermod_credit).
 -behaviour(gen_server).
 
@@ -115,7 +115,7 @@ handle_info(_, State) ->
 
 may_receive(Receiver, Bytes, State = #state{max = Max, total = Total}) ->
     Unread = unread_bytes(Receiver, State),
-    Total < Max orelse Unread + Bytes =< small(State) orelse (Unread =< small(State) andalso Total < 2 * Max).
+    Total < Max orelse Unread + Bytes =< small(State) orelse (Unread =< Max div 8 andalso Total < 2 * Max).
 
 behind(Receivers, State = #state{max = Max, total = Total}) ->
     case Total >= Max div 2 andalso lists:sum([unread_bytes(Receiver, State) || Receiver <- Receivers]) > small(State) of

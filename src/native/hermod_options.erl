@@ -120,13 +120,23 @@ explain({unknown, Key}) ->
         false -> ["unknown option ", Given, "; there are ", lists:join(", ", Known)]
     end;
 explain({wrong, name, undefined}) -> "the option name is missing";
-explain({wrong, Key, Value}) when Key =:= max_result; Key =:= max_unread ->
-    io_lib:format("~ts cannot be ~tp: it is a number of bytes, at least ~b", [Key, Value, ?MIN_BYTES]);
-explain({wrong, Key, Value}) -> io_lib:format("~ts cannot be ~tp", [Key, Value]);
+explain({wrong, Key, Value}) -> io_lib:format("~ts cannot be ~tp: it is ~ts", [Key, Value, allowed(Key)]);
 explain({no_options, Given}) -> io_lib:format("not a list of options: ~tp", [Given]);
 explain(nothing_to_load) -> "otp_app is missing: the application whose c_src/ was compiled (or load, with a file)";
 explain(servers_and_size) -> "with servers, size has to be 1: a name belongs to one process";
 explain({no_application, App}) -> io_lib:format("otp_app: there is no application ~tp here", [App]).
+
+allowed(Key) when Key =:= name; Key =:= module; Key =:= otp_app -> "an atom";
+allowed(load) -> "the name of a file, or a list of them";
+allowed(servers) -> "a list of atoms";
+allowed(env) -> "a list of {name, value} with strings";
+allowed(args) -> "a list of strings";
+allowed(max_memory) -> "a number of bytes, or infinity";
+allowed(Key) when Key =:= max_result; Key =:= max_unread -> "a number of bytes, at least " ++ integer_to_list(?MIN_BYTES);
+allowed(Key) when Key =:= grace; Key =:= shutdown -> "a number of milliseconds";
+allowed(Key) when Key =:= max_silence; Key =:= start_timeout -> "a number of milliseconds, at least 1";
+allowed(Key) when Key =:= max_atoms; Key =:= max_processes -> "a whole number";
+allowed(_) -> "a whole number, at least 1".
 
 %% How many letters have to be changed, put in or left out; counts no further than one over this.
 distance(_, _, Most) when Most < 0 -> 0;

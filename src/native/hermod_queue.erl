@@ -114,9 +114,9 @@ wait_ms(CallsAhead, #queue{mean_us = Mean, workers = Workers}) -> CallsAhead * M
 
 left_ms(#call{deadline = Deadline}) -> Deadline - erlang:monotonic_time(millisecond).
 
-%% The second slowest of the function's last calls, and a fifth more.
-needed_ms(#call{function = Function}, #queue{durations = Durations}) ->
-    case lists:reverse(lists:sort(maps:get(Function, Durations, [0]))) of
-        [_, Us | _] -> 1.2 * Us / 1000;
-        [Us] -> 1.2 * Us / 1000
-    end.
+%% A fifth more than the median of the function's last calls. When the queue has not been empty for long, a call that runs into its timeout costs others
+%% their turn, so the second slowest counts.
+needed_ms(#call{function = Function}, #queue{durations = Durations, served = Served}) ->
+    SlowestFirst = lists:reverse(lists:sort(maps:get(Function, Durations, [0]))),
+    Place = if Served < ?SAMPLES -> length(SlowestFirst) div 2 + 1; true -> min(2, length(SlowestFirst)) end,
+    1.2 * lists:nth(Place, SlowestFirst) / 1000.

@@ -77,7 +77,8 @@ handle_event(internal, launch, starting, Data = #data{context = #{options := Opt
     Cookie = binary_to_list(binary:encode_hex(crypto:strong_rand_bytes(16))),
     Address = hermod_system:new_address(),
     {Arguments, Environment} = hermod_options:command(Options),
-    case hermod_watchdog:open(Arguments ++ ["--listen", "unix:" ++ Address], Environment ++ [{"HERMOD_COOKIE", Cookie}], all, option(max_lines, Data), Output) of
+    Listen = ["--listen", "unix:" ++ Address],
+    case hermod_watchdog:open(Arguments ++ Listen, Environment ++ [{"HERMOD_COOKIE", Cookie}], all, option(max_lines, Data), Output) of
         {ok, Watchdog} ->
             {keep_state, Data#data{watchdog = Watchdog, address = Address, cookie = Cookie}, {{timeout, start}, option(start_timeout, Data), start}};
         {error, Reason} ->
