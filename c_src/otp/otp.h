@@ -42,6 +42,7 @@ struct otp {
     LIST_HEAD(, child) children;                 /* supervisor.c */
     struct child *root;                          /* supervisor.c: hermod_sup */
     bool starting;                               /* what is started now is the node's own */
+    bool shares_default_scope;                   /* pg/hidden.c */
     struct mfa_entry *functions;                 /* mfa_table.c */
     LIST_HEAD(, function) exported;              /* function.c */
     STAILQ_HEAD(, access_rule) rules;            /* access.c */

@@ -8,6 +8,7 @@
 #include <hermod/global.h>
 
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "services/services.h"
@@ -43,6 +44,17 @@ static void log_name(hm_process *self, enum hm_log_level level, const char *id, 
         name = NULL;
     hm_log(self, level, id, "%s, for %s: %s", name ? name : "a global name", holding->wanted->service, what);
     free(name);
+}
+
+static void log_held(hm_process *self, const struct holding *holding) {
+    const char *option = holding->keeper->config->outside_global;
+    char what[128];
+    if (option) {
+        snprintf(what, sizeof what, "no other node sees this name, because %s keeps the node out of global", option);
+        log_name(self, HM_LOG_WARN, "global.unseen", holding, what);
+    } else {
+        log_name(self, HM_LOG_INFO, "global.name", holding, "registered");
+    }
 }
 
 /* Every message ends the timeout; what nobody needs must not end the waiting. */
@@ -86,7 +98,7 @@ static enum hm_verdict on_registered(hm_process *self, void *arg, int error) {
     struct holding *holding = arg;
     hm_pid holder = hm_global_whereis(hm_node_of(self), holding->wanted->name);
     if (error == 0 || hm_pid_equal(holder, holding->member)) {
-        log_name(self, HM_LOG_INFO, "global.name", holding, "registered");
+        log_held(self, holding);
         watch(self, holding, holding->member, HELD);
     } else if (error == HM_ETAKEN && holder.node) {
         log_name(self, HM_LOG_INFO, "global.standby", holding, "another process has the name; waiting for its end");

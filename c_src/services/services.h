@@ -38,6 +38,7 @@ struct service_config {
     size_t pg_join_count;
     const struct service_global_name *global_names;
     size_t global_name_count;
+    const char *outside_global; /* the option that keeps the node out of global, or NULL */
     uint32_t pubsub_max_topics;        /* with subscribers on this node's service */
     uint32_t pubsub_max_subscriptions;
     uint32_t pubsub_max_topic;         /* bytes of a topic */

@@ -7,7 +7,7 @@
 -define(MINE, "name=my.coordinator,scope=my.scope,group=[mine],message={'$message', about, '$topic'}").
 -define(PUBSUB, 'Elixir.My.PubSub').
 
-all() -> [{group, hermes}, {group, own_design}, {group, phoenix}, refused_at_start].
+all() -> [{group, hermes}, {group, own_design}, {group, phoenix}, refused_at_start, hidden].
 groups() ->
     [{hermes, [], [in_the_group, beam_to_all, hermod_to_all, another_hermod_to_all, order, coordinator_ends, nothing_else, strange_terms, shell_pub, shell_sub]},
      {own_design, [], [own_in, own_out]},
@@ -91,6 +91,32 @@ hearers(Topic, S, Other) ->
 exactly(Names, Messages) ->
     [[?EXPECT({Name, M}) || M <- Messages] || Name <- Names],
     receive M -> error({unexpected, M}) after 0 -> ok end.
+
+-spec hidden([tuple()]) -> ok.
+hidden(_) ->
+    A = #{node := N} = target:start(#{hidden => true, args => ["--bus", "hermes", "--phoenix-pubsub", "My.PubSub"]}),
+    P = target:start_peer(),
+    ?ON(P, begin
+        pong = net_adm:ping(N),
+        keep(fun coordinator:hermes/0),
+        keep(fun() -> hd(coordinator:phoenix(?PUBSUB, 1)) end),
+        members(1, 2),
+        [target:wait(fun() -> [node()] =:= [node(M) || M <- erpc:call(N, pg, get_members, Group), node(M) =/= N] end)
+         || Group <- [[{hermes, 'Elixir.Hermes.PubSub'}], ['Elixir.Phoenix.PubSub', 'Elixir.My.PubSub.Adapter']]],
+        target:wait(fun() -> 2 =:= length(pg:get_members({hermes, 'Elixir.Hermes.PubSub'})) end),
+        [begin
+             T = topic(),
+             hearer(beam, fun() -> coordinator:subscribe(T) end),
+             hearer(hermod, fun() -> call(S, {subscribe, T}) end),
+             FromBeam(T, inward),
+             call(S, {Request, T, outward}),
+             [?EXPECT({Name, M}) || Name <- [beam, hermod], M <- [inward, outward]]
+         end || {S, Request, FromBeam} <- [{{pubsub, N}, publish, fun(T, M) -> coordinator:publish(hermes, T, M) end},
+                                           {{?PUBSUB, N}, broadcast, fun broadcast/2}]],
+        ?assertEqual([], nodes())
+    end),
+    [target:stop(X) || X <- [A, P]],
+    ok.
 
 %% ---- Hermes
 
@@ -213,7 +239,7 @@ to_the_shell(C, Option, Publish) ->
     Nodes = [maps:get(node, P) || P <- Peers],
     {_, Ref} = spawn_monitor(fun() -> exit({ended, hermod(["sub", "--count", "2"] ++ Option ++ [atom_to_list(hd(Nodes)), binary_to_list(T)])}) end),
     Scope = case Option of ["--hermes"] -> pg; _ -> 'Elixir.Phoenix.PubSub' end,
-    Members = fun() -> [P || G <- pg:which_groups(Scope), P <- pg:get_members(Scope, G), lists:prefix("hermod-sub", atom_to_list(node(P)))] end,
+    Members = fun() -> [P || G <- pg:which_groups(Scope), P <- pg:get_members(Scope, G), lists:prefix("remsh-hermod-sub", atom_to_list(node(P)))] end,
     Before = [target:on(P, fun() -> target:wait(fun() -> Members() =/= [] end), whereis(Scope) end) || P <- Peers],
     [target:on(P, fun() -> Publish(<<"another">>, no), Publish(T, node()) end) || P <- Peers],
     {0, Out, <<>>} = receive {'DOWN', Ref, process, _, {ended, Result}} -> Result end,

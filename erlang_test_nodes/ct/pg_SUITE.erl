@@ -12,7 +12,7 @@ all() ->
         %% OTP 29 has other requests for this.
         ++ [monitor_from_far || target:kind() =:= hermod orelse list_to_integer(erlang:system_info(otp_release)) < 29]
         ++ case target:kind() of
-               hermod -> [junk, forged_news, pg_join_option, pg_join_waits, without_pg, limits];
+               hermod -> [junk, forged_news, pg_join_option, pg_join_waits, hidden_member, hidden_in_the_default_scope, without_pg, limits];
                beam -> []
            end
         ++ [no_scope_has_ended].
@@ -487,6 +487,42 @@ hidden_target(C) ->
         given:ended(Here)
     end),
     target:stop(T).
+
+%% Nobody tells a hidden node of a scope that starts, so it has to ask: after the connection, after either scope's end, after a new connection.
+-spec hidden_member([tuple()]) -> ok.
+hidden_member(_) ->
+    P = start_peer(),
+    T = #{node := N} = start_target(#{hidden => true, args => ["--pg-join", "works/printers=pubsub"]}),
+    ?ON(P, begin
+        pong = net_adm:ping(N),
+        There = erpc:call(N, erlang, whereis, [pubsub]),
+        Here = given:idle(),
+        Start = fun() -> {ok, _} = pg:start(works), ok = pg:join(works, printers, Here) end,
+        Shared = fun() ->
+            Both = lists:sort([Here, There]),
+            target:wait(fun() -> lists:sort(pg:get_members(works, printers)) =:= Both end),
+            target:wait(fun() -> lists:sort(erpc:call(N, pg, get_members, [works, printers])) =:= Both end),
+            ?assertEqual([], nodes())
+        end,
+        [begin Change(), Shared() end
+         || Change <- [Start,
+                       fun() -> ok = gen_server:stop(works), Start() end,
+                       fun() -> erpc:call(N, erlang, exit, [erpc:call(N, erlang, whereis, [works]), kill]) end,
+                       fun() -> true = disconnect_node(N), target:wait(fun() -> net_adm:ping(N) =:= pong end) end]],
+        ?assertEqual([], pg:which_groups())
+    end),
+    [target:stop(X) || X <- [T, P]],
+    ok.
+
+-spec hidden_in_the_default_scope([tuple()]) -> ok.
+hidden_in_the_default_scope(_) ->
+    P = #{node := Peer} = start_peer(),
+    T = #{node := N} = start_target(#{hidden => true, args => ["--pg-join", "pg/printers=pubsub", "--connect", atom_to_list(Peer),
+                                                               "--register-global", "printer=pubsub"]}),
+    ?ON(P, target:wait(fun() -> [node(Pid) || Pid <- pg:get_members(printers)] =:= [N] end)),
+    target:await_line(T, "global\\.unseen .*no other node sees this name, because --hidden"),
+    [target:stop(X) || X <- [T, P]],
+    ok.
 
 %% Joins, leaves and ends on both sides at once: afterwards all agree.
 flood(C) ->

@@ -9,7 +9,7 @@
 -define(OPTS, #{period => 50, silent => 4, down => 1500, permdown => 10000}).
 
 all() -> [joins, updates, leaves, process_ends, from_anywhere, refusals, diffs, pubsub_subscribers, ten_thousand, partition, forgotten, goodbye, tracker_killed,
-          node_killed, peer_restarted, pubsub_restarted, strange_messages, strange_topic, fewer_shards, fewer_shards_later, shell, refused_at_start].
+          node_killed, peer_restarted, pubsub_restarted, strange_messages, strange_topic, fewer_shards, fewer_shards_later, shell, refused_at_start, hidden].
 
 init_per_suite(C) ->
     case target:kind() of
@@ -18,7 +18,7 @@ init_per_suite(C) ->
     end.
 end_per_suite(_) -> ok.
 
-init_per_testcase(refused_at_start, C) -> C;
+init_per_testcase(Case, C) when Case =:= refused_at_start; Case =:= hidden -> C;
 init_per_testcase(_, C) ->
     A = start_hermod([]),
     B = start_hermod([node_of(A)]),
@@ -81,6 +81,21 @@ joins(C) ->
          on_hermod(P2, B, T, four, #{}),
          agree(C, T, [{<<"one">>, #{n => I}}, {<<"two">>, #{}}, {<<"three">>, #{<<"any">> => [thing, 1.5, {I}]}}, {four, #{}}])
      end || I <- [1, 2, 3, 4]].
+
+%% The application starts its replicas after the connection.
+-spec hidden([tuple()]) -> ok.
+hidden(_) ->
+    A = #{node := N} = target:start(#{subject => false, hidden => true, args => ["--phoenix-presence", "MyAppWeb.Presence,shards=2," ?PERIODS]}),
+    P = target:start_peer(),
+    start_replica(P, [N]),
+    T = topic(),
+    on_beam(P, T, <<"one">>, #{}),
+    on_hermod(P, N, T, <<"two">>, #{}),
+    Both = [{<<"one">>, #{}}, {<<"two">>, #{}}],
+    eventually(P, fun() -> Both =:= plain(tracker_replica:list(shard_of(T), T)) andalso Both =:= plain(call(N, {list, T})) end),
+    ?assertEqual([], ?ON(P, nodes())),
+    [target:stop(X) || X <- [A, P]],
+    ok.
 
 updates(C) ->
     [P1, _] = peers(C),

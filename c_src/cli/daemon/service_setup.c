@@ -126,6 +126,7 @@ int service_setup_read(struct service_setup *setup, const struct settings *setti
         .chat_max_nick = settings->chat_max_nick,
         .chat_max_message = settings->chat_max_message,
         .chat_max_users = settings->chat_max_users,
+        .outside_global = settings->hidden ? "--hidden" : !settings->connect_all ? "--connect-all false" : NULL,
         .pg_scopes = (const char *const *)settings->pg_scope.items,
         .pg_scope_count = settings->pg_scope.count,
         .pg_joins = setup->pg_joins.items,

@@ -136,8 +136,8 @@ static void on_ready(void *arg, int error, const char *text) {
 
 /*
  * A name that nobody on this machine has now. A name stays for ever in the atom table of every BEAM that sees
- * it, so the tools take few, and again and again: hermod-call-1, and -2 only while another `hermod call`
- * runs. Who holds a number is marked by an abstract socket, which goes with the process whatever its end.
+ * it, so the tools take few, and again and again: remsh-hermod-call-1, and -2 only while another
+ * `hermod call` runs. Who holds a number is marked by an abstract socket, which goes with the process whatever its end.
  * Without one (another system, or no room for sockets) the process id has to do.
  */
 static unsigned own_number(const char *command) {
@@ -159,15 +159,15 @@ static unsigned own_number(const char *command) {
 }
 
 /* host: where the target is, for a long name. Several machines may say that they are there, so the name has
- * ours in it. */
+ * ours in it. Libraries that spread work over all connected nodes pass over names that begin with "remsh". */
 static void own_name(char *name, size_t capacity, const char *command, unsigned number, const char *host) {
     char here[256];
     if (!host)
-        snprintf(name, capacity, "hermod-%s-%u", command, number);
+        snprintf(name, capacity, "remsh-hermod-%s-%u", command, number);
     else if (short_host(here, sizeof here))
-        snprintf(name, capacity, "hermod-%s-%u@%s", command, number, host);
+        snprintf(name, capacity, "remsh-hermod-%s-%u@%s", command, number, host);
     else
-        snprintf(name, capacity, "hermod-%s-%u-%s@%s", command, number, here, host);
+        snprintf(name, capacity, "remsh-hermod-%s-%u-%s@%s", command, number, here, host);
 }
 
 /* In a container, a pod or a service's shell, the variables that name the node are around the tool that asks it, too. */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "node/route.h"
+#include "otp/otp.h"
 #include "otp/pg/pg.h"
 
 static const char *scope_name(const char *scope) {
@@ -17,7 +18,14 @@ static struct pg_scope *find(const hm_node *node, const char *name) {
 }
 
 int hm_pg_start(hm_node *node, const char *scope) {
-    return pg_start(node, scope_name(scope));
+    int error = pg_start(node, scope_name(scope));
+    if (error != HM_OK || !scope || strcmp(scope, "pg") != 0)
+        return error;
+    otp_of(node)->shares_default_scope = true;
+    struct pg_scope *running = find(node, scope);
+    if (running)
+        pg_hidden_ask(running);
+    return HM_OK;
 }
 
 /* ---- join and leave ---- */

@@ -60,6 +60,13 @@ static struct pg_peer *find(const struct pg_scope *scope, hm_pid pid) {
     return peer;
 }
 
+bool pg_peers_has_node(const struct pg_scope *scope, const hm_node_name *node) {
+    const struct pg_peer *peer = scope->peers;
+    while (peer && peer->pid.node != node)
+        peer = peer->hh.next;
+    return peer != NULL;
+}
+
 static const struct log *log_of(const struct pg_scope *scope) {
     return &scope->self->node->log;
 }
@@ -230,7 +237,7 @@ static void ask_again(struct pg_scope *scope, struct pg_peer *peer, struct mono 
 }
 
 static void discover(void *arg, struct peer *peer) {
-    if (peer_is_visible(peer))
+    if (peer_is_visible(peer) || pg_hidden_takes_part(arg))
         pg_peers_discover(arg, peer_name(peer));
 }
 
@@ -238,6 +245,7 @@ static void discover(void *arg, struct peer *peer) {
 void pg_peers_discover_all(struct pg_scope *scope) {
     scope->unasked = false;
     peers_each(scope->self->node, discover, scope);
+    pg_hidden_ask_later(scope);
 }
 
 void pg_peers_on_timeout(struct pg_scope *scope) {
@@ -403,6 +411,7 @@ bool pg_peers_on_down(struct pg_scope *scope, hm_pid pid, const hm_ref *ref) {
     if (!peer || !hm_ref_equal(&peer->ref, ref))
         return false;
     drop(scope, peer);
+    pg_hidden_ask_later(scope);
     return true;
 }
 

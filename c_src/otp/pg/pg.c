@@ -267,8 +267,12 @@ static enum hm_verdict on_info(hm_process *self, hm_term message) {
     hm_term ref, pid;
     if (hm_match(message, "{nodeup, ~a}", &node)) {
         const hm_node_name *name = names_find(self->node->names, node.at, node.size);
-        if (name)
+        if (name && (!self->node->hidden || pg_hidden_takes_part(scope)))
             pg_peers_discover(scope, name);
+        pg_hidden_ask_later(scope);
+    } else if (scope->is_asking && hm_is_atom(message, "ask_again")) {
+        scope->is_asking = false;
+        pg_hidden_ask(scope);
     } else if (hm_match(message, "{'DOWN', ~t, process, ~t, _}", &ref, &pid)) {
         on_down(scope, ref, pid);
     } else if (!hm_match(message, "{nodedown, _}") && !hm_match(message, "{'EXIT', _, _}")) {
@@ -294,7 +298,7 @@ static int on_init(hm_process *self, void *argument) {
     self->keeps_track = true;
     int error = hm_no_redial(self);
     if (error == HM_OK)
-        error = hm_monitor_nodes(self, true, false);
+        error = hm_monitor_nodes(self, true, node->hidden);
     if (error != HM_OK) {
         free(scope);
         return error;

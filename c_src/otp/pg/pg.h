@@ -27,6 +27,7 @@ struct pg_scope {
     uint32_t peer_count;
     uint32_t behind;     /* peers that are owed a sync, because something could not be sent */
     bool unasked;        /* somebody could not be asked for what there is, or not be known, for want of memory */
+    bool is_asking;      /* hidden.c: its timer runs */
     uint32_t truncated;  /* peers of whom not all is known, because it was too much */
     uint32_t drops_seen; /* hm_process.drops when all peers were last asked for a sync */
     struct pg_scratch scratch;
@@ -54,6 +55,13 @@ void pg_put_members(const struct pg_scope *scope, hm_term group, enum pg_which w
 void pg_put_groups(const struct pg_scope *scope, enum pg_which which, hm_build *build);
 void pg_put_all(const struct pg_scope *scope, hm_build *build); /* #{Group => Pids} */
 
+/* ---- hidden.c ---- */
+
+bool pg_hidden_takes_part(const struct pg_scope *scope);
+/* Asks the connected nodes whose scope is unknown, now or at the message ask_again. Both do nothing unless the scope takes part. */
+void pg_hidden_ask(struct pg_scope *scope);
+void pg_hidden_ask_later(struct pg_scope *scope);
+
 /* ---- peers.c ---- */
 
 struct pg_news {
@@ -66,6 +74,7 @@ struct pg_news {
 void pg_peers_tell(struct pg_scope *scope, const struct pg_news *news);
 /* Asks the scope's namesake on that node, if it has one and is connected. */
 void pg_peers_discover(struct pg_scope *scope, const hm_node_name *node);
+bool pg_peers_has_node(const struct pg_scope *scope, const hm_node_name *node);
 /* A message that pg_wire_read has read. */
 void pg_peers_on_message(struct pg_scope *scope, const struct pg_message *message);
 /* false: no peer, or another monitor's message. */

@@ -218,7 +218,7 @@ static int init(hm_process *self, void *argument) {
     if (!coordinator)
         return HM_ENOMEM;
     const struct bus *bus = coordinator->bus = argument;
-    int error = hm_pg_start(hm_node_of(self), bus->scope);
+    int error = hm_pg_start(hm_node_of(self), bus->scope ? bus->scope : "pg");
     if (!error)
         error = hm_follow(self, bus->scope ? bus->scope : "pg", join, argument);
     if (!error)
