@@ -52,8 +52,6 @@ void platform_timer_close(struct platform_timer *timer);                /* also 
 
 /* Spares a TCP connection within this machine what only a network needs. */
 void platform_tcp_set_local(int fd);
-/* Acknowledges now what has come, if all of it was read. false: this system can't. */
-bool platform_tcp_acknowledge(int fd);
 
 /* Of a TCP connection within this machine: how many bytes the peer has not read. NULL, false: it can't be known. */
 struct platform_unread;

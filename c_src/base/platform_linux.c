@@ -29,12 +29,6 @@ void platform_tcp_set_local(int fd) {
     setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, reno, sizeof reno - 1);
 }
 
-/* With an even value the kernel goes back to delayed acknowledgements when it has sent this one (__tcp_sock_set_quickack). */
-bool platform_tcp_acknowledge(int fd) {
-    int once = 2;
-    return setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &once, sizeof once) == 0;
-}
-
 /* Takes fd. */
 static struct event *watch(struct event_base *base, int fd, platform_callback *callback, void *arg) {
     struct event *event = fd < 0 ? NULL : event_new(base, fd, EV_READ | EV_PERSIST, callback, arg);

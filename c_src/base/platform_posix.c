@@ -27,11 +27,6 @@ void platform_tcp_set_local(int fd) {
     (void)fd;
 }
 
-bool platform_tcp_acknowledge(int fd) {
-    (void)fd;
-    return false;
-}
-
 struct platform_unread *platform_unread_open(int fd) {
     (void)fd;
     return NULL;

@@ -93,7 +93,6 @@ static void shut(struct channel *channel, enum down_reason reason) {
     if (channel->handshake && channel->handshake->state != HS_FAILED)
         handshake_abort(channel->handshake);
     alarm_clear(channel->dist->alarms, &channel->alarm);
-    alarm_clear(channel->dist->alarms, &channel->stream_end);
     alarm_clear(channel->dist->alarms, &channel->wide_end);
     pace_end(channel);
     if (channel->has_events) {

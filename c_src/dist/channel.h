@@ -145,6 +145,7 @@ struct dist {
     uint32_t linger_us;           /* after it answered, it waits so long for the next message without sleeping; 0: not at all */
 
     bool is_worker;               /* the only peer is the VM of an application (channel_worker.c) */
+    bool tunes_peers;             /* on_traffic is called */
     bool writes_at_once;          /* of a worker: a function runs, and may keep the loop from writing for long */
 
     uint32_t half_open;    /* dist's own counts */
@@ -201,12 +202,6 @@ int channel_send(struct channel *channel, const struct control *control, hm_term
  * 0 also when the payload is too large for that, or without memory. */
 size_t channel_repeat(struct channel *channel, const struct control *sent, const hm_pid to[], size_t count, hm_term payload);
 
-/*
- * Gets ready for a BEAM on this machine that gathers its writes (dist/transport_tcp.c). port: from which the connection was dialled, as the BEAM sees it.
- * false when we see another: a proxy stands between, whose late acknowledgements would hold each call for 40 ms.
- */
-bool channel_can_fetch(const struct channel *channel);
-bool channel_fetch(struct channel *channel, int64_t port);
 /* The buffer that suits what we send, for a BEAM (dist/read_size.h). */
 int channel_read_size(const struct channel *channel);
 

@@ -203,21 +203,13 @@ static __attribute__((cold)) void on_end(struct channel *channel, ssize_t result
     channel_down(channel, problem ? DOWN_TLS : DOWN_CLOSED, detail);
 }
 
-static void on_stream_end(struct alarm *alarm) {
-    event_active(&alarm_owner(alarm, struct channel, stream_end)->coalesce_timer, EV_TIMEOUT, 0);
-}
-
 static void coalesce_reads(struct channel *channel, struct mono now, size_t taken, bool timeout) {
     struct coalesce *coalesce = &channel->coalesce;
     bool changed = coalesce_judge(coalesce, now, taken, timeout);
     if (changed)
         setsockopt(channel->transport.fd, SOL_SOCKET, SO_RCVLOWAT, &coalesce->low_water,
                    sizeof coalesce->low_water);
-    if (coalesce_is_stream(coalesce)) {
-        channel->stream_end.fire = on_stream_end;
-        alarm_set(channel->dist->alarms, &channel->stream_end, (struct mono){now.ns + COALESCE_STREAM_NS});
-        event_del(&channel->coalesce_timer);
-    } else if (coalesce->low_water > 1) {
+    if (coalesce->low_water > 1) {
         struct timeval wait = timeval_of_ms(1);
         event_add(&channel->coalesce_timer, &wait);
     } else if (changed) {

@@ -91,7 +91,6 @@ struct channel {
     struct alarm alarm;          /* the limit of dialling and handshake, then ticks */
     struct alarm next_helping;
     struct alarm wide_end;       /* of read_size */
-    struct alarm stream_end;     /* sooner than a timer of libevent can be */
     struct event coalesce_timer; /* of libevent: 1 ms, and often set anew */
     bool has_events;
 

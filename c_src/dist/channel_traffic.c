@@ -4,7 +4,7 @@
 enum { MUCH_BYTES = 1024 * 1024 };
 
 static bool can_be_tuned(const struct channel *channel) {
-    return channel->state == CHANNEL_UP && channel->beam && channel->transport.is_plain_tcp && channel->dist->events->on_traffic;
+    return channel->dist->tunes_peers && channel->state == CHANNEL_UP && channel->beam && channel->transport.is_plain_tcp;
 }
 
 static void on_wide_end(struct alarm *alarm);
@@ -39,15 +39,4 @@ void channel_note_traffic(struct channel *channel) {
 
 int channel_read_size(const struct channel *channel) {
     return read_size_bytes(&channel->read_size);
-}
-
-bool channel_can_fetch(const struct channel *channel) {
-    return channel->unread != NULL; /* the kernel knows the other end */
-}
-
-bool channel_fetch(struct channel *channel, int64_t port) {
-    if (port <= 0 || port != transport_tcp_port(&channel->transport, channel->dialled) || !transport_tcp_fetch(&channel->transport))
-        return false;
-    channel->coalesce.peer_gathers = true;
-    return true;
 }

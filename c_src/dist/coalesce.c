@@ -3,9 +3,6 @@
 enum {
     FLOOD_PER_MS = 150,
     FLOOD_BYTES = 16 * 1024,
-    STREAM_PER_MS = 512 * 1024,
-    STREAM_BEGIN = 4 * 1024 * 1024, /* the wait at its end is little beside this */
-    STREAM_BYTES = 128 * 1024,
     CROWD_CALLERS = 16,
     CROWD_SHARE = 8, /* one in so many is waited for */
     CROWD_PAUSE_MS = 100,
@@ -23,20 +20,12 @@ void coalesce_count(struct coalesce *coalesce, const struct control *control) {
     coalesce->callers |= 1ull << ((control->from.id * 0x9e3779b1u) >> 26);
 }
 
-bool coalesce_is_stream(const struct coalesce *coalesce) {
-    return coalesce->streamed >= STREAM_BEGIN;
-}
-
 static int wanted(struct coalesce *coalesce, struct mono now, int64_t ms) {
-    bool streams = coalesce->peer_gathers && !coalesce->sent && coalesce->bytes / (uint64_t)ms > STREAM_PER_MS;
-    coalesce->streamed = streams ? coalesce->streamed + coalesce->bytes : 0;
     coalesce->crowd = false;
-    if (coalesce_is_stream(coalesce))
-        return STREAM_BYTES;
     if (coalesce->messages / (uint64_t)ms > FLOOD_PER_MS && !coalesce->sent)
         return FLOOD_BYTES;
     int callers = __builtin_popcountll(coalesce->callers);
-    if (coalesce->peer_gathers || callers < CROWD_CALLERS || now.ns < coalesce->crowd_pause.ns)
+    if (callers < CROWD_CALLERS || now.ns < coalesce->crowd_pause.ns)
         return 1;
     coalesce->crowd = true;
     size_t bytes = coalesce->bytes / coalesce->calls * (size_t)(callers / CROWD_SHARE);
@@ -46,11 +35,6 @@ static int wanted(struct coalesce *coalesce, struct mono now, int64_t ms) {
 bool coalesce_judge(struct coalesce *coalesce, struct mono now, size_t bytes, bool timeout) {
     int before = coalesce->low_water;
     coalesce->bytes += bytes;
-    if (coalesce_is_stream(coalesce) && (timeout || coalesce->sent)) {
-        coalesce->streamed = 0;
-        coalesce->low_water = 1;
-        return true;
-    }
     if (timeout && coalesce->crowd) {
         coalesce->crowd_pause.ns = now.ns + CROWD_PAUSE_MS * 1000000ll;
         coalesce->crowd = false;

@@ -2,11 +2,9 @@
  * dist/coalesce: how many bytes the kernel should collect before it wakes us to read.
  *
  * A receiver that reads every few messages makes a system call or two for each and takes the CPU of a sender on the same machine.
- * Three cases are worth waiting for:
+ * Two cases are worth waiting for:
  *
  * - a flood: over 150 messages in a ms, and nothing was sent to that peer meanwhile. Nobody waits for anything: 16 KiB.
- * - a stream: megabytes from a BEAM on this machine, which pays for each time that it wakes us, and nothing was sent meanwhile: 128 KiB, or what has come
- *   after COALESCE_STREAM_NS.
  * - a crowd: many processes of the peer call at the same time (each call begins with a monitor, and a caller has one call
  *   under way). When 16 or more were seen in a ms, the requests of an eighth of them are collected. The others are under way already, so
  *   this takes a fraction of the time of one answer, and callers get their answers sooner, not later.
@@ -29,17 +27,13 @@
 #include "base/clock.h"
 #include "dist/control.h"
 
-enum { COALESCE_STREAM_NS = 300 * 1000 };
-
 struct coalesce {
     struct mono window_start;
     struct mono crowd_pause; /* until then no crowd is believed */
     uint64_t callers;        /* a bit for each caller of the window, by hash */
     uint32_t messages, calls;
     size_t bytes;
-    uint64_t streamed; /* bytes of fast windows in a row */
     bool sent;
-    bool peer_gathers; /* set by the owner: a crowd's calls come together anyway, and only when they are fetched */
     bool crowd; /* what low_water waits for */
     int low_water; /* 1: every byte wakes us */
 };
@@ -51,7 +45,6 @@ void coalesce_count(struct coalesce *coalesce, const struct control *control);
 static inline void coalesce_sent(struct coalesce *coalesce) {
     coalesce->sent = true;
 }
-bool coalesce_is_stream(const struct coalesce *coalesce);
 /* After a read of so many bytes; timeout: it was the timer that asked for it. true: low_water is another one now. */
 bool coalesce_judge(struct coalesce *coalesce, struct mono now, size_t bytes, bool timeout);
 

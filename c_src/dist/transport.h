@@ -43,18 +43,13 @@ struct transport {
     const char *problem;             /* why it failed, a sentence about the peer; NULL: errno says it. Lent until close */
     struct tls_session *tls;
     /* Of tcp. */
-    size_t owed;          /* bytes that were read and are in the socket still, or, when it fetches, not acknowledged */
+    size_t owed;          /* bytes that were read and are in the socket still */
     unsigned char talks;  /* so many small reads in a row were answered at once */
     bool small, answered; /* the last read */
 };
 
 /* Takes the socket; sets what we want of it (no delay for small messages). */
 void transport_tcp_init(struct transport *transport, int fd);
-
-/* From now on the peer may gather its writes, and waits for nothing by that. false: not with this transport or system. */
-bool transport_tcp_fetch(struct transport *transport);
-/* Of our end, or of the other; -1: it has none. */
-int transport_tcp_port(const struct transport *transport, bool is_own);
 
 /* For transports: is the peer on this machine? Then little waits in the socket. */
 bool transport_set_near(int fd);

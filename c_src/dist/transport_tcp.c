@@ -3,9 +3,6 @@
  * acknowledgement. A BEAM sends a call in three segments, so that each call would cost us a segment of its own, with its way through the stack and
  * the peer's, before the answer that follows it in microseconds. While a peer talks like that, what it says is looked at (MSG_PEEK), answered, and
  * then taken out of the socket.
- *
- * A peer that gathers its writes (Nagle's algorithm) needs the opposite: it sends nothing more until what it has sent is acknowledged. So that is done
- * at the end of each turn that has read, and fetches what it has gathered meanwhile.
  */
 #include "dist/transport.h"
 
@@ -79,42 +76,12 @@ static void tcp_finish(struct transport *transport) {
 
 static const struct transport_ops tcp_ops = {"tcp", tcp_read, tcp_settle, tcp_write, tcp_close, tcp_finish};
 
-static ssize_t fetching_read(struct transport *transport, void *bytes, size_t size) {
-    ssize_t n = recv(transport->fd, bytes, size, MSG_DONTWAIT);
-    if (n > 0)
-        transport->owed += (size_t)n;
-    return n;
-}
-
-/* Also behind an answer: that carries the acknowledgement only if the peer's window lets it go. */
-static void fetching_settle(struct transport *transport) {
-    platform_tcp_acknowledge(transport->fd);
-    transport->owed = 0;
-}
-
-static const struct transport_ops fetching_ops = {"tcp", fetching_read, fetching_settle, tcp_write, tcp_close, tcp_finish};
-
-bool transport_tcp_fetch(struct transport *transport) {
-    if (transport->ops != &tcp_ops)
-        return false;
-    tcp_settle(transport);
-    if (transport->owed || !platform_tcp_acknowledge(transport->fd))
-        return false;
-    transport->ops = &fetching_ops;
-    return true;
-}
-
 /* false: it is no socket of IP. */
 static bool tcp_addresses(int fd, union address *own, union address *peer) {
     socklen_t own_size = sizeof *own, peer_size = sizeof *peer;
     *own = *peer = (union address){.in6 = {0}};
     return getsockname(fd, &own->any, &own_size) == 0 && getpeername(fd, &peer->any, &peer_size) == 0 &&
            (own->any.sa_family == AF_INET || own->any.sa_family == AF_INET6);
-}
-
-int transport_tcp_port(const struct transport *transport, bool is_own) {
-    union address own, peer;
-    return tcp_addresses(transport->fd, &own, &peer) ? address_port(is_own ? &own : &peer) : -1;
 }
 
 /* Debian gives a machine's name the address 127.0.1.1, which is dialled from 127.0.0.1. */

@@ -12,7 +12,7 @@ all() -> [around_fragment_sizes, fragments_interleaved, big_echo, big_in, big_ou
          [Case || target:kind() =:= hermod, Case <- [calls_beside_a_stream, a_call_passes_publications, last_words_reach_who_sends]] ++
          [Case || target:kind() =:= hermod, os:getenv("TEST_TLS", "") =:= "",
                   Case <- [who_gets_much_reads_more_at_once, a_chosen_buffer_stays, the_buffer_suits_the_messages, a_buffer_chosen_later_stays,
-                           who_sends_much_gathers_its_writes, nobody_gathers_behind_a_proxy]].
+                           no_socket_is_changed_unasked]].
 
 %% A sanitizer's malloc keeps what was freed, and with PORTABLE=1 it is left to itself.
 -spec gives_memory_back() -> boolean().
@@ -206,7 +206,7 @@ a_chosen_buffer_stays(_) ->
 
 -spec the_buffer_suits_the_messages([tuple()]) -> ok.
 the_buffer_suits_the_messages(_) ->
-    T = #{node := N} = target:start(#{}),
+    T = #{node := N} = target:start(#{args => ["--tune-peers"]}),
     P = target:start_peer(),
     ?ON(P, begin
         Echo = fun(Size) -> Bin = pattern(Size), fun() -> echo_together(N, Bin) end end,
@@ -219,7 +219,7 @@ the_buffer_suits_the_messages(_) ->
 
 -spec a_buffer_chosen_later_stays([tuple()]) -> ok.
 a_buffer_chosen_later_stays(_) ->
-    T = #{node := N} = target:start(#{args => ["--log-level", "debug"]}),
+    T = #{node := N} = target:start(#{args => ["--tune-peers"]}),
     P = target:start_peer(),
     Bin = pattern(20000),
     Sender = ?ON(P, spawn(fun Send() -> echo_together(N, Bin), Send() end)),
@@ -239,60 +239,24 @@ echo_together(N, Bin) ->
 until_buffer(N, Buffer, Meanwhile) ->
     target:wait(fun() -> Meanwhile(), net_kernel:getopts(N, [buffer]) =:= {ok, [{buffer, Buffer}]} end, 60000).
 
-%% Whoever has dialled. With PORTABLE=1 nothing acknowledges at once, so nobody may gather.
--spec who_sends_much_gathers_its_writes([tuple()]) -> ok.
-who_sends_much_gathers_its_writes(_) ->
-    Nodelay = os:getenv("HERMOD_VARIANT") =:= "portable",
-    [begin
-         P = #{node := Peer} = target:start_peer(),
-         T = #{node := N} = target:start(#{args => ["--log-level", "debug"] ++ ["--connect=" ++ atom_to_list(Peer) || HermodDials]}),
-         [target:await_line(T, "peer\\.up .*" ++ atom_to_list(Peer)) || HermodDials],
-         ?assertEqual(Nodelay, nodelay_after_much(T, P)),
-         ?ON(P, begin
-             Callers = [spawn_monitor(fun() -> [I = given:call(N, {echo, I}) || I <- lists:seq(1, 500)] end) || _ <- lists:seq(1, 20)],
-             [receive {'DOWN', Ref, _, _, Why} -> normal = Why end || {_, Ref} <- Callers]
-         end),
-         [target:stop(X) || X <- [T, P]]
-     end || HermodDials <- [false, true]],
-    ok.
-
--spec nobody_gathers_behind_a_proxy([tuple()]) -> ok.
-nobody_gathers_behind_a_proxy(_) ->
-    P = #{node := Peer} = target:start_peer(),
-    [Name, Host] = string:split(atom_to_list(Peer), "@"),
-    {_, PeerPort} = lists:keyfind(Name, 1, target:epmd_names()),
-    {ok, Address} = inet:getaddr(Host, inet),
-    {ok, Listener} = gen_tcp:listen(0, [binary, {ip, Address}]),
-    {ok, Port} = inet:port(Listener),
-    spawn_link(fun() ->
-        {ok, In} = gen_tcp:accept(Listener),
-        {ok, Out} = gen_tcp:connect(Address, PeerPort, [binary]),
-        relay(#{In => Out, Out => In})
+%% With --tune-peers the first of these rounds changes the buffer.
+-spec no_socket_is_changed_unasked([tuple()]) -> ok.
+no_socket_is_changed_unasked(_) ->
+    T = #{node := N} = target:start(#{}),
+    P = target:start_peer(),
+    ?ON(P, begin
+        Options = fun() -> net_kernel:getopts(N, [buffer, nodelay, delay_send, mode]) end,
+        pong = net_adm:ping(N),
+        Before = Options(),
+        [begin echo_together(N, pattern(20000)), ?assertEqual(Before, Options()) end || _ <- lists:seq(1, 10)]
     end),
-    T = target:start(#{args => ["--log-level", "debug", "--dial-port", integer_to_list(Port), "--connect", atom_to_list(Peer)]}),
-    target:await_line(T, "peer\\.up .*" ++ atom_to_list(Peer)),
-    ?assert(nodelay_after_much(T, P)),
     [target:stop(X) || X <- [T, P]],
     ok.
-
--spec relay(#{port() => port()}) -> ok.
-relay(Other) ->
-    receive
-        {tcp, From, Bytes} -> _ = gen_tcp:send(maps:get(From, Other), Bytes), relay(Other);
-        {tcp_closed, _} -> ok
-    end.
-
--spec nodelay_after_much(map(), map()) -> boolean().
-nodelay_after_much(T = #{node := N}, P) ->
-    ?ON(P, gen_server:cast({nobody, N}, pattern(2 bsl 20))),
-    target:await_line(T, "peer\\.buffer .*writes"),
-    {ok, [{nodelay, Nodelay}]} = ?ON(P, net_kernel:getopts(N, [nodelay])),
-    Nodelay.
 
 %% The options of a BEAM's socket when it has got 2 MiB, and the log has these words.
 -spec socket_after_much([string()], string()) -> [tuple()].
 socket_after_much(Args, Words) ->
-    T = #{node := N} = target:start(#{args => ["--log-level", "debug"]}),
+    T = #{node := N} = target:start(#{args => ["--tune-peers"]}),
     P = target:start_peer(#{args => Args}),
     ?ON(P, byte_size(given:call(N, {binary, 2 bsl 20}))),
     target:await_line(T, "peer\\.buffer .*" ++ Words),

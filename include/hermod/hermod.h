@@ -114,6 +114,10 @@ struct hm_options {
     size_t keep_memory; /* for a program that is nothing but its node: malloc keeps so many bytes of what was freed, 64 MiB while large messages come and
                          * go, and returns the rest to the system; 0: malloc is left alone */
     bool takes_pipes;   /* has no effect */
+
+    /* Asks BEAMs with much traffic to enlarge the read buffer of their connection to this node, and logs it. Aligned, because the padding behind the last
+     * field of a shorter struct holds anything. */
+    bool tune_peers __attribute__((aligned(8)));
 };
 
 #ifdef __cplusplus

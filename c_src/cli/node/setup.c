@@ -47,6 +47,7 @@ void node_setup_init(struct node_setup *setup, const struct settings *settings) 
                                  .log = {.fd = STDERR_FILENO, .json = settings->log_format == 1, .journal = is_journal(STDERR_FILENO)}};
     struct hm_options *o = &setup->options;
     o->hidden = settings->hidden;
+    o->tune_peers = settings->tune_peers;
     o->no_connect_all = !settings->connect_all;
     o->allow_overlapping_partitions = settings->no_prevent_overlapping_partitions;
     o->max_global_names = (uint32_t)settings->max_global_names;

@@ -28,8 +28,8 @@ const struct option option_table[] = {
              "is made when it is missing. Other users of this machine can see command lines, so prefer the "
              "file or $HERMOD_COOKIE."},
     {"hidden", NULL, KIND_FLAG, GROUP_NAME, IN_START, FIELD(hidden),
-     .help = "Stay out of Node.list() and of :global on the other nodes, and be connected only to the "
-             "nodes that ask."},
+     .help = "Stay out of Node.list() and of :global on the other nodes, so that libraries give this node none of the application's work. "
+             "It is connected only to nodes that ask, and to those of --connect and --discover."},
     {"connect-all", "true|false", KIND_BOOL, GROUP_NAME, IN_START, FIELD(connect_all), .fallback = "true",
      .help = "Connect to every node that a connected node knows, and take part in :global. Must be the same on all "
              "nodes of a cluster."},
@@ -56,6 +56,9 @@ const struct option option_table[] = {
     {"family", "FAMILY", KIND_CHOICE, GROUP_NETWORK, IN_NODES, FIELD(family), .fallback = "any",
      .choices = "any|inet|inet6",
      .help = "IPv4 only (inet), IPv6 only (inet6), or both (any)."},
+    {"tune-peers", NULL, KIND_FLAG, GROUP_NETWORK, IN_START, FIELD(tune_peers),
+     .help = "Ask BEAMs with much traffic to enlarge the read buffer of their connection to this node. Messages of 2 to 192 KiB then reach them faster. "
+             "Each change is logged."},
     {"dial-port", "PORT", KIND_NUMBER, GROUP_NETWORK, IN_NODES, FIELD(dial_port), .min = 1, .max = 65535,
      .help = "Do not ask epmd where other nodes are: they all listen on this port."},
     {"no-epmd", NULL, KIND_FLAG, GROUP_NETWORK, IN_START | IN_CHAT, FIELD(no_epmd),

@@ -20,67 +20,18 @@ static struct channel *channel_to(hm_process *self, const hm_node_name *name) {
 }
 
 static enum hm_verdict log_outcome(hm_process *self, const hm_node_name *peer, const char *outcome) {
-    log_debug(&self->node->log, "peer.buffer", "node=%s %s", hm_node_name_text(peer), outcome);
+    log_info(&self->node->log, "peer.buffer", "node=%s %s", hm_node_name_text(peer), outcome);
     return HM_CONTINUE;
 }
 
-/* ---- how it writes ---- */
-
-static enum hm_verdict ask_for_ports(hm_process *self, void *peer, hm_call_done *done) {
-    hm_callf(self, hm_to_name("rex", peer), ANSWER_MS, done, peer, "{call, erlang, system_info, [dist_ctrl], user}");
-    return HM_CONTINUE;
-}
-
-static bool find_our_port(hm_process *self, hm_term ports, hm_term *port) {
-    struct hm_list list;
-    hm_term entry, node;
-    if (!hm_list_begin(ports, &list))
-        return false;
-    while (hm_list_next(&list, &entry))
-        if (hm_match(entry, "{~t, ~t}", &node, port) && hm_is_atom(node, hm_node_name_text(self->node->name)))
-            return hm_term_type(*port) == HM_TYPE_PORT;
-    return false;
-}
-
-static enum hm_verdict on_gathering_set(hm_process *self, void *peer, int error, hm_term reply) {
-    return log_outcome(self, peer, !error && hm_is_atom(reply, "ok") ? "gathers its writes" : "writes as before");
-}
-
-static enum hm_verdict on_ports_to_set(hm_process *self, void *peer, int error, hm_term ports) {
-    hm_term port;
-    if (!error && channel_to(self, peer) && find_our_port(self, ports, &port))
-        hm_callf(self, hm_to_name("rex", peer), ANSWER_MS, on_gathering_set, peer, "{call, inet, setopts, [~t, [{nodelay, false}]], user}", port);
-    return HM_CONTINUE;
-}
-
-static enum hm_verdict on_address_told(hm_process *self, void *peer, int error, hm_term reply) {
-    struct channel *channel = error ? NULL : channel_to(self, peer);
-    int64_t number;
-    if (!channel || !hm_match(reply, "{ok, {_, ~i}}", &number) || !channel_fetch(channel, number))
-        return log_outcome(self, peer, "writes as before");
-    return ask_for_ports(self, peer, on_ports_to_set); /* again, so that nothing has to be kept meanwhile */
-}
-
-static enum hm_verdict on_ports_to_check(hm_process *self, void *peer, int error, hm_term ports) {
-    const struct channel *channel = error ? NULL : channel_to(self, peer);
-    hm_term port;
-    if (!channel || !find_our_port(self, ports, &port))
-        return log_outcome(self, peer, "writes as before");
-    hm_callf(self, hm_to_name("rex", peer), ANSWER_MS, on_address_told, peer, "{call, inet, ~a, [~t], user}",
-             channel_is_dialled(channel) ? "peername" : "sockname", port);
-    return HM_CONTINUE;
-}
-
-/* ---- how it reads, which is asked first ---- */
+/* ---- the first buffer ---- */
 
 static enum hm_verdict on_buffer_set(hm_process *self, void *peer, int error, hm_term reply) {
-    const struct channel *channel = channel_to(self, peer);
     if (error || !hm_is_atom(reply, "ok"))
         return log_outcome(self, peer, "did not set its buffer");
-    log_outcome(self, peer, "has set its buffer");
-    if (!channel || !channel_can_fetch(channel))
-        return log_outcome(self, peer, "writes as before");
-    return ask_for_ports(self, peer, on_ports_to_check);
+    log_info(&self->node->log, "peer.buffer", "node=%s has set its buffer for this connection, and binary mode, as asked by --tune-peers",
+             hm_node_name_text(peer));
+    return HM_CONTINUE;
 }
 
 static enum hm_verdict on_buffer_told(hm_process *self, void *peer, int error, hm_term reply) {
@@ -98,7 +49,11 @@ static enum hm_verdict on_buffer_told(hm_process *self, void *peer, int error, h
 /* ---- another buffer, later ---- */
 
 static enum hm_verdict on_buffer_changed(hm_process *self, void *peer, int error, hm_term reply) {
-    return log_outcome(self, peer, !error && hm_is_atom(reply, "ok") ? "has changed its buffer" : "did not change its buffer");
+    const struct channel *channel = channel_to(self, peer);
+    if (error || !channel || !hm_is_atom(reply, "ok"))
+        return log_outcome(self, peer, "did not change its buffer");
+    log_info(&self->node->log, "peer.buffer", "node=%s has changed its buffer to %d bytes", hm_node_name_text(peer), channel_read_size(channel));
+    return HM_CONTINUE;
 }
 
 /* What it tells may be older than our last request, so the size is set also when it seems to be the right one. */

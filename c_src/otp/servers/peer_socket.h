@@ -1,14 +1,13 @@
 /*
- * otp/servers/peer_socket: asks a BEAM with which we have much traffic to read and write more cheaply.
+ * otp/servers/peer_socket: asks a BEAM with which we have much traffic to read more cheaply. Only with hm_options.tune_peers.
  *
  * A BEAM reads a connection in pieces of 1460 bytes (9216 in OTP 29), with a poll before each; and where it dialled, the socket may be in list
  * mode, which costs a copy of every large frame (tcp_recv and inet_port_binary_data in erts' inet_drv.c). Both bound what we can hand to it. So its
  * net_kernel gets the request of net_kernel:setopts/2, for this one connection, and again when another buffer suits what we send (dist/read_size.h).
  * A buffer of another size is its operator's choice: then nothing is set.
  *
- * It writes each signal by itself, three for a call, and on one machine each write runs through both ends of TCP: most of what a call costs it. Without
- * nodelay the kernel gathers them while we are busy, and we fetch them (channel_fetch). That is set on the port and not by the node's name, which may have
- * another connection by then. delay_send would gather, too, but has crashed VMs whose peer closed (OTP-15536, erlang/otp#5285).
+ * How it writes is never changed. Without nodelay it loses what it wrote just before a disconnect, and delay_send has crashed VMs whose peer closed
+ * (OTP-15536, erlang/otp#5285).
  *
  * Nothing depends on an answer. One thread.
  */

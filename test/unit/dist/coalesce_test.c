@@ -50,34 +50,6 @@ static void a_flood_is_collected_until_something_is_sent(void **state) {
     assert_int_equal(c.low_water, 1);
 }
 
-static void megabytes_are_collected_until_they_pause_or_are_answered(void **state) {
-    (void)state;
-    struct coalesce c;
-    int64_t now;
-    for (int pauses = 0; pauses < 2; pauses++) {
-        begin(&c, &now);
-        c.peer_gathers = true;
-        for (int i = 0; i < 3; i++)
-            assert_false(coalesce_judge(&c, at_us(now += 1000), 1 << 20, false));
-        assert_true(coalesce_judge(&c, at_us(now += 1000), 1 << 20, false));
-        assert_true(coalesce_is_stream(&c) && c.low_water > 1);
-        if (!pauses)
-            coalesce_sent(&c);
-        assert_true(coalesce_judge(&c, at_us(now += 300), 100, pauses));
-        assert_true(!coalesce_is_stream(&c) && c.low_water == 1);
-    }
-}
-
-/* It would not send what is waited for. */
-static void a_crowd_that_gathers_is_not_waited_for(void **state) {
-    (void)state;
-    struct coalesce c;
-    int64_t now;
-    begin(&c, &now);
-    c.peer_gathers = true;
-    assert_false(calls_window(&c, &now, 60, 60));
-}
-
 static void a_slow_stream_is_read_at_once(void **state) {
     (void)state;
     struct coalesce c;
@@ -123,8 +95,6 @@ static void a_crowd_is_collected_and_let_go_when_it_leaves(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_flood_is_collected_until_something_is_sent),
-        cmocka_unit_test(megabytes_are_collected_until_they_pause_or_are_answered),
-        cmocka_unit_test(a_crowd_that_gathers_is_not_waited_for),
         cmocka_unit_test(a_slow_stream_is_read_at_once),
         cmocka_unit_test(one_caller_and_a_few_never_wait),
         cmocka_unit_test(a_crowd_is_collected_and_let_go_when_it_leaves),

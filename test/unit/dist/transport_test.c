@@ -172,30 +172,6 @@ static void the_end_is_heard_in_a_talk(void **state) {
     ends.here.ops->close(&ends.here);
 }
 
-/* The kernel's own acknowledgement would follow after 40 ms; until then the peer would hold back what it says next. */
-static void who_gathers_is_acknowledged_without_an_answer(void **state) {
-    (void)state;
-    struct ends ends = connect_tcp();
-    char bytes[4096];
-    int off = 0;
-    for (int i = 0; i < 30; i++)
-        call(&ends);
-    bool fetches = transport_tcp_fetch(&ends.here);
-    assert_int_equal(fetches, platform_tcp_acknowledge(ends.there));
-    assert_int_equal(setsockopt(ends.there, IPPROTO_TCP, TCP_NODELAY, &off, sizeof off), 0);
-    for (int i = 0; fetches && i < 100; i++) {
-        call(&ends);
-        unsigned before = segments_out(&ends.here);
-        say(&ends, "cast", 4);
-        assert_int_equal(hear(&ends, bytes, sizeof bytes), 4);
-        assert_true(ends.here.owed > 0);
-        ends.here.ops->settle(&ends.here);
-        assert_true(segments_out(&ends.here) > before);
-    }
-    ends.here.ops->close(&ends.here);
-    close(ends.there);
-}
-
 static void a_socketpair_does_without(void **state) {
     (void)state;
     struct ends ends;
@@ -217,7 +193,6 @@ int main(void) {
         cmocka_unit_test(every_byte_is_read_once),
         cmocka_unit_test(closing_in_a_talk_ends_the_stream_in_order),
         cmocka_unit_test(the_end_is_heard_in_a_talk),
-        cmocka_unit_test(who_gathers_is_acknowledged_without_an_answer),
         cmocka_unit_test(a_socketpair_does_without),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
