@@ -42,7 +42,7 @@ ABI := 0
 
 LAYERS := base etf dist node otp eval api services discovery http channels cli
 LIB_LAYERS := base etf dist node otp eval api
-HAVE_LAYERS := $(foreach l,$(LAYERS),$(if $(wildcard c_src/$l/*.c),$l))
+HAVE_LAYERS := $(foreach l,$(LAYERS),$(if $(wildcard c_src/$l/*.c c_src/$l/*/*.c),$l))
 
 # upto_X: the layers a file of layer X may call, itself included.
 seen :=

@@ -10,17 +10,17 @@ SECTIONS
 {
   .text.path : {
     *base/turn.o(.text.run_turn .text.turn_*)
-    *dist/channel_input.o(.text.input_on_readable)
-    *dist/transport_tcp.o(.text.tcp_read .text.tcp_write)
-    *dist/frame.o(.text.frame_read .text.frame_whole_head)
-    *dist/channel_message.o(.text.message_* .text.on_frame .text.on_message .text.tell .text.tell_with_payload)
-    *dist/control_hot.o(.text.*)
+    *dist/connection/channel_input.o(.text.input_on_readable)
+    *dist/transport/transport_tcp.o(.text.tcp_read .text.tcp_write)
+    *dist/wire/frame.o(.text.frame_read .text.frame_whole_head)
+    *dist/connection/channel_message.o(.text.message_* .text.on_frame .text.on_message .text.tell .text.tell_with_payload)
+    *dist/wire/control_hot.o(.text.*)
     *etf/names.o(.text.names_intern .text.node_name_encoded)
     *etf/check.o(.text.check_term .text.check_atom .text.check_pid .text.check_reference)
-    *dist/coalesce.o(.text.coalesce_*)
-    *dist/control.o(.text.control_has_payload)
+    *dist/flow/coalesce.o(.text.coalesce_*)
+    *dist/wire/control.o(.text.control_has_payload)
     *node/peers.o(.text.on_control .text.peers_find .text.peers_get .text.peers_send .text.peer_relations .text.peer_name)
-    *dist/channel.o(.text.channel_user .text.channel_write_later .text.on_flush .text.flush .text.tell_busy*)
+    *dist/connection/channel.o(.text.channel_user .text.channel_write_later .text.on_flush .text.flush .text.tell_busy*)
     *node/signals.o(.text.signals_handle)
     *node/registry.o(.text.registry_lookup .text.registry_note_run)
     *node/monitors.o(.text.monitors_on_monitor .text.monitors_on_demonitor .text.find* .text.add .text.drop .text.forget_target)
@@ -39,8 +39,8 @@ SECTIONS
     *etf/build.o(.text.hm_put_tuple .text.hm_put_term .text.hm_put_atom .text.hm_put_atom_n .text.hm_build_term .text.hm_build_error .text.hm_build_reset)
     *base/bytes.o(.text.writer_reserve .text.writer_reset .text.block_release)
     *node/route.o(.text.route_send .text.route_send_alias)
-    *dist/channel_send.o(.text.*)
-    *dist/output.o(.text.output_reserve .text.output_commit .text.output_write .text.free_chunk)
+    *dist/connection/channel_send.o(.text.*)
+    *dist/connection/output.o(.text.output_reserve .text.output_commit .text.output_write .text.free_chunk)
   }
 }
 INSERT BEFORE .text;

@@ -15,8 +15,8 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "dist/resolve.h"
-#include "dist/tls.h"
+#include "dist/lookup/resolve.h"
+#include "dist/transport/tls.h"
 #include "etf/ids.h"
 #include "eval/evaluator.h"
 #include "node/node_metrics.h"

@@ -21,7 +21,7 @@
 
 #include "channels/client.h"
 #include "discovery/tls_stream.h"
-#include "dist/tls.h"
+#include "dist/transport/tls.h"
 
 enum {
     SWEEP_MS = 1000,

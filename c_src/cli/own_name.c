@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "base/platform.h"
-#include "dist/flags.h"
-#include "dist/handshake_wire.h"
+#include "dist/handshake/flags.h"
+#include "dist/handshake/handshake_wire.h"
 
 static bool is_ready(int fd, short events, int ms) {
     struct pollfd ready = {.fd = fd, .events = events};

@@ -12,8 +12,8 @@
 #include <event2/event.h>
 
 #include "base/clock.h"
-#include "dist/dns.h"
-#include "dist/resolve.h"
+#include "dist/lookup/dns.h"
+#include "dist/lookup/resolve.h"
 #include "discovery/strategy.h"
 #include "node/node.h"
 

@@ -12,7 +12,7 @@
 
 #include "base/clock.h"
 #include "discovery/tls_stream.h"
-#include "dist/resolve.h"
+#include "dist/lookup/resolve.h"
 
 enum { HEADERS_BYTES = 64 * 1024, LONGEST_PAUSE_S = 600 };
 

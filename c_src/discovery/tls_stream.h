@@ -17,7 +17,7 @@ struct tls_stream;
 
 /* false with why: a library is not there. */
 bool tls_stream_load(char *why, size_t capacity);
-/* A server's end: takes ssl (dist/tls.h), and waits for its socket. NULL without memory. */
+/* A server's end: takes ssl (dist/transport/tls.h), and waits for its socket. NULL without memory. */
 struct ssl_st;
 struct bufferevent *tls_stream_accept(struct event_base *base, struct ssl_st *ssl);
 /* Not connected yet. host: the name, or address, that the certificate has to have; authorities: a file in PEM format.

@@ -3,7 +3,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 
-#include "dist/channel.h"
+#include "dist/connection/channel.h"
 #include "etf/ids.h"
 #include "eval/pure.h"
 #include "eval/terms.h"

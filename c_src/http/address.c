@@ -6,7 +6,7 @@
 
 #include <hermod/error.h>
 
-#include "dist/resolve.h"
+#include "dist/lookup/resolve.h"
 
 static int complain(char *why, size_t capacity, const char *text) {
     snprintf(why, capacity, "\"%.60s\" is no ADDRESS:PORT: give a port, such as 9100, for this machine alone, or an address with it, "

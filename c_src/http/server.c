@@ -21,7 +21,7 @@
 #include "base/clock.h"
 #include "base/platform.h"
 #include "discovery/tls_stream.h"
-#include "dist/tls.h"
+#include "dist/transport/tls.h"
 #include "http/listeners.h"
 #include "http/page.h"
 #include "http/request.h"

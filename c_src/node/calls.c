@@ -8,7 +8,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
-#include "dist/left_out.h"
+#include "dist/wire/left_out.h"
 #include "etf/build.h"
 #include "node/aliases.h"
 #include "node/monitors.h"

@@ -16,8 +16,8 @@
 #include "base/metrics.h"
 #include "base/slab.h"
 #include "base/turn.h"
-#include "dist/channel.h"
-#include "dist/listener.h"
+#include "dist/connection/channel.h"
+#include "dist/transport/listener.h"
 #include "node/terms.h"
 #include <hermod/server.h>
 
@@ -36,7 +36,7 @@ struct node_hooks {
     /* A peer asks for a process. Starts one (process_spawn) and stores its pid: 0. Otherwise a negative error; *refusal may name the
      * atom of the answer ("notsup", "badopt", "system_limit"). The answer, link and monitor are made by node/spawn. */
     int (*on_spawn)(struct hm_node *node, const struct spawn_request *request, hm_pid *pid, const char **refusal);
-    /* As on_traffic of dist/channel.h. */
+    /* As on_traffic of dist/connection/channel.h. */
     void (*on_traffic)(struct hm_node *node, const hm_node_name *peer, enum traffic_news news);
 };
 

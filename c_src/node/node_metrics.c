@@ -1,7 +1,7 @@
 #include "node/node_metrics.h"
 
-#include "dist/epmd.h"
-#include "dist/tls.h"
+#include "dist/epmd/epmd.h"
+#include "dist/transport/tls.h"
 #include "etf/names.h"
 #include "node/peers.h"
 #include "node/pool.h"

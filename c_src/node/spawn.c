@@ -3,7 +3,7 @@
  */
 #include "node/spawn.h"
 
-#include "dist/left_out.h"
+#include "dist/wire/left_out.h"
 #include "node/links.h"
 #include "node/monitors.h"
 #include "node/worker.h"

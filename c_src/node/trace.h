@@ -7,7 +7,7 @@
 #ifndef HM_NODE_TRACE_H
 #define HM_NODE_TRACE_H
 
-#include "dist/control.h"
+#include "dist/wire/control.h"
 #include "node/process.h"
 
 enum trace_news {

@@ -3,7 +3,7 @@
  *
  * The VM gives each call a number, and cancels a call by that number. The cancellation does not come over the connection, because a function may block the
  * thread that reads it. Another thread of the program stores the number, and hm_work_is_wanted compares it with that of the asking thread's call.
- * dist/channel_worker.c has the flow control.
+ * dist/connection/channel_worker.c has the flow control.
  */
 #ifndef HM_NODE_WORKER_H
 #define HM_NODE_WORKER_H

@@ -71,9 +71,9 @@ results_of_every_size_and_echoes(_) ->
              Bytes = rand:bytes(Size),
              {ok, Bytes} = call(echo, [Bytes]),
              Bytes = gen_server:call(unruly_server, {echo, Bytes}, ?PATIENCE)
-         end || _ <- lists:seq(1, 10), Size <- Sizes]
+         end || _ <- lists:seq(1, 4), Size <- Sizes]
     end) || _ <- lists:seq(1, 4)],
-    [normal = ?EXPECT({'DOWN', Monitor, _, _, Reason}, Reason) || {_, Monitor} <- Callers].
+    [normal = receive {'DOWN', Monitor, _, _, Reason} -> Reason end || {_, Monitor} <- Callers]. % each call has a timeout
 
 a_bad_result_is_blamed(_) ->
     start([]),

@@ -2,7 +2,7 @@
 
 %% The first byte of a frame
 -define(PASS_THROUGH, 112).
--define(CREDIT, $C). % ours, from the VM only: c_src/dist/channel_worker.c
+-define(CREDIT, $C). % ours, from the VM only: c_src/dist/connection/channel_worker.c
 
 %% Control messages
 -define(LINK, 1).

@@ -9,7 +9,8 @@
 -define(CALLERS, 4). % of answers, results and calls
 -define(ALONE, 1000). % small calls
 -define(NOW_AND_THEN_MS, 2).
--define(SPAN_MS, 300). % of each measurement, and of warming up: then the connection has its buffers, and the small calls of the round before are forgotten (dist/sharing.h)
+%% Of each measurement, and of warming up: then the small calls of the round before are forgotten (dist/flow/sharing.h).
+-define(SPAN_MS, 300).
 
 -type target() :: {node(), string()}.
 -type way() :: messages_out | answers | results | messages_in | calls_in.

@@ -4,9 +4,9 @@
 #include <assert.h>
 #include <string.h>
 
-#include "dist/control.h"
-#include "dist/flags.h"
-#include "dist/left_out.h"
+#include "dist/wire/control.h"
+#include "dist/handshake/flags.h"
+#include "dist/wire/left_out.h"
 #include "etf/check.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

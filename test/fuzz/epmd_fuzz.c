@@ -2,7 +2,7 @@
  * What something that is not epmd may answer on its port. */
 #include <assert.h>
 
-#include "dist/epmd_wire.h"
+#include "dist/epmd/epmd_wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,10 +4,10 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "dist/control.h"
-#include "dist/fragment.h"
-#include "dist/frame.h"
-#include "dist/left_out.h"
+#include "dist/wire/control.h"
+#include "dist/wire/fragment.h"
+#include "dist/wire/frame.h"
+#include "dist/wire/left_out.h"
 #include "etf/check.h"
 #include "etf/tags.h"
 

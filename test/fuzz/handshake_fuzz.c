@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "dist/handshake.h"
+#include "dist/handshake/handshake.h"
 #include "etf/names.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include "dist/channel_private.h"
+#include "dist/connection/channel_private.h"
 
 static enum name_verdict on_name(void *arg, struct channel *channel, const hm_node_name *peer) {
     struct side *side = arg;

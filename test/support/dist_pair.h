@@ -5,7 +5,7 @@
 #ifndef TEST_SUPPORT_DIST_PAIR_H
 #define TEST_SUPPORT_DIST_PAIR_H
 
-#include "dist/channel.h"
+#include "dist/connection/channel.h"
 #include "etf/names.h"
 
 struct pair;

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 #include <sys/socket.h>
 
-#include "dist/handshake_wire.h"
+#include "dist/handshake/handshake_wire.h"
 
 void raw_put(int fd, const void *bytes, size_t size) {
     assert_int_equal(send(fd, bytes, size, MSG_NOSIGNAL), size);

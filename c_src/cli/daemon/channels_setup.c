@@ -10,7 +10,7 @@
 #include "channels/forwarded.h"
 #include "channels/upgrade.h"
 #include "cli/program/complain.h"
-#include "dist/tls.h"
+#include "dist/transport/tls.h"
 
 struct channels_setup {
     struct http_address address;

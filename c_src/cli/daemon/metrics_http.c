@@ -8,7 +8,7 @@
 
 #include "base/platform.h"
 #include "cli/program/complain.h"
-#include "dist/tls.h"
+#include "dist/transport/tls.h"
 #include "http/prometheus.h"
 #include "http/report.h"
 #include "http/server.h"

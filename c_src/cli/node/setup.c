@@ -13,7 +13,7 @@
 #include "cli/program/complain.h"
 #include "cli/program/log_setting.h"
 #include "cli/program/suggest.h"
-#include "dist/resolve.h"
+#include "dist/lookup/resolve.h"
 
 enum { LINGER_OF_CHILD_US = 50 }; /* somewhat more than its parent needs from one answer to the next call */
 

@@ -1,7 +1,7 @@
 #include "otp/io/wire.h"
 
 #include "base/utf8.h"
-#include "dist/left_out.h"
+#include "dist/wire/left_out.h"
 #include "otp/io/format.h"
 #include "otp/io/pretty.h"
 #include "otp/io/text.h"

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "dist/left_out.h"
+#include "dist/wire/left_out.h"
 #include "etf/build.h"
 #include "etf/pattern.h"
 #include "node/links.h"

@@ -1,6 +1,6 @@
 #include "otp/servers/peer_socket.h"
 
-#include "dist/read_size.h"
+#include "dist/flow/read_size.h"
 #include "node/peers.h"
 #include "node/process.h"
 

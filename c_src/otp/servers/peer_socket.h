@@ -3,7 +3,7 @@
  *
  * A BEAM reads a connection in pieces of 1460 bytes (9216 in OTP 29), with a poll before each; and where it dialled, the socket may be in list
  * mode, which costs a copy of every large frame (tcp_recv and inet_port_binary_data in erts' inet_drv.c). Both bound what we can hand to it. So its
- * net_kernel gets the request of net_kernel:setopts/2, for this one connection, and again when another buffer suits what we send (dist/read_size.h).
+ * net_kernel gets the request of net_kernel:setopts/2, for this one connection, and again when another buffer suits what we send (dist/flow/read_size.h).
  * A buffer of another size is its operator's choice: then nothing is set.
  *
  * How it writes is never changed. Without nodelay it loses what it wrote just before a disconnect, and delay_send has crashed VMs whose peer closed

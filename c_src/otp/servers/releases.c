@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "dist/channel.h"
+#include "dist/connection/channel.h"
 #include "node/peers.h"
 
 struct question {

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "dist/left_out.h"
+#include "dist/wire/left_out.h"
 #include "node/registry.h"
 #include "otp/servers/hermod_sup.h"
 #include "otp/servers/releases.h"

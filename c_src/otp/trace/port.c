@@ -15,7 +15,7 @@
 
 #include "base/clock.h"
 #include "base/platform.h"
-#include "dist/resolve.h"
+#include "dist/lookup/resolve.h"
 #include "node/node.h"
 #include "otp/trace/queue.h"
 #include "otp/trace/trace.h"

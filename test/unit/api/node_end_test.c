@@ -2,7 +2,7 @@
  * A program may free a node at any moment, and go on with its loop. Two nodes connect, call, spawn, link and monitor; after each number of rounds one of
  * them is freed, and the other hears of it. The sanitizers say what was left behind.
  */
-#include "unit/dist/tls_fixture.h"
+#include "unit/dist/transport/tls_fixture.h"
 
 #include <event2/event.h>
 

@@ -1,6 +1,6 @@
 /* The server over sockets of the loopback address. A browser here is a socket, and what the application says about it. */
 #include "unit/channels/socket_fixture.h"
-#include "unit/dist/tls_fixture.h"
+#include "unit/dist/transport/tls_fixture.h"
 
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>

@@ -1,7 +1,7 @@
 /* --discover dns beside a server that answers in part: who is named by what was not answered stays. */
 #include "discovery_fixture.h"
 
-#include "dist/dns.h"
+#include "dist/lookup/dns.h"
 #include "support/dns_server.h"
 
 static void open_world(struct fixture *fixture, struct dns_server *server, const char *options) {

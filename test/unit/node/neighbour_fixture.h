@@ -8,7 +8,7 @@
 
 #include <sys/socket.h>
 
-#include "dist/channel_private.h"
+#include "dist/connection/channel_private.h"
 #include "support/dist_pair.h"
 
 struct neighbours {

@@ -1,7 +1,7 @@
 /* A message to many of a peer, whose frames are made from each other: each has its own receiver and all of the payload. */
 #include "neighbour_fixture.h"
 
-#include "dist/flags.h"
+#include "dist/handshake/flags.h"
 
 enum { MANY = 500, EACH_HERE = 97 };
 

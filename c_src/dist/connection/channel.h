@@ -1,0 +1,222 @@
+/*
+ * dist/connection/channel: one peer, from dialling or accepting to the last byte. No processes here.
+ *
+ * A channel owns its socket, handshake, input buffer, fragments, output and ticks. The layer above (node)
+ * owns the decision which names may connect and what control messages mean; it is told through struct
+ * channel_events.
+ *
+ * Output: channel_send only appends to this turn's batch; the batch is written once, at the end of the turn.
+ * Ticks and small messages go before the fragments of large ones, except that messages of one sender never
+ * overtake each other. Above output_high the channel is busy (on_busy), below output_low it is not any more;
+ * it never refuses a message, it is the callers who must stop.
+ *
+ * Life: channel_dial / channel_accept -> on_up -> on_down, or -> on_down alone when it fails before. After
+ * on_down, or after channel_close returned, the pointer is dead: the memory goes at the end of the turn. One
+ * thread.
+ */
+#ifndef HM_DIST_CHANNEL_H
+#define HM_DIST_CHANNEL_H
+
+#include <sys/queue.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/alarms.h"
+#include "base/keep.h"
+#include "base/turn.h"
+#include "dist/wire/control.h"
+#include "dist/epmd/epmd.h"
+#include "dist/handshake/flags.h"
+
+struct event_base;
+struct dns;
+struct channel;
+
+enum dist_family { DIST_FAMILY_ANY, DIST_FAMILY_INET, DIST_FAMILY_INET6 };
+
+/* Nodes with short names and nodes with long names do not dial each other. */
+enum dist_names { DIST_NAMES_ANY, DIST_NAMES_SHORT, DIST_NAMES_LONG };
+
+/* Why a channel ended, or did not come up. down_reason_text says it to humans, down_reason_error maps to
+ * hm_error. */
+enum down_reason {
+    DOWN_LOCAL,       /* channel_close */
+    DOWN_CLOSED,      /* the peer closed, or the connection broke */
+    DOWN_NO_HOST,     /* the host part of the name cannot be resolved */
+    DOWN_NO_EPMD,     /* no epmd answers there */
+    DOWN_NO_NODE,     /* epmd does not know the node */
+    DOWN_REFUSED,     /* nobody listens on the port */
+    DOWN_SETUP_TIMEOUT, /* no progress in the handshake for setup_ms */
+    DOWN_COOKIE,      /* digests differ, or the peer closed when it saw ours */
+    DOWN_TLS,         /* no TLS with it: a certificate, or one of the two does not speak it */
+    DOWN_FLAGS,       /* the peer lacks flags that we need */
+    DOWN_NAME,        /* malformed name, or another one than we dialled */
+    DOWN_NOT_ALLOWED, /* the peer said not_allowed, or we did */
+    DOWN_SIMULTANEOUS, /* lost against the connection that the peer opens itself (nok / ok_simultaneous) */
+    DOWN_ALIVE,       /* the peer holds an older connection of ours and did not give it up */
+    DOWN_TICK,        /* nothing was heard for net_ticktime */
+    DOWN_PROTOCOL,    /* it sent what the protocol does not allow */
+    DOWN_LIMIT,       /* a control message, the number of fragments, or what waits for it, over our limit */
+    DOWN_MEMORY,
+};
+enum { DOWN_REASONS = DOWN_MEMORY + 1 };
+
+/* What we say to a node that has told its name (the status of the handshake). */
+enum name_verdict {
+    NAME_OK,
+    NAME_OK_SIMULTANEOUS, /* the caller has closed its own dialling channel to that node before it says so */
+    NAME_NOK,             /* our own dialling goes on */
+    NAME_NOT_ALLOWED,
+    NAME_ALIVE,           /* there is a channel to it that is up */
+};
+
+enum traffic_news {
+    TRAFFIC_MUCH,      /* once, when a MiB has gone to and fro */
+    TRAFFIC_READ_SIZE, /* after that: channel_read_size is another one */
+};
+
+struct channel_events {
+    /* Acceptor: a peer has said who it is (its required flags were checked already). For a peer that asks to
+     * be named (NAME_ME) the name has been made up before. */
+    enum name_verdict (*on_name)(void *arg, struct channel *channel, const hm_node_name *peer);
+    /* The cookie for this peer. Lends until it returns to the loop. */
+    const char *(*cookie)(void *arg, const hm_node_name *peer);
+    /* The peer has proved its cookie; right before the acceptor's ack. An older channel to the same node is
+     * closed here by the layer above (NAME_ALIVE answered with true). */
+    void (*on_proved)(void *arg, struct channel *channel);
+    /* false: there is no memory to be connected; it goes down again. */
+    bool (*on_up)(void *arg, struct channel *channel);
+    /* payload: the message, reason or argument list, checked; size 0 when the operation has none. Borrowed
+     * until return; when shared is not NULL the bytes lie in that block and may be kept with block_hold. */
+    void (*on_control)(void *arg, struct channel *channel, const struct control *control, hm_term payload,
+                       struct block *shared);
+    void (*on_busy)(void *arg, struct channel *channel, bool busy);
+    /* Once, unless channel_close was called. detail: a sentence for the log, may be "". */
+    void (*on_down)(void *arg, struct channel *channel, enum down_reason reason, const char *detail);
+    /* Only of a BEAM over plain TCP. May send, and may be NULL. */
+    void (*on_traffic)(void *arg, struct channel *channel, enum traffic_news news);
+    /* Once after channel_want_room, unless it goes down first. */
+    void (*on_room)(void *arg, struct channel *channel);
+};
+
+/* Events since the beginning, of all channels. */
+struct dist_counters {
+    uint64_t accepted, dialled;       /* came up */
+    uint64_t refused[DOWN_REASONS];   /* accepted, and did not come up */
+    uint64_t failed[DOWN_REASONS];    /* dialled, and did not */
+    uint64_t lost[DOWN_REASONS];      /* were up */
+    uint64_t half_open, pauses;       /* connections over max_half_open; times that no file descriptor was left for one */
+    uint64_t over_frame, over_message, over_fragments, over_depth, over_output; /* the limits of struct dist */
+};
+
+/* What all channels of a node share; borrowed by every channel, listener and look-up. */
+struct dist {
+    struct event_base *base;
+    struct dns *dns; /* NULL: not needed yet (dist_dns); freed by dist_fini */
+    struct turn *turn;
+    struct alarms *alarms;
+    struct names *names;
+    const struct log *log;
+    const struct channel_events *events;
+    void *arg; /* for the events */
+    struct tls *tls; /* dist/transport/tls.h; NULL: without */
+
+    const hm_node_name *self;
+    uint32_t creation; /* never 0 */
+    uint64_t flags;    /* what we offer: FLAGS_OFFERED, without FLAG_PUBLISHED when hidden */
+    enum dist_family family;
+    struct epmd_config epmd;
+    uint16_t dial_port; /* not 0: every node listens there and epmd is not asked (-erl_epmd_port) */
+    bool no_epmd;       /* never ask epmd */
+    enum dist_names peer_names; /* whose names may be dialled; DIST_NAMES_ANY checks nothing */
+
+    uint32_t setup_ms;            /* longest silence in a handshake, 7000 */
+    uint32_t tick_interval_ms;    /* net_ticktime / net_tickintensity, 15000 */
+    uint32_t tick_intensity;      /* 4 */
+    uint32_t max_half_open;       /* accepted channels that are not up yet, 128 */
+    uint32_t max_frame;           /* bytes of one frame, 128 MiB; of a larger one the message is left out */
+    uint64_t max_message;         /* of one message made of fragments, and of all unfinished ones, 512 MiB; what is larger is left out */
+    uint32_t max_fragments;       /* unfinished sequences of one peer, 4096; a further one is left out */
+    uint32_t max_depth;           /* nesting of terms, 1024 */
+    size_t output_high, output_low; /* 8 MiB, 1 MiB */
+    size_t output_max;            /* memory that may wait for a peer that does not read, 1 GiB; 0: any */
+
+    struct keep keep;             /* of malloc's memory */
+    uint32_t linger_us;           /* after it answered, it waits so long for the next message without sleeping; 0: not at all */
+
+    bool is_worker;               /* the only peer is the VM of an application (channel_worker.c) */
+    bool tunes_peers;             /* on_traffic is called */
+    bool writes_at_once;          /* of a worker: a function runs, and may keep the loop from writing for long */
+
+    uint32_t half_open;    /* dist's own counts */
+    bool is_waiting;           /* for the next message, without sleeping */
+    struct mono linger_from;   /* until then the processors are too busy for it */
+    struct channel *lingering; /* the one that does; NULL: none, or it has been freed meanwhile */
+    LIST_HEAD(, channel) strangers; /* the half-open ones: until they have a name, nobody else knows them */
+    uint64_t dynamic_seed; /* of names made up for NAME_ME */
+    uint32_t next_dynamic;
+    struct dist_counters counters;
+};
+
+/* Ends the accepted channels that are not up, without on_down: when the layer above has closed its own, and before the turn is freed. */
+void dist_close_strangers(struct dist *dist);
+void dist_fini(struct dist *dist);
+
+/* Starts to connect; never calls back before it returns. NULL without memory. */
+struct channel *channel_dial(struct dist *dist, const hm_node_name *peer);
+/* Takes the connected, non-blocking socket (closes it when it fails). NULL: no memory or too many
+ * half-open. */
+struct channel *channel_accept(struct dist *dist, int fd);
+/* Ends it without on_down. What was sent before is written as far as the socket takes it now. Idempotent
+ * within a turn. */
+void channel_close(struct channel *channel);
+enum { CHANNEL_LEAVE_MS = 500 };
+/* When the node stops: blocks until those that are BEAMs have read all that was sent, CHANNEL_LEAVE_MS at most for all of them together. They are up;
+ * only channel_close may follow. */
+void channels_take_leave(struct channel *const channels[], size_t count);
+
+/* The peer's name: NULL for an accepted channel that has not told it yet. */
+const hm_node_name *channel_peer(const struct channel *channel);
+bool channel_is_up(const struct channel *channel);
+bool channel_is_dialled(const struct channel *channel);
+uint64_t channel_flags(const struct channel *channel);     /* negotiated, valid when up */
+uint32_t channel_creation(const struct channel *channel);  /* the peer's */
+bool channel_is_visible(const struct channel *channel);    /* both sides are PUBLISHED, as far as they have said so */
+bool channel_is_beam(const struct channel *channel);       /* the peer runs Erlang code, when up */
+bool channel_is_busy(const struct channel *channel);
+/* For a process that sends much and can wait (dist/flow/room.h). */
+bool channel_has_room(struct channel *channel, hm_pid sender);
+void channel_want_room(struct channel *channel);
+/* Before a message that is one of many. true: they have become a flood, and what other processes send passes it, until channel_let_go. */
+bool channel_hold_back(struct channel *channel, hm_pid sender, size_t size);
+void channel_let_go(struct channel *channel, hm_pid sender);
+void channel_set_user(struct channel *channel, void *user);
+void *channel_user(const struct channel *channel);
+
+/* Queues a control message (and its payload, a term without version byte) for the end of this turn. Only when
+ * up. When shared is not NULL, payload lies in that block: large ones are referenced, not copied. HM_ENOMEM;
+ * HM_EFLAGS when the peer cannot be told (see control_encode). */
+int channel_send(struct channel *channel, const struct control *control, hm_term payload,
+                 struct block *shared);
+/* The CONTROL_SEND that was just queued, for the first few of these pids, as far as they are of that node: much cheaper than one by one. For how many;
+ * 0 also when the payload is too large for that, or without memory. */
+size_t channel_repeat(struct channel *channel, const struct control *sent, const hm_pid to[], size_t count, hm_term payload);
+
+/* The buffer that suits what we send, for a BEAM (dist/flow/read_size.h). */
+int channel_read_size(const struct channel *channel);
+
+struct channel_stats {
+    uint64_t frames_in, frames_out, bytes_in, bytes_out, ticks_in, ticks_out, fragments_in, fragments_out;
+    uint64_t ticks_missed; /* intervals in which nothing came */
+    uint64_t busy;         /* times that output_high was passed */
+    size_t output_bytes;   /* waiting to be written */
+    uint32_t fragments_open; /* messages of which a part has come */
+};
+void channel_stats(const struct channel *channel, struct channel_stats *stats);
+void channel_stats_add(struct channel_stats *sum, const struct channel_stats *stats);
+
+const char *down_reason_text(enum down_reason reason);
+const char *down_reason_name(enum down_reason reason); /* one word, for counters */
+int down_reason_error(enum down_reason reason);
+
+#endif

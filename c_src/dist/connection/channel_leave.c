@@ -1,0 +1,64 @@
+/*
+ * A socket that is closed while the peer sends is reset. A BEAM whose write fails then ends the connection without reading what has come: its monitors
+ * say noconnection instead of shutdown, and a goodbye is lost. So we only end our direction, and throw away what comes until the BEAM has closed, which it
+ * does when it has read all.
+ *
+ * No other node is waited for: it may run on this very thread, and a Hermod reads on after a write has failed.
+ */
+#include <errno.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+
+#include "dist/connection/channel_private.h"
+
+enum { WRITE_BYTES = 1024 * 1024 }; /* then the others have their turn */
+
+static bool discard_input(int fd) {
+    char bytes[16 * 1024];
+    ssize_t n = recv(fd, bytes, sizeof bytes, MSG_DONTWAIT);
+    return n > 0 || (n < 0 && (errno == EAGAIN || errno == EINTR));
+}
+
+/* false: there is nothing more to wait for. */
+static bool leave_step(struct channel *channel, struct pollfd *watch) {
+    if ((watch->revents & ~POLLOUT) && !discard_input(watch->fd))
+        return false;
+    if (!(watch->revents & POLLOUT))
+        return true;
+    size_t written;
+    enum output_result result = output_write(&channel->output, &channel->transport, WRITE_BYTES, &written);
+    channel->stats.bytes_out += written;
+    if (result == OUTPUT_FAILED || result == OUTPUT_MEMORY || channel->transport.write_waits)
+        return false;
+    if (!output_pending(&channel->output)) {
+        channel->transport.ops->finish(&channel->transport);
+        watch->events = POLLIN;
+    }
+    return true;
+}
+
+void channels_take_leave(struct channel *const channels[], size_t count) {
+    struct pollfd *watches = count ? calloc(count, sizeof *watches) : NULL;
+    size_t left = 0;
+    if (!watches)
+        return;
+    for (size_t i = 0; i < count; i++) {
+        bool is_awaited = channels[i]->beam && channels[i]->transport.ops->finish;
+        watches[i] = (struct pollfd){.fd = is_awaited ? channels[i]->transport.fd : -1, .events = POLLIN | POLLOUT};
+        left += is_awaited;
+    }
+    struct mono end = mono_after_ms(mono_now(), CHANNEL_LEAVE_MS);
+    for (int64_t ms = CHANNEL_LEAVE_MS; left && ms > 0; ms = mono_ms_between(mono_now(), end)) {
+        int ready = poll(watches, count, (int)ms);
+        if (ready < 0 && errno != EINTR)
+            break;
+        for (size_t i = 0; ready > 0 && i < count; i++) {
+            if (watches[i].revents && !leave_step(channels[i], &watches[i])) {
+                watches[i].fd = -1;
+                left--;
+            }
+        }
+    }
+    free(watches);
+}

@@ -1,0 +1,42 @@
+/*
+ * The connection of a worker to its VM has flow control in two steps. The other end is src/native/hermod_connection.erl.
+ *
+ * Credit is for senders that ask (hm_has_room). The frame <<'C', Offset:64>> invites output up to that byte of the connection. The VM withholds credit
+ * while receivers have many unread messages, and it still reads what others send.
+ *
+ * A sender that does not ask is made to wait. The VM stops reading, and the thread blocks here until the socket takes more. A function always waits until
+ * its message is written, since the event loop does not run before the function returns. Nothing is read meanwhile, so no handler is re-entered.
+ */
+#include "dist/connection/channel_private.h"
+
+#include <poll.h>
+
+enum { CREDIT = 'C', CREDIT_BYTES = 9 };
+
+bool worker_on_frame(struct channel *channel, struct bytes body) {
+    if (!channel->dist->is_worker || body.size != CREDIT_BYTES || body.at[0] != CREDIT)
+        return false;
+    channel->credit = get_be64(body.at + 1);
+    if (channel->room.is_wanted)
+        channel_write_later(channel); /* which tells those who wait for room */
+    return true;
+}
+
+bool worker_has_credit(const struct channel *channel) {
+    return !channel->dist->is_worker || channel->stats.bytes_out + output_pending(&channel->output) < channel->credit;
+}
+
+/* A server may queue twice output_high, so that one which asks hm_is_busy never blocks. A failed write is found again by the flush at the turn's end. */
+void worker_wait_for_vm(struct channel *channel) {
+    struct dist *dist = channel->dist;
+    size_t allowed = dist->writes_at_once ? 0 : 2 * dist->output_high;
+    while (output_pending(&channel->output) > allowed) {
+        size_t written;
+        enum output_result result = output_write(&channel->output, &channel->transport, SIZE_MAX, &written);
+        channel->stats.bytes_out += written;
+        keep_note(&dist->keep, written);
+        if (result != OUTPUT_BLOCKED)
+            return;
+        poll(&(struct pollfd){.fd = channel->transport.fd, .events = POLLOUT}, 1, -1);
+    }
+}

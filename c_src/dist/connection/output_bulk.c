@@ -1,0 +1,266 @@
+/* The bulk lane of dist/connection/output: a queue for each sender, of large messages and runs of small ones. */
+#include "dist/connection/output_private.h"
+
+/* Of a pid that stands in a place of 24 bytes the last 4 are nothing. */
+#define HASH_FUNCTION(key, size, hash) ((void)(size), (hash) = hash_pid(key))
+#define HASH_KEYCMP(a, b, size) ((void)(size), !hm_pid_equal(*(const hm_pid *)(a), *(const hm_pid *)(b)))
+#define HASH_NONFATAL_OOM 1
+#define uthash_nonfatal_oom(element) ((element)->lost = true)
+#include <assert.h>
+#include <stdlib.h>
+#include <uthash.h>
+
+#include "dist/wire/frame.h"
+
+enum {
+    RUN_BYTES = 64 * 1024,    /* a run that stands for so many is complete */
+    FLOOD_BYTES = 384 * 1024, /* more than a sender queues who asks for room (dist/flow/room.h) */
+};
+
+/* A message in fragments (block), or a run of frames that are ready and wait for their sender. */
+struct bulk {
+    STAILQ_ENTRY(bulk) link;
+    struct chunk *run;
+    struct block *block;
+    size_t from, left; /* of the payload, in the block */
+    size_t piece;      /* is settled when it starts */
+    uint64_t sequence, fragments_left;
+    bool started;
+    size_t held;
+    size_t size; /* of own: the control tuple */
+    uint8_t own[];
+};
+
+struct sender {
+    UT_hash_handle hh;
+    bool lost;
+    TAILQ_ENTRY(sender) link;
+    hm_pid pid;
+    const struct block *last; /* that was queued */
+    struct chunk *run;        /* at the end of the queue, or NULL */
+    STAILQ_HEAD(, bulk) queue;
+};
+
+static unsigned hash_pid(const void *key) {
+    const hm_pid *pid = key;
+    return (unsigned)((((uint64_t)pid->serial << 32 | pid->id) * 0x9E3779B97F4A7C15u) >> 32);
+}
+
+/* ---- senders ---- */
+
+static struct sender *find_sender(struct output *output, hm_pid pid) {
+    struct sender *sender = output->open_for;
+    if (!sender || !hm_pid_equal(sender->pid, pid))
+        HASH_FIND(hh, output->senders, &pid, sizeof pid, sender);
+    return sender;
+}
+
+static struct sender *new_sender(struct output *output, hm_pid pid) {
+    struct sender *sender = malloc(sizeof *sender);
+    if (!sender)
+        return NULL;
+    *sender = (struct sender){.pid = pid};
+    HASH_ADD(hh, output->senders, pid, sizeof sender->pid, sender);
+    if (sender->lost) {
+        free(sender);
+        return NULL;
+    }
+    STAILQ_INIT(&sender->queue);
+    if (!output_has_bulk(output))
+        output->passed = 0;
+    TAILQ_INSERT_TAIL(&output->bulk, sender, link);
+    return sender;
+}
+
+static void free_sender(struct output *output, struct sender *sender) {
+    assert(output->senders);
+    output->open_for = NULL;
+    HASH_DEL(output->senders, sender);
+    TAILQ_REMOVE(&output->bulk, sender, link);
+    free(sender);
+}
+
+static void free_bulk(struct output *output, struct bulk *bulk) {
+    if (bulk->run)
+        output_free_chunk(output, bulk->run);
+    output->held -= bulk->held;
+    block_release(bulk->block);
+    free(bulk);
+}
+
+size_t output_bulk_newly_held(struct sender *sender, const struct block *block) {
+    bool is_new = block != sender->last;
+    sender->last = block;
+    return is_new ? block->size : 0;
+}
+
+/* ---- runs of small messages ---- */
+
+/* Most senders have one or two messages behind a large one, and references need little: so a run is larger than the last only if that was too small. */
+static size_t next_run_capacity(const struct chunk *last, size_t size) {
+    size_t capacity = !last ? 0 : last->run_bytes < RUN_BYTES ? 4 * last->capacity : last->capacity;
+    if (capacity > CHUNK_USUAL)
+        capacity = CHUNK_USUAL;
+    return capacity > size ? capacity : size;
+}
+
+static bool add_run(struct output *output, struct sender *sender, size_t size) {
+    struct bulk *bulk = calloc(1, sizeof *bulk);
+    if (!bulk || !(bulk->run = output_new_chunk(output, next_run_capacity(sender->run, size)))) {
+        free(bulk);
+        return false;
+    }
+    STAILQ_INSERT_TAIL(&sender->queue, bulk, link);
+    sender->run = bulk->run;
+    return true;
+}
+
+uint8_t *output_reserve_in_turn(struct output *output, hm_pid from, size_t size) {
+    struct sender *sender = find_sender(output, from);
+    if (!sender)
+        return output_reserve(output, size);
+    bool fits = sender->run && sender->run->run_bytes < RUN_BYTES && chunk_has_room(sender->run, size);
+    if (!fits && !add_run(output, sender, size))
+        return NULL;
+    output->open = sender->run;
+    output->open_for = sender;
+    return sender->run->end;
+}
+
+/* The first of the sender's queue; how many bytes it stands for. */
+static size_t move_run(struct output *output, struct sender *sender) {
+    struct bulk *bulk = STAILQ_FIRST(&sender->queue);
+    struct chunk *run = bulk->run;
+    STAILQ_REMOVE_HEAD(&sender->queue, link);
+    free(bulk);
+    TAILQ_INSERT_TAIL(&output->wire, run, link);
+    output->bulk_bytes -= run->run_bytes;
+    output->wire_bytes += run->run_bytes;
+    return run->run_bytes;
+}
+
+bool output_hold_back(struct output *output, hm_pid from, size_t size) {
+    output->fanned_out += size;
+    return output->fanned_out >= FLOOD_BYTES && output->wire_bytes >= FLOOD_BYTES && !find_sender(output, from) && new_sender(output, from);
+}
+
+void output_let_go(struct output *output, hm_pid from) {
+    struct sender *sender = find_sender(output, from);
+    if (!sender)
+        return;
+    while (!STAILQ_EMPTY(&sender->queue) && STAILQ_FIRST(&sender->queue)->run)
+        move_run(output, sender);
+    if (STAILQ_EMPTY(&sender->queue))
+        free_sender(output, sender);
+}
+
+/* ---- large messages ---- */
+
+static struct bulk *new_fragmented(struct output *output, const struct outgoing *message) {
+    struct bulk *bulk = malloc(sizeof *bulk + message->control.size);
+    struct bytes payload = bytes_of(message->payload.bytes, message->payload.size);
+    struct block *block = message->shared ? block_hold(message->shared) : block_copy(payload);
+    if (!bulk || !block) {
+        free(bulk);
+        block_release(block);
+        return NULL;
+    }
+    *bulk = (struct bulk){.block = block, .left = payload.size, .size = message->control.size};
+    if (message->shared)
+        bulk->from = (size_t)(payload.at - block->at);
+    bulk->sequence = output->next_sequence++;
+    memcpy(bulk->own, message->control.at, message->control.size);
+    return bulk;
+}
+
+int output_bulk_add(struct output *output, const struct outgoing *message) {
+    struct sender *sender = find_sender(output, message->sender);
+    if (!sender && !(sender = new_sender(output, message->sender)))
+        return HM_ENOMEM;
+    struct bulk *bulk = new_fragmented(output, message);
+    if (!bulk) {
+        if (STAILQ_EMPTY(&sender->queue))
+            free_sender(output, sender);
+        return HM_ENOMEM;
+    }
+    bulk->held = bulk->size + output_bulk_newly_held(sender, bulk->block);
+    sender->run = NULL;
+    STAILQ_INSERT_TAIL(&sender->queue, bulk, link);
+    output->held += bulk->held;
+    output->bulk_bytes += bulk->size + bulk->left;
+    return HM_OK;
+}
+
+static void take_from_helping(struct output *output, size_t size) {
+    if (output->helping != SIZE_MAX)
+        output->helping -= size < output->helping ? size : output->helping;
+}
+
+/* Of the first message of the sender's queue. false: no memory, nothing was moved. */
+static bool move_fragment(struct output *output, struct sender *sender) {
+    struct bulk *bulk = STAILQ_FIRST(&sender->queue);
+    if (!bulk->started) {
+        bulk->piece = output->piece;
+        bulk->fragments_left = (bulk->left + bulk->piece - 1) / bulk->piece;
+    }
+    size_t front = bulk->started ? 0 : bulk->size;
+    bool is_whole = !bulk->started && (bulk->fragments_left == 1 || bulk->left <= output->whole);
+    size_t piece = is_whole || bulk->left < bulk->piece ? bulk->left : bulk->piece;
+    uint8_t *at = output_reserve(output, FRAME_FIRST_HEAD + front + output_reference_size(bulk->block, bulk->from, piece));
+    if (!at)
+        return false;
+    size_t used;
+    if (is_whole) {
+        used = frame_whole_head(at, output->header_mode, front + piece);
+    } else {
+        used = bulk->started
+                   ? frame_next_head(at, bulk->sequence, bulk->fragments_left, piece)
+                   : frame_first_head(at, bulk->sequence, bulk->fragments_left, front + piece);
+        output->fragments++;
+    }
+    memcpy(at + used, bulk->own, front);
+    output_commit(output, used + front);
+    output_refer_to(output, bulk->block, bulk->from, piece, piece);
+    output->bulk_bytes -= front + piece;
+    take_from_helping(output, piece);
+    bulk->started = true;
+    bulk->from += piece;
+    bulk->left -= piece;
+    bulk->fragments_left--;
+    if (bulk->left == 0) {
+        STAILQ_REMOVE_HEAD(&sender->queue, link);
+        free_bulk(output, bulk);
+    }
+    return true;
+}
+
+/* ---- all of them ---- */
+
+bool output_bulk_give(struct output *output) {
+    struct sender *sender = TAILQ_FIRST(&output->bulk);
+    const struct bulk *bulk = STAILQ_FIRST(&sender->queue); /* none: who was held back had no memory for its message */
+    if (bulk && bulk->run)
+        take_from_helping(output, move_run(output, sender));
+    else if (bulk && !move_fragment(output, sender))
+        return false;
+    output->passed = 0;
+    if (STAILQ_EMPTY(&sender->queue)) {
+        free_sender(output, sender);
+    } else {
+        TAILQ_REMOVE(&output->bulk, sender, link);
+        TAILQ_INSERT_TAIL(&output->bulk, sender, link);
+    }
+    return true;
+}
+
+void output_bulk_fini(struct output *output) {
+    struct sender *sender;
+    struct bulk *bulk;
+    while ((sender = TAILQ_FIRST(&output->bulk))) {
+        while ((bulk = STAILQ_FIRST(&sender->queue))) {
+            STAILQ_REMOVE_HEAD(&sender->queue, link);
+            free_bulk(output, bulk);
+        }
+        free_sender(output, sender);
+    }
+}

@@ -1,0 +1,221 @@
+#include "dist/transport/tls_private.h"
+
+#include <errno.h>
+#include <openssl/opensslv.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#include <hermod/error.h>
+
+#include "base/log.h"
+#include "base/platform.h"
+
+enum { DAY_S = 24 * 3600, WARN_DAYS = 14 };
+
+struct tls_library tls_library;
+
+static void load(void) {
+    void *handle = platform_library("ssl", LAZY_TEXT(OPENSSL_SHLIB_VERSION));
+    struct tls_library library = {0};
+    bool all = handle != NULL;
+    TLS_FUNCTIONS(LAZY_LOOK_UP)
+    tls_library = library;
+    tls_library.socket = all ? tls_make_socket() : NULL;
+    tls_library.loaded = tls_library.socket != NULL;
+}
+
+/* ---- files ---- */
+
+/* A key with a password would make OpenSSL ask for it on the terminal. */
+static int no_password(char *buffer, int size, int for_writing, void *arg) {
+    (void)buffer;
+    (void)size;
+    (void)for_writing;
+    (void)arg;
+    return -1;
+}
+
+static const char *file_at(const struct tls_files *files, unsigned i) {
+    const char *const all[] = {files->certificate, files->key, files->authorities};
+    return all[i];
+}
+
+static const char *key_of(const struct tls_files *files) {
+    return files->key ? files->key : files->certificate;
+}
+
+/* OpenSSL reads the lists of revoked certificates that stand beside the authorities, and looks at none unless it is told to: crl_check of a BEAM. */
+static void look_at_revoked(SSL_CTX *context) {
+    X509_STORE *store = tls_library.context_store(context);
+    const OPENSSL_STACK *objects = (const OPENSSL_STACK *)tls_library.store_objects(store);
+    for (int i = 0; i < tls_library.stack_size(objects); i++)
+        if (tls_library.object_type(tls_library.stack_value(objects, i)) == X509_LU_CRL) {
+            tls_library.store_flags(store, X509_V_FLAG_CRL_CHECK);
+            return;
+        }
+}
+
+/* OpenSSL's own words are of little use here: "no start line". */
+static int load_files(const struct tls *tls, SSL_CTX *context, char *why, size_t capacity) {
+    const struct tls_files *files = &tls->files;
+    for (unsigned i = 0; i < 3; i++) {
+        FILE *file = file_at(files, i) ? fopen(file_at(files, i), "re") : NULL;
+        if (file_at(files, i) && !file) {
+            snprintf(why, capacity, "%s cannot be read: %s", file_at(files, i), strerror(errno));
+            return HM_ESYSTEM;
+        }
+        if (file)
+            fclose(file);
+    }
+    if (files->certificate && tls_library.context_certificate(context, files->certificate) != 1)
+        snprintf(why, capacity, "%s holds no certificate in PEM format", files->certificate);
+    else if (files->certificate && tls_library.context_key(context, key_of(files), SSL_FILETYPE_PEM) != 1)
+        snprintf(why, capacity, "%s holds no private key for the certificate in %s, in PEM format and without a password", key_of(files),
+                 files->certificate);
+    else if (files->authorities && tls_library.context_authorities(context, files->authorities, NULL) != 1)
+        snprintf(why, capacity, "%s holds no certificate of an authority in PEM format", files->authorities);
+    else
+        return HM_OK;
+    return HM_EINVAL;
+}
+
+static int make_context(const struct tls *tls, SSL_CTX **made, char *why, size_t capacity) {
+    SSL_CTX *context = tls_library.context_new(tls_library.method());
+    if (!context) {
+        snprintf(why, capacity, "%s", hm_strerror(HM_ENOMEM));
+        return HM_ENOMEM;
+    }
+    tls_library.context_control(context, SSL_CTRL_SET_MIN_PROTO_VERSION, TLS1_2_VERSION, NULL);
+    tls_library.context_control(context, SSL_CTRL_SET_SESS_CACHE_MODE, SSL_SESS_CACHE_OFF, NULL);
+    tls_library.context_control(context, SSL_CTRL_MODE, SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_RELEASE_BUFFERS, NULL);
+    tls_library.context_control(context, SSL_CTRL_SET_READ_AHEAD, 1, NULL);
+    tls_library.context_tickets(context, 0);
+    tls_library.context_password(context, no_password);
+    /* With TLS 1.2 a BEAM negotiates anew after 2^28 records, which a busy connection has in less than an hour. Where a connection ends says the
+     * distribution protocol; nodes that are killed end it without a word of TLS. */
+    tls_library.context_options(context, SSL_OP_NO_TICKET | SSL_OP_ALLOW_CLIENT_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);
+    int error = load_files(tls, context, why, capacity);
+    if (error == HM_OK)
+        look_at_revoked(context);
+    tls_library.clear_errors();
+    if (error != HM_OK) {
+        tls_library.context_free(context);
+        return error;
+    }
+    *made = context;
+    return HM_OK;
+}
+
+int64_t tls_expiry(const struct tls *tls) {
+    const X509 *own = tls->files.certificate ? tls_library.context_own(tls->context) : NULL;
+    struct tm end;
+    return own && tls_library.read_time(tls_library.not_after(own), &end) == 1 ? (int64_t)timegm(&end) : 0;
+}
+
+static void warn_of_end(const struct tls *tls) {
+    int64_t end = tls_expiry(tls), left = end - (int64_t)time(NULL);
+    if (end && left <= 0)
+        log_error(tls->log, "tls.expiry", "the certificate in %s has ended: other nodes will not accept it", tls->files.certificate);
+    else if (end && left < WARN_DAYS * DAY_S)
+        log_warn(tls->log, "tls.expiry", "the certificate in %s ends in %d days", tls->files.certificate, (int)(left / DAY_S));
+}
+
+/* true: they are others than they were. */
+static bool look_at_files(struct tls *tls) {
+    bool changed = false;
+    for (unsigned i = 0; i < 3; i++) {
+        struct stat *was = &tls->read[i], is = {0};
+        if (!file_at(&tls->files, i) || stat(file_at(&tls->files, i), &is) != 0)
+            continue; /* being replaced */
+        struct timespec before = platform_changed(was), now = platform_changed(&is);
+        changed = changed || was->st_ino != is.st_ino || was->st_size != is.st_size || before.tv_sec != now.tv_sec || before.tv_nsec != now.tv_nsec;
+        *was = is;
+    }
+    return changed;
+}
+
+/* For a new connection: with what is in the files now, or in the last ones that were good. */
+static SSL_CTX *context_of(struct tls *tls) {
+    char why[512];
+    SSL_CTX *context;
+    if (!look_at_files(tls))
+        return tls->context;
+    if (make_context(tls, &context, why, sizeof why) != HM_OK) {
+        log_error(tls->log, "tls.files", "the certificates have changed and cannot be used, those of before are: %s", why);
+    } else {
+        log_info(tls->log, "tls.files", "the certificates have changed and were read again");
+        tls_library.context_free(tls->context);
+        tls->context = context;
+        warn_of_end(tls);
+    }
+    return tls->context;
+}
+
+SSL *tls_end(struct tls *tls, bool accepts) {
+    bool checks = accepts ? tls->accepted : tls->dialled;
+    SSL *ssl = tls_library.ssl_new(context_of(tls));
+    if (!ssl)
+        return NULL;
+    tls_library.set_verify(ssl, !checks ? SSL_VERIFY_NONE : accepts ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_PEER, NULL);
+    (accepts ? tls_library.set_accept : tls_library.set_connect)(ssl);
+    return ssl;
+}
+
+SSL *tls_accept(struct tls *tls) {
+    SSL *ssl = tls_end(tls, true);
+    if (ssl)
+        tls_library.set_read_ahead(ssl, 0); /* libevent asks for what was decrypted, and not for what was read */
+    tls_library.clear_errors();
+    return ssl;
+}
+
+/* ---- life ---- */
+
+static const char *copy(const char *text, bool *failed) {
+    char *made = text ? strdup(text) : NULL;
+    *failed = *failed || (text && !made);
+    return made;
+}
+
+int tls_new(const struct tls_files *files, bool dialled, bool accepted, const struct log *log, struct tls **result, char *why, size_t capacity) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    bool failed = false;
+    pthread_once(&once, load);
+    if (!tls_library.loaded) {
+        snprintf(why, capacity, "libssl.so.%s cannot be loaded (on Debian it is in the package libssl3)",
+                 LAZY_TEXT(OPENSSL_SHLIB_VERSION));
+        return HM_ESYSTEM;
+    }
+    struct tls *tls = calloc(1, sizeof *tls);
+    if (tls) {
+        tls->log = log;
+        tls->dialled = dialled;
+        tls->accepted = accepted;
+        tls->files = (struct tls_files){copy(files->certificate, &failed), copy(files->key, &failed), copy(files->authorities, &failed)};
+    }
+    if (!tls || failed) {
+        snprintf(why, capacity, "%s", hm_strerror(HM_ENOMEM));
+        tls_free(tls);
+        return HM_ENOMEM;
+    }
+    (void)look_at_files(tls);
+    int error = make_context(tls, &tls->context, why, capacity);
+    if (error != HM_OK) {
+        tls_free(tls);
+        return error;
+    }
+    warn_of_end(tls);
+    *result = tls;
+    return HM_OK;
+}
+
+void tls_free(struct tls *tls) {
+    if (!tls)
+        return;
+    for (unsigned i = 0; i < 3; i++)
+        free((void *)(uintptr_t)file_at(&tls->files, i));
+    tls_library.context_free(tls->context);
+    free(tls);
+}

@@ -1,0 +1,37 @@
+/*
+ * dist/transport/tls: what a node needs to speak TLS with other nodes, as `erl -proto_dist inet_tls' does: its certificate, and whose it accepts.
+ *
+ * A connection begins with the handshake of TLS; then come the same bytes as without (lib/ssl/src/inet_tls_dist.erl). TLS 1.2 and later. OpenSSL is
+ * loaded by the first tls_new, so nodes without TLS do without its memory. A file that was replaced is read again for the next connection. One thread.
+ */
+#ifndef HM_DIST_TLS_H
+#define HM_DIST_TLS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct log;
+struct ssl_st;
+struct tls;
+
+/* Files in PEM format. */
+struct tls_files {
+    const char *certificate; /* with the chain behind it; NULL: none, for who only dials */
+    const char *key;         /* NULL: it is in the same file */
+    const char *authorities; /* who may have signed the certificates of others; NULL: nobody's is checked */
+};
+
+/* Keeps a copy of files, borrows log. dialled: nodes that we dial have to show a certificate for the host in their name; accepted: those that dial us
+ * one of any name. HM_ESYSTEM (no OpenSSL, or a file cannot be read), HM_EINVAL (what is in one), HM_ENOMEM; why gets a sentence. */
+int tls_new(const struct tls_files *files, bool dialled, bool accepted, const struct log *log, struct tls **tls, char *why, size_t capacity);
+void tls_free(struct tls *tls); /* NULL is allowed. When its connections are closed */
+
+/* When the own certificate ends, in seconds since 1970; 0: there is none. It is said in the log two weeks before, when it is read. */
+int64_t tls_expiry(const struct tls *tls);
+
+/* The server's end of a connection, for who carries its bytes in another way than transport_tls.c (libevent): an SSL of OpenSSL, the caller's. NULL without
+ * memory. */
+struct ssl_st *tls_accept(struct tls *tls);
+
+#endif

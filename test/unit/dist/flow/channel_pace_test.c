@@ -1,0 +1,79 @@
+/* The fragments that a BEAM on this machine gets. Only of a TCP socket the system tells what is unread. */
+#include "unit/dist/dist_cmocka.h"
+
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "dist/connection/channel_private.h"
+#include "support/raw_peer.h"
+
+enum { LARGE = 4 * PACER_HELPING, FRAGMENT_HEAD = 18, HOUR_MS = 3600 * 1000 };
+
+static int connect_beam(struct pair *pair) {
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t size = sizeof address;
+    int listener = socket(AF_INET, SOCK_STREAM, 0), fd = socket(AF_INET, SOCK_STREAM, 0);
+    assert_int_equal(bind(listener, (void *)&address, size), 0);
+    assert_int_equal(listen(listener, 1), 0);
+    assert_int_equal(getsockname(listener, (void *)&address, &size), 0);
+    assert_int_equal(connect(fd, (void *)&address, size), 0);
+    int accepted = accept(listener, NULL, NULL);
+    close(listener);
+    assert_int_equal(fcntl(fd, F_SETFL, O_NONBLOCK) | fcntl(accepted, F_SETFL, O_NONBLOCK), 0);
+    pair->b.channel = channel_accept(&pair->b.dist, accepted);
+    raw_greet(pair, fd, FLAGS_OFFERED | FLAG_DIST_HDR_ATOM_CACHE, "", 0);
+    return fd;
+}
+
+static void send_large(struct pair *pair) {
+    static uint8_t binary[LARGE] = {'m'};
+    set_be32(binary + 1, LARGE - 5);
+    assert_int_equal(side_send_name(&pair->b, 1, "me", (hm_term){binary, LARGE}, NULL), 0);
+    pair_settle(pair);
+}
+
+/* Reads one message: how many fragments it had. */
+static int take_fragments(struct pair *pair, int fd) {
+    static uint8_t frame[2 * LARGE];
+    int count = 0;
+    for (bool is_last = false; !is_last;) {
+        raw_take(pair, fd, frame, 4);
+        size_t size = get_be32(frame);
+        if (size == 0) /* a tick */
+            continue;
+        assert_in_range(size, FRAGMENT_HEAD, sizeof frame);
+        raw_take(pair, fd, frame, size);
+        assert_int_equal(frame[1], count++ == 0 ? 'E' : 'F');
+        is_last = get_be32(frame + FRAGMENT_HEAD - 4) == 1;
+    }
+    return count;
+}
+
+static void fragments_are_large_again_after_a_talk(void **state) {
+    (void)state;
+    struct pair *pair = pair_new();
+    int fd = connect_beam(pair);
+    struct channel *channel = pair->b.channel;
+    bool has_pacer = channel->unread != NULL;
+
+    channel->sharing.shared_until = channel->pacer.talked = mono_after_ms(mono_now(), HOUR_MS);
+    send_large(pair);
+    channel->sharing.shared_until = (struct mono){0};
+    channel_write_later(channel);
+    assert_int_equal(take_fragments(pair, fd), LARGE / (has_pacer ? PACER_TALK_HELPING : PACER_HELPING));
+
+    send_large(pair);
+    assert_int_equal(take_fragments(pair, fd), LARGE / PACER_HELPING);
+    close(fd);
+    pair_free(pair);
+}
+
+int main(void) {
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(fragments_are_large_again_after_a_talk),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
