@@ -1,7 +1,8 @@
 /*
  * channels/channels: --channels: browsers with phoenix.js join topics, hear what is broadcast in the cluster, and ask servers.
  *
- * Owns the WebSockets (channels/server), the process `channels', and a process for each topic that a browser has joined. What users see is in docs/channels.md.
+ * Owns the WebSockets (channels/websocket/server), the process `channels', and a process for each topic that a browser has joined.
+ * What users see is in docs/channels.md.
  *
  * Node thread only. It calls nobody back.
  */
@@ -9,7 +10,7 @@
 #define HM_CHANNELS_CHANNELS_H
 
 #include "channels/route.h"
-#include "channels/server.h"
+#include "channels/websocket/server.h"
 #include "services/pubsub/phoenix.h"
 
 struct channels;

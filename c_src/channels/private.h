@@ -1,13 +1,13 @@
 /*
  * channels/private: what the files of this folder that know processes share.
  *
- *     channels.c   the process `channels': hears broadcasts, watches the servers that are asked
- *     audience.c   who has joined a topic, and the one subscription for all of them
- *     browser.c    a browser: reads what it says, and knows its channels
- *     channel.c    the process of a browser in a topic: asks the server, tells the browser
- *     order.c      lets a channel end behind what was broadcast before
- *     roll.c       who is there: one list for all who wait for it
- *     seat*.c      browsers whose whole socket an application holds (channels/seat.h)
+ *     channels.c           the process `channels': hears broadcasts, watches the servers that are asked
+ *     phoenix/audience.c   who has joined a topic, and the one subscription for all of them
+ *     phoenix/browser.c    a browser: reads what it says, and knows its channels
+ *     phoenix/channel.c    the process of a browser in a topic: asks the server, tells the browser
+ *     phoenix/order.c      lets a channel end behind what was broadcast before
+ *     phoenix/roll.c       who is there: one list for all who wait for it
+ *     proxy/seat*.c        browsers whose whole socket an application holds (channels/proxy/seat.h)
  *
  * A browser and a channel point to each other until one of them goes; whoever goes first takes itself out.
  */
@@ -18,8 +18,8 @@
 
 #include "base/clock.h"
 #include "channels/channels.h"
-#include "channels/message.h"
-#include "channels/seat.h"
+#include "channels/phoenix/message.h"
+#include "channels/proxy/seat.h"
 
 struct audience;
 struct browser;

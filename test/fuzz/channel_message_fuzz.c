@@ -4,7 +4,7 @@
 #include <assert.h>
 
 #include "etf/json.h"
-#include "channels/message.h"
+#include "channels/phoenix/message.h"
 
 enum { OUTPUT_MAX = 1 << 22 };
 

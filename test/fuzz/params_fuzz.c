@@ -2,7 +2,7 @@
  * The query of a browser's URL: whatever it is, it is read as a map that nodes accept, of maps and text. */
 #include <assert.h>
 
-#include "channels/params.h"
+#include "channels/phoenix/params.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

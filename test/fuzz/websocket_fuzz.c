@@ -4,8 +4,8 @@
 #include <event2/buffer.h>
 #include <stdlib.h>
 
-#include "channels/upgrade.h"
-#include "channels/websocket.h"
+#include "channels/websocket/upgrade.h"
+#include "channels/websocket/websocket.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

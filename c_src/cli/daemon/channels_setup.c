@@ -7,8 +7,8 @@
 #include <hermod/log.h>
 
 #include "channels/channels.h"
-#include "channels/forwarded.h"
-#include "channels/upgrade.h"
+#include "channels/websocket/forwarded.h"
+#include "channels/websocket/upgrade.h"
 #include "cli/program/complain.h"
 #include "dist/tls.h"
 

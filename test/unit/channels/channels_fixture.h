@@ -5,7 +5,7 @@
 #ifndef TEST_UNIT_CHANNELS_CHANNELS_FIXTURE_H
 #define TEST_UNIT_CHANNELS_CHANNELS_FIXTURE_H
 
-#include "unit/channels/socket_fixture.h"
+#include "unit/channels/websocket/socket_fixture.h"
 
 #include <hermod/log.h>
 #include <hermod/server.h>

@@ -2,7 +2,7 @@
 #include "unit/etf/etf_cmocka.h"
 
 #include "etf/json.h"
-#include "channels/message.h"
+#include "channels/phoenix/message.h"
 #include "support/alloc.h"
 
 static int read_one(bool binary, struct bytes frame, hm_build *build) {

@@ -1,0 +1,209 @@
+#include "channels/proxy/seat.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+
+#include "channels/private.h"
+#include "channels/websocket/upgrade.h"
+
+enum {
+    UNTAKEN_MAX = 256,   /* messages of one browser that its application has not looked at; then it has to wait */
+    HEARTBEAT_MAX = 200, /* bytes */
+    COMPLAIN_MS = 1000,
+};
+
+static void free_seat(struct seat *seat) {
+    seat_link_leave(seat);
+    HASH_DEL(seat->all->seats.by_id, seat);
+    free((void *)(uintptr_t)seat->request.bytes);
+    free(seat);
+}
+
+/* ---- the decision ---- */
+
+/* For ten thousand browsers that find the application away one line is enough. */
+static void complain(struct seat *seat, int error, hm_term answer) {
+    struct seats *seats = &seat->all->seats;
+    struct mono now = mono_now();
+    char *text = NULL;
+    if (seats->complained.ns && mono_ms_between(seats->complained, now) < COMPLAIN_MS)
+        return;
+    seats->complained = now;
+    if (!error && answer.size)
+        (void)hm_term_print(answer, HM_SYNTAX_ELIXIR, 200, &text);
+    hm_log(seat->all->self, HM_LOG_WARN, "channels.server", "no application (--channels-socket) takes a browser at %s: %s",
+           log_escape(bytes_of(seat->path, seat->path_size)).text, text ? text : hm_strerror(error ? error : HM_ENOENT));
+    free(text);
+}
+
+static enum hm_verdict on_decision(hm_process *self, void *arg, int error, hm_term answer);
+
+static hm_address asked(const struct seat *seat) {
+    const struct channels_options *options = &seat->all->options;
+    return channel_route_address(&options->socket_routes[(seat->first + seat->tried - 1) % options->socket_count], seat->all->node);
+}
+
+/* The next of those to whom it could belong. An error when there is no other. */
+static int ask(struct seat *seat) {
+    const struct channels_options *options = &seat->all->options;
+    int error = HM_ENOENT;
+    while (error && seat->tried < options->socket_count) {
+        const struct channel_route *route = &options->socket_routes[(seat->first + seat->tried++) % options->socket_count];
+        if (!route->size || (route->size == seat->path_size && memcmp(route->topic, seat->path, route->size) == 0))
+            error = hm_call(seat->all->self, asked(seat), seat->request, (int64_t)options->sockets.timeout_ms,
+                            on_decision, seat);
+    }
+    seat->asking = !error;
+    return error;
+}
+
+static bool is_away(int error) {
+    return error == HM_ENOPROC || error == HM_ENOCONNECTION || error == HM_EEXIT;
+}
+
+/* It has gone while it was decided. */
+static void dismiss(struct seat *seat) {
+    if (seat->session.node)
+        (void)hm_sendf(seat->all->self, hm_to_pid(seat->session), "{browser, closed}");
+    free_seat(seat);
+}
+
+static enum hm_verdict on_decision(hm_process *self, void *arg, int error, hm_term answer) {
+    struct seat *seat = arg;
+    struct websocket *socket = seat->socket;
+    hm_term link, session;
+    seat->asking = false;
+    bool is_taken = !error && hm_match(answer, "{ok, ~t, ~t}", &link, &session) && hm_get_pid(hm_node_of(self), session, &seat->session);
+    if (error == HM_ETIMEOUT) /* it may still say yes, and would keep the browser's session */
+        (void)hm_castf(self, asked(seat), "{late, ~p, ~u}", hm_self(self), seat->id);
+    if (!socket) {
+        dismiss(seat);
+        return HM_CONTINUE;
+    }
+    if (is_away(error) && ask(seat) == 0)
+        return HM_CONTINUE;
+    if (is_taken)
+        error = seat_link_join(seat, link);
+    else if (!error && hm_is_atom(answer, "refused"))
+        error = HM_EINVAL;
+    else
+        complain(seat, error, answer), error = HM_ENOPROC;
+    if (error)
+        dismiss(seat);
+    websocket_admit(socket, error);
+    return HM_CONTINUE;
+}
+
+/* ---- what it says about itself ---- */
+
+static void put_headers(hm_build *build, struct hm_text headers) {
+    struct hm_text name, value;
+    uint32_t count = 0;
+    size_t begin = hm_put_list_begin(build);
+    for (; upgrade_next_header(&headers, &name, &value); count++)
+        hm_put_format(build, "{~b, ~b}", name.at, name.size, value.at, value.size);
+    hm_put_list_end(build, begin, count);
+}
+
+static int describe(struct seat *seat, const struct websocket_request *request) {
+    hm_build *build = seat->all->made;
+    hm_build_reset(build);
+    hm_put_tuple(build, 2);
+    hm_put_atom(build, "connect");
+    hm_put_map(build, 7);
+    hm_put_atom(build, "id");
+    hm_put_uint64(build, seat->id);
+    hm_put_atom(build, "path");
+    hm_put_binary(build, request->path.at, request->path.size);
+    hm_put_atom(build, "query");
+    hm_put_binary(build, request->query.at, request->query.size);
+    hm_put_atom(build, "address");
+    hm_put_text(build, request->address);
+    hm_put_atom(build, "port");
+    hm_put_uint64(build, request->port);
+    hm_put_atom(build, "secure");
+    hm_put_atom(build, seat->all->options.sockets.tls ? "true" : "false");
+    hm_put_atom(build, "headers");
+    put_headers(build, request->headers);
+    return hm_build_error(build) ? HM_ENOMEM : hm_term_copy(hm_build_term(build), &seat->request);
+}
+
+/* What phoenix.js was given: without /websocket. */
+static struct hm_text path_of(const struct websocket_request *request) {
+    static const char END[] = "/websocket";
+    size_t size = request->path.size, end = sizeof END - 1;
+    return (struct hm_text){request->path.at, size >= end ? size - end : size};
+}
+
+int seat_open(struct channels *all, struct websocket *socket, const struct websocket_request *request, void **visitor) {
+    struct hm_text path = path_of(request);
+    struct seat *seat = all->options.socket_count ? calloc(1, sizeof *seat + path.size) : NULL;
+    if (!seat)
+        return all->options.socket_count ? HM_ENOMEM : HM_ENOENT;
+    *seat = (struct seat){.visitor = {.has_seat = true}, .id = ++all->seats.last_id, .all = all, .socket = socket, .path_size = path.size};
+    memcpy(seat->path, path.at, path.size);
+    seat->first = all->seats.turn++ % all->options.socket_count;
+    HASH_ADD(hh, all->seats.by_id, id, sizeof seat->id, seat);
+    if (seat->lost) {
+        free(seat);
+        return HM_ENOMEM;
+    }
+    int error = describe(seat, request);
+    if (!error)
+        error = ask(seat);
+    if (error)
+        free_seat(seat);
+    else
+        *visitor = seat;
+    return error ? error : WEBSOCKET_LATER;
+}
+
+/* ---- what it says ---- */
+
+/* An application has better things to do than to say twice a minute that it is there; when it isn't, we know. */
+static bool answer_heartbeat(const struct seat *seat, struct bytes frame) {
+    static const char WORD[] = "\"heartbeat\"";
+    struct channels *all = seat->all;
+    struct channel_message message;
+    char why[128];
+    if (frame.size > HEARTBEAT_MAX || !memmem(frame.at, frame.size, WORD, sizeof WORD - 1) ||
+        channel_message_read(false, frame, all->heard, &message, why, sizeof why) || message.refused || !channel_message_is_heartbeat(&message))
+        return false;
+    message.payload = EMPTY_MAP;
+    return browser_say(all, seat->socket, &message, "ok");
+}
+
+void seat_hear(struct seat *seat, bool binary, struct bytes message) {
+    hm_build *build = seat->all->made;
+    if (!seat->link || (!binary && answer_heartbeat(seat, message)))
+        return;
+    hm_build_reset(build);
+    hm_put_format(build, "{browser, ~a, ~b}", binary ? "binary" : "text", message.at, message.size);
+    if (hm_build_error(build) || hm_send(seat->all->self, hm_to_pid(seat->session), hm_build_term(build))) {
+        websocket_close(seat->socket, SEAT_COMES_BACK); /* or it would wait for an answer to what is lost */
+        return;
+    }
+    if (++seat->untaken < UNTAKEN_MAX || seat->paused)
+        return;
+    seat->paused = true;
+    websocket_pause(seat->socket, true);
+}
+
+void seat_close(struct seat *seat) {
+    seat->socket = NULL;
+    if (!seat->asking)
+        dismiss(seat);
+}
+
+void seats_end(struct channels *all) {
+    struct seat *seat, *next;
+    HASH_ITER(hh, all->seats.by_id, seat, next) {
+        struct websocket *socket = seat->socket;
+        if (!seat->asking)
+            continue;
+        free_seat(seat);
+        if (socket)
+            websocket_admit(socket, HM_ENOPROC);
+    }
+    seat_links_end(all);
+}

@@ -1,0 +1,97 @@
+/*
+ * channels/proxy/seat: browsers whose whole socket an application holds: its Phoenix.Socket, through Hermod.Socket (src/socket/hermod_socket.erl).
+ * What they say goes there as it came, and what is written for them there is sent as it comes; topics, channels and JSON are none of our business.
+ *
+ * The application's end is a link: one process for all browsers of this node, so that what it sends keeps its order, and a broadcast for ten thousand of them
+ * comes once.
+ *
+ *     to its server        call {connect, #{id, path, query, headers, address, port, secure}}: {ok, Link, Session}; refused
+ *                          cast {late, Channels, Id}: there is no answer yet, and the browser is told to come back
+ *     to the session       {browser, text | binary, Data}, {browser, closed}
+ *     from the link, to the process `channels'
+ *                          {socket_push, Id, Kind, Data}, {socket_close, Id, Code}
+ *                          {socket_taken, Id, Count}                                       so many messages were looked at
+ *                          {socket_some, Ids, Kind, Data}                                  the same for several
+ *                          {socket_tell, Link, {Set, Add, Drop, Spare}, Kind, Data}        and for a set of them that is kept here
+ *                          {socket_forget, Link, Set}
+ *
+ * Ids are numbers of 64 bits; several are a binary of them, big end first.
+ *
+ *     seat.c        a browser: the application decides about it, hears it, and is told of its end
+ *     seat_link.c   what comes from the application, and the sets of browsers to which its broadcasts go
+ */
+#ifndef HM_CHANNELS_PROXY_SEAT_H
+#define HM_CHANNELS_PROXY_SEAT_H
+
+#include <sys/queue.h>
+
+#include <hermod/server.h>
+
+#define HASH_NONFATAL_OOM 1
+#define uthash_nonfatal_oom(element) ((element)->lost = true)
+#include <uthash.h>
+
+#include "base/clock.h"
+#include "channels/websocket/server.h"
+
+struct channels;
+struct seat_link;
+struct seat_member;
+
+/* What the WebSocket server gets for a browser begins so. */
+struct visitor {
+    bool has_seat; /* it is a struct seat, else a struct browser */
+};
+
+struct seat {
+    struct visitor visitor;
+    bool lost; /* the table had no memory for it */
+    bool asking, paused;
+    UT_hash_handle hh;
+    uint64_t id; /* that no other browser of this process had */
+    struct channels *all;
+    struct websocket *socket; /* NULL: it has gone while the application decided */
+    struct seat_link *link;   /* NULL: the application has not decided yet, or has gone */
+    hm_pid session;           /* there */
+    LIST_ENTRY(seat) in_link;
+    LIST_HEAD(, seat_member) sets;
+    uint32_t untaken; /* messages that the application has not looked at */
+    uint64_t spared;  /* the last round that was not for it */
+    size_t first, tried; /* of the servers that could be asked */
+    hm_term request;     /* until they have decided; a copy */
+    size_t path_size;
+    char path[];
+};
+
+/* In struct channels. */
+struct seats {
+    struct seat *by_id;
+    LIST_HEAD(, seat_link) links;
+    uint64_t last_id, round;
+    size_t turn; /* who is asked first */
+    struct mono complained;
+};
+
+/* ---- seat.c ---- */
+
+/* As on_open of struct websocket_events; HM_ENOENT: no application has sockets of this path. */
+int seat_open(struct channels *all, struct websocket *socket, const struct websocket_request *request, void **visitor);
+void seat_hear(struct seat *seat, bool binary, struct bytes message);
+void seat_close(struct seat *seat);
+/* The process `channels' has ended, and with it what it has asked for. */
+void seats_end(struct channels *all);
+
+/* ---- seat_link.c ---- */
+
+enum { SEAT_COMES_BACK = 1012 }; /* a close code after which phoenix.js connects again */
+
+/* The application has taken it. HM_ENOMEM. */
+int seat_link_join(struct seat *seat, hm_term link);
+void seat_link_leave(struct seat *seat);
+/* false: that is no message of a link. */
+bool seat_link_hear(struct channels *all, hm_term message);
+/* false: this monitor is of none. */
+bool seat_link_lose(struct channels *all, const hm_ref *monitor);
+void seat_links_end(struct channels *all);
+
+#endif

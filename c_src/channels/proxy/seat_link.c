@@ -1,0 +1,282 @@
+#include <stdlib.h>
+
+#include "channels/private.h"
+#include "channels/proxy/seat.h"
+
+enum {
+    UNTAKEN_FEW = 128, /* a browser that had to wait may go on */
+    ID_BYTES = 8,
+};
+
+/* One browser in one set. */
+struct seat_member {
+    LIST_ENTRY(seat_member) in_set, in_seat;
+    struct seat *seat;
+};
+
+/* To whom the broadcasts of a topic go; the application says who comes and goes. */
+struct seat_set {
+    UT_hash_handle hh;
+    uint64_t number;
+    bool lost;
+    LIST_HEAD(, seat_member) members;
+};
+
+struct seat_link {
+    LIST_ENTRY(seat_link) next;
+    hm_pid pid;
+    hm_ref monitor;
+    LIST_HEAD(, seat) seats;
+    struct seat_set *sets;
+};
+
+static struct seat *find(const struct seats *seats, uint64_t id) {
+    struct seat *seat;
+    HASH_FIND(hh, seats->by_id, &id, sizeof id, seat);
+    return seat;
+}
+
+/* The next of several, which is left out in *ids; NULL for one that has gone. false: there are no more. */
+static bool next_of(const struct seats *seats, struct hm_text *ids, struct seat **seat) {
+    struct reader reader = reader_of(bytes_of(ids->at, ids->size));
+    uint64_t id = reader_u64(&reader);
+    if (reader.failed)
+        return false;
+    *ids = (struct hm_text){ids->at + ID_BYTES, ids->size - ID_BYTES};
+    *seat = find(seats, id);
+    return true;
+}
+
+/* ---- sets ---- */
+
+static void leave_set(struct seat_member *member) {
+    LIST_REMOVE(member, in_set);
+    LIST_REMOVE(member, in_seat);
+    free(member);
+}
+
+static struct seat_set *hold_set(struct seat_link *link, uint64_t number) {
+    struct seat_set *set;
+    HASH_FIND(hh, link->sets, &number, sizeof number, set);
+    if (set || !(set = calloc(1, sizeof *set)))
+        return set;
+    set->number = number;
+    HASH_ADD(hh, link->sets, number, sizeof set->number, set);
+    if (!set->lost)
+        return set;
+    free(set);
+    return NULL;
+}
+
+static void forget_set(struct seat_link *link, struct seat_set *set) {
+    struct seat_member *member, *next;
+    for (member = LIST_FIRST(&set->members); member; member = next) {
+        next = LIST_NEXT(member, in_set);
+        leave_set(member);
+    }
+    HASH_DEL(link->sets, set);
+    free(set);
+}
+
+/* They are marked with a round of their own. */
+static void mark(struct seats *seats, struct hm_text ids) {
+    struct seat *seat;
+    seats->round++;
+    while (next_of(seats, &ids, &seat))
+        if (seat)
+            seat->spared = seats->round;
+}
+
+/* false without memory. */
+static bool change(struct seats *seats, struct seat_set *set, struct hm_text add, struct hm_text drop) {
+    struct seat_member *member, *next;
+    struct seat *seat;
+    mark(seats, drop);
+    for (member = drop.size ? LIST_FIRST(&set->members) : NULL; member; member = next) {
+        next = LIST_NEXT(member, in_set);
+        if (member->seat->spared == seats->round)
+            leave_set(member);
+    }
+    while (next_of(seats, &add, &seat)) {
+        if (!seat)
+            continue;
+        if (!(member = calloc(1, sizeof *member)))
+            return false;
+        member->seat = seat;
+        LIST_INSERT_HEAD(&set->members, member, in_set);
+        LIST_INSERT_HEAD(&seat->sets, member, in_seat);
+    }
+    return true;
+}
+
+/* ---- links ---- */
+
+static struct seat_link *find_link(const struct channels *all, hm_term pid_term) {
+    struct seat_link *link;
+    hm_pid pid;
+    if (!hm_get_pid(all->node, pid_term, &pid))
+        return NULL;
+    LIST_FOREACH(link, &all->seats.links, next)
+        if (hm_pid_equal(link->pid, pid))
+            return link;
+    return NULL;
+}
+
+static struct seat_link *hold_link(struct channels *all, hm_term pid_term) {
+    struct seat_link *link = find_link(all, pid_term);
+    if (link || !(link = calloc(1, sizeof *link)))
+        return link;
+    if (!hm_get_pid(all->node, pid_term, &link->pid) || hm_monitor(all->self, hm_to_pid(link->pid), &link->monitor)) {
+        free(link);
+        return NULL;
+    }
+    LIST_INSERT_HEAD(&all->seats.links, link, next);
+    return link;
+}
+
+int seat_link_join(struct seat *seat, hm_term pid) {
+    struct seat_link *link = hold_link(seat->all, pid);
+    if (!link)
+        return HM_ENOMEM;
+    seat->link = link;
+    LIST_INSERT_HEAD(&link->seats, seat, in_link);
+    return HM_OK;
+}
+
+void seat_link_leave(struct seat *seat) {
+    struct seat_member *member, *next;
+    for (member = LIST_FIRST(&seat->sets); member; member = next) {
+        next = LIST_NEXT(member, in_seat);
+        leave_set(member);
+    }
+    if (seat->link)
+        LIST_REMOVE(seat, in_link);
+    seat->link = NULL;
+}
+
+/* phoenix.js connects again, and finds the application elsewhere, or back. */
+static void end_link(struct seat_link *link) {
+    struct seat_set *set, *next;
+    struct seat *seat;
+    while ((seat = LIST_FIRST(&link->seats))) {
+        seat_link_leave(seat);
+        websocket_close(seat->socket, SEAT_COMES_BACK);
+    }
+    HASH_ITER(hh, link->sets, set, next)
+        forget_set(link, set);
+    LIST_REMOVE(link, next);
+    free(link);
+}
+
+bool seat_link_lose(struct channels *all, const hm_ref *monitor) {
+    struct seat_link *link;
+    LIST_FOREACH(link, &all->seats.links, next)
+        if (hm_ref_equal(&link->monitor, monitor)) {
+            end_link(link);
+            return true;
+        }
+    return false;
+}
+
+void seat_links_end(struct channels *all) {
+    while (!LIST_EMPTY(&all->seats.links))
+        end_link(LIST_FIRST(&all->seats.links));
+}
+
+/* ---- what the application sends ---- */
+
+static struct block *frame_of(hm_term kind, struct hm_text data) {
+    return websocket_frame(hm_is_atom(kind, "binary"), bytes_of(data.at, data.size));
+}
+
+/* Who lacks a message for want of memory must not go on as if there had been none. */
+static void send_frame(const struct seat *seat, struct block *frame) {
+    if (!seat || !seat->link)
+        return;
+    if (frame)
+        websocket_send(seat->socket, frame);
+    else
+        websocket_close(seat->socket, SEAT_COMES_BACK);
+}
+
+static void send_to_some(const struct seats *seats, struct hm_text ids, struct block *frame) {
+    struct seat *seat;
+    while (next_of(seats, &ids, &seat))
+        send_frame(seat, frame);
+}
+
+struct telling {
+    uint64_t set;
+    struct hm_text add, drop, spare;
+};
+
+static void send_to_set(struct seats *seats, struct seat_link *link, const struct telling *telling, struct block *frame) {
+    struct seat_set *set = hold_set(link, telling->set);
+    const struct seat_member *member;
+    if (!set || !change(seats, set, telling->add, telling->drop)) {
+        end_link(link); /* the application thinks that it knows who is in it */
+        return;
+    }
+    mark(seats, telling->spare);
+    LIST_FOREACH(member, &set->members, in_set)
+        if (member->seat->spared != seats->round) /* NOLINT: those that were freed are in no list */
+            send_frame(member->seat, frame);
+}
+
+static void take(struct seat *seat, uint64_t count) {
+    seat->untaken -= count < seat->untaken ? (uint32_t)count : seat->untaken;
+    if (!seat->paused || seat->untaken > UNTAKEN_FEW)
+        return;
+    seat->paused = false;
+    websocket_pause(seat->socket, false);
+}
+
+/* About one browser, which may have gone meanwhile. */
+static bool hear_of_one(const struct seats *seats, hm_term message) {
+    struct hm_text data;
+    hm_term kind;
+    uint64_t id, number;
+    if (hm_match(message, "{socket_push, ~u, ~t, ~b}", &id, &kind, &data)) {
+        struct block *frame = frame_of(kind, data);
+        send_frame(find(seats, id), frame);
+        block_release(frame);
+        return true;
+    }
+    bool closes = hm_match(message, "{socket_close, ~u, ~u}", &id, &number);
+    if (!closes && !hm_match(message, "{socket_taken, ~u, ~u}", &id, &number))
+        return false;
+    struct seat *seat = find(seats, id);
+    if (seat && seat->link && closes)
+        websocket_close(seat->socket, number >= 1000 && number < 5000 ? (uint16_t)number : SEAT_COMES_BACK);
+    else if (seat && seat->link)
+        take(seat, number);
+    return true;
+}
+
+bool seat_link_hear(struct channels *all, hm_term message) {
+    struct telling telling;
+    struct hm_text ids, data;
+    hm_term pid, kind;
+    if (hear_of_one(&all->seats, message))
+        return true;
+    if (hm_match(message, "{socket_forget, ~t, ~u}", &pid, &telling.set)) {
+        struct seat_link *link = find_link(all, pid);
+        struct seat_set *set = link ? hold_set(link, telling.set) : NULL;
+        if (set)
+            forget_set(link, set);
+        return true;
+    }
+    bool is_set = hm_match(message, "{socket_tell, ~t, {~u, ~b, ~b, ~b}, ~t, ~b}", &pid, &telling.set, &telling.add, &telling.drop, &telling.spare,
+                           &kind, &data);
+    if (!is_set && !hm_match(message, "{socket_some, ~b, ~t, ~b}", &ids, &kind, &data))
+        return false;
+    struct seat_link *link = is_set ? find_link(all, pid) : NULL;
+    struct block *frame = frame_of(kind, data);
+    all->broadcasts++;
+    if (link)
+        send_to_set(&all->seats, link, &telling, frame);
+    else if (!is_set)
+        send_to_some(&all->seats, ids, frame);
+    block_release(frame);
+    return true;
+}

@@ -1,0 +1,257 @@
+/*
+ * The request with which a WebSocket begins stays in the input until it is answered, and is read again then.
+ *
+ * Who comes back after a broken link finds its former connection still there, of whose end nobody has heard. So a full server asks all for a sign of life
+ * and lets the new ones wait for it, instead of refusing the people to whom its connections belong. It is full, too, when the system gives it no more
+ * descriptors: then they wait in the kernel.
+ */
+#include <event2/buffer.h>
+#include <event2/bufferevent.h>
+#include <event2/event.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/socket.h>
+
+#include "channels/websocket/client.h"
+
+enum {
+    SILENT_MS = 35000, /* phoenix.js has a heartbeat every 30 s */
+    SIGN_MS = 3000,    /* for the answer to a ping */
+    AGAIN_MS = 10000,  /* between two of them */
+    FILES_AT_ONCE = 256,
+};
+
+/* ---- room ---- */
+
+enum room { ROOM, ROOM_SOON, ROOM_NONE };
+
+static void ask_for_signs(struct websocket_server *server) {
+    struct client *client;
+    if (server->probed.ns && mono_ms_between(server->probed, mono_now()) < AGAIN_MS)
+        return;
+    server->probed = mono_now();
+    TAILQ_FOREACH(client, &server->clients[CLIENT_OPEN], link)
+        websocket_ping(&client->socket);
+}
+
+/* One that has gone without a word; NULL: none is known. */
+static struct client *find_gone(const struct websocket_server *server) {
+    struct client *first = client_overdue(server, CLIENT_OPEN, SILENT_MS);
+    if (first || !server->probed.ns || mono_ms_between(server->probed, mono_now()) < SIGN_MS)
+        return first;
+    first = TAILQ_FIRST(&server->clients[CLIENT_OPEN]);
+    return first && first->since.ns < server->probed.ns ? first : NULL;
+}
+
+/* All at once: one by one, each would be told that the others have left, and the kernel would keep gigabytes for them. Whether there were any. */
+static bool dismiss_gone(struct websocket_server *server) {
+    static const struct linger reset = {.l_onoff = 1};
+    struct client *client;
+    bool any = false;
+    char sign;
+    while ((client = find_gone(server))) {
+        int fd = bufferevent_getfd(client->stream);
+        if (recv(fd, &sign, 1, MSG_PEEK | MSG_DONTWAIT) > 0) { /* it is we who are late */
+            client_enter(client, CLIENT_OPEN);
+            continue;
+        }
+        setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+        websocket_finish(&client->socket, WEBSOCKET_SILENT, 1001);
+        any = true;
+    }
+    return any;
+}
+
+static enum room find_room(struct websocket_server *server) {
+    struct client *first;
+    if (server->counts[CLIENT_OPEN] + server->counts[CLIENT_DECIDED] < server->options.max_connections || dismiss_gone(server))
+        return ROOM;
+    ask_for_signs(server);
+    first = TAILQ_FIRST(&server->clients[CLIENT_OPEN]);
+    bool all_live = !first || first->since.ns >= server->probed.ns;
+    return all_live || server->counts[CLIENT_HELD] > server->options.max_connections ? ROOM_NONE : ROOM_SOON;
+}
+
+bool admission_free_files(void *arg) {
+    struct websocket_server *server = arg;
+    struct client *client;
+    size_t freed = 0;
+    for (; freed < FILES_AT_ONCE && (client = TAILQ_FIRST(&server->clients[CLIENT_LEAVING])); freed++)
+        client_drop(client);
+    if (freed || dismiss_gone(server)) /* these leave, and go the next time */
+        return true;
+    ask_for_signs(server);
+    return false;
+}
+
+/* ---- the answer ---- */
+
+static void refuse(struct client *client, struct upgrade *upgrade) {
+    struct websocket_counters *counters = &client->server->family.counters;
+    const struct log *log = client->server->options.log;
+    if (upgrade->status == 403 && upgrade->origin.at) {
+        counters->refused_origin++;
+        log_warn(log, "channels.origin", "from=%s a page of %s may not connect to %s (--channels-origin)", client_address(client),
+                 log_escape(bytes_of(upgrade->origin.at, upgrade->origin.size)).text, log_escape(bytes_of(upgrade->host.at, upgrade->host.size)).text);
+    } else {
+        counters->refused_other++;
+        log_info(log, "channels.refused", "from=%s %d: %s", client_address(client), upgrade->status, upgrade->text);
+    }
+}
+
+static bool answer(struct client *client, const struct upgrade *upgrade) {
+    char text[UPGRADE_ANSWER_BYTES];
+    size_t size = upgrade_answer(upgrade, text);
+    evbuffer_drain(bufferevent_get_input(client->stream), upgrade->size);
+    bufferevent_enable(client->stream, EV_READ);
+    return evbuffer_add(bufferevent_get_output(client->stream), text, size) == 0;
+}
+
+static void turn_away(struct client *client, const struct upgrade *upgrade) {
+    answer(client, upgrade);
+    client_leave(client);
+}
+
+static void let_in(struct client *client, const struct upgrade *upgrade) {
+    struct websocket_server *server = client->server;
+    bool answered = answer(client, upgrade);
+    websocket_init(&client->socket, &server->family, bufferevent_get_output(client->stream));
+    client_enter(client, CLIENT_OPEN);
+    server->family.counters.connections++;
+    server->family.counters.opened++;
+    log_debug(server->options.log, "channels.open", "from=%s", client_address(client));
+    if (!answered)
+        websocket_finish(&client->socket, WEBSOCKET_MEMORY, 0);
+    else if (evbuffer_get_length(bufferevent_get_input(client->stream)) > 0) /* there should be nothing yet */
+        bufferevent_trigger(client->stream, EV_READ, BEV_TRIG_DEFER_CALLBACKS);
+}
+
+/* ---- the decision ---- */
+
+static void settle(struct client *client, struct upgrade *upgrade, int error) {
+    if (!error) {
+        let_in(client, upgrade);
+        return;
+    }
+    upgrade->origin.at = NULL; /* it is not for that */
+    if (error == HM_EINVAL)
+        upgrade_refuse(upgrade, 403, "The application does not let this browser in.");
+    else
+        upgrade_refuse(upgrade, 503, "The server lacks something that it needs for another browser. Try again later.");
+    refuse(client, upgrade);
+    turn_away(client, upgrade);
+}
+
+static void wait_for(struct client *client, enum client_state state) {
+    client_enter(client, state);
+    bufferevent_disable(client->stream, EV_READ);
+}
+
+static uint16_t port_of(const struct client *client) {
+    union http_socket_address address;
+    socklen_t size = sizeof address;
+    return getpeername(bufferevent_getfd(client->stream), &address.any, &size) == 0 ? http_address_port(&address) : 0;
+}
+
+/* Whether it is a proxy that has connected. Of several lines the last is of the last proxy. */
+static bool find_address(struct client *client, struct hm_text headers) {
+    const struct websocket_options *options = &client->server->options;
+    struct hm_text name, value;
+    char list[UPGRADE_HEAD_BYTES];
+    size_t size = 0;
+    client_address(client);
+    while (options->proxy_count && upgrade_next_header(&headers, &name, &value)) {
+        if (name.size != 15 || strncasecmp(name.at, "X-Forwarded-For", 15) != 0 || value.size + 1 > sizeof list - size)
+            continue;
+        if (size)
+            list[size++] = ',';
+        memcpy(list + size, value.at, value.size);
+        size += value.size;
+    }
+    return forwarded_resolve(options->proxies, options->proxy_count, (struct hm_text){list, size}, client->address);
+}
+
+static void ask_owner(struct client *client, struct upgrade *upgrade) {
+    const struct websocket_events *events = &client->server->options.events;
+    struct websocket_request request = {
+        .path = upgrade->path, .query = upgrade->query, .headers = upgrade->headers, .auth_token = upgrade->auth_token};
+    request.port = find_address(client, upgrade->headers) ? 0 : port_of(client);
+    memcpy(request.address, client->address, sizeof request.address);
+    int error = events->on_open(client->server->options.arg, &client->socket, &request, &client->browser);
+    if (error == WEBSOCKET_LATER)
+        wait_for(client, CLIENT_DECIDED);
+    else
+        settle(client, upgrade, error);
+}
+
+static void decide(struct client *client, struct upgrade *upgrade) {
+    struct websocket_server *server = client->server;
+    enum room room = upgrade->status == 101 ? find_room(server) : ROOM;
+    if (upgrade->status != 101) {
+        refuse(client, upgrade);
+        turn_away(client, upgrade);
+    } else if (room == ROOM) {
+        ask_owner(client, upgrade);
+    } else if (room == ROOM_SOON) {
+        if (client->state != CLIENT_HELD)
+            wait_for(client, CLIENT_HELD);
+    } else {
+        server->family.counters.refused_full++;
+        log_warn(server->options.log, "channels.full", "from=%s there are %u browsers: one more is refused (--channels-connections)",
+                 client_address(client), (unsigned)server->counts[CLIENT_OPEN]);
+        upgrade_refuse(upgrade, 503, "There are as many browsers as this server takes. Try again later.");
+        turn_away(client, upgrade);
+    }
+}
+
+/* false: it is not complete; or there is no memory, and the connection is gone. */
+static bool read_request(struct client *client, struct upgrade *upgrade) {
+    struct evbuffer *input = bufferevent_get_input(client->stream);
+    size_t size = evbuffer_get_length(input);
+    size = size < UPGRADE_HEAD_BYTES ? size : UPGRADE_HEAD_BYTES;
+    const uint8_t *head = evbuffer_pullup(input, (ev_ssize_t)size);
+    if (head)
+        return upgrade_read(bytes_of(head, size), &client->server->rules, upgrade);
+    client_drop(client);
+    return false;
+}
+
+void admission_read(struct client *client) {
+    struct upgrade upgrade;
+    if (read_request(client, &upgrade))
+        decide(client, &upgrade);
+}
+
+void admission_go_on(struct websocket_server *server) {
+    struct client *client;
+    for (size_t left = server->counts[CLIENT_HELD]; left && (client = TAILQ_FIRST(&server->clients[CLIENT_HELD])); left--) {
+        admission_read(client);
+        if (TAILQ_FIRST(&server->clients[CLIENT_HELD]) == client)
+            return; /* nor is there room for those behind it */
+    }
+}
+
+void admission_give_up(struct client *client) {
+    struct upgrade upgrade = {0};
+    if (client->state == CLIENT_DECIDED) {
+        client->server->options.events.on_close(client->browser);
+        upgrade_refuse(&upgrade, 503, "The application did not say in time whether it lets this browser in. Try again later.");
+    } else {
+        upgrade_refuse(&upgrade, 408, "No complete request came in time.");
+    }
+    refuse(client, &upgrade);
+    turn_away(client, &upgrade);
+}
+
+void websocket_admit(struct websocket *socket, int error) {
+    struct client *client = (struct client *)socket;
+    struct upgrade upgrade;
+    if (read_request(client, &upgrade))
+        settle(client, &upgrade, error);
+}
+
+void websocket_pause(struct websocket *socket, bool paused) {
+    struct client *client = (struct client *)socket;
+    if (client->state == CLIENT_OPEN)
+        (paused ? bufferevent_disable : bufferevent_enable)(client->stream, EV_READ);
+}

@@ -1,0 +1,438 @@
+/*
+ * A connection asks, is open, has ended, and leaves: at each moment it is in the list of its state, behind those that came to that state before it. So
+ * who is too slow stands at the front of a list, and one timer looks at a few of a hundred thousand.
+ *
+ * Whatever ends a WebSocket, it happens in two steps: it goes to the list of those that have ended, and from there, in a turn of the loop of its own, its
+ * owner is told. So no callback is called from inside websocket_send, and nothing is freed that somebody up the stack still uses.
+ *
+ * What is sent goes out at the end of the turn, with one system call for each browser. A bufferevent would need four: it asks the kernel first whether the
+ * browser can be written to. That one writes what did not fit, and everything over TLS.
+ */
+#include <arpa/inet.h>
+#include <event2/buffer.h>
+#include <event2/bufferevent.h>
+#include <event2/event.h>
+#include <event2/listener.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "channels/websocket/client.h"
+#include "discovery/tls_stream.h"
+#include "dist/tls.h"
+
+enum {
+    SWEEP_MS = 1000,
+    LEAVING_MS = 5000, /* for reading our last word */
+    GUESTS = 128,      /* connections beside max_connections, at least: of those that ask, wait or leave */
+    AT_ONCE = 256, /* browsers that are written to */
+    GATHER_MS = 20, /* for what is sent one behind the other */
+    WRITE_BYTES = 1024 * 1024, /* at once; a bufferevent's 16 KB are a round of the loop each */
+    SLICE_MS = 100, /* of writing, until others have their turn */
+};
+
+/* ---- clients ---- */
+
+static void join(struct client *client, enum client_state state) {
+    client->state = state;
+    client->since = mono_now();
+    TAILQ_INSERT_TAIL(&client->server->clients[state], client, link);
+    client->server->counts[state]++;
+}
+
+static void part(struct client *client) {
+    TAILQ_REMOVE(&client->server->clients[client->state], client, link);
+    client->server->counts[client->state]--;
+}
+
+void client_enter(struct client *client, enum client_state state) {
+    part(client);
+    join(client, state);
+}
+
+static void forget_output(struct client *client) {
+    if (client->unsent)
+        TAILQ_REMOVE(&client->server->unsent, client, in_unsent);
+    client->unsent = false;
+}
+
+void client_drop(struct client *client) {
+    forget_output(client);
+    if (client->state == CLIENT_DECIDED)
+        client->server->options.events.on_close(client->browser);
+    part(client);
+    websocket_fini(&client->socket);
+    bufferevent_free(client->stream);
+    free(client);
+}
+
+/* Closing at once could reset the connection, and what it was told last would be lost: it is the other end that closes first. */
+void client_leave(struct client *client) {
+    client_enter(client, CLIENT_LEAVING);
+    forget_output(client);
+    bufferevent_enable(client->stream, EV_WRITE);
+    websocket_fini(&client->socket);
+    if (evbuffer_get_length(bufferevent_get_output(client->stream)) == 0)
+        shutdown(bufferevent_getfd(client->stream), SHUT_WR);
+}
+
+/* An IPv4 address looks like one, also when it came to a socket of IPv6. */
+const char *client_address(struct client *client) {
+    union http_socket_address address;
+    socklen_t size = sizeof address;
+    if (*client->address)
+        return client->address;
+    if (getpeername(bufferevent_getfd(client->stream), &address.any, &size) != 0)
+        return "?";
+    const struct in6_addr *six = &address.in6.sin6_addr;
+    if (address.any.sa_family == AF_INET)
+        inet_ntop(AF_INET, &address.in.sin_addr, client->address, sizeof client->address);
+    else
+        inet_ntop(IN6_IS_ADDR_V4MAPPED(six) ? AF_INET : AF_INET6, IN6_IS_ADDR_V4MAPPED(six) ? &six->s6_addr[12] : six->s6_addr, client->address,
+                  sizeof client->address);
+    return client->address;
+}
+
+/* ---- output ---- */
+
+static void on_output(struct websocket *socket) {
+    struct client *client = (struct client *)socket;
+    struct websocket_server *server = client->server;
+    if (client->unsent || (bufferevent_get_enabled(client->stream) & EV_WRITE))
+        return;
+    if (TAILQ_EMPTY(&server->unsent)) {
+        server->unsent_since = mono_now();
+        event_active(server->send, EV_TIMEOUT, 0);
+    }
+    client->unsent = true;
+    TAILQ_INSERT_TAIL(&server->unsent, client, in_unsent);
+}
+
+/* Past its bufferevent, which would ask first whether it can be written to. */
+static void prepare_write(const struct client *client, struct write *write) {
+    write->fd = bufferevent_getfd(client->stream);
+    int count = evbuffer_peek(bufferevent_get_output(client->stream), -1, NULL, write->parts, WRITE_PARTS);
+    write->count = count < WRITE_PARTS ? count : WRITE_PARTS;
+}
+
+static void finish_write(const struct client *client, const struct write *write) {
+    struct evbuffer *output = bufferevent_get_output(client->stream);
+    evbuffer_unfreeze(output, 1);
+    if (write->written > 0)
+        evbuffer_drain(output, (size_t)write->written);
+    evbuffer_freeze(output, 1);
+    if (evbuffer_get_length(output) > 0) /* it reads slowly, or has gone */
+        bufferevent_enable(client->stream, EV_WRITE);
+}
+
+static void write_some(struct websocket_server *server) {
+    struct client *clients[AT_ONCE];
+    struct write writes[AT_ONCE];
+    size_t count = 0;
+    while (count < AT_ONCE && (clients[count] = TAILQ_FIRST(&server->unsent))) {
+        forget_output(clients[count]);
+        prepare_write(clients[count], &writes[count]);
+        count++;
+    }
+    writers_write(server->writers, writes, count);
+    for (size_t i = 0; i < count; i++)
+        finish_write(clients[i], &writes[i]);
+}
+
+static void on_send(evutil_socket_t fd, short what, void *arg) {
+    static const struct timeval next_round = {0, 0};
+    struct websocket_server *server = arg;
+    struct mono begun = mono_now();
+    (void)fd;
+    (void)what;
+    if (server->options.has_more && mono_ms_between(server->unsent_since, begun) < GATHER_MS && server->options.has_more(server->options.arg) &&
+        event_add(server->send, &next_round) == 0)
+        return;
+    while (!TAILQ_EMPTY(&server->unsent)) {
+        if (mono_ms_between(begun, mono_now()) >= SLICE_MS && event_add(server->send, &next_round) == 0)
+            return;
+        write_some(server);
+    }
+}
+
+void websocket_hurry(struct websocket *socket) {
+    struct client *client = (struct client *)socket;
+    if (!client->unsent)
+        return;
+    TAILQ_REMOVE(&client->server->unsent, client, in_unsent);
+    TAILQ_INSERT_HEAD(&client->server->unsent, client, in_unsent);
+}
+
+/* ---- the end of a WebSocket ---- */
+
+static const struct {
+    const char *id, *text;
+    enum log_level level;
+    bool leaves; /* there is something that it can still read */
+} ENDS[] = {
+    [WEBSOCKET_CLOSED] = {"channels.close", "closed", LOG_DEBUG, true},
+    [WEBSOCKET_LOST] = {"channels.close", "the connection is gone", LOG_DEBUG, false},
+    [WEBSOCKET_SLOW] = {"channels.slow", "it does not read what it is sent, or not as fast: closed", LOG_WARN, false},
+    [WEBSOCKET_SILENT] = {"channels.silent", "nothing came from it for too long: closed", LOG_INFO, true},
+    [WEBSOCKET_LARGE] = {"channels.large", "it sent a message that is too large: closed", LOG_WARN, true},
+    [WEBSOCKET_PROTOCOL] = {"channels.protocol", "what it sent is against RFC 6455: closed", LOG_WARN, true},
+    [WEBSOCKET_MEMORY] = {"channels.memory", "there is no memory for it: closed", LOG_WARN, false},
+};
+
+static void count_end(struct websocket_counters *counters, enum websocket_end end) {
+    counters->connections--;
+    counters->lost_slow += end == WEBSOCKET_SLOW;
+    counters->lost_silent += end == WEBSOCKET_SILENT;
+    counters->lost_large += end == WEBSOCKET_LARGE;
+    counters->lost_protocol += end == WEBSOCKET_PROTOCOL;
+}
+
+static void bury(struct websocket_server *server) {
+    struct client *client;
+    while ((client = TAILQ_FIRST(&server->clients[CLIENT_ENDED]))) {
+        enum websocket_end end = client->socket.end;
+        if (log_wants(server->options.log, ENDS[end].level, ENDS[end].id))
+            log_write(server->options.log, ENDS[end].level, ENDS[end].id, "from=%s %s", client_address(client), ENDS[end].text);
+        count_end(&server->family.counters, end);
+        server->options.events.on_close(client->browser);
+        if (ENDS[end].leaves)
+            client_leave(client);
+        else
+            client_drop(client);
+    }
+}
+
+static void on_bury(evutil_socket_t fd, short what, void *arg) {
+    (void)fd;
+    (void)what;
+    bury(arg);
+}
+
+static void on_end(struct websocket *socket) {
+    struct client *client = (struct client *)socket;
+    client_enter(client, CLIENT_ENDED);
+    event_active(client->server->bury, EV_TIMEOUT, 0);
+}
+
+static void on_message(struct websocket *socket, bool binary, struct bytes message) {
+    struct client *client = (struct client *)socket;
+    client->server->options.events.on_message(client->browser, binary, message);
+}
+
+/* ---- the events of a connection ---- */
+
+static void on_readable(struct bufferevent *stream, void *arg) {
+    struct client *client = arg;
+    struct evbuffer *input = bufferevent_get_input(stream);
+    if (client->state == CLIENT_ASKING) {
+        admission_read(client); /* which may free it */
+    } else if (client->state == CLIENT_OPEN) {
+        client_enter(client, CLIENT_OPEN);
+        if (client->server->counts[CLIENT_HELD])
+            admission_go_on(client->server); /* it was the last that had to give a sign of life */
+        websocket_read(&client->socket, input);
+    } else {
+        evbuffer_drain(input, evbuffer_get_length(input));
+    }
+}
+
+static void on_written(struct bufferevent *stream, void *arg) {
+    struct client *client = arg;
+    if (client->state == CLIENT_LEAVING)
+        shutdown(bufferevent_getfd(stream), SHUT_WR);
+    else if (client->state == CLIENT_OPEN && !client->server->options.tls)
+        bufferevent_disable(stream, EV_WRITE); /* on_send does it again */
+}
+
+static void on_event(struct bufferevent *stream, short what, void *arg) {
+    struct client *client = arg;
+    bool is_over = what & (BEV_EVENT_EOF | BEV_EVENT_ERROR); /* or TLS is ready */
+    /* Who has said everything may still want to hear the answer. */
+    bool listens = !(what & BEV_EVENT_ERROR) && evbuffer_get_length(bufferevent_get_output(stream)) > 0;
+    if (is_over && client->state == CLIENT_OPEN)
+        websocket_finish(&client->socket, WEBSOCKET_LOST, 0);
+    else if (is_over && (client->state == CLIENT_ASKING || (client->state == CLIENT_LEAVING && !listens)))
+        client_drop(client);
+}
+
+/* ---- time ---- */
+
+static size_t count_all(const struct websocket_server *server) {
+    size_t count = 0;
+    for (size_t state = 0; state < CLIENT_STATES; state++)
+        count += server->counts[state];
+    return count;
+}
+
+struct client *client_overdue(const struct websocket_server *server, enum client_state state, int64_t ms) {
+    struct client *client = TAILQ_FIRST(&server->clients[state]);
+    return client && mono_ms_between(client->since, mono_now()) >= ms ? client : NULL;
+}
+
+static void on_sweep(evutil_socket_t fd, short what, void *arg) {
+    struct websocket_server *server = arg;
+    struct client *client;
+    (void)fd;
+    (void)what;
+    while ((client = client_overdue(server, CLIENT_ASKING, server->options.timeout_ms)) ||
+           (client = client_overdue(server, CLIENT_DECIDED, server->options.timeout_ms)))
+        admission_give_up(client);
+    while ((client = client_overdue(server, CLIENT_OPEN, server->options.timeout_ms)))
+        websocket_finish(&client->socket, WEBSOCKET_SILENT, 1001);
+    while ((client = client_overdue(server, CLIENT_LEAVING, LEAVING_MS)))
+        client_drop(client);
+    admission_go_on(server);
+    if (count_all(server) == 0)
+        event_del(server->sweep);
+}
+
+static void start_sweeping(struct websocket_server *server) {
+    struct timeval period = timeval_of_ms(server->options.timeout_ms < SWEEP_MS ? server->options.timeout_ms : SWEEP_MS);
+    if (!event_pending(server->sweep, EV_TIMEOUT, NULL))
+        event_add(server->sweep, &period);
+}
+
+/* ---- listening ---- */
+
+/* All may come back at once, while their former connections are still there. */
+static uint32_t most_guests(const struct websocket_server *server) {
+    return server->options.max_connections > GUESTS ? server->options.max_connections : GUESTS;
+}
+
+/* Who leaves has been told everything, and of those that ask the first has had most of its time. */
+static void make_room(struct websocket_server *server) {
+    struct client *client = TAILQ_FIRST(&server->clients[CLIENT_LEAVING]);
+    client = client ? client : TAILQ_FIRST(&server->clients[CLIENT_ASKING]);
+    if (client)
+        client_drop(client);
+}
+
+static struct bufferevent *new_stream(const struct websocket_server *server, evutil_socket_t fd) {
+    struct ssl_st *ssl = server->options.tls ? tls_accept(server->options.tls) : NULL;
+    struct bufferevent *stream = NULL;
+    if (!server->options.tls)
+        stream = bufferevent_socket_new(server->options.base, -1, BEV_OPT_CLOSE_ON_FREE);
+    else if (ssl)
+        stream = tls_stream_accept(server->options.base, ssl);
+    if (stream && bufferevent_setfd(stream, fd) != 0) {
+        bufferevent_free(stream);
+        stream = NULL;
+    }
+    return stream;
+}
+
+static void on_accepted(struct evconnlistener *listener, evutil_socket_t fd, struct sockaddr *address, int size, void *arg) {
+    struct websocket_server *server = arg;
+    struct client *client = calloc(1, sizeof *client);
+    int on = 1;
+    (void)listener, (void)address, (void)size;
+    if (client)
+        client->stream = new_stream(server, fd);
+    if (!client || !client->stream) {
+        log_warn(server->options.log, "channels.memory", "there is no memory for one more connection: closed");
+        free(client);
+        close(fd);
+        return;
+    }
+    if (count_all(server) >= server->options.max_connections + (size_t)most_guests(server))
+        make_room(server);
+    setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    client->server = server;
+    join(client, CLIENT_ASKING);
+    start_sweeping(server);
+    bufferevent_set_max_single_write(client->stream, WRITE_BYTES);
+    bufferevent_setcb(client->stream, on_readable, on_written, on_event, client);
+    bufferevent_enable(client->stream, EV_READ | EV_WRITE);
+}
+
+static bool take_listener(void *arg, struct evconnlistener *listener) {
+    evconnlistener_set_cb(listener, on_accepted, arg);
+    return true;
+}
+
+static int open_listeners(struct websocket_server *server, char *why, size_t capacity) {
+    const struct listeners_options options = {
+        .base = server->options.base,
+        .address = server->options.address,
+        .take = take_listener,
+        .free_files = admission_free_files,
+        .arg = server,
+        .log = server->options.log,
+        .paused = "channels.paused",
+    };
+    char text[HTTP_ADDRESS_TEXT];
+    int error = listeners_init(&server->listeners, &options, why, capacity);
+    for (size_t i = 0; !error && i < server->listeners.address.count; i++)
+        log_info(server->options.log, "channels.listen", "%s://%s/socket for phoenix.js", server->options.tls ? "wss" : "ws",
+                 http_address_text(&server->listeners.address.at[i], text));
+    return error;
+}
+
+/* ---- life ---- */
+
+int websocket_server_open(const struct websocket_options *options, struct websocket_server **opened, char *why, size_t capacity) {
+    if (!websocket_load(why, capacity) || (options->tls && !tls_stream_load(why, capacity)))
+        return HM_ESYSTEM;
+    struct websocket_server *server = calloc(1, sizeof *server);
+    snprintf(why, capacity, "%s", hm_strerror(HM_ENOMEM));
+    if (!server)
+        return HM_ENOMEM;
+    server->options = *options;
+    server->rules = (struct upgrade_rules){options->origins, options->origin_count};
+    server->family = (struct websocket_family){
+        .max_message = options->max_message, .max_output = options->max_output, .on_message = on_message, .on_output = on_output, .on_end = on_end};
+    for (size_t state = 0; state < CLIENT_STATES; state++)
+        TAILQ_INIT(&server->clients[state]);
+    server->sweep = event_new(options->base, -1, EV_PERSIST, on_sweep, server);
+    server->bury = event_new(options->base, -1, 0, on_bury, server);
+    server->send = event_new(options->base, -1, 0, on_send, server);
+    TAILQ_INIT(&server->unsent);
+    server->writers = writers_new();
+    int error = server->sweep && server->bury && server->send ? open_listeners(server, why, capacity) : HM_ENOMEM;
+    if (error)
+        websocket_server_close(server);
+    else
+        *opened = server;
+    return error;
+}
+
+void websocket_server_close(struct websocket_server *server) {
+    struct client *client;
+    if (!server)
+        return;
+    for (size_t i = 0; i < server->listeners.address.count; i++)
+        if (server->listeners.at[i])
+            evconnlistener_free(server->listeners.at[i]);
+    listeners_fini(&server->listeners);
+    while ((client = TAILQ_FIRST(&server->clients[CLIENT_OPEN])))
+        websocket_finish(&client->socket, WEBSOCKET_CLOSED, 1001);
+    if (server->bury)
+        bury(server);
+    for (size_t state = 0; state < CLIENT_STATES; state++)
+        while ((client = TAILQ_FIRST(&server->clients[state]))) {
+            struct write last;
+            prepare_write(client, &last);
+            if (!server->options.tls) /* over TLS there is no way past it; phoenix.js comes back all the same */
+                writers_write(NULL, &last, 1);
+            client_drop(client);
+        }
+    websocket_family_fini(&server->family);
+    writers_free(server->writers);
+    if (server->sweep)
+        event_free(server->sweep);
+    if (server->bury)
+        event_free(server->bury);
+    if (server->send)
+        event_free(server->send);
+    free(server);
+}
+
+const struct http_address *websocket_server_address(const struct websocket_server *server) {
+    return &server->listeners.address;
+}
+
+void websocket_server_counters(const struct websocket_server *server, struct websocket_counters *counters) {
+    *counters = server->family.counters;
+}

@@ -1,0 +1,112 @@
+/*
+ * channels/websocket/server: WebSockets (RFC 6455) of browsers: listens, answers the requests that ask for one, and owns the connections.
+ *
+ * Knows neither terms nor processes. What a request is answered is decided in channels/websocket/upgrade, from its text; frames are wslay's
+ * (channels/websocket/websocket). phoenix.js asks for PATH/websocket; what PATH is does not matter.
+ *
+ * Against those who are slow, silent or many: a request has to be complete within timeout_ms, a WebSocket that says nothing for that long is closed
+ * (phoenix.js sends a heartbeat each 30 s), as is one for which more than max_output waits. When there are max_connections, those that have
+ * gone without a word give way: who was silent for longer than phoenix.js is, or gives no sign of life (a ping) within 3 s. If none has, a new one is
+ * answered 503.
+ *
+ * All callbacks come from the event loop, never from inside a function of this header, but for those of websocket_server_close. They must not close the
+ * server. One thread.
+ */
+#ifndef HM_CHANNELS_WEBSOCKET_SERVER_H
+#define HM_CHANNELS_WEBSOCKET_SERVER_H
+
+#include <netinet/in.h>
+
+#include <hermod/term.h>
+
+#include "base/bytes.h"
+#include "base/log.h"
+#include "http/address.h"
+
+struct event_base;
+struct tls;
+struct websocket; /* one connection, after its upgrade */
+struct websocket_server;
+
+/* Borrowed until on_open returns. */
+struct websocket_request {
+    struct hm_text path;            /* "/socket/websocket" */
+    struct hm_text query;           /* "vsn=2.0.0&token=a%20b", as it came; "" */
+    struct hm_text headers;         /* as they came: upgrade_next_header */
+    struct hm_text auth_token;      /* phoenix.js's authToken, decoded; at NULL: none */
+    uint16_t port;                  /* from which it has connected; 0: that is a proxy's */
+    char address[INET6_ADDRSTRLEN]; /* of the browser, or of a proxy before us that is not in websocket_options.proxies */
+};
+
+enum { WEBSOCKET_LATER = 1 };
+
+struct websocket_events {
+    /* *browser is what the other two get. HM_OK; HM_EINVAL: it is not let in (403); WEBSOCKET_LATER: websocket_admit will say it; else 503. on_close is not
+     * called for one that is refused at once. Until it is let in nothing can be sent to it. */
+    int (*on_open)(void *arg, struct websocket *socket, const struct websocket_request *request, void **browser);
+    /* A whole message; borrowed. */
+    void (*on_message)(void *browser, bool binary, struct bytes message);
+    /* Once, for whatever reason; also when there was no decision in time. The websocket is gone when this returns. */
+    void (*on_close)(void *browser);
+};
+
+struct websocket_options {
+    struct event_base *base;
+    const struct http_address *address;
+    struct tls *tls; /* wss with this certificate; borrowed until close. NULL: ws */
+    /* Pages that may connect, beside those of the host under which this server was reached: "https://example.com"; with *.example.com for the name all that
+     * are under it; "*" is everybody. Borrowed until close. Who sends no Origin is no browser, and let in. */
+    const char *const *origins;
+    size_t origin_count;
+    /* Those whose X-Forwarded-For is believed: addresses and networks, 10.0.0.0/8. Borrowed until close. */
+    const char *const *proxies;
+    size_t proxy_count;
+    uint32_t max_connections;
+    uint32_t max_message; /* bytes of one from a browser: over it the connection ends with 1009 */
+    size_t max_output;    /* bytes that may wait for a browser */
+    uint32_t timeout_ms;
+    const struct log *log; /* borrowed until close */
+    struct websocket_events events;
+    void *arg;
+    /* Whether more is about to be sent: what there is waits a moment for it, and goes with the same system calls. NULL: never. */
+    bool (*has_more)(void *arg);
+};
+
+/* HM_ESYSTEM with why (the port is taken, no such address here, a library is missing), HM_ENOMEM. */
+int websocket_server_open(const struct websocket_options *options, struct websocket_server **server, char *why, size_t capacity);
+/* NULL is allowed. Every browser is told to come back (1001) as far as its socket takes it, and on_close called. Over TLS its connection just ends, after
+ * which phoenix.js comes back, too. */
+void websocket_server_close(struct websocket_server *server);
+/* Where it listens. Borrowed. */
+const struct http_address *websocket_server_address(const struct websocket_server *server);
+
+/* ---- one connection ---- */
+
+/* The answer to WEBSOCKET_LATER: as that of on_open. When it is refused, on_close is not called. */
+void websocket_admit(struct websocket *socket, int error);
+/* Nothing is read from it until that is taken back. */
+void websocket_pause(struct websocket *socket, bool paused);
+
+/* A message as the bytes that go to any number of browsers. NULL without memory. */
+struct block *websocket_frame(bool binary, struct bytes message);
+/* Holds the frame until it was written. What does not fit into max_output is not sent, and the connection ends. Nothing happens after websocket_close. */
+void websocket_send(struct websocket *socket, struct block *frame);
+/* What it was sent goes before what waits for others. */
+void websocket_hurry(struct websocket *socket);
+/* Ends it in order: what was sent before is written first, if the browser reads it within 5 s. code: RFC 6455, section 7.4.1; phoenix.js does not come
+ * back after 1000. */
+void websocket_close(struct websocket *socket, uint16_t code);
+
+/* ---- numbers ---- */
+
+struct websocket_counters {
+    uint32_t connections;     /* upgraded, and up */
+    uint64_t opened;
+    uint64_t messages_in, messages_out;
+    uint64_t bytes_in, bytes_out; /* of frames, the small ones that keep order included; without TLS */
+    uint64_t refused_origin, refused_full, refused_other; /* requests */
+    uint64_t lost_slow, lost_silent, lost_large, lost_protocol; /* connections that ended for that reason */
+};
+void websocket_server_counters(const struct websocket_server *server, struct websocket_counters *counters);
+
+#endif

@@ -1,0 +1,62 @@
+/*
+ * channels/websocket/websocket: one WebSocket after its upgrade (RFC 6455): whole messages come out of an input buffer, frames go into an output buffer.
+ *
+ * No sockets and no loop: whose buffers they are, and when a connection really ends, is up to the server. Checking what browsers send is wslay's, which is
+ * loaded when it is first needed. A context of it takes 9 KB, so a connection has one only while a message of it is incomplete.
+ *
+ * websocket_frame, websocket_send and websocket_close are declared in channels/websocket/server.h. One thread.
+ */
+#ifndef HM_CHANNELS_WEBSOCKET_WEBSOCKET_H
+#define HM_CHANNELS_WEBSOCKET_WEBSOCKET_H
+
+#include "channels/websocket/server.h"
+
+struct evbuffer;
+struct websocket_reader;
+
+enum websocket_end {
+    WEBSOCKET_OPEN, /* it has not ended */
+    WEBSOCKET_CLOSED, /* by either side, in order */
+    WEBSOCKET_LOST, /* the connection broke */
+    WEBSOCKET_SLOW, /* the browser does not read what it is sent */
+    WEBSOCKET_SILENT,
+    WEBSOCKET_LARGE, /* a message over max_message */
+    WEBSOCKET_PROTOCOL, /* that was no WebSocket */
+    WEBSOCKET_MEMORY, /* we have none */
+};
+
+/* What all of a server have in common. */
+struct websocket_family {
+    uint32_t max_message;
+    size_t max_output;
+    void (*on_message)(struct websocket *socket, bool binary, struct bytes message);
+    /* There is something in its output. */
+    void (*on_output)(struct websocket *socket);
+    /* Once: nothing more is read or sent. Also from inside websocket_send and websocket_close: the websocket is to be finished later. */
+    void (*on_end)(struct websocket *socket);
+    struct websocket_counters counters; /* messages and bytes are counted here, the rest by the server */
+    struct websocket_reader *spare;
+};
+
+struct websocket {
+    struct websocket_family *family;
+    struct evbuffer *output;
+    struct websocket_reader *reader; /* while a message is incomplete */
+    enum websocket_end end;
+};
+
+/* false with why: the library is not there. */
+bool websocket_load(char *why, size_t capacity);
+void websocket_family_fini(struct websocket_family *family);
+
+/* Borrows both. */
+void websocket_init(struct websocket *socket, struct websocket_family *family, struct evbuffer *output);
+void websocket_fini(struct websocket *socket); /* zeroed is allowed; not from inside its callbacks */
+/* Takes all of the input, unless it ends meanwhile. Not after that. */
+void websocket_read(struct websocket *socket, struct evbuffer *input);
+/* Asks for a sign of life, which websocket_read will take. */
+void websocket_ping(struct websocket *socket);
+/* The same as websocket_close, for another reason. code: 0: the browser is told nothing. */
+void websocket_finish(struct websocket *socket, enum websocket_end end, uint16_t code);
+
+#endif
