@@ -9,7 +9,7 @@
 #include "base/turn.h"
 #include "node/node.h"
 
-enum { FRAME_BYTES = 10 }; /* what a frame has beside its message, at most */
+enum { TEXT_BYTES = 64 * 1024 * 1024 }; /* the largest message that is encoded here, unless max_output is larger */
 
 /* ---- servers that are asked ---- */
 
@@ -200,8 +200,7 @@ static void collect(void *arg, size_t which, hm_metrics_out *out) {
 static bool prepare(struct channels *all, hm_node *node, const struct channels_options *options) {
     all->node = node;
     all->options = *options;
-    /* A larger one would end the connection of everybody who is sent it. */
-    writer_init(&all->text, options->sockets.max_output > FRAME_BYTES ? options->sockets.max_output - FRAME_BYTES : 0);
+    writer_init(&all->text, options->sockets.max_output > TEXT_BYTES ? options->sockets.max_output : TEXT_BYTES);
     all->heard = hm_build_new();
     all->made = hm_build_new();
     TAILQ_INIT(&all->order.channels);

@@ -18,6 +18,7 @@
 
 #include "base/clock.h"
 #include "channels/channels.h"
+#include "channels/phoenix/early.h"
 #include "channels/phoenix/message.h"
 #include "channels/proxy/seat.h"
 
@@ -116,6 +117,8 @@ bool browser_say(struct channels *all, struct websocket *socket, const struct ch
 /* The list of a browser's channels. */
 void browser_remember(struct browser *browser, struct channel *channel);
 void browser_forget(struct browser *browser, struct channel *channel);
+/* Handles the events that waited for this channel's join, in order. Call it when the channel has joined, or after browser_forget. */
+void browser_hear_early(struct browser *browser, struct channel *channel);
 /* Replies with an error, #{reason => Reason}. */
 void browser_refuse(struct channels *all, struct websocket *socket, const struct channel_message *message, const char *reason);
 
@@ -135,6 +138,7 @@ struct channel {
     hm_process *self;
     hm_term about; /* what the server is told of it; a copy */
     LIST_HEAD(, question) questions; /* without an answer yet */
+    struct early_events early;       /* they wait for the answer to the join */
     unsigned open;
     unsigned ends; /* of the asked, when that was asked to let it in */
     bool joined;

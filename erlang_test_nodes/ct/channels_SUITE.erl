@@ -13,6 +13,8 @@ all() ->
     [who_is_let_in_joins, a_server_may_greet, a_server_may_refuse, other_topics_do_not_match, the_first_pattern_counts, a_topic_without_a_star_is_one_topic,
      a_topic_without_a_server_is_only_heard, a_server_is_named_as_in_a_call, nobody_joins_where_nobody_is, who_leaves_is_told_that_it_is_closed,
      who_joins_again_closes_the_first, what_was_meant_for_the_first_is_ignored, a_heartbeat_is_answered,
+     events_behind_a_join_wait_for_it, events_behind_a_refused_join_are_refused, a_leave_waits_behind_early_events, long_requests_are_served,
+     only_paths_of_phoenix_js_have_topics,
      %% what is asked
      each_answer_has_its_reply, events_arrive_in_order, json_is_the_documented_terms, terms_are_json, binaries_pass_both_ways, the_socket_says_who_it_is,
      a_token_is_no_parameter,
@@ -136,6 +138,46 @@ a_server_may_refuse(C) ->
     {ok, _} = browser:join(B, T, #{name => ann}),
     publish(C, T, <<"n">>, #{}),
     ?HEARS(B, {T, <<"n">>, _}).
+
+%% A browser that has sent a join and these events, all of which the node has read. The server has not answered the join.
+behind_a_join(C, Events) ->
+    T = room(C, fun({join, _, _, _}) -> later; ({handle_in, _, Payload, _}) -> {reply, {ok, Payload}} end),
+    B = browser(C),
+    [browser:cast(B, T, Event, Payload) || {Event, Payload} <- [{<<"phx_join">>, #{}} | Events]],
+    {ok, _} = browser:heartbeat(B),
+    ?ON(given:peer(C), target:wait(fun() -> rooms:asked(rooms, T) =/= [] end)),
+    ?assertMatch([{join, _, _, _}], ?ON(given:peer(C), rooms:asked(rooms, T))),
+    {B, T}.
+
+next_reply(B) ->
+    {stray, [_, Ref, _, <<"phx_reply">>, #{<<"status">> := Status, <<"response">> := Response}]} = browser:next(B),
+    {Ref, Status, Response}.
+
+events_behind_a_join_wait_for_it(C) ->
+    {B, T} = behind_a_join(C, [{<<"a">>, #{n => 1}}, {<<"b">>, {binary, <<2>>}}]),
+    ?ON(given:peer(C), rooms:answer(rooms, T, ok)),
+    ?assertEqual([{<<"1">>, <<"ok">>, #{}}, {<<"2">>, <<"ok">>, #{<<"n">> => 1}}, {<<"3">>, <<"ok">>, {binary, <<2>>}}], [next_reply(B) || _ <- [1, 2, 3]]).
+
+events_behind_a_refused_join_are_refused(C) ->
+    {B, T} = behind_a_join(C, [{<<"a">>, #{}}]),
+    ?ON(given:peer(C), rooms:answer(rooms, T, {error, #{}})),
+    ?assertEqual([{<<"1">>, <<"error">>, #{}}, {<<"2">>, <<"error">>, #{<<"reason">> => <<"unmatched topic">>}}], [next_reply(B) || _ <- [1, 2]]),
+    ?assertMatch([{join, _, _, _}], ?ON(given:peer(C), rooms:asked(rooms, T))).
+
+a_leave_waits_behind_early_events(C) ->
+    {_, T} = behind_a_join(C, [{<<"before">>, #{}}, {<<"phx_leave">>, #{}}, {<<"after">>, #{}}]),
+    ?ON(given:peer(C), rooms:answer(rooms, T, ok)),
+    ?assertEqual({shutdown, left}, fate(C, channel(C, T))),
+    ?assertMatch([{join, _, _, _}, {handle_in, <<"before">>, _, _}], ?ON(given:peer(C), rooms:asked(rooms, T))).
+
+long_requests_are_served(C) ->
+    Long = binary:copy(<<"x">>, 9900),
+    {ok, _} = browser:join(browser(port(C), #{cookie => ["a=", Long], params => #{<<"a">> => Long}, auth_token => binary:part(Long, 0, 7400)}), room()),
+    {error, {431, _}} = browser:connect(port(C), #{cookie => [Long, Long, Long, Long]}).
+
+only_paths_of_phoenix_js_have_topics(C) ->
+    {ok, _} = browser:join(browser(port(C), #{transport => "/websocket/"}), room()),
+    {error, {404, _}} = browser:connect(port(C), #{transport => "/ws"}).
 
 other_topics_do_not_match(C) ->
     B = browser(C),
@@ -819,7 +861,7 @@ frames_that_no_browser_sends(C) ->
          {rest_of_nothing, 1002, browser:mask({1, 0, 0, <<"[]">>})},
          {message_in_a_message, 1002, [browser:mask({0, 0, 1, <<"[">>}), browser:mask({1, 0, 1, <<"]">>})]},
          {no_text, 1007, browser:mask({1, 0, 1, <<"[\"", 255, "\"]">>})},
-         {half_a_code, 1005, browser:mask({1, 0, 8, <<3>>})},
+         {half_a_code, 1002, browser:mask({1, 0, 8, <<3>>})},
          {no_code, 1002, browser:mask({1, 0, 8, <<999:16>>})}]].
 
 %% Whoever sends them may be closed; nobody else notices.
@@ -862,7 +904,8 @@ requests_for_something_else(C) ->
                       ["POST /socket/websocket?vsn=2.0.0", Upgrade, Key, Version, "Content-Length: 0\r\n\r\n"],
                       [Get, Upgrade, Key, Version, "X: ", Long, "\r\n\r\n"], [Get, "&a=", Long, Upgrade, Key, Version, "\r\n"]]].
 
-other_versions_are_refused(C) -> [{error, {403, _}} = browser:connect(port(C), #{vsn => Version}) || Version <- ["1.0.0", "3.0.0", "two", ""]].
+other_versions_are_refused(C) ->
+    [{error, {403, <<"This is no client of Phoenix 1.4", _/binary>>}} = browser:connect(port(C), #{vsn => Version}) || Version <- ["1.0.0", "3.0.0", "two", ""]].
 
 with_a_certificate(C) ->
     Dir = filename:join(target:log_dir(), target:unique("wss")),

@@ -5,6 +5,7 @@
 -compile([export_all, nowarn_export_all]).
 
 -define(SOCKET, 'Elixir.Conformance.Socket').
+-define(FRAMES, 'Elixir.Conformance.Frames').
 -define(ENDPOINT, 'Elixir.Conformance.Endpoint').
 
 all() ->
@@ -13,7 +14,8 @@ all() ->
      what_one_is_sent_keeps_its_order, the_application_may_disconnect, the_socket_hears_of_the_end, who_left_with_a_broadcast_is_forgotten,
      a_yes_that_is_too_late_is_a_no, a_flood_has_to_wait, who_comes_back_finds_the_application_again,
      an_application_that_is_away_is_said_so, other_paths_are_other_sockets, several_nodes_share_them, wrong_options_are_named,
-     the_options_of_the_mount_count].
+     the_options_of_the_mount_count, a_socket_is_served_where_it_is_mounted, each_path_finds_its_socket, a_socket_that_is_away_is_not_unmounted,
+     a_message_over_the_output_limit_arrives, a_transport_returns_what_websock_allows].
 
 init_per_suite(C) ->
     case target:kind() of
@@ -40,9 +42,10 @@ serve(P) ->
             {ok, _} = application:ensure_all_started(elixir),
             {ok, _} = ?ENDPOINT:start_link(),
             {ok, _} = hermod_socket:start_link([{socket, ?SOCKET}, {endpoint, ?ENDPOINT}]),
+            {ok, _} = hermod_socket:start_link([{socket, ?FRAMES}, {endpoint, ?ENDPOINT}]),
             receive stop -> exit(shutdown) end
         end),
-        target:wait(fun() -> whereis(?SOCKET) =/= undefined end)
+        target:wait(fun() -> whereis(?FRAMES) =/= undefined end)
     end).
 
 listens(T) ->
@@ -87,6 +90,60 @@ the_options_of_the_mount_count(C) ->
     ?assertEqual({ok, #{<<"team">> => <<"red">>, <<"auth_token">> => <<"t0k?en>>">>, <<"protocols">> => <<"phoenix">>, <<"session">> => <<"unchecked">>}},
                  browser:push(B, T, <<"team">>, #{})),
     {error, {403, _}} = browser:connect(Url, #{origin => "http://other.test"}),
+    target:stop(Node).
+
+at(Port, Path) -> browser:connect("ws://127.0.0.1:" ++ integer_to_list(Port), #{transport => Path}).
+server(C, Name) -> lists:flatten(io_lib:format("{~p, '~s'}", [Name, maps:get(node, ?config(peer1, C))])).
+
+a_socket_is_served_where_it_is_mounted(C) ->
+    T = topic(),
+    [begin
+        {ok, B} = at(?config(port, C), Path),
+        {ok, _} = browser:join(B, T),
+        ?assertMatch({ok, #{<<"team">> := Team}}, browser:push(B, T, <<"team">>, #{}))
+     end || {Path, Team} <- [{"/orgs/org-red/ws", <<"red">>}, {"/bare", nil}, {"/bare/", nil}, {"/files/a/b", [<<"a">>, <<"b">>]}]],
+    {ok, _} = at(?config(port, C), "/socket/websocket/"),
+    [?assertMatch({Path, {error, {404, _}}}, {Path, at(?config(port, C), Path)})
+     || Path <- ["/polling/websocket", "/other/websocket", "/frames/websocket", "/orgs/red/ws", "/bare/websocket", "/socket", "/"]].
+
+%% Servers are asked in turn, so each path is tried with each of them first.
+each_path_finds_its_socket(C) ->
+    T = target:start(#{subject => false, connect => [maps:get(node, given:peer(C))],
+                       args => ["--channels", "0", "--channels-socket", server(C, ?FRAMES), "--channels-socket", "/orgs=" ++ server(C, ?SOCKET)]}),
+    Port = listens(T),
+    [{ok, _} = at(Port, Path) || Path <- ["/frames/websocket", "/orgs/org-red/ws"], _ <- [1, 2]],
+    [{error, {404, _}} = at(Port, Path) || Path <- ["/socket/websocket", "/orgs/websocket"], _ <- [1, 2]],
+    target:stop(T).
+
+a_socket_that_is_away_is_not_unmounted(C) ->
+    T = node_for(given:peer(C), ["--channels-socket", server(C, nobody)]),
+    Port = listens(T),
+    [{error, {503, _}} = at(Port, "/frames/websocket") || _ <- [1, 2]],
+    target:stop(T).
+
+a_message_over_the_output_limit_arrives(C) ->
+    Node = node_for(given:peer(C), ["--channels-output", "4K"]),
+    T = topic(),
+    B = joined([{port, listens(Node)} | C], <<"ann">>, T),
+    Text = binary:copy(<<"x">>, 200000),
+    [{ok, #{<<"got">> := Text}} = browser:push(B, T, <<"echo">>, Text) || _ <- [1, 2]],
+    target:stop(Node).
+
+a_transport_returns_what_websock_allows(C) ->
+    Node = node_for(given:peer(C), ["--channels-socket", server(C, ?FRAMES)]),
+    Url = "ws://127.0.0.1:" ++ integer_to_list(listens(Node)) ++ "/frames",
+    Hears = fun(Who, Frames) ->
+        ?assertEqual(Frames, [case browser:next(Who) of {stray, [_, _, _, Event, _]} -> Event; Other -> Other end || _ <- Frames])
+    end,
+    {ok, B} = browser:connect(Url),
+    Hears(B, [<<"welcome">>]),
+    [begin browser:frame(B, Opcode, Data), Hears(B, Expected) end
+     || {Opcode, Data, Expected} <- [{1, <<"list">>, [<<"one">>, {pong, <<>>}, <<"two">>]},
+                                     {1, <<"ping">>, [<<"pong there">>]},
+                                     {9, <<"hi">>, [{pong, <<"hi">>}, <<"ping hi">>]},
+                                     {1, <<"stop">>, [<<"bye">>, {closed, 4000}]}]],
+    {ok, Stopped} = browser:connect(Url, #{params => #{<<"stop">> => <<"1">>}}),
+    Hears(Stopped, [<<"full">>, {closed, 4001}]),
     target:stop(Node).
 
 any_payload_is_taken(C) ->

@@ -42,7 +42,7 @@ defmodule Phoenix.Socket.Transport do
   def load_config(given, Phoenix.Transports.WebSocket) do
     token = if given[:auth_token], do: [:auth_token], else: []
     serializer = [{Phoenix.Socket.V2.JSONSerializer, "~> 2.0.0"}]
-    Keyword.merge(given, serializer: serializer, connect_info: token ++ given[:connect_info])
+    Keyword.merge(given, serializer: serializer, connect_info: token ++ (given[:connect_info] || []))
   end
 
   @spec check_origin(map(), module(), module(), keyword(), (map() -> map())) :: map()

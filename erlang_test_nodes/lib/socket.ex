@@ -9,7 +9,12 @@ defmodule Conformance.Endpoint do
 
     [
       {"/socket", Conformance.Socket, websocket: [connect_info: [:peer_data, :session]]},
-      {"/team/:team/:_any", Conformance.Socket, auth_token: true, websocket: team}
+      {"/team/:team/:_any", Conformance.Socket, auth_token: true, websocket: team},
+      {"/orgs", Conformance.Socket, websocket: [path: "/org-:team/ws"]},
+      {"/bare", Conformance.Socket, websocket: [path: ""]},
+      {"/files", Conformance.Socket, websocket: [path: "/*team"]},
+      {"/polling", Conformance.Socket, websocket: false, longpoll: true},
+      {"/frames", Conformance.Frames, []}
     ]
   end
 
@@ -41,6 +46,32 @@ defmodule Conformance.Endpoint do
         encoded
     end)
   end
+end
+
+defmodule Conformance.Frames do
+  @moduledoc """
+  A `Phoenix.Socket.Transport` of an application's own, which returns all that WebSock allows.
+  """
+
+  @spec connect(map()) :: {:ok, map()}
+  def connect(%{params: params}), do: {:ok, params}
+
+  @spec init(map()) :: tuple()
+  def init(%{"stop" => _} = state), do: {:stop, :normal, 4001, frame("full"), state}
+  def init(state), do: {:push, frame("welcome"), state}
+
+  @spec handle_in({binary(), keyword()}, map()) :: tuple()
+  def handle_in({"list", _}, state), do: {:reply, :ok, [frame("one"), {:pong, nil}, frame("two")], state}
+  def handle_in({"ping", _}, state), do: {:push, {:ping, ["th", "ere"]}, state}
+  def handle_in({"stop", _}, state), do: {:stop, :normal, {4000, "done"}, [frame("bye")], state}
+
+  @spec handle_control({binary(), keyword()}, map()) :: tuple()
+  def handle_control({data, opcode: opcode}, state), do: {:push, frame("#{opcode} #{data}"), state}
+
+  @spec terminate(term(), map()) :: :ok
+  def terminate(_reason, _state), do: :ok
+
+  defp frame(event), do: {:text, ~s([null,null,"t","#{event}",{}])}
 end
 
 defmodule Conformance.Socket do

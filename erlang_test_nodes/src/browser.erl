@@ -3,7 +3,8 @@
 %%
 %%   connect(Where, Options) -> {ok, Browser} | {error, {Status, Body}} | {error, Reason}
 %%                                         Where: a port of this machine, or what is given to `new Socket', "ws://host:port/socket", wss with cacertfile.
-%%                                         Options: params (#{Name => Text}), auth_token, vsn; origin, of the page; buffer, bytes that it reads ahead
+%%                                         Options: params (#{Name => Text}), auth_token, vsn; origin, of the page; buffer, bytes that it reads ahead;
+%%                                         transport, instead of "/websocket"; cookie
 %%   join(Browser, Topic, Payload) -> {ok, Response} | {error, Response}
 %%                                         again: a second channel, as after a join that took too long
 %%   push(Browser, Topic, Event, Payload)  the same
@@ -107,8 +108,9 @@ dial(#{scheme := Scheme, host := Host, port := Port}, Options) ->
 
 request(#{host := Host, port := Port, path := Path}, Key, Options) ->
     Params = [[uri_string:quote(Name), $=, uri_string:quote(Text), $&] || {Name, Text} <- maps:to_list(maps:get(params, Options, #{}))],
-    ["GET ", Path, "/websocket?", Params, "vsn=", maps:get(vsn, Options, "2.0.0"), " HTTP/1.1\r\nHost: ", Host, $:, integer_to_list(Port),
+    ["GET ", Path, maps:get(transport, Options, "/websocket"), "?", Params, "vsn=", maps:get(vsn, Options, "2.0.0"), " HTTP/1.1\r\nHost: ", Host, $:, integer_to_list(Port),
      "\r\nConnection: keep-alive, Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ", Key, "\r\n",
+     [["Cookie: ", Cookie, "\r\n"] || {cookie, Cookie} <- maps:to_list(Options)],
      [["Origin: ", Page, "\r\n"] || {origin, Page} <- maps:to_list(Options)],
      [["Sec-WebSocket-Protocol: phoenix, base64url.bearer.phx.", base64url(Token), "\r\n"] || {auth_token, Token} <- maps:to_list(Options)], "\r\n"].
 

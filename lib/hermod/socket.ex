@@ -2,8 +2,8 @@ defmodule Hermod.Socket do
   @moduledoc """
   Browsers on Hermod nodes, with the `Phoenix.Socket` and the channels of your application.
 
-  Hermod holds the WebSockets of phoenix.js for a tenth of the memory that they take on a Phoenix node. One
-  more child, behind the endpoint, and they run your socket's `connect/3` and `id/1` and your channels, as they are:
+  Hermod holds the WebSockets of phoenix.js for about a third of the memory that they take on a Phoenix node.
+  One more child, behind the endpoint, and they run your socket's `connect/3` and `id/1` and your channels, as they are:
 
       children = [
         MyAppWeb.Endpoint,
@@ -16,8 +16,8 @@ defmodule Hermod.Socket do
           --channels-socket '{MyAppWeb.UserSocket, :"web@host"}'
 
   Browsers then use `new Socket("wss://that-machine/socket")`. The endpoint has to have the socket mounted,
-  `socket "/socket", MyAppWeb.UserSocket`, whose options `connect_info`, `auth_token`, `check_origin`,
-  `check_csrf` and `serializer` count here, too.
+  `socket "/socket", MyAppWeb.UserSocket`, whose options `path`, `connect_info`, `auth_token`, `check_origin`,
+  `check_csrf` and `serializer` count here, too. Other paths get 404.
 
   Nothing is different for a channel: `handle_in/3`, `handle_out/3`, `intercept/1`, assigns, timers,
   `terminate/2`, presences, and `MyAppWeb.Endpoint.broadcast(id, "disconnect", %{})`. One that raises costs one

@@ -10,17 +10,17 @@
 -define(TOKEN, "base64url.bearer.phx."). % phoenix.js gives its authToken as a subprotocol
 
 %% The argument of Phoenix.Socket.Transport.connect/1; error: the query makes no sense, or the application lets no pages of this origin in.
--spec connection(map(), hermod_socket:config()) -> {ok, map()} | error.
-connection(Request = #{query := Query}, Config) ->
-    case params(Query) of
-        {ok, Params} -> connection(Request, Params, Config);
-        error -> error
+%% unmounted: the endpoint has no WebSocket of this socket at this path.
+-spec connection(map(), hermod_socket:config()) -> {ok, map()} | error | unmounted.
+connection(Request = #{path := Path, query := Query}, Config = #{socket := Socket, endpoint := Endpoint}) ->
+    case {mount(Endpoint:'__sockets__'(), segments(Path)), params(Query)} of
+        {{Socket, Given, PathParams}, {ok, QueryParams}} -> connection(Request, Given, maps:merge(QueryParams, PathParams), Config);
+        {{Socket, _, _}, error} -> error;
+        _ -> unmounted
     end.
 
-connection(Request = #{path := Path}, QueryParams, #{socket := Socket, endpoint := Endpoint}) ->
-    {Given, PathParams} = mount(Endpoint, Socket, Path),
+connection(Request, Given, Params, #{socket := Socket, endpoint := Endpoint}) ->
     Options = options(Given),
-    Params = maps:merge(QueryParams, PathParams),
     case ?TRANSPORT:check_origin(conn(Request, Params, Options), Socket, Endpoint, Options, fun(Unsent) -> Unsent end) of
         #{halted := true} -> error;
         Conn -> {ok, #{endpoint => Endpoint, transport => websocket, options => Options, params => Params, connect_info => connect_info(Conn, Endpoint, Options)}}
@@ -36,29 +36,46 @@ connect_info(Conn, Endpoint, Options) ->
 
 %% ---- the options of `socket "/socket", MyAppWeb.UserSocket, websocket: ...'
 
-%% Those of the line with this path, and the params in it ("/team/:id"); for another path those of the socket's first line.
-mount(Endpoint, Socket, Path) ->
-    Mounted = [{Given, match(segments([Mount, "/websocket"]), segments(Path), #{})} || {Mount, Module, Given} <- Endpoint:'__sockets__'(), Module =:= Socket],
-    case {[Found || {_, #{}} = Found <- Mounted], Mounted} of
-        {[Found | _], _} -> Found;
-        {[], [{First, _} | _]} -> {First, #{}};
-        {[], []} -> {[], #{}}
+%% The first line that serves a WebSocket at this path: its socket, its options, and the params in the path ("/team/:id").
+-spec mount([{binary(), module(), list()}], [binary()]) -> {module(), list(), map()} | false.
+mount([], _) ->
+    false;
+mount([{Mount, Socket, Given} | Others], Path) ->
+    WebSocket = websocket(Given),
+    case is_list(WebSocket) andalso match(segments([Mount, "/", proplists:get_value(path, WebSocket, "websocket")]), Path, #{}) of
+        false -> mount(Others, Path);
+        Params -> {Socket, Given, Params}
+    end.
+
+%% The options of the line's WebSocket; false or nil when it has none.
+-spec websocket(list()) -> list() | false | nil.
+websocket(Given) ->
+    case proplists:get_value(websocket, Given, true) of
+        true -> [];
+        Other -> Other
     end.
 
 segments(Path) -> binary:split(iolist_to_binary(Path), <<"/">>, [global, trim_all]).
 
+%% The patterns are those of Plug.Router: "name", ":param", "prefix:param" and "*rest".
 match([], [], Params) -> Params;
-match([<<":_", _/binary>> | Mount], [_ | Path], Params) -> match(Mount, Path, Params);
-match([<<":", Name/binary>> | Mount], [Value | Path], Params) -> match(Mount, Path, Params#{Name => Value});
-match([Same | Mount], [Same | Path], Params) -> match(Mount, Path, Params);
+match([<<"*", Name/binary>>], Rest, Params) -> bind(Name, Rest, Params);
+match([Pattern | Mount], [Segment | Path], Params) ->
+    [Prefix | Names] = binary:split(Pattern, <<":">>),
+    Size = byte_size(Prefix),
+    case {Names, Segment} of
+        {[], Prefix} -> match(Mount, Path, Params);
+        {[Name], <<Prefix:Size/binary, Value/binary>>} -> match(Mount, Path, bind(Name, Value, Params));
+        _ -> false
+    end;
 match(_, _, _) -> false.
 
+-spec bind(binary(), binary() | [binary()], map()) -> map().
+bind(<<"_", _/binary>>, _, Params) -> Params;
+bind(Name, Value, Params) -> Params#{Name => Value}.
+
 options(Given) ->
-    WebSocket = case proplists:get_value(websocket, Given) of
-        List when is_list(List) -> List;
-        _ -> [] % also where Phoenix itself serves none
-    end,
-    All = ?TRANSPORT:load_config(proplists:lookup_all(auth_token, Given) ++ WebSocket, ?WEBSOCKET),
+    All = ?TRANSPORT:load_config(proplists:lookup_all(auth_token, Given) ++ websocket(Given), ?WEBSOCKET),
     lists:keystore(serializer, 1, All, {serializer, hermod_socket_serializer:wrap(proplists:get_value(serializer, All))}).
 
 %% ---- the request

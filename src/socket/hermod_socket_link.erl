@@ -56,7 +56,7 @@
 start_link(Node, Config) ->
     {ok, _} = gen_server:start_link(?MODULE, {Node, Config}, [{spawn_opt, [{priority, high}, {message_queue_data, off_heap}]}]).
 
-%% Answers From: {ok, Link, Session}, or refused.
+%% Answers From: {ok, Link, Session}, refused or unmounted.
 -spec connect(pid(), map(), gen_server:from()) -> ok.
 connect(Link, Request, From) ->
     gen_server:cast(Link, {connect, Request, From}).
@@ -99,6 +99,9 @@ handle_info({push, Id, Kind, Data}, S) ->
 handle_info({taken, Id, Count}, S) ->
     to_node({socket_taken, Id, Count}, S),
     go_on(S);
+handle_info({controls, Id}, S) ->
+    to_node({socket_controls, Id}, S),
+    go_on(S);
 handle_info({close, Id, Code}, S) ->
     S1 = serve(Id, S),
     to_node({socket_close, Id, Code}, S1),
@@ -107,9 +110,9 @@ handle_info({accepted, Session}, S = #state{sessions = Sessions}) ->
     #{Session := {Id, From}} = Sessions,
     gen_server:reply(From, {ok, self(), Session}),
     go_on(S#state{sessions = Sessions#{Session := {Id, in}}});
-handle_info({refused, Session}, S) ->
+handle_info({Refusal, Session}, S) when Refusal =:= refused; Refusal =:= unmounted ->
     {{_, From}, S1} = take_session(Session, S),
-    gen_server:reply(From, refused),
+    gen_server:reply(From, Refusal),
     go_on(S1);
 handle_info({'EXIT', Pid, Reason}, S) ->
     case take_session(Pid, S) of

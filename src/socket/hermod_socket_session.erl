@@ -1,6 +1,6 @@
 %% @private
-%% One browser that is connected to a Hermod node, as the process of its WebSocket on Phoenix would be: it calls connect, init, handle_in, handle_info and
-%% terminate of the application's socket, a Phoenix.Socket.Transport, and channels know it as their transport_pid.
+%% One browser that is connected to a Hermod node, as the process of its WebSocket on Phoenix would be: it calls connect, init, handle_in, handle_control,
+%% handle_info and terminate of the application's socket, a Phoenix.Socket.Transport, and channels know it as their transport_pid.
 -module(hermod_socket_session).
 -behaviour(gen_server).
 
@@ -12,7 +12,7 @@
 
 -record(session, {link :: pid(), id :: non_neg_integer(), socket :: module(), state :: term(), taken = 0 :: non_neg_integer()}).
 
-%% Says {accepted, Session} or {refused, Session} to the link.
+%% Says {accepted, Session}, {refused, Session} or {unmounted, Session} to the link.
 -spec start_link(pid(), map(), hermod_socket:config()) -> pid().
 start_link(Link, Request, Config) ->
     proc_lib:spawn_link(?MODULE, connect, [Link, Request, Config]).
@@ -21,16 +21,32 @@ start_link(Link, Request, Config) ->
 connect(Link, Request = #{id := Id}, Config = #{socket := Socket}) ->
     case decide(hermod_socket_info:connection(Request, Config), Socket) of
         {ok, Argument} ->
-            {ok, State} = Socket:init(Argument),
-            Link ! {accepted, self()},
-            gen_server:enter_loop(?MODULE, [{hibernate_after, ?IDLE_MS}], #session{link = Link, id = Id, socket = Socket, state = State});
-        _ ->
-            Link ! {refused, self()},
+            accept(Socket:init(Argument), #session{link = Link, id = Id, socket = Socket});
+        Refusal ->
+            Link ! {Refusal, self()},
             ok
     end.
 
-decide({ok, Connection}, Socket) -> Socket:connect(Connection);
-decide(error, _) -> error. % a stranger must not be able to fill the log with crashes
+decide({ok, Connection}, Socket) ->
+    case Socket:connect(Connection) of
+        {ok, Argument} -> {ok, Argument};
+        _ -> refused
+    end;
+decide(unmounted, _) -> unmounted;
+decide(error, _) -> refused. % a stranger must not be able to fill the log with crashes
+
+%% init/1 may push or stop like any other callback. The node takes frames only for a browser that is accepted.
+-spec accept(tuple(), #session{}) -> no_return().
+accept(Result, S = #session{link = Link, id = Id, socket = Socket}) ->
+    _ = erlang:function_exported(Socket, handle_control, 2) andalso (Link ! {controls, Id}),
+    Link ! {accepted, self()},
+    case done(Result, S) of
+        {noreply, S1} ->
+            gen_server:enter_loop(?MODULE, [{hibernate_after, ?IDLE_MS}], S1);
+        {stop, Reason, S1} ->
+            _ = terminate(Reason, S1),
+            exit(Reason)
+    end.
 
 -spec init(term()) -> ignore.
 init(_) -> ignore. % it enters the loop by itself
@@ -53,6 +69,9 @@ handle_info({browser, Kind, Data}, S = #session{socket = Socket, state = State})
             is_binary(Answer) andalso push(text, Answer, S1),
             {noreply, S1}
     end;
+handle_info({browser, Kind, Data}, S = #session{socket = Socket, state = State}) when Kind =:= ping; Kind =:= pong ->
+    S1 = take(S),
+    done(Socket:handle_control({Data, [{opcode, Kind}]}, State), S1);
 handle_info(Message, S = #session{socket = Socket, state = State}) ->
     done(Socket:handle_info(Message, State), S).
 
@@ -61,9 +80,11 @@ take(S = #session{link = Link, id = Id}) ->
     Link ! {taken, Id, ?TAKEN},
     S#session{taken = 0}.
 
+%% The results are those of WebSock.
 done({ok, State}, S) -> {noreply, S#session{state = State}};
-done({reply, _, {Kind, Data}, State}, S) -> push(Kind, Data, S), {noreply, S#session{state = State}};
-done({push, {Kind, Data}, State}, S) -> push(Kind, Data, S), {noreply, S#session{state = State}};
+done({reply, _, Frames, State}, S) -> done({push, Frames, State}, S);
+done({push, Frames, State}, S) -> push_frames(Frames, S), {noreply, S#session{state = State}};
+done({stop, Reason, Code, Frames, State}, S) -> push_frames(Frames, S), done({stop, Reason, Code, State}, S);
 done({stop, Reason, State}, S) -> done({stop, Reason, code(Reason), State}, S);
 done({stop, Reason, {Code, _}, State}, S) -> done({stop, Reason, Code, State}, S);
 done({stop, Reason, Code, State}, S = #session{link = Link, id = Id}) ->
@@ -75,10 +96,16 @@ code(normal) -> 1000;
 code({shutdown, restart}) -> 1012;
 code(_) -> 1011.
 
+-spec push_frames({atom(), term()} | [{atom(), term()}], #session{}) -> ok.
+push_frames({Kind, Data}, S) -> push(Kind, Data, S);
+push_frames(Frames, S) -> lists:foreach(fun({Kind, Data}) -> push(Kind, Data, S) end, Frames).
+
 %% A broadcast is the same for all who hear it, so the link sends it once.
 push(Kind, {hermod_broadcast, Ref, Topic, Data}, #session{link = Link, id = Id}) ->
     Link ! {tell, Id, Ref, Topic, Kind, Data},
     ok;
+push(Kind, nil, S) ->
+    push(Kind, <<>>, S);
 push(Kind, Data, #session{link = Link, id = Id}) ->
     Link ! {push, Id, Kind, iolist_to_binary(Data)},
     ok.

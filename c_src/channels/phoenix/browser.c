@@ -8,10 +8,12 @@
 
 #include "channels/phoenix/params.h"
 #include "channels/phoenix/presences.h"
+#include "channels/websocket/upgrade.h"
 
 enum {
     CHANNELS_MAX = 100, /* of one browser, as in Phoenix */
     TOPIC_MAX = 1024,
+    EARLY_BYTES = 64 * 1024, /* of events that wait for joins; above it, the browser's socket is not read */
     NOT_READABLE = 1007, /* close codes of RFC 6455 */
 };
 
@@ -21,6 +23,7 @@ struct browser {
     struct websocket *socket;
     struct channel_list channels;
     unsigned count;
+    size_t early_bytes; /* of the early events of all its channels */
     struct browser_facts facts;
     char address[INET6_ADDRSTRLEN];
 };
@@ -51,6 +54,8 @@ struct block *message_frame(struct channels *all, const struct channel_message *
     if (!(is_whole = error != HM_EBADTERM) && !status)
         error = write_sayable(message, &all->text, &binary);
     struct block *frame = error ? NULL : websocket_frame(binary, bytes_of(all->text.at, all->text.size));
+    if (all->text.capacity > all->options.sockets.max_output)
+        writer_fini(&all->text); /* a rare large message must not keep its memory */
     if (frame && is_whole)
         return frame;
     all->unsayable++;
@@ -137,6 +142,22 @@ static void join(struct browser *browser, const struct channel_message *message)
         browser_refuse(all, browser->socket, message, hm_strerror(error));
 }
 
+static void count_early(struct browser *browser, size_t bytes) {
+    if ((bytes > EARLY_BYTES) != (browser->early_bytes > EARLY_BYTES))
+        websocket_pause(browser->socket, bytes > EARLY_BYTES);
+    browser->early_bytes = bytes;
+}
+
+static void keep_early(struct browser *browser, struct channel *channel, const struct channel_message *message) {
+    struct early_event *event = early_event_new(message);
+    if (!event) {
+        browser_refuse(browser->all, browser->socket, message, hm_strerror(HM_ENOMEM));
+        return;
+    }
+    STAILQ_INSERT_TAIL(&channel->early, event, link);
+    count_early(browser, browser->early_bytes + event->size_bytes);
+}
+
 static void hear(struct browser *browser, const struct channel_message *message) {
     struct channel *channel = find_channel(browser, message->topic);
     bool leaves = message_word(message->event, "phx_leave");
@@ -150,11 +171,23 @@ static void hear(struct browser *browser, const struct channel_message *message)
         browser_refuse(browser->all, browser->socket, message, "unmatched topic");
     } else if (message->join_ref.at && !equal(message->join_ref, channel->join_ref)) {
         /* For a former channel of this topic, which is over. */
+    } else if (!channel->joined && !(leaves && STAILQ_EMPTY(&channel->early))) {
+        keep_early(browser, channel, message); /* a leave waits only behind events */
     } else if (leaves) {
         say_fine(browser, message);
         channel_dismiss(channel, "left");
     } else {
         channel_ask(channel, message);
+    }
+}
+
+void browser_hear_early(struct browser *browser, struct channel *channel) {
+    struct early_event *event;
+    while ((event = STAILQ_FIRST(&channel->early))) {
+        STAILQ_REMOVE_HEAD(&channel->early, link);
+        count_early(browser, browser->early_bytes - event->size_bytes);
+        hear(browser, &event->message);
+        free(event);
     }
 }
 
@@ -190,7 +223,7 @@ static int read_facts(struct browser *browser, const struct websocket_request *r
     if (!error && !speaks_our_version(hm_build_term(build))) {
         log_warn(browser->all->options.sockets.log, "channels.version", "from=%s is no client of Phoenix 1.4 or later (vsn=2.0.0): not let in",
                  request->address);
-        error = HM_EINVAL;
+        error = WEBSOCKET_WRONG_VERSION;
     }
     if (!error)
         error = hm_term_copy(hm_build_term(build), &browser->facts.params);
@@ -210,9 +243,12 @@ static void free_browser(struct browser *browser) {
 
 static int on_open(void *arg, struct websocket *socket, const struct websocket_request *request, void **opened) {
     struct channels *all = arg;
+    struct hm_text path = request->path;
     int taken = all->self ? seat_open(all, socket, request, opened) : HM_ENOPROC;
-    if (taken != HM_ENOENT || !all->options.route_count)
-        return taken == HM_ENOENT ? HM_EINVAL : taken;
+    if (taken != HM_ENOENT)
+        return taken;
+    if (!all->options.route_count || !upgrade_strip_transport(&path))
+        return WEBSOCKET_UNKNOWN_PATH;
     struct browser *browser = calloc(1, sizeof *browser);
     if (!browser)
         return HM_ENOMEM;
@@ -248,6 +284,11 @@ static void on_message(void *visitor, bool binary, struct bytes frame) {
         hear_frame(visitor, binary, frame);
 }
 
+static void on_control(void *visitor, bool pong, struct bytes payload) {
+    if (has_seat(visitor))
+        seat_hear_control(visitor, pong, payload);
+}
+
 static void on_close(void *visitor) {
     if (has_seat(visitor))
         seat_close(visitor);
@@ -255,4 +296,4 @@ static void on_close(void *visitor) {
         leave(visitor);
 }
 
-const struct websocket_events browser_events = {.on_open = on_open, .on_message = on_message, .on_close = on_close};
+const struct websocket_events browser_events = {.on_open = on_open, .on_message = on_message, .on_control = on_control, .on_close = on_close};

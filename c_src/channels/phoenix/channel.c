@@ -68,8 +68,10 @@ static bool is_orderly(const struct channel *channel, hm_term reason) {
 /* ---- the end ---- */
 
 static void leave_browser(struct channel *channel) {
-    if (channel->browser)
+    if (channel->browser) {
         browser_forget(channel->browser, channel);
+        browser_hear_early(channel->browser, channel);
+    }
     channel->browser = NULL;
     audience_leave(channel);
 }
@@ -231,8 +233,10 @@ static enum hm_verdict on_join_answer(hm_process *self, void *arg, int error, hm
     struct channel *channel = question->channel;
     bool joined = settle(channel, question->ref, error, answer);
     forget(question);
-    if (joined)
+    if (joined) {
+        browser_hear_early(channel->browser, channel);
         return HM_CONTINUE;
+    }
     leave_browser(channel);
     return hm_stop(self, "normal");
 }
@@ -339,6 +343,7 @@ static struct channel *new_channel(const struct channel_message *join) {
     struct channel *channel = calloc(1, sizeof *channel + join_ref.size + join->topic.size);
     if (!channel)
         return NULL;
+    STAILQ_INIT(&channel->early);
     char *room = (char *)(channel + 1);
     channel->join_ref = (struct hm_text){join_ref.at ? room : NULL, join_ref.size};
     channel->topic = (struct hm_text){room + join_ref.size, join->topic.size};

@@ -43,15 +43,25 @@ static hm_address asked(const struct seat *seat) {
     return channel_route_address(&options->socket_routes[(seat->first + seat->tried - 1) % options->socket_count], seat->all->node);
 }
 
+/* Below the path of a route there may be more: `websocket: [path: "/:org/ws"]'. The application knows. */
+static bool is_for_route(const struct seat *seat, const struct channel_route *route) {
+    if (!route->size)
+        return true;
+    if (route->size > seat->path_size || memcmp(route->topic, seat->path, route->size) != 0)
+        return false;
+    return route->size == seat->path_size || (!seat->exact && seat->path[route->size] == '/');
+}
+
 /* The next of those to whom it could belong. An error when there is no other. */
 static int ask(struct seat *seat) {
     const struct channels_options *options = &seat->all->options;
     int error = HM_ENOENT;
     while (error && seat->tried < options->socket_count) {
         const struct channel_route *route = &options->socket_routes[(seat->first + seat->tried++) % options->socket_count];
-        if (!route->size || (route->size == seat->path_size && memcmp(route->topic, seat->path, route->size) == 0))
-            error = hm_call(seat->all->self, asked(seat), seat->request, (int64_t)options->sockets.timeout_ms,
-                            on_decision, seat);
+        if (!is_for_route(seat, route))
+            continue;
+        error = hm_call(seat->all->self, asked(seat), seat->request, (int64_t)options->sockets.timeout_ms, on_decision, seat);
+        seat->missed = seat->missed || error;
     }
     seat->asking = !error;
     return error;
@@ -80,14 +90,18 @@ static enum hm_verdict on_decision(hm_process *self, void *arg, int error, hm_te
         dismiss(seat);
         return HM_CONTINUE;
     }
-    if (is_away(error) && ask(seat) == 0)
+    bool is_unmounted = !error && hm_is_atom(answer, "unmounted");
+    seat->missed = seat->missed || is_away(error);
+    if ((is_away(error) || is_unmounted) && ask(seat) == 0)
         return HM_CONTINUE;
     if (is_taken)
         error = seat_link_join(seat, link);
     else if (!error && hm_is_atom(answer, "refused"))
         error = HM_EINVAL;
+    else if (is_unmounted && !seat->missed)
+        error = WEBSOCKET_UNKNOWN_PATH;
     else
-        complain(seat, error, answer), error = HM_ENOPROC;
+        complain(seat, is_unmounted ? HM_ENOPROC : error, answer), error = HM_ENOPROC;
     if (error)
         dismiss(seat);
     websocket_admit(socket, error);
@@ -128,20 +142,15 @@ static int describe(struct seat *seat, const struct websocket_request *request) 
     return hm_build_error(build) ? HM_ENOMEM : hm_term_copy(hm_build_term(build), &seat->request);
 }
 
-/* What phoenix.js was given: without /websocket. */
-static struct hm_text path_of(const struct websocket_request *request) {
-    static const char END[] = "/websocket";
-    size_t size = request->path.size, end = sizeof END - 1;
-    return (struct hm_text){request->path.at, size >= end ? size - end : size};
-}
-
 int seat_open(struct channels *all, struct websocket *socket, const struct websocket_request *request, void **visitor) {
-    struct hm_text path = path_of(request);
+    struct hm_text path = request->path;
+    bool is_usual = upgrade_strip_transport(&path);
     struct seat *seat = all->options.socket_count ? calloc(1, sizeof *seat + path.size) : NULL;
     if (!seat)
         return all->options.socket_count ? HM_ENOMEM : HM_ENOENT;
     *seat = (struct seat){.visitor = {.has_seat = true}, .id = ++all->seats.last_id, .all = all, .socket = socket, .path_size = path.size};
     memcpy(seat->path, path.at, path.size);
+    seat->exact = is_usual && all->options.route_count;
     seat->first = all->seats.turn++ % all->options.socket_count;
     HASH_ADD(hh, all->seats.by_id, id, sizeof seat->id, seat);
     if (seat->lost) {
@@ -173,12 +182,10 @@ static bool answer_heartbeat(const struct seat *seat, struct bytes frame) {
     return browser_say(all, seat->socket, &message, "ok");
 }
 
-void seat_hear(struct seat *seat, bool binary, struct bytes message) {
+static void forward(struct seat *seat, const char *kind, struct bytes message) {
     hm_build *build = seat->all->made;
-    if (!seat->link || (!binary && answer_heartbeat(seat, message)))
-        return;
     hm_build_reset(build);
-    hm_put_format(build, "{browser, ~a, ~b}", binary ? "binary" : "text", message.at, message.size);
+    hm_put_format(build, "{browser, ~a, ~b}", kind, message.at, message.size);
     if (hm_build_error(build) || hm_send(seat->all->self, hm_to_pid(seat->session), hm_build_term(build))) {
         websocket_close(seat->socket, SEAT_COMES_BACK); /* or it would wait for an answer to what is lost */
         return;
@@ -187,6 +194,16 @@ void seat_hear(struct seat *seat, bool binary, struct bytes message) {
         return;
     seat->paused = true;
     websocket_pause(seat->socket, true);
+}
+
+void seat_hear(struct seat *seat, bool binary, struct bytes message) {
+    if (seat->link && (binary || !answer_heartbeat(seat, message)))
+        forward(seat, binary ? "binary" : "text", message);
+}
+
+void seat_hear_control(struct seat *seat, bool pong, struct bytes payload) {
+    if (seat->link && seat->controls)
+        forward(seat, pong ? "pong" : "ping", payload);
 }
 
 void seat_close(struct seat *seat) {

@@ -5,17 +5,18 @@
  * The application's end is a link: one process for all browsers of this node, so that what it sends keeps its order, and a broadcast for ten thousand of them
  * comes once.
  *
- *     to its server        call {connect, #{id, path, query, headers, address, port, secure}}: {ok, Link, Session}; refused
+ *     to its server        call {connect, #{id, path, query, headers, address, port, secure}}: {ok, Link, Session}; refused; unmounted
  *                          cast {late, Channels, Id}: there is no answer yet, and the browser is told to come back
- *     to the session       {browser, text | binary, Data}, {browser, closed}
+ *     to the session       {browser, Kind, Data}, {browser, closed}
  *     from the link, to the process `channels'
  *                          {socket_push, Id, Kind, Data}, {socket_close, Id, Code}
  *                          {socket_taken, Id, Count}                                       so many messages were looked at
+ *                          {socket_controls, Id}                                           the session wants pings and pongs, too
  *                          {socket_some, Ids, Kind, Data}                                  the same for several
  *                          {socket_tell, Link, {Set, Add, Drop, Spare}, Kind, Data}        and for a set of them that is kept here
  *                          {socket_forget, Link, Set}
  *
- * Ids are numbers of 64 bits; several are a binary of them, big end first.
+ * Kind is text, binary, ping or pong. Ids are numbers of 64 bits; several are a binary of them, big end first.
  *
  *     seat.c        a browser: the application decides about it, hears it, and is told of its end
  *     seat_link.c   what comes from the application, and the sets of browsers to which its broadcasts go
@@ -47,6 +48,9 @@ struct seat {
     struct visitor visitor;
     bool lost; /* the table had no memory for it */
     bool asking, paused;
+    bool missed;   /* a server that might have its path could not be asked */
+    bool controls; /* its session wants pings and pongs */
+    bool exact;    /* topics are served at its path, unless a --channels-socket names just this path or none */
     UT_hash_handle hh;
     uint64_t id; /* that no other browser of this process had */
     struct channels *all;
@@ -77,6 +81,7 @@ struct seats {
 /* As on_open of struct websocket_events; HM_ENOENT: no application has sockets of this path. */
 int seat_open(struct channels *all, struct websocket *socket, const struct websocket_request *request, void **visitor);
 void seat_hear(struct seat *seat, bool binary, struct bytes message);
+void seat_hear_control(struct seat *seat, bool pong, struct bytes payload);
 void seat_close(struct seat *seat);
 /* The process `channels' has ended, and with it what it has asked for. */
 void seats_end(struct channels *all);

@@ -186,6 +186,8 @@ void seat_links_end(struct channels *all) {
 /* ---- what the application sends ---- */
 
 static struct block *frame_of(hm_term kind, struct hm_text data) {
+    if (hm_is_atom(kind, "ping") || hm_is_atom(kind, "pong"))
+        return websocket_control_frame(hm_is_atom(kind, "pong"), bytes_of(data.at, data.size));
     return websocket_frame(hm_is_atom(kind, "binary"), bytes_of(data.at, data.size));
 }
 
@@ -240,6 +242,12 @@ static bool hear_of_one(const struct seats *seats, hm_term message) {
         struct block *frame = frame_of(kind, data);
         send_frame(find(seats, id), frame);
         block_release(frame);
+        return true;
+    }
+    if (hm_match(message, "{socket_controls, ~u}", &id)) {
+        struct seat *asking = find(seats, id);
+        if (asking)
+            asking->controls = true;
         return true;
     }
     bool closes = hm_match(message, "{socket_close, ~u, ~u}", &id, &number);

@@ -136,6 +136,10 @@ static void settle(struct client *client, struct upgrade *upgrade, int error) {
     upgrade->origin.at = NULL; /* it is not for that */
     if (error == HM_EINVAL)
         upgrade_refuse(upgrade, 403, "The application does not let this browser in.");
+    else if (error == WEBSOCKET_UNKNOWN_PATH)
+        upgrade_refuse(upgrade, 404, "No socket is mounted at this path. phoenix.js adds /websocket to the path that new Socket(...) gets.");
+    else if (error == WEBSOCKET_WRONG_VERSION)
+        upgrade_refuse(upgrade, 403, "This is no client of Phoenix 1.4 or later: the URL must have vsn=2.0.0.");
     else
         upgrade_refuse(upgrade, 503, "The server lacks something that it needs for another browser. Try again later.");
     refuse(client, upgrade);

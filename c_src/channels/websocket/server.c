@@ -221,6 +221,12 @@ static void on_message(struct websocket *socket, bool binary, struct bytes messa
     client->server->options.events.on_message(client->browser, binary, message);
 }
 
+static void on_control(struct websocket *socket, bool pong, struct bytes payload) {
+    struct client *client = (struct client *)socket;
+    if (client->server->options.events.on_control)
+        client->server->options.events.on_control(client->browser, pong, payload);
+}
+
 /* ---- the events of a connection ---- */
 
 static void on_readable(struct bufferevent *stream, void *arg) {
@@ -382,7 +388,8 @@ int websocket_server_open(const struct websocket_options *options, struct websoc
     server->options = *options;
     server->rules = (struct upgrade_rules){options->origins, options->origin_count};
     server->family = (struct websocket_family){
-        .max_message = options->max_message, .max_output = options->max_output, .on_message = on_message, .on_output = on_output, .on_end = on_end};
+        .max_message = options->max_message, .max_output = options->max_output, .on_message = on_message, .on_control = on_control,
+        .on_output = on_output, .on_end = on_end};
     for (size_t state = 0; state < CLIENT_STATES; state++)
         TAILQ_INIT(&server->clients[state]);
     server->sweep = event_new(options->base, -1, EV_PERSIST, on_sweep, server);

@@ -2,7 +2,7 @@
  * channels/websocket/server: WebSockets (RFC 6455) of browsers: listens, answers the requests that ask for one, and owns the connections.
  *
  * Knows neither terms nor processes. What a request is answered is decided in channels/websocket/upgrade, from its text; frames are wslay's
- * (channels/websocket/websocket). phoenix.js asks for PATH/websocket; what PATH is does not matter.
+ * (channels/websocket/websocket). phoenix.js asks for PATH/websocket; the owner decides which paths it serves.
  *
  * Against those who are slow, silent or many: a request has to be complete within timeout_ms, a WebSocket that says nothing for that long is closed
  * (phoenix.js sends a heartbeat each 30 s), as is one for which more than max_output waits. When there are max_connections, those that have
@@ -38,14 +38,21 @@ struct websocket_request {
     char address[INET6_ADDRSTRLEN]; /* of the browser, or of a proxy before us that is not in websocket_options.proxies */
 };
 
-enum { WEBSOCKET_LATER = 1 };
+/* What on_open may return beside an enum hm_error. */
+enum {
+    WEBSOCKET_LATER = 1,
+    WEBSOCKET_UNKNOWN_PATH,  /* 404 */
+    WEBSOCKET_WRONG_VERSION, /* 403: the client speaks another version of Phoenix's protocol */
+};
 
 struct websocket_events {
-    /* *browser is what the other two get. HM_OK; HM_EINVAL: it is not let in (403); WEBSOCKET_LATER: websocket_admit will say it; else 503. on_close is not
+    /* *browser is what the others get. HM_OK; HM_EINVAL: it is not let in (403); WEBSOCKET_LATER: websocket_admit will say it; else 503. on_close is not
      * called for one that is refused at once. Until it is let in nothing can be sent to it. */
     int (*on_open)(void *arg, struct websocket *socket, const struct websocket_request *request, void **browser);
     /* A whole message; borrowed. */
     void (*on_message)(void *browser, bool binary, struct bytes message);
+    /* A ping, which is answered already, or a pong; borrowed. May be NULL. */
+    void (*on_control)(void *browser, bool pong, struct bytes payload);
     /* Once, for whatever reason; also when there was no decision in time. The websocket is gone when this returns. */
     void (*on_close)(void *browser);
 };
@@ -63,7 +70,7 @@ struct websocket_options {
     size_t proxy_count;
     uint32_t max_connections;
     uint32_t max_message; /* bytes of one from a browser: over it the connection ends with 1009 */
-    size_t max_output;    /* bytes that may wait for a browser */
+    size_t max_output;    /* bytes that may wait for a browser, beside the largest message */
     uint32_t timeout_ms;
     const struct log *log; /* borrowed until close */
     struct websocket_events events;
@@ -89,6 +96,8 @@ void websocket_pause(struct websocket *socket, bool paused);
 
 /* A message as the bytes that go to any number of browsers. NULL without memory. */
 struct block *websocket_frame(bool binary, struct bytes message);
+/* The same for a ping or a pong. NULL also for a payload of more than 125 bytes. */
+struct block *websocket_control_frame(bool pong, struct bytes payload);
 /* Holds the frame until it was written. What does not fit into max_output is not sent, and the connection ends. Nothing happens after websocket_close. */
 void websocket_send(struct websocket *socket, struct block *frame);
 /* What it was sent goes before what waits for others. */

@@ -247,6 +247,21 @@ static bool ends_with(struct hm_text path, const char *end) {
     return path.size >= size && memcmp(path.at + path.size - size, end, size) == 0;
 }
 
+bool upgrade_strip_transport(struct hm_text *path) {
+    static const char END[] = "/websocket";
+    while (ends_with(*path, "/"))
+        path->size--;
+    if (!ends_with(*path, END))
+        return false;
+    path->size -= sizeof END - 1;
+    return true;
+}
+
+/* An application may mount its socket at any path, so the server's owner decides about each request for a WebSocket. */
+static bool may_be_socket(const struct request *request, struct hm_text path) {
+    return (request->upgrade_websocket && starts_with(path, "/")) || upgrade_strip_transport(&path);
+}
+
 static void judge(const struct request *request, const struct upgrade_rules *rules, struct upgrade *upgrade) {
     struct hm_text query = request->target, path = cut(&query, "?");
     if (!starts_with(request->version, "HTTP/1.") || request->broken)
@@ -254,9 +269,9 @@ static void judge(const struct request *request, const struct upgrade_rules *rul
     else if (ends_with(path, "/longpoll")) /* which phoenix.js prints on the console of the page, as text that it can't read */
         upgrade_refuse(upgrade, 404, "Long polling is not served here, only WebSockets. Leave longPollFallbackMs and transport: LongPoll out of what "
                                      "phoenix.js gets with new Socket(...).");
-    else if (!ends_with(path, "/websocket"))
+    else if (!may_be_socket(request, path))
         upgrade_refuse(upgrade, 404, "Here are Phoenix Channels, and nothing to look at. phoenix.js finds them with new Socket(\"ws://HOST:PORT/socket\"): "
-                                     "it asks for /socket/websocket. Any path that ends with /websocket will do.");
+                                     "it asks for /socket/websocket.");
     else if (!is(request->method, "GET"))
         upgrade_refuse(upgrade, 405, "A WebSocket begins with GET.");
     else if (!is(request->version, "HTTP/1.1") || !request->connection_upgrade || !request->upgrade_websocket)
@@ -291,7 +306,7 @@ bool upgrade_read(struct bytes input, const struct upgrade_rules *rules, struct 
         return true;
     }
     if (!end && size == UPGRADE_HEAD_BYTES) {
-        upgrade_refuse(upgrade, 431, "The request is larger than 8 KiB. Are there many cookies, or is a token among the params?");
+        upgrade_refuse(upgrade, 431, "The request is larger than 32 KiB. Are there many cookies, or is a token among the params?");
         return true;
     }
     if (!end)

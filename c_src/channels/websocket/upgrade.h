@@ -12,7 +12,7 @@
 #include "base/bytes.h"
 
 enum {
-    UPGRADE_HEAD_BYTES = 8 * 1024, /* the request line and all headers */
+    UPGRADE_HEAD_BYTES = 32 * 1024, /* the request line and all headers: a URL, cookies and a token of 10 000 bytes each, as Bandit takes them */
     UPGRADE_TOKEN_BYTES = UPGRADE_HEAD_BYTES / 4 * 3,
     UPGRADE_ANSWER_BYTES = 768,
 };
@@ -40,6 +40,8 @@ struct upgrade {
 bool upgrade_is_origin(const char *text);
 /* false: the head of the request is not complete yet; else upgrade says what becomes of it. */
 bool upgrade_read(struct bytes input, const struct upgrade_rules *rules, struct upgrade *upgrade);
+/* Removes the slashes at the end of *path, and then the /websocket that phoenix.js adds. false: there is no /websocket. */
+bool upgrade_strip_transport(struct hm_text *path);
 /* Takes the next line from *headers: its name and value as they came. false: there is none. */
 bool upgrade_next_header(struct hm_text *headers, struct hm_text *name, struct hm_text *value);
 /* Another answer than the one that upgrade_read found. text: literal. */

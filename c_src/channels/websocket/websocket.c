@@ -15,6 +15,10 @@ enum {
     SMALL_BYTES = 512,
     /* What a reader that nobody needs may keep of the largest message. */
     KEPT_BYTES = 64 * 1024,
+    CONTROL_BYTES = 125, /* the largest payload of a control frame: RFC 6455, section 5.5 */
+    /* Close codes that IANA registered after the RFC, and that wslay refuses. */
+    FIRST_NEW_CODE = 1012,
+    LAST_NEW_CODE = 1014,
 };
 
 #define FUNCTIONS(entry)                                   \
@@ -87,6 +91,11 @@ struct block *websocket_frame(bool binary, struct bytes message) {
     return websocket_load(why, sizeof why) ? make_frame(binary ? WSLAY_BINARY_FRAME : WSLAY_TEXT_FRAME, message) : NULL;
 }
 
+struct block *websocket_control_frame(bool pong, struct bytes payload) {
+    char why[128];
+    return payload.size <= CONTROL_BYTES && websocket_load(why, sizeof why) ? make_frame(pong ? WSLAY_PONG : WSLAY_PING, payload) : NULL;
+}
+
 static void release_block(const void *bytes, size_t size, void *block) {
     (void)bytes;
     (void)size;
@@ -102,16 +111,21 @@ static bool put_frame(struct websocket *socket, struct block *frame) {
     return false;
 }
 
-static bool has_room(const struct websocket *socket, size_t size) {
+/* The largest frame does not count: its size says nothing about how fast the browser reads. */
+static bool reserve_output(struct websocket *socket, size_t size) {
     size_t waiting = evbuffer_get_length(socket->output);
-    return waiting <= socket->family->max_output && size <= socket->family->max_output - waiting;
+    if (socket->largest > waiting)
+        socket->largest = waiting;
+    if (socket->largest < size)
+        socket->largest = size;
+    return waiting + size - socket->largest <= socket->family->max_output;
 }
 
 void websocket_send(struct websocket *socket, struct block *frame) {
     assert(socket->family); /* not before on_open has returned */
     if (socket->end)
         return;
-    if (!has_room(socket, frame->size)) {
+    if (!reserve_output(socket, frame->size)) {
         websocket_finish(socket, WEBSOCKET_SLOW, 0);
     } else if (!put_frame(socket, frame)) {
         websocket_finish(socket, WEBSOCKET_MEMORY, 0);
@@ -161,6 +175,9 @@ struct websocket_reader {
     uint64_t open_bytes;   /* taken, and not yet a whole frame */
     uint64_t frame_bytes;  /* of this frame */
     bool control;          /* it is one of these, which come between those of a message */
+    bool closing;          /* it is a close frame */
+    uint8_t code[2];       /* the start of that frame's payload */
+    uint8_t code_bytes;
     bool within;           /* more frames of the message have to come */
 };
 
@@ -200,6 +217,9 @@ static void on_frame(struct wslay_event_context *wslay, const struct wslay_event
     (void)wslay;
     reader->control = wslay_is_ctrl_frame(frame->opcode);
     reader->frame_bytes = header_bytes(frame->payload_length) + 4 + frame->payload_length; /* 4: the mask */
+    reader->closing = frame->opcode == WSLAY_CONNECTION_CLOSE;
+    if (reader->closing && frame->payload_length == 1) /* half a code: RFC 6455, section 5.5.1 */
+        fail(reader, WEBSOCKET_PROTOCOL, WSLAY_CODE_PROTOCOL_ERROR);
     if (reader->control)
         return;
     reader->within = !frame->fin;
@@ -210,6 +230,8 @@ static void on_frame(struct wslay_event_context *wslay, const struct wslay_event
 static void on_part(struct wslay_event_context *wslay, const struct wslay_event_on_frame_recv_chunk_arg *part, void *arg) {
     struct websocket_reader *reader = arg;
     (void)wslay;
+    for (size_t i = 0; reader->closing && i < part->data_length && reader->code_bytes < sizeof reader->code; i++)
+        reader->code[reader->code_bytes++] = part->data[i];
     if (reader->control || reader->socket->end)
         return;
     writer_put(&reader->message, part->data, part->data_length);
@@ -221,12 +243,26 @@ static void on_frame_end(struct wslay_event_context *wslay, void *arg) {
     struct websocket_reader *reader = arg;
     (void)wslay;
     reader->open_bytes -= reader->frame_bytes;
+    uint16_t code = (uint16_t)(reader->code[0] << 8 | reader->code[1]);
+    if (reader->closing && code >= FIRST_NEW_CODE && code <= LAST_NEW_CODE)
+        fail(reader, WEBSOCKET_CLOSED, code);
+}
+
+/* A pong is written at once, because wslay drops a queued one when a close frame follows. */
+static void on_control(struct websocket_reader *reader, bool pong, struct bytes payload) {
+    struct websocket *socket = reader->socket;
+    if (!pong && library.answer(reader->wslay) != 0)
+        fail(reader, WEBSOCKET_MEMORY, 0);
+    else if (socket->family->on_control)
+        socket->family->on_control(socket, pong, payload);
 }
 
 static void on_message(struct wslay_event_context *wslay, const struct wslay_event_on_msg_recv_arg *message, void *arg) {
     struct websocket_reader *reader = arg;
     struct websocket *socket = reader->socket;
     (void)wslay;
+    if (!socket->end && (message->opcode == WSLAY_PING || message->opcode == WSLAY_PONG))
+        on_control(reader, message->opcode == WSLAY_PONG, bytes_of(message->msg, message->msg_length));
     if (socket->end || wslay_is_ctrl_frame(message->opcode))
         return;
     socket->family->counters.messages_in++;
@@ -286,11 +322,11 @@ static void give_reader(struct websocket *socket) {
         socket->family->spare = reader;
 }
 
-/* Answers to pings, and to the browser's last word; or ours, when it was no WebSocket. */
+/* The answer to the browser's last word; or ours, when it was no WebSocket. */
 static void write_answers(struct websocket *socket, struct wslay_event_context *wslay) {
     if (library.answer(wslay) != 0)
         websocket_finish(socket, WEBSOCKET_MEMORY, 0);
-    else if (!has_room(socket, 0))
+    else if (!reserve_output(socket, 0))
         websocket_finish(socket, WEBSOCKET_SLOW, 0);
     else if (!library.goes_on(wslay))
         websocket_finish(socket, library.was_closed(wslay) ? WEBSOCKET_CLOSED : WEBSOCKET_PROTOCOL, 0);

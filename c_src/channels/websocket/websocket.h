@@ -4,7 +4,7 @@
  * No sockets and no loop: whose buffers they are, and when a connection really ends, is up to the server. Checking what browsers send is wslay's, which is
  * loaded when it is first needed. A context of it takes 9 KB, so a connection has one only while a message of it is incomplete.
  *
- * websocket_frame, websocket_send and websocket_close are declared in channels/websocket/server.h. One thread.
+ * websocket_frame, websocket_control_frame, websocket_send and websocket_close are declared in channels/websocket/server.h. One thread.
  */
 #ifndef HM_CHANNELS_WEBSOCKET_WEBSOCKET_H
 #define HM_CHANNELS_WEBSOCKET_WEBSOCKET_H
@@ -30,6 +30,7 @@ struct websocket_family {
     uint32_t max_message;
     size_t max_output;
     void (*on_message)(struct websocket *socket, bool binary, struct bytes message);
+    void (*on_control)(struct websocket *socket, bool pong, struct bytes payload); /* a ping or a pong came; may be NULL */
     /* There is something in its output. */
     void (*on_output)(struct websocket *socket);
     /* Once: nothing more is read or sent. Also from inside websocket_send and websocket_close: the websocket is to be finished later. */
@@ -42,6 +43,7 @@ struct websocket {
     struct websocket_family *family;
     struct evbuffer *output;
     struct websocket_reader *reader; /* while a message is incomplete */
+    size_t largest;                  /* bytes of the output that do not count for max_output */
     enum websocket_end end;
 };
 

@@ -186,16 +186,21 @@ static void there_are_so_many_channels_and_questions(void **state) {
     close(fd);
 }
 
-/* It would be too much for each of them. */
-static void a_broadcast_that_is_too_large_ends_no_connection(void **state) {
+static void a_broadcast_over_the_output_limit_arrives(void **state) {
     struct world *world = *state;
     int fd = joined(world, JOIN_NEWS, NEWS_JOINED);
     char *text = calloc(1, MAX_OUTPUT + 1);
     memset(text, 'x', MAX_OUTPUT);
     publish(world, "news:1", "large", text);
     publish(world, "news:1", "small", "");
+    assert_int_equal(hear(world->base, fd, 10), 10);
+    assert_memory_equal(heard, "\x81\x7f", 2);
+    for (size_t left = MAX_OUTPUT + strlen("[null,null,\"news:1\",\"large\",{\"text\":\"\"}]"), part; left; left -= part) {
+        part = left < 4000 ? left : 4000;
+        assert_int_equal(hear(world->base, fd, part), part);
+    }
     hears(world, fd, "[null,null,\"news:1\",\"small\",{\"text\":\"\"}]");
-    assert_int_equal(number(world, "hermod_channels_unsayable_total", NULL), 1);
+    assert_int_equal(number(world, "hermod_channels_unsayable_total", NULL), 0);
     free(text);
     close(fd);
 }
@@ -215,6 +220,26 @@ static void who_joins_while_it_is_being_let_in_is_let_in_once(void **state) {
     answer_later(world, "{ok, #{second => true}}");
     hears(world, fd, "[\"4\",\"4\",\"room:later\",\"phx_reply\",{\"status\":\"ok\",\"response\":{\"second\":true}}]");
     await_number(world, "hermod_channels_joined", 1);
+    close(fd);
+}
+
+/* A flood behind a join is not read on, and nothing of it is lost. */
+static void events_that_wait_for_a_join_have_a_bound(void **state) {
+    enum { EVENTS = 50 };
+    struct world *world = *state;
+    int fd = browse(world);
+    char text[2000];
+    snprintf(text, sizeof text, "[\"3\",null,\"room:later\",\"echo\",{\"a\":\"%01900d\"}]", 0);
+    tell(fd, JOIN_LATER);
+    await_asked(world, 1);
+    for (int i = 0; i < EVENTS; i++) {
+        tell(fd, text);
+        turn(world->base);
+    }
+    assert_true(number(world, "hermod_channels_messages_total", "in") < EVENTS);
+    assert_int_equal(world->asked, 1);
+    answer_later(world, "ok");
+    await_asked(world, 1 + EVENTS);
     close(fd);
 }
 
@@ -312,6 +337,8 @@ static void a_node_may_stop_in_every_state(void **state) {
     int fds[] = {joined(world, JOIN_NEWS, NEWS_JOINED), browse(world), joined(world, JOIN_ROOM, ROOM_JOINED), browse(world)};
     tell(fds[1], JOIN_LATER);
     tell(fds[3], JOIN_LATER);
+    tell(fds[1], "[\"3\",\"4\",\"room:later\",\"early\",{}]");
+    tell(fds[3], "[\"3\",\"4\",\"room:later\",\"early\",{}]");
     tell(fds[2], "[\"1\",\"2\",\"room:1\",\"wait\",{}]");
     await_asked(world, 4);
     close(fds[3]);
@@ -332,8 +359,9 @@ int main(void) {
         TEST(what_happens_is_counted),
         TEST(parameters_are_decoded_and_the_last_counts),
         TEST(there_are_so_many_channels_and_questions),
-        TEST(a_broadcast_that_is_too_large_ends_no_connection),
+        TEST(a_broadcast_over_the_output_limit_arrives),
         TEST(who_joins_while_it_is_being_let_in_is_let_in_once),
+        TEST(events_that_wait_for_a_join_have_a_bound),
         TEST(when_channels_is_killed_browsers_join_again),
         TEST(who_waits_for_an_answer_hears_of_the_crash_first),
         TEST(a_server_that_has_ended_lets_nobody_in),

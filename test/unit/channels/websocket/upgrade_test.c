@@ -154,7 +154,7 @@ static void what_is_too_large_is_refused(void **state) {
     assert_false(upgrade_read(bytes_of(request, UPGRADE_HEAD_BYTES - 1), &NONE, &upgrade));
     assert_true(upgrade_read(bytes_of(request, UPGRADE_HEAD_BYTES), &NONE, &upgrade));
     assert_int_equal(upgrade.status, 431);
-    assert_non_null(strstr(answer(), "8 KiB"));
+    assert_non_null(strstr(answer(), "32 KiB"));
     memcpy(request + UPGRADE_HEAD_BYTES - 4, "\r\n\r\n", 4);
     assert_true(upgrade_read(bytes_of(request, UPGRADE_HEAD_BYTES), &NONE, &upgrade));
     assert_int_equal(upgrade.status, 426);

@@ -210,6 +210,39 @@ static void a_close_is_answered(void **state) {
     stop(fixture);
 }
 
+static void all_registered_close_codes_are_accepted(void **state) {
+    (void)state;
+    for (unsigned code = 999; code <= 1016; code++) {
+        bool valid = code >= 1000 && code <= 1014 && (code < 1004 || code > 1006);
+        const uint8_t frame[] = {0x88, 0x82, 0, 0, 0, 0, (uint8_t)(code >> 8), (uint8_t)code};
+        struct fixture *fixture = start();
+        for (size_t i = 0; i < sizeof frame; i++) /* each byte alone */
+            hear(fixture, frame + i, 1);
+        assert_int_equal(fixture->socket.end, valid ? WEBSOCKET_CLOSED : WEBSOCKET_PROTOCOL);
+        said(fixture, (const char[]){'\x88', 2, 3, valid ? (char)code : '\xea'}, 4);
+        stop(fixture);
+    }
+}
+
+static void a_ping_before_a_close_is_answered(void **state) {
+    struct fixture *fixture = start();
+    (void)state;
+    HEAR(fixture, "\x89\x82\0\0\0\0hi\x88\x82\0\0\0\0\x03\xe8");
+    SAID(fixture, "\x8a\x02hi\x88\x02\x03\xe8");
+    stop(fixture);
+}
+
+static void control_frames_are_short(void **state) {
+    static const uint8_t LONG[126];
+    struct block *ping = websocket_control_frame(false, bytes_of("Hello", 5)), *pong = websocket_control_frame(true, bytes_of(LONG, 125));
+    (void)state;
+    assert_true(bytes_equal(block_bytes(ping), bytes_of("\x89\x05Hello", 7)));
+    assert_memory_equal(pong->at, "\x8a\x7d", 2);
+    assert_null(websocket_control_frame(false, bytes_of(LONG, sizeof LONG)));
+    block_release(ping);
+    block_release(pong);
+}
+
 static void what_was_sent_before_a_close_is_written(void **state) {
     struct fixture *fixture = start();
     struct block *frame = websocket_frame(false, bytes_of("x", 1));
@@ -220,7 +253,7 @@ static void what_was_sent_before_a_close_is_written(void **state) {
     websocket_read(&fixture->socket, fixture->input);
     assert_int_equal(fixture->messages, 1); /* and not the one behind it */
     assert_int_equal(fixture->ends, 1);
-    SAID(fixture, "\x81\x01x\x88\x02\x03\xe9");
+    SAID(fixture, "\x81\x01x\x8a\x00\x88\x02\x03\xe9");
     block_release(frame);
     stop(fixture);
 }
@@ -248,6 +281,8 @@ static void what_is_no_websocket_ends(void **state) {
     EXPECT_END("\x89\xfe\x00\x7e\0\0\0\0", WEBSOCKET_PROTOCOL, WRONG);  /* a long ping */
     EXPECT_END("\x09\x80\0\0\0\0", WEBSOCKET_PROTOCOL, WRONG);          /* a ping in parts */
     EXPECT_END("\x81\xfe\x00\x01\0\0\0\0a", WEBSOCKET_PROTOCOL, WRONG); /* its size could be shorter */
+    EXPECT_END("\x88\x81\0\0\0\0x", WEBSOCKET_PROTOCOL, WRONG);         /* half a close code */
+    EXPECT_END("\x88\x83\0\0\0\0\x03\xf4\xff", WEBSOCKET_PROTOCOL, NO_TEXT); /* the reason of a close */
     EXPECT_END("\x81\x81\0\0\0\0\xff", WEBSOCKET_PROTOCOL, NO_TEXT);
     EXPECT_END("\x81\x81\0\0\0\0\xc3", WEBSOCKET_PROTOCOL, NO_TEXT); /* half a character */
     EXPECT_END("\x82\xff\0\0\0\0\0\x01\x86\xa1\0\0\0\0a", WEBSOCKET_LARGE, LARGE); /* 100001 bytes, of which one has come */
@@ -297,19 +332,41 @@ static void one_frame_is_for_all(void **state) {
     free(bytes);
 }
 
+static void one_message_may_be_larger_than_the_limit(void **state) {
+    struct fixture *fixture = start();
+    uint8_t *bytes = calloc(3, MAX_OUTPUT);
+    struct block *large = websocket_frame(true, bytes_of(bytes, 3 * MAX_OUTPUT)), *half = websocket_frame(true, bytes_of(bytes, MAX_OUTPUT / 2 - 10));
+    (void)state;
+    websocket_send(&fixture->socket, half);
+    websocket_send(&fixture->socket, large);
+    hear_frame(fixture, 0x81, "", 0);
+    websocket_send(&fixture->socket, half);
+    assert_int_equal(fixture->ends, 0);
+    evbuffer_drain(fixture->output, evbuffer_get_length(fixture->output));
+    for (int i = 0; i < 4; i++) { /* the allowance has gone with the large message */
+        assert_int_equal(fixture->ends, 0);
+        websocket_send(&fixture->socket, half);
+    }
+    assert_int_equal(fixture->socket.end, WEBSOCKET_SLOW);
+    stop(fixture);
+    block_release(large);
+    block_release(half);
+    free(bytes);
+}
+
 static void who_does_not_read_is_given_up(void **state) {
     struct fixture *fixture = start();
     uint8_t *bytes = calloc(1, MAX_OUTPUT);
     struct block *frame = websocket_frame(true, bytes_of(bytes, MAX_OUTPUT / 2 - 10)), *small = websocket_frame(true, bytes_of(bytes, 0));
     (void)state;
-    websocket_send(&fixture->socket, frame);
-    websocket_send(&fixture->socket, frame);
+    for (int i = 0; i < 3; i++) /* one of them does not count */
+        websocket_send(&fixture->socket, frame);
     assert_int_equal(fixture->ends, 0);
-    assert_int_equal(evbuffer_get_length(fixture->output), MAX_OUTPUT);
+    assert_int_equal(evbuffer_get_length(fixture->output), MAX_OUTPUT + frame->size);
     websocket_send(&fixture->socket, small);
     assert_int_equal(fixture->ends, 1);
     assert_int_equal(fixture->socket.end, WEBSOCKET_SLOW);
-    assert_int_equal(evbuffer_get_length(fixture->output), MAX_OUTPUT);
+    assert_int_equal(evbuffer_get_length(fixture->output), MAX_OUTPUT + frame->size);
     stop(fixture);
     fixture = start(); /* pings need to be read, too */
     for (int i = 0; i < MAX_OUTPUT / 102 + 1; i++) {
@@ -329,6 +386,10 @@ int main(void) {
         cmocka_unit_test(messages_come_whole),
         cmocka_unit_test(between_messages_there_is_no_reader),
         cmocka_unit_test(a_close_is_answered),
+        cmocka_unit_test(all_registered_close_codes_are_accepted),
+        cmocka_unit_test(a_ping_before_a_close_is_answered),
+        cmocka_unit_test(control_frames_are_short),
+        cmocka_unit_test(one_message_may_be_larger_than_the_limit),
         cmocka_unit_test(what_was_sent_before_a_close_is_written),
         cmocka_unit_test(what_is_no_websocket_ends),
         cmocka_unit_test(the_limit_is_that_of_a_message),
