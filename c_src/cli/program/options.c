@@ -138,7 +138,8 @@ const struct option option_table[] = {
      .help = "The largest message that a browser may send. It is disconnected after a larger one."},
     {"channels-output", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_START, FIELD(channels_output), .fallback = "4M", .min = 4 * KIB,
      .max = 64 * GIB,
-     .help = "How much may wait for a browser that does not read. When it is more, it is disconnected, and phoenix.js connects again."},
+     .help = "How much may wait for a browser, not counting the largest message. When it is more, the browser is disconnected, and phoenix.js "
+             "connects again."},
     {"channels-timeout", "SECONDS", KIND_SECONDS, GROUP_LIMITS, IN_START, FIELD(channels_timeout_ms), .fallback = "60", .min = 100,
      .max = 86400000,
      .help = "A browser that has said nothing for this long is disconnected. phoenix.js says something every 30 seconds."},
