@@ -38,6 +38,8 @@ struct node_hooks {
     int (*on_spawn)(struct hm_node *node, const struct spawn_request *request, hm_pid *pid, const char **refusal);
     /* As on_traffic of dist/channel.h. */
     void (*on_traffic)(struct hm_node *node, const hm_node_name *peer, enum traffic_news news);
+    /* A peer sent a message to, or monitored, a name that nobody has registered. */
+    void (*on_unknown_name)(struct hm_node *node, const hm_node_name *peer, struct bytes name);
 };
 
 struct node_counters {

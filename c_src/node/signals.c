@@ -12,7 +12,13 @@
 #include "node/spawn.h"
 #include "node/spawn_out.h"
 
+static void report_unknown_name(struct hm_node *node, struct peer *peer, struct bytes name) {
+    if (name.size && node->hooks && node->hooks->on_unknown_name)
+        node->hooks->on_unknown_name(node, peer_name(peer), name);
+}
+
 static void dead_letter(struct hm_node *node, struct peer *peer, const struct control *control) {
+    report_unknown_name(node, peer, control->name);
     node->counters.dead_letters++;
     log_debug(&node->log, "signal.dead_letter", "node=%s %s to nobody", node_name_bytes(peer_name(peer)).at,
               control_op_name(control->op));
@@ -71,6 +77,8 @@ static void on_exit(struct hm_node *node, struct peer *peer, const struct contro
 static void on_monitor(struct hm_node *node, struct peer *peer, const struct control *control) {
     hm_process *process =
         control->name.size ? registry_lookup(node, control->name) : process_lookup(node, control->to);
+    if (!process)
+        report_unknown_name(node, peer, control->name);
     monitors_on_monitor(node, peer, control->from, control->to, control->name, process, &control->ref);
 }
 

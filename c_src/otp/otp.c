@@ -6,6 +6,7 @@
 #include "otp/functions/access.h"
 #include "otp/functions/erpc.h"
 #include "otp/functions/function.h"
+#include "otp/functions/libraries.h"
 #include "otp/functions/mfa.h"
 #include "otp/functions/task_supervisor.h"
 #include "otp/otp_metrics.h"
@@ -30,7 +31,7 @@ static int (*const EXPORTS[])(struct hm_node *node) = {
     bif_observer_export,
 };
 
-static const struct node_hooks hooks = {.on_spawn = erpc_on_spawn, .on_traffic = peer_socket_tune};
+static const struct node_hooks hooks = {.on_spawn = erpc_on_spawn, .on_unknown_name = libraries_on_unknown_name, .on_traffic = peer_socket_tune};
 
 int otp_start(struct hm_node *node) {
     static const struct {

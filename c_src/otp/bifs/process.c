@@ -11,6 +11,7 @@
 #include "node/monitors.h"
 #include "node/registry.h"
 #include "otp/bifs/bifs.h"
+#include "otp/functions/libraries.h"
 #include "otp/servers/gen_server.h"
 #include "otp/servers/sys.h"
 
@@ -94,6 +95,8 @@ static enum mfa_outcome bif_whereis(struct mfa_call *call) {
         name = (struct hm_text){room, size};
     }
     const hm_process *process = registry_lookup(call->node, bytes_of(name.at, name.size));
+    if (!process)
+        libraries_on_failed_lookup(call->self, bytes_of(name.at, name.size));
     if (process)
         hm_put_pid(call->result, process->pid);
     else

@@ -4,6 +4,7 @@
 
 #include "etf/view.h"
 #include "otp/functions/access.h"
+#include "otp/functions/libraries.h"
 #include "otp/functions/module.h"
 
 enum { STACK_ARGUMENTS = 8 * 1024 }; /* bytes of them in a stack; of a binary, Elixir prints 4096 characters */
@@ -159,6 +160,8 @@ enum mfa_outcome mfa_apply(hm_process *self, hm_term module, hm_term function, h
         if (!undef)
             return outcome;
     }
+    if (!entry)
+        libraries_on_undef(self, module, list);
     if (!entry || !allowed)
         return fail(result, "undef", module, function, list);
     const struct mfa_row *row = mfa_entry_row(entry);
