@@ -94,7 +94,7 @@ static void begin_round(evutil_socket_t fd, short what, void *arg) {
     for (int i = 0; i < dns->count; i++) {
         struct question *question = &dns->questions[i];
         question->outcome = DNS_FAILED;
-        question->ask = servers ? dns_ask_open(servers, dns->name, question->type, false, on_record, on_answer, question) : NULL;
+        question->ask = servers ? dns_ask_open(servers, dns->name, question->type, on_record, on_answer, question) : NULL;
         is_asking = is_asking || question->ask;
     }
     if (!is_asking)

@@ -17,8 +17,9 @@
 
 #include "base/clock.h"
 #include "base/platform.h"
+#include "dist/dns_libc.h"
 
-enum { PATIENCE_MS = 1000, ROUNDS = 2, DATAGRAM_BYTES = 4096, SERVERS = 3, PORT = 53, SETTINGS_BYTES = 8192, INTERNET = 1 };
+enum { PATIENCE_MS = 1000, TIMEOUT_MAX_S = 30, ROUNDS = 2, DATAGRAM_BYTES = 4096, SERVERS = 3, PORT = 53, SETTINGS_BYTES = 8192, INTERNET = 1 };
 
 union server {
     struct sockaddr any;
@@ -27,7 +28,7 @@ union server {
 };
 
 /* Whoever wants the whole answer gets nothing where TCP is blocked. */
-enum way { WHOLE, PART, WAYS };
+enum way { WHOLE, PART };
 
 struct watch { /* a socket */
     LIST_ENTRY(watch) next;
@@ -35,36 +36,32 @@ struct watch { /* a socket */
     ares_socket_t fd;
 };
 
-struct line { /* to the servers that there were when it was opened */
-    LIST_ENTRY(line) next;
+/* Each question has a channel of its own. From 1.31 on a channel caches answers, and later releases also shorten its timeouts after fast answers. */
+struct line {
     struct dns *dns;
     ares_channel channel;
     struct event *timer;
     LIST_HEAD(, watch) watches;
     union server servers[SERVERS];
     int count;
-    unsigned questions;
-    bool is_old; /* goes after the last of them */
+    int patience_ms; /* for the first answer of each server */
 };
 
 struct dns {
     struct event_base *base;
-    LIST_HEAD(, line) lines;
-    struct line *current[WAYS];
-    uint64_t settings; /* the digest of /etc/resolv.conf */
+    struct dns_libc *libc; /* NULL: not needed yet */
     union server named; /* of no family: the machine's */
 };
 
 struct dns_ask {
     struct dns *dns;
-    struct line *line; /* c-ares has it; NULL: it waits for its event */
+    struct line *line; /* NULL: not asked yet */
     struct event *soon;
     dns_each *each;
-    dns_done *done; /* NULL: cancelled while c-ares has it */
+    dns_done *done;
     void *arg;
     enum dns_type type;
     enum way way;
-    bool search, is_asked;
     int status, size;
     unsigned char *answer;
     char name[];
@@ -110,23 +107,19 @@ static const struct ares_socket_functions sockets = {open_socket, close_socket, 
 /* ---- lines ---- */
 
 static void free_line(struct line *line) {
-    for (int way = 0; way < WAYS; way++)
-        if (line->dns->current[way] == line)
-            line->dns->current[way] = NULL;
+    if (!line)
+        return;
     if (line->channel)
         ares_destroy(line->channel); /* closes its sockets, and each question that is left is called back */
     if (line->timer)
         event_free(line->timer);
-    LIST_REMOVE(line, next);
     free(line);
 }
 
 /* After each call of c-ares but those from within its callbacks. */
 static void settle(struct line *line) {
     struct timeval pause;
-    if (line->is_old && !line->questions)
-        free_line(line);
-    else if (ares_timeout(line->channel, NULL, &pause))
+    if (ares_timeout(line->channel, NULL, &pause))
         event_add(line->timer, &pause);
     else
         event_del(line->timer);
@@ -181,15 +174,27 @@ static bool read_server(const char *text, union server *server) {
     return true;
 }
 
-/* c-ares reads them, too, but for those with an interface: fe80::1%eth0. */
-static void find_servers(struct line *line, char *settings) {
-    char address[128];
-    if (line->dns->named.any.sa_family) {
-        line->servers[line->count++] = line->dns->named;
+/* As glibc reads it: "options ndots:2 timeout:3". */
+static void read_patience(struct line *line, const char *options) {
+    static const char TIMEOUT[] = "timeout:";
+    const char *found = strstr(options, TIMEOUT);
+    long seconds = found ? strtol(found + strlen(TIMEOUT), NULL, 10) : 0;
+    if (seconds > 0)
+        line->patience_ms = (int)(seconds < TIMEOUT_MAX_S ? seconds : TIMEOUT_MAX_S) * 1000;
+}
+
+/* c-ares reads the file, too. But it drops servers with an interface (fe80::1%eth0), and 1.18 ignores the timeout. */
+static void read_settings(struct line *line) {
+    char settings[SETTINGS_BYTES], address[128], *rest = settings;
+    FILE *file = fopen("/etc/resolv.conf", "re");
+    if (!file)
         return;
-    }
-    for (char *text; (text = strsep(&settings, "\n")) && line->count < SERVERS;)
-        if (sscanf(text, "nameserver %127s", address) == 1 && read_server(address, &line->servers[line->count]))
+    settings[fread(settings, 1, sizeof settings - 1, file)] = '\0';
+    fclose(file);
+    for (char *text; (text = strsep(&rest, "\n"));)
+        if (strncmp(text, "options", strlen("options")) == 0)
+            read_patience(line, text);
+        else if (line->count < SERVERS && sscanf(text, "nameserver %127s", address) == 1 && read_server(address, &line->servers[line->count]))
             line->count++;
 }
 
@@ -208,59 +213,36 @@ static int set_servers(struct line *line) {
     return line->count ? ares_set_servers_ports(line->channel, nodes) : ARES_SUCCESS;
 }
 
-static struct line *open_line(struct dns *dns, enum way way, char *settings) {
+static struct line *open_line(struct dns *dns, enum way way) {
     struct line *line = calloc(1, sizeof *line);
     struct ares_options options = {
         .flags = ARES_FLAG_EDNS | (way == PART ? ARES_FLAG_IGNTC : 0),
-        .timeout = PATIENCE_MS,
         .tries = way == PART ? 1 : ROUNDS,
         .ednspsz = DATAGRAM_BYTES,
         .sock_state_cb = watch_socket,
         .sock_state_cb_data = line,
     };
+    int given = ARES_OPT_FLAGS | ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES | ARES_OPT_EDNSPSZ | ARES_OPT_SOCK_STATE_CB;
     if (!line)
         return NULL;
     line->dns = dns;
-    LIST_INSERT_HEAD(&dns->lines, line, next);
-    find_servers(line, settings);
+    line->patience_ms = PATIENCE_MS;
+    if (dns->named.any.sa_family)
+        line->servers[line->count++] = dns->named;
+    else
+        read_settings(line);
+    options.timeout = line->patience_ms;
+#ifdef ARES_OPT_MAXTIMEOUTMS /* 5 s otherwise */
+    options.maxtimeout = line->patience_ms * ROUNDS;
+    given |= ARES_OPT_MAXTIMEOUTMS;
+#endif
     line->timer = evtimer_new(dns->base, on_timer, line);
-    if (line->timer &&
-        ares_init_options(&line->channel, &options, ARES_OPT_FLAGS | ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES | ARES_OPT_EDNSPSZ | ARES_OPT_SOCK_STATE_CB) ==
-            ARES_SUCCESS &&
-        set_servers(line) == ARES_SUCCESS) {
+    if (line->timer && ares_init_options(&line->channel, &options, given) == ARES_SUCCESS && set_servers(line) == ARES_SUCCESS) {
         ares_set_socket_functions(line->channel, &sockets, line);
         return line;
     }
     free_line(line);
     return NULL;
-}
-
-static uint64_t digest_of(const char *text) {
-    uint64_t digest = 0xcbf29ce484222325; /* FNV-1a */
-    for (; *text; text++)
-        digest = (digest ^ (unsigned char)*text) * 0x100000001b3;
-    return digest;
-}
-
-/* The file is small, and its content tells more than its times. */
-static struct line *line_for(struct dns *dns, enum way way) {
-    char settings[SETTINGS_BYTES];
-    FILE *file = fopen("/etc/resolv.conf", "re");
-    settings[file ? fread(settings, 1, sizeof settings - 1, file) : 0] = '\0';
-    if (file)
-        fclose(file);
-    uint64_t digest = digest_of(settings);
-    for (int i = 0; i < WAYS && digest != dns->settings; i++)
-        if (dns->current[i]) {
-            dns->current[i]->is_old = true;
-            if (!dns->current[i]->questions)
-                free_line(dns->current[i]);
-            dns->current[i] = NULL;
-        }
-    dns->settings = digest;
-    if (!dns->current[way])
-        dns->current[way] = open_line(dns, way, settings);
-    return dns->current[way];
 }
 
 int dns_new(struct event_base *base, const char *server, struct dns **result) {
@@ -279,9 +261,14 @@ int dns_new(struct event_base *base, const char *server, struct dns **result) {
 void dns_free(struct dns *dns) {
     if (!dns)
         return;
-    while (!LIST_EMPTY(&dns->lines))
-        free_line(LIST_FIRST(&dns->lines));
+    dns_libc_free(dns->libc);
     free(dns);
+}
+
+struct dns_libc *dns_libc_of(struct dns *dns) {
+    if (!dns->libc)
+        dns->libc = dns_libc_new(dns->base);
+    return dns->libc;
 }
 
 /* ---- answers ---- */
@@ -320,6 +307,7 @@ static bool is_truncated(const struct dns_ask *ask) {
 }
 
 static void free_ask(struct dns_ask *ask) {
+    free_line(ask->line); /* first: it may call on_answer */
     event_free(ask->soon);
     free(ask->answer);
     free(ask);
@@ -342,12 +330,6 @@ static void finish(struct dns_ask *ask) {
 static void on_answer(void *arg, int status, int timeouts, unsigned char *answer, int size) {
     struct dns_ask *ask = arg;
     (void)timeouts;
-    ask->line->questions--;
-    ask->line = NULL;
-    if (!ask->done) {
-        free_ask(ask);
-        return;
-    }
     ask->status = status;
     if (answer && size > 0 && (ask->answer = malloc((size_t)size))) {
         memcpy(ask->answer, answer, (size_t)size);
@@ -359,25 +341,25 @@ static void on_answer(void *arg, int status, int timeouts, unsigned char *answer
 }
 
 static void put(struct dns_ask *ask, enum way way) {
-    struct line *line = line_for(ask->dns, way);
+    free_line(ask->line);
+    free(ask->answer);
+    ask->answer = NULL;
     ask->way = way;
-    ask->is_asked = true;
-    if (!line) {
+    ask->line = open_line(ask->dns, way);
+    if (!ask->line) {
         ask->status = ARES_ENOMEM;
         finish(ask);
         return;
     }
-    ask->line = line;
-    line->questions++;
-    (ask->search ? ares_search : ares_query)(line->channel, ask->name, INTERNET, (int)ask->type, on_answer, ask);
-    settle(line);
+    ares_query(ask->line->channel, ask->name, INTERNET, (int)ask->type, on_answer, ask);
+    settle(ask->line);
 }
 
 static void go_on(evutil_socket_t fd, short what, void *arg) {
     struct dns_ask *ask = arg;
     (void)fd;
     (void)what;
-    if (!ask->is_asked)
+    if (!ask->line)
         put(ask, WHOLE);
     else if (ask->way == WHOLE && (ask->status == ARES_ETIMEOUT || ask->status == ARES_ECONNREFUSED))
         put(ask, PART);
@@ -385,12 +367,12 @@ static void go_on(evutil_socket_t fd, short what, void *arg) {
         finish(ask);
 }
 
-struct dns_ask *dns_ask_open(struct dns *dns, const char *name, enum dns_type type, bool search, dns_each *each, dns_done *done, void *arg) {
+struct dns_ask *dns_ask_open(struct dns *dns, const char *name, enum dns_type type, dns_each *each, dns_done *done, void *arg) {
     size_t size = strlen(name) + 1;
     struct dns_ask *ask = calloc(1, sizeof *ask + size);
     if (!ask)
         return NULL;
-    *ask = (struct dns_ask){.dns = dns, .each = each, .done = done, .arg = arg, .type = type, .search = search};
+    *ask = (struct dns_ask){.dns = dns, .each = each, .done = done, .arg = arg, .type = type};
     memcpy(ask->name, name, size);
     ask->soon = evtimer_new(dns->base, go_on, ask);
     if (!ask->soon) {
@@ -402,11 +384,7 @@ struct dns_ask *dns_ask_open(struct dns *dns, const char *name, enum dns_type ty
 }
 
 void dns_ask_cancel(struct dns_ask *ask) {
-    if (!ask)
-        return;
-    if (ask->line)
-        ask->done = NULL; /* on_answer comes once more */
-    else
+    if (ask)
         free_ask(ask);
 }
 

@@ -15,6 +15,7 @@
 
 #include "base/clock.h"
 #include "dist/dns.h"
+#include "dist/dns_libc.h"
 
 /* What waits for the other family is one that is known already. */
 enum { FAMILIES = 2, PATIENCE_MS = 1000 };
@@ -23,8 +24,7 @@ enum { FAMILIES = 2, PATIENCE_MS = 1000 };
 static const struct family_kind {
     int family;
     enum dist_family only;
-    enum dns_type type;
-} families[FAMILIES] = {{AF_INET, DIST_FAMILY_INET, DNS_A}, {AF_INET6, DIST_FAMILY_INET6, DNS_AAAA}};
+} families[FAMILIES] = {{AF_INET, DIST_FAMILY_INET}, {AF_INET6, DIST_FAMILY_INET6}};
 
 struct resolve {
     struct dist *dist;
@@ -35,7 +35,7 @@ struct resolve {
     struct family {
         struct resolve *resolve;
         enum dist_family only;
-        struct dns_ask *ask; /* NULL: not asked, or answered */
+        struct dns_libc_ask *ask; /* NULL: not asked, or answered */
         struct addresses found;
     } families[FAMILIES];
     char host[];
@@ -171,7 +171,7 @@ bool resolve_local(const char *host, enum dist_family family, struct addresses *
 
 static void free_resolve(struct resolve *resolve) {
     for (int i = 0; i < FAMILIES; i++)
-        dns_ask_cancel(resolve->families[i].ask);
+        dns_libc_ask_cancel(resolve->families[i].ask);
     event_free(resolve->event);
     free(resolve);
 }
@@ -192,12 +192,13 @@ static void on_record(void *arg, const char *text) {
     add_literal(&family->found, family->only, text);
 }
 
-static void on_answer(void *arg, enum dns_outcome outcome) {
+static void on_answer(void *arg, const struct addrinfo *found) {
     struct family *family = arg;
     struct resolve *resolve = family->resolve;
     struct timeval patience = timeval_of_ms(PATIENCE_MS);
     bool is_waiting = false;
-    (void)outcome;
+    for (; found; found = found->ai_next)
+        addresses_add(&family->found, family->only, found->ai_addr);
     family->ask = NULL;
     for (int i = 0; i < FAMILIES; i++)
         is_waiting = is_waiting || resolve->families[i].ask;
@@ -229,8 +230,9 @@ struct dns *dist_dns(struct dist *dist) {
 
 static void ask_for(struct resolve *resolve, struct family *family, const struct family_kind *kind) {
     struct dns *dns = dist_dns(resolve->dist);
-    if (dns && wanted_family(resolve->dist->family, kind->family))
-        family->ask = dns_ask_open(dns, resolve->host, kind->type, true, on_record, on_answer, family);
+    struct dns_libc *libc = dns ? dns_libc_of(dns) : NULL;
+    if (libc && wanted_family(resolve->dist->family, kind->family))
+        family->ask = dns_libc_ask_open(libc, resolve->host, kind->family, on_answer, family);
 }
 
 /* The beginning, and the end when one family is known and the other one is not answered for. */

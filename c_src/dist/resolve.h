@@ -3,7 +3,7 @@
  *
  * Literals, "localhost" and the name of this machine are answered from here: for our own machine that is the
  * loopback and every address of its interfaces, so that local nodes meet without DNS. Everything else is in
- * /etc/hosts, or is asked of DNS (dist/dns.h), each family by itself. Respects dist->family. One thread.
+ * /etc/hosts, or is asked of the C library (dist/dns_libc.h), each family by itself. Respects dist->family. One thread.
  */
 #ifndef HM_DIST_RESOLVE_H
 #define HM_DIST_RESOLVE_H

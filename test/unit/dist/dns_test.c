@@ -9,18 +9,15 @@
 #include <hermod/error.h>
 
 #include "dist/dns.h"
-#include "dist/resolve.h"
 #include "support/dns_server.h"
 
 struct fixture {
     struct event_base *base;
     struct dns_server server;
     struct dns *dns;
-    struct dist dist;
     int records, done;
     enum dns_outcome outcome;
     char texts[256]; /* the first of them */
-    struct addresses addresses;
 };
 
 static int set_up(void **state) {
@@ -28,14 +25,13 @@ static int set_up(void **state) {
     f->base = event_base_new();
     dns_server_init(&f->server, f->base, "app.example");
     assert_int_equal(dns_new(f->base, f->server.address, &f->dns), 0);
-    f->dist = (struct dist){.base = f->base, .dns = f->dns};
     *state = f;
     return 0;
 }
 
 static int tear_down(void **state) {
     struct fixture *f = *state;
-    dist_fini(&f->dist);
+    dns_free(f->dns);
     dns_server_fini(&f->server);
     event_base_free(f->base);
     free(f);
@@ -54,12 +50,6 @@ static void on_done(void *arg, enum dns_outcome outcome) {
     f->outcome = outcome;
 }
 
-static void on_resolved(void *arg, const struct addresses *addresses) {
-    struct fixture *f = arg;
-    f->done++;
-    f->addresses = *addresses;
-}
-
 static void run(struct fixture *f) {
     struct timeval limit = {30, 0};
     event_base_loopexit(f->base, &limit);
@@ -72,7 +62,7 @@ static void run(struct fixture *f) {
 static void expect(struct fixture *f, const char *name, enum dns_type type, enum dns_outcome outcome, const char *texts) {
     f->records = f->done = 0;
     *f->texts = '\0';
-    assert_non_null(dns_ask_open(f->dns, name, type, false, on_each, on_done, f));
+    assert_non_null(dns_ask_open(f->dns, name, type, on_each, on_done, f));
     assert_int_equal(f->done, 0);
     run(f);
     assert_int_equal(f->outcome, outcome);
@@ -134,8 +124,8 @@ static void may_be_cancelled_at_any_time(void **state) {
     struct fixture *f = *state;
     f->server.codes[DNS_A] = DNS_SILENT;
     dns_ask_cancel(NULL);
-    dns_ask_cancel(dns_ask_open(f->dns, "app.example", DNS_A, false, on_each, on_done, f));
-    struct dns_ask *ask = dns_ask_open(f->dns, "app.example", DNS_A, false, on_each, on_done, f);
+    dns_ask_cancel(dns_ask_open(f->dns, "app.example", DNS_A, on_each, on_done, f));
+    struct dns_ask *ask = dns_ask_open(f->dns, "app.example", DNS_A, on_each, on_done, f);
     while (!f->server.datagrams)
         event_base_loop(f->base, EVLOOP_ONCE);
     dns_ask_cancel(ask);
@@ -169,42 +159,6 @@ static void knows_what_is_a_server(void **state) {
         assert_int_equal(dns_new(f->base, bad[i], &dns), HM_EINVAL);
 }
 
-/* ---- both families of a host's addresses ---- */
-
-static void resolve(struct fixture *f, enum dist_family family) {
-    f->done = 0;
-    f->dist.family = family;
-    assert_non_null(resolve_open(&f->dist, "app.example", on_resolved, f));
-    run(f);
-}
-
-static void asks_for_each_family(void **state) {
-    struct fixture *f = *state;
-    dns_server_add(&f->server, DNS_AAAA, "fd00::1");
-    dns_server_add(&f->server, DNS_A, "10.0.0.1");
-    resolve(f, DIST_FAMILY_ANY);
-    assert_int_equal(f->addresses.count, 2);
-    assert_int_equal(f->addresses.at[0].any.sa_family, AF_INET);
-    resolve(f, DIST_FAMILY_INET6);
-    assert_int_equal(f->addresses.count, 1);
-    assert_int_equal(f->addresses.at[0].any.sa_family, AF_INET6);
-    f->server.codes[DNS_AAAA] = DNS_SERVER_FAILURE;
-    resolve(f, DIST_FAMILY_ANY);
-    assert_int_equal(f->addresses.count, 1);
-    f->server.codes[DNS_A] = DNS_NO_SUCH_NAME;
-    resolve(f, DIST_FAMILY_ANY);
-    assert_int_equal(f->addresses.count, 0);
-}
-
-static void does_not_wait_long_for_the_other_family(void **state) {
-    struct fixture *f = *state;
-    dns_server_add(&f->server, DNS_A, "10.0.0.1");
-    f->server.codes[DNS_AAAA] = DNS_SILENT;
-    resolve(f, DIST_FAMILY_ANY);
-    assert_int_equal(f->addresses.count, 1);
-    assert_in_range(f->server.datagrams, 2, 3); /* the last question is the fourth */
-}
-
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
@@ -214,8 +168,6 @@ int main(void) {
         TEST(may_be_cancelled_at_any_time),
         cmocka_unit_test(knows_what_is_a_name),
         TEST(knows_what_is_a_server),
-        TEST(asks_for_each_family),
-        TEST(does_not_wait_long_for_the_other_family),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
