@@ -44,12 +44,12 @@ static int host_part(const struct hm_options *options, char *host, size_t capaci
     int error = resolve_own_host(options->long_names, host, capacity);
     if (error == HM_ESYSTEM)
         return explain(why, why_capacity, error, "cannot read this machine's name: %s", strerror(errno));
-    if (error)
-        return explain(why, why_capacity, error,
-                       "Can't set long node name! This machine's name, %s, has no domain: give the host part yourself, as in "
-                       "--name hermod@192.168.1.13, or use a short name (--sname)",
-                       host);
-    return HM_OK;
+    if (error && why)
+        snprintf(why, why_capacity,
+                 "Can't set long node name! This machine's name, %s, has no domain: give the host part yourself, as in "
+                 "--name %s@192.168.1.13, or use a short name (--sname)",
+                 host, options->name);
+    return error;
 }
 
 /* What net_kernel lets a node call itself (valid_name_head). */

@@ -3,10 +3,12 @@
 -module(resolver_SUITE).
 -include("conformance.hrl").
 -export([all/0, init_per_suite/1, end_per_suite/1]).
--export([name_server/1, hosts/1, domain/1]).
+-export([name_server/1, hosts/1, domain/1, no_domain/1, failing_domain/1, search_dot/1, ndots/1, slow_server/1, slow_discovery/1]).
+
+-define(HERE, {a, [{127, 0, 0, 1}]}).
 
 -spec all() -> [atom()].
-all() -> [name_server, hosts, domain].
+all() -> [name_server, hosts, domain, no_domain, failing_domain, search_dot, ndots, slow_server, slow_discovery].
 
 -spec init_per_suite([term()]) -> [term()] | {skip, string()}.
 init_per_suite(C) ->
@@ -22,16 +24,67 @@ end_per_suite(_) -> ok.
 %% A node that runs sees changes, as each program that starts anew does (DHCP, a VPN, cloud-init). Nobody listens where the first file sends it.
 -spec name_server([term()]) -> ok.
 name_server(_) ->
-    {Dns, Server} = dns_server:start(),
-    Dns ! {go, {a, [{127, 0, 0, 1}]}},
-    ok = found_after("nameserver 127.0.0.1:1\n", "127.0.0.1 localhost\n", fun(Resolv, _) -> file:write_file(Resolv, ["nameserver ", Server, "\n"]) end),
+    {Dns, Server} = serve(?HERE),
+    ok = found_after(nobody(), "127.0.0.1 localhost\n", fun(Resolv, _) -> file:write_file(Resolv, Server) end),
     Dns ! stop,
     ok.
 
 -spec hosts([term()]) -> ok.
 hosts(_) ->
-    found_after("nameserver 127.0.0.1:1\n", "127.0.0.1 localhost\n",
+    found_after(nobody(), "127.0.0.1 localhost\n",
                 fun(_, Hosts) -> file:write_file(Hosts, "127.0.0.1 localhost\n127.0.0.1\tdb.test stock.test # new\n") end).
+
+-spec failing_domain([term()]) -> ok.
+failing_domain(_) ->
+    found("stock", "search office.test shop.test\n", fun("stock.office.test") -> servfail; ("stock.shop.test") -> ?HERE; (_) -> nxdomain end).
+
+%% As systemd-resolved writes it.
+-spec search_dot([term()]) -> ok.
+search_dot(_) -> found("stock", "search .\n", fun("stock") -> ?HERE; (_) -> nxdomain end).
+
+-spec ndots([term()]) -> ok.
+ndots(_) -> found("stock.shop", "search svc.test\noptions ndots:5\n", fun("stock.shop.svc.test") -> ?HERE; (_) -> nxdomain end).
+
+-spec slow_server([term()]) -> ok.
+slow_server(_) -> found("stock.test", "options timeout:10\n", {slow, 3500, ?HERE}).
+
+-spec slow_discovery([term()]) -> ok.
+slow_discovery(_) ->
+    P = target:start_peer(#{long => true, host => "127.0.0.1"}),
+    [Name, _] = string:split(atom_to_list(maps:get(node, P)), "@"),
+    connects(P, "options timeout:10\n", {slow, 3500, ?HERE},
+             ["--name", target:unique("t") ++ "@127.0.0.1", "--discover", "dns:app.test,basename=" ++ Name]).
+
+-spec found(string(), string(), term()) -> ok.
+found(Host, Settings, Answers) ->
+    Long = lists:member($., Host),
+    P = target:start_peer(#{long => Long, host => Host}),
+    Name = case Long of
+               true -> ["--name", target:unique("t") ++ "@127.0.0.1"];
+               false -> ["--sname", target:unique("t") ++ "@localhost"]
+           end,
+    connects(P, Settings, Answers, Name ++ ["--connect", atom_to_list(maps:get(node, P))]).
+
+%% A node with these arguments connects to the peer, if resolv.conf has these settings and its name server gives these answers.
+-spec connects(map(), string(), term(), [string()]) -> ok.
+connects(P, Settings, Answers, Args) ->
+    {Dns, Server} = serve(Answers),
+    T = target:start(hermod, #{command => on_machine(files(Server ++ Settings, "127.0.0.1 localhost\n"), ["start", "--cookie", target:cookie() | Args])}),
+    target:await_line(T, "peer.up .*" ++ atom_to_list(maps:get(node, P))),
+    [target:stop(X) || X <- [T, P]],
+    Dns ! stop,
+    ok.
+
+%% A name server, and its line for resolv.conf. The C library only knows port 53, so each server gets a loopback address of its own.
+-spec serve(term()) -> {pid(), string()}.
+serve(Answers) ->
+    Ip = {127, 53, rand:uniform(254), rand:uniform(254)},
+    {Dns, _} = dns_server:start(Ip, 53),
+    Dns ! {go, Answers},
+    {Dns, "nameserver " ++ inet:ntoa(Ip) ++ "\n"}.
+
+-spec nobody() -> string().
+nobody() -> "nameserver 127.53.0.1\n".
 
 %% A peer on a host that cannot be found, until the files are changed.
 -spec found_after(string(), string(), fun((string(), string()) -> ok)) -> ok.
@@ -58,6 +111,12 @@ domain(_) ->
     ?assertMatch({0, _, _}, target:run(Program, Args)),
     [target:stop(T) || T <- Ts],
     ok.
+
+-spec no_domain([term()]) -> ok.
+no_domain(_) ->
+    {Program, Args} = on_machine(files(nobody(), "127.0.0.1 localhost\n127.0.1.1 box\n"), ["start", "--name", "orders", "--cookie", target:cookie()]),
+    {_, _, Advice} = target:run(Program, Args),
+    ?assertNotEqual(nomatch, binary:match(Advice, <<"--name orders@192.168.1.13">>), Advice).
 
 -spec files(string(), string()) -> {string(), string()}.
 files(Resolv, Hosts) ->
