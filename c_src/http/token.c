@@ -25,14 +25,25 @@ static bool is_token(const char *text, size_t size) {
     return letters > 0 && letters + strspn(text + letters, "=") == size;
 }
 
+/* Skips lines that have only whitespace. */
+static char *first_line(struct written *written) {
+    char *line;
+    size_t size;
+    while (written_line(written, &line, &size) == 1 && strlen(line) == size) {
+        line = written_trim(line);
+        if (*line)
+            return line;
+    }
+    return NULL;
+}
+
 /* The first line, without blanks and quotes around it, which Prometheus drops as well or nobody means; what is strange in it. */
 static const char *read_token(const char *text, size_t size, char token[HTTP_TOKEN_BYTES], char *strange, size_t capacity) {
     struct written written = {.at = text, .left = size};
-    char *line, *inside, *behind;
+    char *line = first_line(&written), *inside, *behind;
     const char *found = NULL;
     *token = '\0';
-    if (written_line(&written, &line, &size) == 1 && strlen(line) == size) {
-        line = written_trim(line);
+    if (line) {
         if (written_quoted(line, &inside, &behind) && !*behind)
             line = inside;
         found = written_strange(line, strange, capacity);

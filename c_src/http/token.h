@@ -1,7 +1,7 @@
 /*
  * http/token: the bearer token of --metrics-token.
  *
- * The file has one line: 16 to 255 characters of RFC 6750's b64token, which base64 and hexadecimal are. Everybody who can read it can read the
+ * The first line that is not empty has 16 to 255 characters of RFC 6750's b64token, which base64 and hexadecimal are. Everybody who can read it can read the
  * metrics, so it is refused when everybody on this machine can. Any thread.
  */
 #ifndef HM_HTTP_TOKEN_H

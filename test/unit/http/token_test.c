@@ -45,6 +45,11 @@ static void the_first_line_is_the_token(void **state) {
     write_file("abcDEF-._~+/01234==\r\nmore\n", 0440);
     assert_int_equal(http_token_load(path, token, why, sizeof why), 0);
     assert_string_equal(token, "abcDEF-._~+/01234==");
+    write_file("\n \t\r\n0123456789abcdef\n", 0400);
+    assert_int_equal(http_token_load(path, token, why, sizeof why), 0);
+    assert_string_equal(token, "0123456789abcdef");
+    expect_refusal("\n\n", 0400, "no token");
+    expect_refusal("\nshort\n0123456789abcdef\n", 0400, "no token");
 }
 
 static void tokens_as_editors_save_them(void **state) {
