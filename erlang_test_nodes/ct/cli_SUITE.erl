@@ -243,6 +243,7 @@ help(_) ->
     [says(element(2, hermod(Args)), "--tls-cert FILE(.|\n)*Exit codes") || Args <- [["ping", "--help", "--all"], ["help", "status", "--all"]]],
     Version = hermod(["--version"]),
     Version = hermod(["version"]),
+    Version = hermod(["-v"]),
     {?FINE, Out, ""} = hermod(["--help"]),
     [says(Out, Command) || Command <- ["start", "ping", "call", "cast", "send", "names", "chat"]].
 
