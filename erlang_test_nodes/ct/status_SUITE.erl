@@ -493,15 +493,19 @@ top_on_a_small_terminal(C) ->
 
 %% For whoever copies it into a report; and where there is no such terminal, nothing but text.
 top_leaves_its_last_picture(C) ->
-    [Screen, Dumb] = [begin
+    Terminfo = filename:join(target:log_dir(), target:unique("terminfo")),
+    ok = filelib:ensure_dir(filename:join([Terminfo, "r", "rare"])),
+    ok = file:write_file(filename:join([Terminfo, "r", "rare"]), "rare\0\e[H\0"),
+    [Screen, Rare | Plain] = [begin
         Line = lists:append([target:hermod(), " top --interval 0.1 --count 1 ", node_of(C)]),
         {0, Out, _} = target:run(os:find_executable("script"), ["-qfec", Line, "/dev/null"],
-                                 #{env => [{"HERMOD_COOKIE", target:cookie()}, {"TERM", Term}, {"SHELL", "/bin/sh"}]}),
+                                 #{env => [{"HERMOD_COOKIE", target:cookie()}, {"TERM", Term}, {"TERMINFO", Terminfo}, {"SHELL", "/bin/sh"}]}),
         binary_to_list(Out)
-    end || Term <- ["xterm", "dumb"]],
+    end || Term <- ["xterm", "rare", "dumb", "unknown", "no-such-terminal", "vt52"]],
     says(lists:last(string:split(Screen, "\e[?1049l", all)), "PROCESS "),
-    says(Dumb, "PROCESS "),
-    says_not(Dumb, "\e").
+    says(Rare, "\e"),
+    [says(Text, "PROCESS ") || Text <- Plain],
+    [says_not(Text, "\e") || Text <- Plain].
 
 %% The lines of one that is drawn from now on.
 picture(T) ->

@@ -27,6 +27,7 @@
 
 #include "cli/chat/libedit.h"
 #include "cli/chat/text.h"
+#include "cli/term_type.h"
 #include "cli/remote/terminal.h"
 
 enum { HISTORY_LINES = 500, CTRL_D = 4, ESCAPE_MS = 100 };
@@ -403,11 +404,6 @@ bool chat_ui_is_terminal(const struct chat_ui *ui) {
 
 /* ---- beginning and end ---- */
 
-static bool wants_editor(void) {
-    const char *terminal = getenv("TERM");
-    return isatty(STDIN_FILENO) && isatty(STDOUT_FILENO) && terminal && *terminal && strcmp(terminal, "dumb");
-}
-
 static int make_editor(struct chat_ui *ui) {
     /* Each of these would read on in the middle of the loop. */
     static const char *const unbound[] = {"^R", "^S", "^V", "^[x", "^[X"};
@@ -456,7 +452,7 @@ int chat_ui_new(struct event_base *base, const char *prompt, const struct chat_u
         event_free(ui->input);
         ui->input = NULL;
     }
-    if (!error && wants_editor() && (ui->libedit = libedit_get()))
+    if (!error && term_type_is_ansi() && (ui->libedit = libedit_get()))
         error = make_editor(ui);
     if (error) {
         chat_ui_free(ui);

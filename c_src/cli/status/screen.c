@@ -33,11 +33,6 @@ struct screen {
     struct outlet outlet; /* standard output */
 };
 
-bool screen_is_possible(void) {
-    const char *terminal = getenv("TERM");
-    return isatty(STDIN_FILENO) && isatty(STDOUT_FILENO) && terminal && *terminal && strcmp(terminal, "dumb") != 0;
-}
-
 void screen_size(unsigned *columns, unsigned *rows) {
     struct winsize window;
     bool known = ioctl(STDOUT_FILENO, TIOCGWINSZ, &window) == 0 && window.ws_col && window.ws_row;

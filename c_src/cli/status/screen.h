@@ -24,8 +24,6 @@ struct screen_events {
     void (*stop)(void *arg, int signal); /* a signal, or 0: the input has ended. The terminal is as it was */
 };
 
-/* Are standard input and output terminals? */
-bool screen_is_possible(void);
 /* HM_ENOMEM, HM_ESYSTEM. */
 int screen_open(struct event_base *base, const struct screen_events *events, void *arg, struct screen **screen);
 /* Idempotent; NULL is allowed. The screen is still to be freed. */

@@ -8,6 +8,7 @@
 
 #include "cli/status/screen.h"
 #include "cli/status/top_view.h"
+#include "cli/term_type.h"
 
 enum { FIRST_MS = 300 }; /* rates need two moments: the second comes soon */
 
@@ -221,7 +222,7 @@ static void start(struct tool *tool) {
     top->timer = evtimer_new(tool->base, on_timer, top);
     if (!top->timer)
         error = HM_ENOMEM;
-    else if (screen_is_possible())
+    else if (term_type_is_ansi())
         error = screen_open(tool->base, &screen_events, top, &top->screen);
     top->question = (struct numbers_question){.tool = tool, .processes = true, .done = on_numbers, .failing = on_failing};
     if (error)
