@@ -144,6 +144,12 @@ static inline hm_address hm_to_name(const char *name, const hm_node_name *node) 
     return address;
 }
 
+/* Like hm_to_name, for a node that may be missing, such as the result of hm_node_find. If node is
+ * NULL, sending to the address or calling it fails with HM_EINVAL. */
+static inline hm_address hm_to_name_at(const char *name, const hm_node_name *node) {
+    return hm_to_name(node ? name : NULL, node);
+}
+
 /* Sending never blocks and, as on the BEAM, says nothing about arrival: a message to nobody is lost, and the answer is HM_OK. A node that is not
  * connected is dialled first. Messages of one process to another arrive in order. Everything is borrowed until the function returns. HM_ENOMEM,
  * HM_ELIMIT (too much waits for a connection that is being made), HM_EINVAL (no pid, or a message of size 0: that of a failed builder).

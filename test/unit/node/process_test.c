@@ -466,6 +466,9 @@ static void calls_end_in_every_way_exactly_once(void **state) {
     assert_int_equal(outcome.error, HM_OK);
     assert_string_equal(outcome.term, "hello");
 
+    assert_int_equal(hm_call(caller, hm_to_name_at("answer", NULL), ATOM_TERM("hello"), 5000, on_outcome, &outcome), HM_EINVAL);
+    assert_int_equal(hm_send(caller, hm_to_name_at("answer", NULL), ATOM_TERM("hello")), HM_EINVAL);
+
     hm_call(caller, hm_to_name("nobody", NULL), ATOM_TERM("hello"), 5000, on_outcome, &outcome);
     fixture_run();
     assert_int_equal(outcome.calls, 2);
