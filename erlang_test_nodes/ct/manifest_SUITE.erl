@@ -3,7 +3,7 @@
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
 
-all() -> [pods_find_each_other || target:kind() =:= hermod].
+all() -> [Case || Case <- [pods_find_each_other, pods_are_restricted], target:kind() =:= hermod].
 
 %% Reads YAML, and prints Erlang.
 -define(READER, "
@@ -32,6 +32,13 @@ object(Kind, C) ->
     Object.
 
 deep(Keys, Map) -> lists:foldl(fun maps:get/2, Map, Keys).
+
+%% What the "restricted" Pod Security Standard requires.
+-spec pods_are_restricted([term()]) -> ok.
+pods_are_restricted(C) ->
+    #{"securityContext" := Pod, "containers" := [#{"securityContext" := Container}]} = deep(["spec", "template", "spec"], object("Deployment", C)),
+    ?assertMatch(#{"runAsNonRoot" := true, "runAsUser" := User, "seccompProfile" := #{"type" := "RuntimeDefault"}} when User > 0, Pod),
+    ?assertEqual(#{"allowPrivilegeEscalation" => false, "capabilities" => #{"drop" => ["ALL"]}}, Container).
 
 pods_find_each_other(C) ->
     Service = object("Service", C),
