@@ -27,6 +27,7 @@
 #include "cli/daemon/idle_options.h"
 #include "cli/daemon/metrics_http.h"
 #include "cli/daemon/notify.h"
+#include "cli/daemon/orphans.h"
 #include "cli/daemon/service_setup.h"
 #include "cli/daemon/start_hints.h"
 #include "cli/node/loop.h"
@@ -50,6 +51,7 @@ struct daemon {
     struct metrics_http *http; /* --metrics */
     struct channels_setup *channels; /* --channels */
     struct event *signals[SIGNALS];
+    struct event *orphans; /* NULL unless this is process 1 */
     bool had_terminal;
     bool over;
     int code;
@@ -458,6 +460,8 @@ static int run_daemon(struct daemon *daemon) {
     daemon->base = loop_new();
     if (!daemon->base || !watch_signals(daemon))
         return give_up(EXIT_FAILED, "cannot make an event loop: %s", strerror(errno));
+    if (getpid() == 1 && !settings->load.count) /* loaded code may wait for children of its own */
+        daemon->orphans = orphans_reap(daemon->base);
     find_manager(daemon);
     error = node_setup_node(&daemon->setup, daemon->base, &daemon->node, why, sizeof why);
     if (error)
@@ -497,6 +501,8 @@ static int run(const struct settings *settings, int count, char **arguments) {
         code = run_daemon(&daemon);
     daemon.over = true;
     forget_signals(&daemon);
+    if (daemon.orphans)
+        event_free(daemon.orphans);
     finder_close(daemon.finder);
     notify_close(daemon.notify);
     channels_setup_close(daemon.channels); /* before its processes end, which would close channels for good */
