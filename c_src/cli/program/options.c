@@ -98,7 +98,7 @@ const struct option option_table[] = {
      .help = "Serve a status page for a browser and metrics for Prometheus (/metrics) over HTTP. PORT alone listens on this "
              "machine's loopback addresses; another address, as 0.0.0.0:9100, needs --metrics-token."},
     {"metrics-token", "FILE", KIND_FILE, GROUP_NETWORK, IN_START, FIELD(metrics_token),
-     .help = "Serve them only to who sends the token in the first line of FILE, as `Authorization: Bearer TOKEN'; /health and "
+     .help = "Serve them only to who sends the token in the first non-empty line of FILE, as `Authorization: Bearer TOKEN'; /health and "
              "/ready are for everybody. The file must not be readable by all users."},
     {"metrics-cert", "FILE", KIND_FILE, GROUP_NETWORK, IN_START, FIELD(metrics_cert),
      .help = "Serve them over HTTPS, with this certificate (PEM, its chain behind it). It may be the one of --tls-cert."},
