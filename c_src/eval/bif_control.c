@@ -44,6 +44,11 @@ static enum bif_outcome raise(struct machine *m, value class, value reason, valu
 }
 BIF(error_1) {
     (void)result;
+    if (!m->origin && !m->count) { /* by name: no evaluator is in the stack trace */
+        unwind_raise_with(m, A(error), a[0],
+                          heap_cons(&m->heap, heap_tuple_of(&m->heap, A(erlang), A(error), heap_list(&m->heap, 1, a, VALUE_NIL), VALUE_NIL), VALUE_NIL));
+        return BIF_ENTERED;
+    }
     return raise(m, A(error), a[0], VALUE_NIL);
 }
 /* error(Reason, none | Args, Options): Options may hold {error_info, Map}, which goes into the trace. */

@@ -376,7 +376,9 @@ static enum bif_outcome spawn(struct machine *m, value fun, value arguments, uns
     if (!m->self || !value_is_fun(fun) || value_list_length(arguments) < 0)
         return BADARG;
     value both = heap_cons(&m->heap, fun, heap_cons(&m->heap, arguments, VALUE_NIL));
-    bool written = export_term(m, both, &build);
+    value origin = m->origin ? m->origin : terms_local_origin(&m->heap); /* by name, the library's own funs have none */
+    build = node_build_take(node_of(m));
+    bool written = build && value_is(origin, KIND_EXT) && terms_write(&m->heap, build, both, origin) == HM_OK;
     struct spawn_request request = {.from = m->self->pid,
                                     .leader = m->self->leader,
                                     .peer = m->self->on_behalf,
@@ -403,6 +405,10 @@ static enum bif_outcome spawn(struct machine *m, value fun, value arguments, uns
 SPAWN(spawn_plain, 0)
 SPAWN(spawn_link, LINK)
 SPAWN(spawn_monitor, MONITOR)
+BIF(in_closure) {
+    (void)a;
+    return bif_value(result, value_of_bool(m->origin != VALUE_NONE));
+}
 
 /* ---- other nodes ---- */
 
@@ -594,6 +600,7 @@ const struct bif_row bif_processes[] = {{"erlang", "self", 0, true, self},
                                         X("spawn", 2, spawn_plain),
                                         X("spawn_link", 2, spawn_link),
                                         X("spawn_monitor", 2, spawn_monitor),
+                                        X("in_closure", 0, in_closure),
                                         X("rpc", 5, rpc),
                                         X("spawn_at", 5, spawn_at),
                                         X("random_float", 0, random_float),

@@ -156,6 +156,8 @@ enum machine_status machine_run(struct machine *m, int64_t steps) {
             m->limit = "steps";
             return MACHINE_KILLED;
         }
+        if (m->limit)
+            return MACHINE_KILLED;
         if (heap_is_due(&m->heap))
             collect(m);
         if (m->mode == MODE_END)
@@ -173,7 +175,7 @@ void machine_apply(struct machine *m, value fun, value arguments) {
     value spread[CALL_ARGUMENTS];
     size_t arity;
     m->class = VALUE_NONE;
-    if (value_is(fun, KIND_FUN) && value_words(fun)[FUN_SOURCE])
+    if (value_is(fun, KIND_FUN) && value_words(fun)[FUN_SOURCE] && !terms_has_local_origin(value_words(fun)[FUN_SOURCE]))
         m->origin = value_words(fun)[FUN_SOURCE];
     if (call_spread(arguments, spread, &arity))
         call_fun(m, fun, arity, spread);

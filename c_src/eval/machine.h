@@ -106,7 +106,7 @@ struct machine {
     bool bad_form;     /* set by match and guards; the step raises */
     uint64_t steps;    /* since it last waited */
     int64_t slice;     /* steps left of this run */
-    const char *limit; /* MACHINE_KILLED */
+    const char *limit; /* MACHINE_KILLED; whoever sets it ends the machine after its next step */
 };
 
 void machine_init(struct machine *m, const struct library *library, const struct machine_limits *limits,

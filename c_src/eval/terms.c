@@ -324,6 +324,27 @@ static void write_made_fun(struct writing *w, value v, unsigned depth) {
     hm_build_free(inner);
 }
 
+enum { UNIQUE_AT = 6, UNIQUE_BYTES = 16 };
+
+/* NEW_FUN_EXT of erl_eval with the free variable {0, [], [], [], [], []}. */
+static const uint8_t LOCAL_ORIGIN[] = {
+    ETF_NEW_FUN, 0, 0, 0, 70, 0,                                                     /* size, arity */
+    'h', 'e', 'r', 'm', 'o', 'd', '\'', 's', ' ', 'l', 'i', 'b', 'r', 'a', 'r', 'y', /* unique */
+    0, 0, 0, ANONYMOUS_INDEX, 0, 0, 0, 1,                                            /* index, free variables */
+    119, 8, 'e', 'r', 'l', '_', 'e', 'v', 'a', 'l', 97, ANONYMOUS_INDEX, 97, 0,      /* module, old index, old unique */
+    88, 119, 3, 'a', '@', 'b', 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0,                   /* pid */
+    104, 6, 97, 0, 106, 106, 106, 106, 106,
+};
+_Static_assert(sizeof LOCAL_ORIGIN == 1 + 70, "its size field");
+
+value terms_local_origin(struct heap *heap) {
+    return heap_ext(heap, (hm_term){LOCAL_ORIGIN, sizeof LOCAL_ORIGIN});
+}
+
+bool terms_has_local_origin(value source) {
+    return value_is(source, KIND_EXT) && memcmp(value_ext(source).bytes + UNIQUE_AT, LOCAL_ORIGIN + UNIQUE_AT, UNIQUE_BYTES) == 0;
+}
+
 /* What goes in the place of a fun goes as it is, with all that it has captured. */
 static void write_travelling_fun(struct writing *w, value fun, unsigned depth) {
     struct writing as_it_is = {.heap = w->heap, .build = w->build, .origin = w->origin};

@@ -18,6 +18,9 @@ value terms_read(struct heap *heap, hm_term term);
 int terms_write(struct heap *heap, hm_build *build, value v, value origin);
 /* The same, with what `travel` gives in place of each fun; VALUE_NONE: it cannot be written (HM_EINVAL). */
 int terms_write_funs(struct heap *heap, hm_build *build, value v, value origin, value (*travel)(void *arg, value fun), void *arg);
+/* An origin for funs that go only to another process of this node, where no closure of a BEAM has given one. No BEAM could call them. */
+value terms_local_origin(struct heap *heap);
+bool terms_has_local_origin(value source);
 /* binding: a KIND_ENV of the fun's environment. Does the fun use it? Others are not written. */
 bool terms_is_captured(struct heap *heap, value fun, value binding);
 

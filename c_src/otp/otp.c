@@ -23,6 +23,7 @@ static int (*const EXPORTS[])(struct hm_node *node) = {
     bif_pg_export,
     bif_process_export,
     bif_system_export,
+    bif_node_monitors_export,
     bif_code_export,
     bif_connect_export,
     bif_servers_export,

@@ -6,7 +6,7 @@
 all() ->
     [node_and_nodes, registered, whereis_, processes_, process_info_list, process_info_items, is_process_alive_, system_info,
      memory, statistics, undef, badarg, erpc_undef, erpc_forms, rpc_forms, multicall, casts, spawn_undef, dead_and_unknown,
-     caller_that_dies, many_callers]
+     caller_that_dies, many_callers, spawn_by_name, timers_by_name, error_by_name, node_monitors, output_of_erl_call]
         ++ case target:kind() of hermod -> [rex_comes_back]; beam -> [] end.
 
 init_per_suite(C) -> given:nodes(C).
@@ -266,4 +266,88 @@ rex_comes_back(C) ->
             is_pid(New) andalso New =/= Old
         end),
         N = rpc:block_call(N, erlang, node, [])
+    end).
+
+-spec spawn_by_name(list()) -> term().
+spawn_by_name(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        Send = fun(Tag) -> [erlang, send, [self(), Tag]] end,
+        [begin
+             Pid = case rpc:call(N, erlang, F, Before ++ Send(F) ++ After) of {P, Ref} when is_reference(Ref) -> P; P -> P end,
+             ?assertEqual({F, N}, {F, is_pid(Pid) andalso node(Pid)}),
+             ?EXPECT(F)
+         end
+         || {F, Before, After} <- [{spawn, [], []}, {spawn, [N], []}, {spawn_monitor, [], []}, {spawn_opt, [], [[]]}, {spawn_opt, [], [[monitor]]}]],
+        %% A linked process ends with the call.
+        [begin
+             Linked = rpc:call(N, erlang, spawn_link, Before ++ [timer, sleep, [infinity]]),
+             Monitor = monitor(process, Linked),
+             ?EXPECT({'DOWN', Monitor, process, Linked, _})
+         end || Before <- [[], [N]]],
+        {badrpc, {'EXIT', {badarg, _}}} = rpc:call(N, erlang, spawn, [erlang, node, no_list])
+    end).
+
+-spec timers_by_name(list()) -> term().
+timers_by_name(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        {ok, _} = rpc:call(N, timer, apply_after, [1, erlang, send, [self(), applied]]),
+        ?EXPECT(applied),
+        {ok, _} = rpc:call(N, timer, send_after, [1, self(), sent]),
+        ?EXPECT(sent)
+    end).
+
+-spec error_by_name(list()) -> term().
+error_by_name(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), ?assertMatch({badrpc, {'EXIT', {why, [{erlang, error, [why], _}]}}}, rpc:call(N, erlang, error, [why]))).
+
+-spec typed(string(), list()) -> function().
+typed(Text, Bindings) ->
+    {ok, Tokens, _} = erl_scan:string("fun() -> " ++ Text ++ " end."),
+    {ok, [Form]} = erl_parse:parse_exprs(Tokens),
+    {value, Fun, _} = erl_eval:expr(Form, orddict:from_list(Bindings)),
+    Fun.
+
+-spec node_monitors(list()) -> term().
+node_monitors(C) ->
+    N = given:target(C),
+    #{node := Other} = Peer = target:start_peer(#{hidden => true}),
+    try
+        ?ON(given:peer(C), begin
+            ok = rpc:call(N, net_kernel, monitor_nodes, [true]),
+            true = rpc:call(N, erlang, monitor_node, [node(), true]),
+            true = rpc:call(N, erlang, monitor_node, [N, true]),
+            {badrpc, {'EXIT', {badarg, _}}} = rpc:call(N, erlang, monitor_node, [node(), perhaps]),
+            Run = fun(Text) -> erpc:call(N, typed(Text, [{'Other', Other}, {'Nobody', list_to_atom("nobody@" ++ target:host())}]), 20000) end,
+            down = Run("monitor_node(Nobody, true), receive {nodedown, Nobody} -> down end"),
+            %% It connects, each monitor fires once, and `false' turns off one.
+            [] = Run("[monitor_node(Other, On) || On <- [true, true, true, false]], Other = erpc:call(Other, erlang, node, []),"
+                     "disconnect_node(Other), [receive {nodedown, Other} -> ok end || _ <- [1, 2]], self() ! last, receive last -> []; X -> X end")
+        end)
+    after target:stop(Peer) end,
+    Watcher = ?ON(given:peer(C), begin
+        Pid = spawn(N, typed("ok = net_kernel:monitor_nodes(true), Me ! watching, receive {nodeup, New} -> ok end,"
+                             "receive {nodedown, New} -> ok end, receive {ask, From} -> From ! {came_and_went, New} end", [{'Me', self()}])),
+        ?EXPECT(watching),
+        Pid
+    end),
+    #{node := New} = Visitor = target:start_peer(),
+    try ?ON(Visitor, pong = net_adm:ping(N)) after target:stop(Visitor) end,
+    ?ON(given:peer(C), begin Watcher ! {ask, self()}, ?EXPECT({came_and_went, New}) end).
+
+%% What erl_call -fetch_stdout sends.
+-spec output_of_erl_call(list()) -> term().
+output_of_erl_call(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        Call = fun(M, F, A) -> {rex, N} ! {self(), {call, M, F, A, send_stdout_to_caller}} end,
+        Call(io, format, ["~p words~n", [2]]),
+        ?assertEqual({rex_stdout, <<"2 words\n">>}, ?EXPECT({_, _} = First, First)),
+        ?EXPECT({rex, ok}),
+        Call(erlang, group_leader, []),
+        Leader = ?EXPECT({rex, Pid}, Pid),
+        Monitor = monitor(process, Leader),
+        ?EXPECT({'DOWN', Monitor, process, Leader, _})
     end).

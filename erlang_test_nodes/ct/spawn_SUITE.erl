@@ -16,7 +16,7 @@ groups() ->
      {outward, [], [calls_out, calls_out_fail, casts_out, spawns_out, spawns_out_fail, spawners_that_end, calls_each_other]},
      {lacking, [], [without_any, without_exit_payload, with_everything]},
      {junk, [], [odd_spawn_requests, odd_requests_to_rex, odd_spawn_replies]},
-     {hermod_only, [], [rules, odd_answers]}].
+     {hermod_only, [], [rules, rules_for_spawn_by_name, odd_answers]}].
 
 init_per_suite(C) -> given:nodes(C).
 end_per_suite(C) -> given:no_nodes(C).
@@ -619,6 +619,19 @@ rules(_) ->
     after
         [target:stop(X) || X <- [T, P]]
     end.
+
+%% erlang:spawn/3 is no way around the rules, and needs no right to evaluate.
+-spec rules_for_spawn_by_name(list()) -> term().
+rules_for_spawn_by_name(C) ->
+    #{node := N} = T = target:start(#{args => ["--allow-rpc", "erlang"]}),
+    try
+        ?ON(given:peer(C), begin
+            true = is_pid(rpc:call(N, erlang, spawn, [erlang, send, [self(), allowed]])),
+            ?EXPECT(allowed),
+            true = is_pid(rpc:call(N, erlang, spawn, [lists, reverse, [[]]]))
+        end),
+        target:await_line(T, "rpc.denied.*lists:reverse")
+    after target:stop(T) end.
 
 %% What a node answers that does not keep to the protocol: whoever asked it gets an outcome, or its timeout.
 odd_answers(C) ->

@@ -1,7 +1,7 @@
 %% What erlang has beside the functions in C.
 -module(erlang).
 -export(['--'/2, date/0, get_keys/0, get_keys/1, is_alive/0, pid_to_list/1, ref_to_list/1, send_after/3, send_after/4, spawn/1, spawn/3, spawn_link/1, spawn_link/3,
-         spawn_monitor/1, spawn_monitor/3, spawn/2, spawn/4, spawn_link/2, spawn_opt/2, spawn_opt/4, start_timer/3, time/0, timestamp/0]).
+         spawn_monitor/1, spawn_monitor/3, spawn/2, spawn/4, spawn_link/2, spawn_link/4, spawn_opt/2, spawn_opt/4, start_timer/3, time/0, timestamp/0]).
 
 is_alive() -> true.
 
@@ -21,24 +21,28 @@ timestamp() ->
 pid_to_list(P) -> erlang:binary_to_list('$eval':pid_text(P)).
 ref_to_list(R) -> erlang:binary_to_list('$eval':ref_text(R)).
 
+%% A closure passes on its origin and its rights. A call by name starts a call by name, which the rules for M allow or deny.
+-spec applier() -> function().
+applier() -> case '$eval':in_closure() of true -> fun(M, F, A) -> apply(M, F, A) end; false -> fun erlang:apply/3 end.
+
 spawn(F) -> '$eval':spawn(F, []).
-spawn(M, F, A) when is_atom(M), is_atom(F), is_list(A) -> '$eval':spawn(fun() -> apply(M, F, A) end, []);
+spawn(M, F, A) when is_atom(M), is_atom(F), is_list(A) -> '$eval':spawn(applier(), [M, F, A]);
 spawn(M, F, A) -> '$eval':fail_as(badarg, erlang, spawn, [M, F, A]).
 spawn_link(F) -> '$eval':spawn_link(F, []).
-spawn_link(M, F, A) when is_atom(M), is_atom(F), is_list(A) -> '$eval':spawn_link(fun() -> apply(M, F, A) end, []);
+spawn_link(M, F, A) when is_atom(M), is_atom(F), is_list(A) -> '$eval':spawn_link(applier(), [M, F, A]);
 spawn_link(M, F, A) -> '$eval':fail_as(badarg, erlang, spawn_link, [M, F, A]).
 spawn_monitor(F) -> '$eval':spawn_monitor(F, []).
-spawn_monitor(M, F, A) when is_atom(M), is_atom(F), is_list(A) -> '$eval':spawn_monitor(fun() -> apply(M, F, A) end, []);
+spawn_monitor(M, F, A) when is_atom(M), is_atom(F), is_list(A) -> '$eval':spawn_monitor(applier(), [M, F, A]);
 spawn_monitor(M, F, A) -> '$eval':fail_as(badarg, erlang, spawn_monitor, [M, F, A]).
 %% The options that change nothing but speed and memory on a BEAM change nothing here.
-spawn_opt(F, Options) when is_function(F, 0), is_list(Options) -> spawn_with(F, Options);
+spawn_opt(F, Options) when is_function(F, 0), is_list(Options) -> spawn_with(F, [], Options);
 spawn_opt(F, Options) -> '$eval':fail_as(badarg, erlang, spawn_opt, [F, Options]).
-spawn_opt(M, F, A, Options) when is_atom(M), is_atom(F), is_list(A), is_list(Options) -> spawn_with(fun() -> apply(M, F, A) end, Options);
+spawn_opt(M, F, A, Options) when is_atom(M), is_atom(F), is_list(A), is_list(Options) -> spawn_with(applier(), [M, F, A], Options);
 spawn_opt(M, F, A, Options) -> '$eval':fail_as(badarg, erlang, spawn_opt, [M, F, A, Options]).
-spawn_with(F, Options) ->
+spawn_with(F, As, Options) ->
     Spawned = case lists:member(monitor, Options) orelse lists:keymember(monitor, 1, Options) of
-                  true -> '$eval':spawn_monitor(F, []);
-                  false -> '$eval':spawn(F, [])
+                  true -> '$eval':spawn_monitor(F, As);
+                  false -> '$eval':spawn(F, As)
               end,
     case {lists:member(link, Options), Spawned} of
         {true, {Pid, _}} -> erlang:link(Pid);
@@ -55,6 +59,8 @@ at({failed, _}) -> '$eval':spawn(fun() -> ok end, []);
 at(Pid) -> Pid.
 spawn_link(Node, F) when Node =:= node() -> '$eval':spawn_link(F, []);
 spawn_link(Node, F) when is_function(F, 0) -> at('$eval':spawn_at(Node, erlang, apply, [F, []], link)).
+spawn_link(Node, M, F, A) when Node =:= node() -> spawn_link(M, F, A);
+spawn_link(Node, M, F, A) -> at('$eval':spawn_at(Node, M, F, A, link)).
 
 %% A message to another process is sent by one that lives as long as the timer, and longer than who started it.
 send_after(Ms, To, Message) when To =:= self() -> '$eval':send_after(Ms, Message);

@@ -16,6 +16,7 @@ int bif_pg_export(struct hm_node *node);      /* pg */
 int bif_process_export(struct hm_node *node); /* about processes */
 int bif_system_export(struct hm_node *node);  /* about the node */
 int bif_connect_export(struct hm_node *node); /* connecting to other nodes */
+int bif_node_monitors_export(struct hm_node *node); /* nodeup and nodedown */
 int bif_code_export(struct hm_node *node);    /* which modules there are */
 int bif_servers_export(struct hm_node *node); /* proc_lib, sys, supervisor: about one server */
 int bif_application_export(struct hm_node *node); /* application, and appmon_info */

@@ -13,6 +13,7 @@
 #include "node/registry.h"
 #include "node/route.h"
 #include "otp/functions/worker.h"
+#include "otp/io/server.h"
 #include "otp/servers/gen_message.h"
 
 /* ---- calls: each in a process of its own ---- */
@@ -21,6 +22,7 @@ struct request {
     hm_from *from; /* of a gen call */
     hm_pid to;     /* of {From, {call, ...}}; neither: a cast */
     bool blocks;   /* rex waits for the end */
+    hm_pid device; /* its group leader, if that was started for it */
 };
 
 /* rpc:execute_call/3: throws are values, exits and errors are {badrpc, {'EXIT', Why}}. */
@@ -55,10 +57,54 @@ static void free_request(struct request *request) {
     free(request);
 }
 
+/* ---- send_stdout_to_caller: erl_call -fetch_stdout ---- */
+
+struct device {
+    struct hm_node *node;
+    hm_pid self, caller;
+};
+
+/* The function waits for each of its requests, so its output is sent before its result. */
+static int send_stdout(void *arg, hm_pid from, const char *text, size_t size) {
+    const struct device *device = arg;
+    hm_build *build = hm_build_new();
+    (void)from;
+    if (!build)
+        return HM_ENOMEM;
+    hm_put_tuple(build, 2);
+    hm_put_atom(build, "rex_stdout");
+    hm_put_binary(build, text, size);
+    int error = hm_build_error(build);
+    if (error == HM_OK)
+        error = hm_send(process_lookup(device->node, device->self), hm_to_pid(device->caller), hm_build_term(build));
+    hm_build_free(build);
+    return error;
+}
+
+static int start_device(hm_process *self, struct request *request) {
+    struct device *device = malloc(sizeof *device);
+    if (!device)
+        return HM_ENOMEM;
+    *device = (struct device){.node = self->node, .caller = request->to};
+    const struct hm_io_device io = {.size = sizeof io, .output = send_stdout, .ended = free, .arg = device};
+    int error = hm_io_server_start(self->node, &io, NULL, NULL, &device->self);
+    if (error == HM_OK)
+        request->device = device->self;
+    else
+        free(device);
+    return error;
+}
+
+static void stop_device(hm_process *self, const struct request *request) {
+    if (request->device.node)
+        hm_exit(self, request->device, ATOM_TERM("kill"));
+}
+
 static void on_end(hm_process *self, void *arg, const struct worker_end *end) {
     struct request *request = arg;
     if (request->from || request->to.node)
         answer(self, request, end);
+    stop_device(self, request);
     if (request->blocks) {
         hm_process *rex = process_lookup(self->node, otp_of(self->node)->rex);
         if (rex)
@@ -73,14 +119,19 @@ static void start(hm_process *self, const hm_term mfa[3], hm_term leader_term, s
     struct worker_caller caller = {.pid = request->from ? hm_from_pid(request->from) : request->to};
     if (request->from && !gen_from_monitor(self->node->names, request->from, &caller.monitor))
         caller.monitor.words = 0;
-    pid_decode(self->node->names, leader_term, &leader);
-    if (worker_start(self, &caller, leader, mfa, on_end, request) == HM_OK) {
+    int error = HM_OK;
+    if (!pid_decode(self->node->names, leader_term, &leader) && request->to.node && hm_is_atom(leader_term, "send_stdout_to_caller")) {
+        error = start_device(self, request);
+        leader = request->device;
+    }
+    if (error == HM_OK && worker_start(self, &caller, leader, mfa, on_end, request) == HM_OK) {
         if (request->blocks)
             process_suspend(self);
         return;
     }
     if (request->from || request->to.node)
         answer(self, request, &(struct worker_end){.result = ATOM_TERM("system_limit")});
+    stop_device(self, request);
     free_request(request);
 }
 
