@@ -67,9 +67,14 @@ static enum mfa_outcome put_outcome(struct machine *m, enum machine_status statu
     hm_build_reset(result);
     if (status == MACHINE_KILLED) {
         otp_of(m->self->node)->counters.eval_limit++;
-        log_warn(&m->self->node->log, "eval.limit",
-                 "evaluated code in %s went over its limit of %s and was ended (--eval-%s)",
-                 process_label(m->self).text, m->limit, m->limit);
+        if (strcmp(m->limit, "atoms") == 0)
+            log_warn(&m->self->node->log, "eval.limit",
+                     "evaluated code in %s was ended: it made too many atoms on the calling node, or that node's atom table is nearly full",
+                     process_label(m->self).text);
+        else
+            log_warn(&m->self->node->log, "eval.limit",
+                     "evaluated code in %s went over its limit of %s and was ended (--eval-%s)",
+                     process_label(m->self).text, m->limit, m->limit);
         hm_put_atom(result, "killed");
         return MFA_EXIT;
     }

@@ -7,8 +7,8 @@
 #include "eval/map.h"
 #include "eval/terms.h"
 
-/* functions: NULL for all of the module; "-" and a blank: all but these; else these only. Each stands between blanks, where it
- * matters with its arity. */
+/* functions: NULL for all of the module, else only these. Each stands between blanks, with its arity where that matters. `fun' stands for the
+ * module's compiled funs. A module that has any function with effects gets a list, so that what a later release adds is not trusted. */
 static const struct {
     const char *module, *functions;
 } PURE[] = {
@@ -16,39 +16,63 @@ static const struct {
     {"Elixir.Atom", NULL},
     {"Elixir.Base", NULL},
     {"Elixir.Bitwise", NULL},
-    {"Elixir.Calendar", NULL},
+    {"Elixir.Calendar", " fun __info__ compatible_calendars? get_time_zone_database module_info strftime truncate "},
     {"Elixir.Calendar.ISO", NULL},
     {"Elixir.Code", " format_string! string_to_quoted string_to_quoted! "},
     {"Elixir.Collectable", NULL},
     {"Elixir.Collectable.List", NULL}, /* whose fun `for' calls */
-    {"Elixir.Date", "- utc_today "},
+    {"Elixir.Date",
+     " fun __duration__! __info__ add after? before? beginning_of_month beginning_of_week compare convert convert! day_of_era day_of_week "
+     "day_of_year days_in_month diff end_of_month end_of_week from_erl from_erl! from_gregorian_days from_iso8601 from_iso8601! leap_year? "
+     "module_info months_in_year new new! quarter_of_year range shift to_erl to_gregorian_days to_iso8601 to_iso_days to_string year_of_era "},
     {"Elixir.Date.Range", NULL},
-    {"Elixir.DateTime", "- utc_now now now! "},
+    {"Elixir.DateTime",
+     " fun __duration__! __info__ add after? before? compare convert convert! diff from_gregorian_seconds from_iso8601 from_naive from_naive! "
+     "from_unix from_unix! module_info new new! shift shift_zone shift_zone! to_date to_gregorian_seconds to_iso8601 to_naive to_string to_time "
+     "to_unix truncate "},
     {"Elixir.Duration", NULL},
-    {"Elixir.Enum", "- random shuffle take_random "},
+    {"Elixir.Enum",
+     " fun __info__ all? any? at chunk chunk_by chunk_every chunk_while concat count count_until dedup dedup_by drop drop_every drop_while each "
+     "empty? fetch fetch! filter filter_map find find_index find_value flat_map flat_map_reduce frequencies frequencies_by group_by intersperse "
+     "into join map map_every map_intersperse map_join map_reduce max max_by member? min min_by min_max min_max_by module_info partition product "
+     "product_by reduce reduce_while reject reverse reverse_slice scan slice slide sort sort_by split split_while split_with sum sum_by take "
+     "take_every take_while to_list uniq uniq_by unzip with_index zip zip_reduce zip_with "},
     {"Elixir.Enumerable", NULL},
-    {"Elixir.Exception", "- format_stacktrace/0 "},
+    {"Elixir.Exception",
+     " fun __format_message_with_term__ __info__ blame blame_mfa exception? format format_banner format_delimiter format_error format_exit "
+     "format_fa format_file_line format_file_line_column format_mfa format_snippet format_stacktrace/1 format_stacktrace_entry message module_info "
+     "normalize "},
     {"Elixir.Float", NULL},
-    {"Elixir.Function", "- capture "},
+    {"Elixir.Function", " fun __info__ identity info module_info "},
     {"Elixir.Inspect", NULL},
     {"Elixir.Inspect.Algebra", NULL},
-    {"Elixir.Inspect.Opts", NULL},
+    {"Elixir.Inspect.Opts", " fun __info__ default_inspect_fun/0 module_info new "},
     {"Elixir.Integer", NULL},
     {"Elixir.IO", " chardata_to_string iodata_length iodata_to_binary "},
     {"Elixir.IO.ANSI", NULL},
     {"Elixir.JSON", NULL},
-    {"Elixir.Kernel", "- apply dbg exit/1 function_exported? macro_exported? make_ref node self send spawn spawn_link spawn_monitor "},
-    {"Elixir.Kernel.Utils", NULL},
+    {"Elixir.Kernel",
+     " fun != !== * ** + ++ - -- / < <= == === =~ > >= __info__ abs binary_part binary_slice bit_size byte_size ceil div elem floor "
+     "get_and_update_in get_in hd inspect is_atom is_binary is_bitstring is_boolean is_float is_function is_integer is_list is_map is_map_key "
+     "is_number is_pid is_port is_reference is_tuple length map_size max min module_info not pop_in put_elem put_in rem round struct struct! throw "
+     "tl to_timeout trunc tuple_size update_in "},
+    {"Elixir.Kernel.Utils", " fun __info__ destructure module_info raise "},
     {"Elixir.Keyword", NULL},
     {"Elixir.List", NULL},
     {"Elixir.List.Chars", NULL},
-    {"Elixir.Macro", NULL},
+    {"Elixir.Macro",
+     " fun __info__ camelize classify_atom decompose_call escape generate_arguments generate_unique_arguments inspect_atom module_info operator? "
+     "path pipe postwalk postwalker prewalk prewalker quoted_literal? special_form? to_string traverse underscore unescape_string unescape_tokens "
+     "unique_var unpipe update_meta validate var "},
     {"Elixir.Map", NULL},
     {"Elixir.MapSet", NULL},
     {"Elixir.Module", " concat safe_concat split "},
-    {"Elixir.NaiveDateTime", "- utc_now local_now "},
+    {"Elixir.NaiveDateTime",
+     " fun __duration__! __info__ add after? before? beginning_of_day compare convert convert! diff end_of_day from_erl from_erl! "
+     "from_gregorian_seconds from_iso8601 from_iso8601! module_info new new! shift to_date to_erl to_gregorian_seconds to_iso8601 to_string "
+     "to_time truncate "},
     {"Elixir.OptionParser", NULL},
-    {"Elixir.Path", "- absname expand relative_to_cwd safe_relative safe_relative_to wildcard "},
+    {"Elixir.Path", " fun __info__ basename dirname extname join module_info relative relative_to rootname split type "},
     {"Elixir.Range", NULL},
     {"Elixir.Regex", NULL},
     {"Elixir.Stream", NULL},
@@ -56,7 +80,9 @@ static const struct {
     {"Elixir.String", NULL},
     {"Elixir.String.Chars", NULL},
     {"Elixir.System", " build_info convert_time_unit version "},
-    {"Elixir.Time", "- utc_now "},
+    {"Elixir.Time",
+     " fun __duration__! __info__ add after? before? compare convert convert! diff from_erl from_erl! from_iso8601 from_iso8601! "
+     "from_seconds_after_midnight module_info new new! shift to_erl to_iso8601 to_seconds_after_midnight to_string truncate "},
     {"Elixir.Tuple", NULL},
     {"Elixir.URI", NULL},
     {"Elixir.Version", NULL},
@@ -64,8 +90,10 @@ static const struct {
     {"array", NULL},
     {"base64", NULL},
     {"binary", NULL},
-    {"calendar", "- local_time local_time_to_universal_time local_time_to_universal_time_dst now_to_local_time "
-                 "system_time_to_local_time system_time_to_rfc3339 universal_time universal_time_to_local_time "},
+    {"calendar",
+     " fun date_to_gregorian_days datetime_to_gregorian_seconds day_of_the_week gregorian_days_to_date gregorian_seconds_to_datetime is_leap_year "
+     "iso_week_number last_day_of_the_month local_time_to_system_time module_info now_to_datetime now_to_universal_time rfc3339_to_system_time "
+     "seconds_to_daystime seconds_to_time system_time_to_universal_time time_difference time_to_seconds universal_time_to_system_time valid_date "},
     {"crypto", " exor hash hash_equals mac strong_rand_bytes "},
     {"dict", NULL},
     {"elixir_quote", NULL},
@@ -85,7 +113,7 @@ static const struct {
      "split_binary term_to_binary term_to_iovec throw tl trunc tuple_size tuple_to_list "},
     /* runs there what it is told to, wherever it is called */
     {"erpc", " call/4 call/5 "},
-    {"filename", "- absname absname_join basedir find_src safe_relative_path "},
+    {"filename", " fun append basename dirname extension flatten join module_info nativename pathtype rootname split validate "},
     {"gb_sets", NULL},
     {"gb_trees", NULL},
     {"inet", " is_ip_address is_ipv4_address is_ipv6_address ntoa parse_address parse_ipv4_address parse_ipv6_address parse_strict_address "},
@@ -141,11 +169,16 @@ bool pure_function(struct bytes module, struct bytes function, size_t arity) {
     if (is_own_helper(function))
         return false;
     for (size_t i = 0; i < sizeof PURE / sizeof *PURE; i++)
-        if (is_text(module, PURE[i].module)) {
-            const char *functions = PURE[i].functions;
-            return !functions || (functions[0] == '-' ? !is_listed(functions + 1, function, arity) : is_listed(functions, function, arity));
-        }
+        if (is_text(module, PURE[i].module) && (!PURE[i].functions || is_listed(PURE[i].functions, function, arity)))
+            return true;
     return is_of_struct(module, function, arity);
+}
+
+bool pure_has_module(struct bytes module) {
+    for (size_t i = 0; i < sizeof PURE / sizeof *PURE; i++)
+        if (is_text(module, PURE[i].module))
+            return true;
+    return false;
 }
 
 bool pure_function_calls(struct bytes module, struct bytes function) {
@@ -153,13 +186,64 @@ bool pure_function_calls(struct bytes module, struct bytes function) {
            !is_text(module, "Elixir.Exception") && !is_text(function, "inspect");
 }
 
+/* ---- functions that allocate as much as an argument says ---- */
+
+/* They allocate one binary in one step, which no limit of a BEAM process can interrupt. count and unit are positions among the arguments. */
+static const struct repeater {
+    const char *module, *function;
+    size_t count, unit;
+} REPEATERS[] = {
+    {"Elixir.String", "duplicate", 1, 0}, {"Elixir.String", "pad_leading", 1, 2}, {"Elixir.String", "pad_trailing", 1, 2},
+    {"binary", "copy", 1, 0},             {"crypto", "strong_rand_bytes", 0, 1},
+};
+
+enum { SMALL_COUNT = 65536 };
+
+static const struct repeater *find_repeater(const struct heap *heap, value module, value function, size_t arity) {
+    for (size_t i = 0; i < sizeof REPEATERS / sizeof *REPEATERS; i++)
+        if (REPEATERS[i].count < arity && value_is_atom_text(heap, function, REPEATERS[i].function) && value_is_atom_text(heap, module, REPEATERS[i].module))
+            return &REPEATERS[i];
+    return NULL;
+}
+
+static value nth(value list, size_t position) {
+    for (; position && value_is_cons(list); position--)
+        list = value_tail(list);
+    return value_is_cons(list) ? value_head(list) : VALUE_NIL;
+}
+
+bool pure_allocates_over(const struct heap *heap, value module, value function, value arguments, size_t limit_bytes) {
+    const struct repeater *repeater = find_repeater(heap, module, function, (size_t)value_list_length(arguments));
+    value count = repeater ? nth(arguments, repeater->count) : VALUE_NIL;
+    struct bytes unit;
+    if (!value_is_small(count) || value_small(count) <= 0)
+        return false;
+    size_t unit_bytes = value_binary(nth(arguments, repeater->unit), &unit) ? unit.size : 1;
+    return unit_bytes > limit_bytes / (uint64_t)value_small(count);
+}
+
+/* Any other count has to be checked here, so the fun stays. arguments: forms, or VALUE_NIL if they are not known. */
+static bool has_small_count(const struct heap *heap, value module, value function, size_t arity, value arguments) {
+    const struct repeater *repeater = find_repeater(heap, module, function, arity);
+    if (!repeater)
+        return true;
+    value count = nth(arguments, repeater->count);
+    return form_is(count, A(integer), 3) && value_is_small(form_part(count, 2)) && value_small(form_part(count, 2)) <= SMALL_COUNT;
+}
+
 /* ---- funs ---- */
 
 static bool is_pure(struct heap *heap, value v, unsigned depth);
 static bool is_pure_form(struct heap *heap, value form, unsigned depth);
 
-static bool is_pure_call(const struct heap *heap, value module, value function, size_t arity) {
-    return value_is_atom(module) && value_is_atom(function) &&
+/* These make any fun out of data, and the fun that calls them could then call that one. */
+static bool makes_funs(struct bytes module, struct bytes function) {
+    return is_text(function, "binary_to_term") || (is_text(module, "erl_parse") && (is_text(function, "normalise") || is_text(function, "parse_term")));
+}
+
+static bool is_pure_call(const struct heap *heap, value module, value function, size_t arity, value arguments) {
+    return value_is_atom(module) && value_is_atom(function) && !makes_funs(value_atom_text(heap, module), value_atom_text(heap, function)) &&
+           has_small_count(heap, module, function, arity, arguments) &&
            pure_function(value_atom_text(heap, module), value_atom_text(heap, function), arity);
 }
 
@@ -169,12 +253,12 @@ static bool calls_pure(const struct heap *heap, value what, value arguments) {
     if (arity < 0)
         return false;
     if (form_is(what, A(atom), 3))
-        return is_pure_call(heap, A(erlang), form_part(what, 2), (size_t)arity);
+        return is_pure_call(heap, A(erlang), form_part(what, 2), (size_t)arity, arguments);
     if (!form_is(what, A(remote), 4))
         return true; /* a fun, which is in the environment or among the arguments, or made here */
     value module = form_part(what, 2), function = form_part(what, 3);
     return form_is(module, A(atom), 3) && form_is(function, A(atom), 3) &&
-           is_pure_call(heap, form_part(module, 2), form_part(function, 2), (size_t)arity);
+           is_pure_call(heap, form_part(module, 2), form_part(function, 2), (size_t)arity, arguments);
 }
 
 /* {function, M, F, A} or, for a function of erlang, {function, F, A} */
@@ -188,7 +272,7 @@ static bool refers_pure(const struct heap *heap, value body) {
         function = form_part(function, 2);
         arity = form_part(arity, 2);
     }
-    return value_is_small(arity) && is_pure_call(heap, module, function, (size_t)value_small(arity));
+    return value_is_small(arity) && is_pure_call(heap, module, function, (size_t)value_small(arity), VALUE_NIL);
 }
 
 static bool is_pure_form(struct heap *heap, value form, unsigned depth) {
@@ -277,7 +361,7 @@ static bool is_pure(struct heap *heap, value v, unsigned depth) {
                 return false;
         return true;
     case KIND_FUN: return is_pure_closure(heap, v, depth + 1);
-    case KIND_EXPORT: return value_is_small(words[2]) && is_pure_call(heap, words[0], words[1], (size_t)value_small(words[2]));
+    case KIND_EXPORT: return value_is_small(words[2]) && is_pure_call(heap, words[0], words[1], (size_t)value_small(words[2]), VALUE_NIL);
     case KIND_EXT: return !value_is_fun(v) || is_pure_compiled(heap, v, depth + 1);
     default: return true;
     }

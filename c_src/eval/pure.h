@@ -11,8 +11,12 @@
 
 /* By their names. */
 bool pure_function(struct bytes module, struct bytes function, size_t arity);
+/* Is it one of the modules that have such functions? */
+bool pure_has_module(struct bytes module);
 /* Does it call the funs that it is given? Others only look at them, print them or pass them on. */
 bool pure_function_calls(struct bytes module, struct bytes function);
+/* Do the arguments ask for one binary of more than limit_bytes? Knows padding and repeating. */
+bool pure_allocates_over(const struct heap *heap, value module, value function, value arguments, size_t limit_bytes);
 /* Would a fun, and each that it has captured, do the same on another node? One of remote.c's stand-ins does, by itself. */
 bool pure_fun(struct heap *heap, value fun);
 /* Elixir's struct, compiled by a process that has ended: it has to be compiled again where it is used. */

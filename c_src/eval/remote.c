@@ -5,7 +5,9 @@
 
 #include "dist/channel.h"
 #include "etf/ids.h"
+#include "eval/limited.h"
 #include "eval/pure.h"
+#include "eval/survey.h"
 #include "eval/terms.h"
 #include "eval/travel.h"
 #include "node/peers.h"
@@ -35,6 +37,10 @@ static struct machine *take(hm_process *self, void *arg) {
 
 static value read(struct machine *m, hm_term term, value none) {
     return term.size ? terms_read(&m->heap, term) : none;
+}
+
+static value named(struct machine *m, const char *text) {
+    return heap_atom(&m->heap, text, strlen(text));
 }
 
 /* ---- calls and processes that the code asks for ---- */
@@ -155,12 +161,21 @@ static bool drop_to(struct machine *m, uint32_t number) {
     return false;
 }
 
+/* The code goes no further: it cannot catch a limit. */
+static void end_over_limit(struct machine *m, const char *limit) {
+    m->limit = limit;
+    machine_pause(m);
+}
+
 static enum hm_verdict on_answer(hm_process *self, void *arg, const struct hm_rpc_result *result) {
     uint32_t number = ((struct asked *)arg)->number;
     struct machine *m = take(self, arg);
     if (!m || !drop_to(m, number))
         return HM_CONTINUE;
-    if (result->error == HM_OK)
+    const char *limit = limited_reached(result);
+    if (limit)
+        end_over_limit(m, limit);
+    else if (result->error == HM_OK)
         machine_value(m, read(m, result->value, VALUE_NIL));
     else
         raise(m, result);
@@ -210,14 +225,37 @@ bool remote_run_here(struct machine *m, hm_term message) {
     return true;
 }
 
+/* A value may hold a fun that cannot travel as mere data. */
+static value travel_in_answer(void *machine, value fun) {
+    value travels = travel_fun(machine, fun);
+    return travels ? travels : fun;
+}
+
+static bool send_answer(struct machine *m, value to, value outcome) {
+    hm_pid pid;
+    if (!value_is(to, KIND_EXT) || !pid_decode(m->self->node->names, value_ext(to), &pid))
+        return false;
+    hm_build *build = hm_build_new();
+    bool written = build && terms_write_funs(&m->heap, build, outcome, m->origin, m->mode == MODE_RAISE ? NULL : travel_in_answer, m) == HM_OK;
+    if (written)
+        hm_send(m->self, hm_to_pid(pid), hm_build_term(build));
+    hm_build_free(build);
+    return written;
+}
+
 void remote_answer(struct machine *m, const struct frame *frame) {
+    struct survey survey = survey_term(&m->heap, m->mode == MODE_RAISE ? m->reason : m->result);
+    value kind = survey.structs == VALUE_NIL ? A(value) : heap_tuple_of(&m->heap, named(m, "structs"), survey.structs);
     value outcome = m->mode == MODE_RAISE ? heap_tuple_of(&m->heap, frame->c, m->class, m->reason, m->stack)
-                                          : heap_tuple_of(&m->heap, frame->c, A(value), m->result);
+                                          : heap_tuple_of(&m->heap, frame->c, kind, m->result);
     m->class = VALUE_NONE;
     m->env = frame->a;
-    call_remote(m, A(erlang), heap_atom(&m->heap, "!", 1), 2, (value[]){frame->b, outcome});
-    if (m->mode == MODE_VALUE)
+    if (survey.too_many_atoms)
+        end_over_limit(m, "atoms");
+    else if (send_answer(m, frame->b, outcome))
         machine_pause(m);
+    else
+        unwind_error(m, A(system_limit), A(expr), 6);
 }
 
 /* ---- the call ---- */
@@ -243,6 +281,11 @@ bool remote_call_next_door(struct machine *m, value module, value function, valu
     struct bytes names[] = {value_atom_text(&m->heap, module), value_atom_text(&m->heap, function)};
     if (!evaluator_id(m) || !remote_is_next_door(m->self, names[0], names[1], (size_t)value_list_length(arguments)))
         return false;
+    struct survey survey = survey_term(&m->heap, arguments);
+    if (survey.too_many_atoms || pure_allocates_over(&m->heap, module, function, arguments, limited_bytes(m))) {
+        end_over_limit(m, survey.too_many_atoms ? "atoms" : "memory");
+        return true;
+    }
     struct frame *asked = machine_push(m, FRAME_ASKED);
     if (!asked)
         return true;
@@ -255,7 +298,10 @@ bool remote_call_next_door(struct machine *m, value module, value function, valu
                             .number = asked->n,
                             .travel = pure_function_calls(names[0], names[1]) ? travel_fun : NULL};
     compile_there(m, &target);
-    int error = start(m, &target, &how, on_answer);
+    target.arguments = limited_call(m, (value[]){target.module, target.function, target.arguments}, target.travel ? survey.structs : VALUE_NIL);
+    target.module = A(erl_eval);
+    target.function = A(expr);
+    int error = target.arguments ? start(m, &target, &how, on_answer) : HM_ENOMEM;
     if (error == HM_OK)
         return true;
     m->count--;

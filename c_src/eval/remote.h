@@ -4,6 +4,7 @@
  * The library next door: whoever sends a closure is usually a BEAM, which has all functions of its release. One that has no
  * effects (eval/pure) and that the library of this node lacks is called there, and comes to what it comes to there: the
  * value, or the error with its class and stack. A copy of these functions would be large, wrong in places and of one release.
+ * The call has limits there, which follow from the machine's own (eval/limited). A call that exceeds one ends the machine.
  */
 #ifndef HM_EVAL_REMOTE_H
 #define HM_EVAL_REMOTE_H

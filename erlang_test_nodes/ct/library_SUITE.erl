@@ -4,7 +4,9 @@
 -compile([export_all, nowarn_export_all]).
 
 all() -> [typed_lines, known_differences, by_name, funs_with_effects, timers, logger] ++ case target:kind() of hermod -> [{group, hermod_only}]; beam -> [] end.
-groups() -> [{hermod_only, [], [sent_on, neighbour_goes, ends_with_who_asked, none_to_ask]}].
+groups() ->
+    [{hermod_only, [], [sent_on, neighbour_goes, ends_with_who_asked, ends_with_the_node, none_to_ask, memory_limit, large_values_within_the_limit,
+                        time_limit, atom_limit, nearly_full_atom_table, no_files, no_other_effects]}].
 
 init_per_suite(C) ->
     C1 = given:nodes(C, #{}),
@@ -161,3 +163,135 @@ none_to_ask(C) ->
            end,
     <<"3\n">> = Tool("length", "[\"abc\"]"),
     [?assertMatch({match, _}, re:run(Tool(F, Args), "undef|is undefined")) || {F, Args} <- [{"normalize", "[\"abc\", :nfc]"}, {"length", "[\"\\u00e9\"]"}]].
+
+%% ---- limits and effects on the calling node
+
+-spec ends_as_killed(node(), binary()) -> ok.
+ends_as_killed(N, Text) ->
+    {Pid, Ref} = spawn_monitor(N, typed(<<"try do ", Text/binary, " catch _, _ -> :caught end">>)),
+    ?assertEqual({Text, killed}, {Text, ?EXPECT({'DOWN', Ref, process, Pid, Why}, Why)}),
+    target:wait(fun() -> calls_of(Pid) =:= [] end),
+    ok.
+
+-spec calls_of(pid()) -> [pid()].
+calls_of(Asks) -> [P || P <- processes(), process_info(P, parent) =:= {parent, Asks}].
+
+-spec with_hermod([string()], fun((node(), map()) -> term())) -> term().
+with_hermod(Args, Test) ->
+    #{node := N} = T = target:start(hermod, #{args => Args}),
+    try Test(N, T) after target:stop(T) end.
+
+-spec ends_with_the_node(list()) -> term().
+ends_with_the_node(C) ->
+    with_hermod(["--eval-steps", "100000000000"], fun(N, T) ->
+        Asks = ?ON(given:peer(C), spawn(N, typed(<<"Stream.cycle([1]) |> Stream.run()">>))),
+        ?ON(given:peer(C), target:wait(fun() -> calls_of(Asks) =/= [] end)),
+        target:kill(T),
+        ?ON(given:peer(C), target:wait(fun() -> calls_of(Asks) =:= [] end))
+    end).
+
+%% The time limit is out of reach, so only memory can end these.
+-spec memory_limit(list()) -> term().
+memory_limit(C) ->
+    with_hermod(["--eval-memory", "2M", "--eval-steps", "100000000000"], fun(N, T) ->
+        ?ON(given:peer(C), begin
+            [ends_as_killed(N, Text)
+             || Text <- [<<"Stream.iterate(0, &(&1 + 1)) |> Enum.take(2_000_000) |> length()">>,
+                         <<"Stream.cycle([1]) |> Stream.take(200) |> Stream.scan([], &[&1, :binary.copy(\"0123456789\", 50_000) | &2])
+                            |> Stream.flat_map(fn l -> if length(l) < 400, do: [], else: Stream.cycle([l]) end) |> Stream.run()">>,
+                         <<"Stream.iterate([1], &[&1, &1]) |> Enum.at(23)">>,
+                         <<"String.pad_leading(\"é\", 500_000_000_000)"/utf8>>,
+                         <<"Stream.map([500_000_000_000], &String.duplicate(\"x\", &1)) |> Stream.run()">>]],
+            {badrpc, {'EXIT', killed}} = rpc:call(N, 'Elixir.String', pad_trailing, [<<"é"/utf8>>, 500000000000]),
+            %% binaries that are garbage do not count
+            ok = erpc:call(N, typed(<<"Stream.each(1..500, fn _ -> :binary.copy(\"0123456789\", 10_000) end) |> Stream.run()">>))
+        end),
+        target:await_line(T, "eval.limit.*memory")
+    end).
+
+-spec large_values_within_the_limit(list()) -> term().
+large_values_within_the_limit(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        200000 = erpc:call(N, typed(<<"Enum.to_list(1..200_000) |> Enum.dedup_by(&abs/1) |> length()">>)),
+        5000001 = erpc:call(N, typed(<<"byte_size(String.pad_leading(\"é\", 5_000_000))"/utf8>>))
+    end).
+
+-spec time_limit(list()) -> term().
+time_limit(C) ->
+    with_hermod(["--eval-steps", "100000"], fun(N, T) ->
+        ?ON(given:peer(C), begin
+            ends_as_killed(N, <<"Stream.cycle([1]) |> Stream.run()">>),
+            %% waiting does not count, there or here
+            [0, 1, 2] = erpc:call(N, typed(<<"Stream.interval(500) |> Enum.take(3)">>)),
+            ok = erpc:call(N, typed(<<"Stream.each(1..3, fn _ -> Process.sleep(500) end) |> Stream.run()">>))
+        end),
+        target:await_line(T, "eval.limit.*steps")
+    end).
+
+-spec atom_limit(list()) -> term().
+atom_limit(C) ->
+    N = given:target(C),
+    Peer = target:start_peer(#{}),
+    try
+        ?ON(Peer, begin
+            {ok, _} = application:ensure_all_started(elixir),
+            [begin
+                 Before = erlang:system_info(atom_count),
+                 ends_as_killed(N, Text),
+                 ?assertMatch({_, Made} when Made < 300000, {Text, erlang:system_info(atom_count) - Before})
+             end
+             || Text <- [<<"Stream.map(1..500_000, &String.to_atom(\"there#{&1}\")) |> Stream.run()">>,
+                         <<"Enum.map(1..50_000, &String.to_atom(\"here#{&1}\")) |> Enum.dedup_by(& &1)">>,
+                         <<"Stream.each(1..300, fn i -> self(); for j <- 1..1000, do: String.to_atom(\"back#{i}_#{j}\") end) |> Stream.run()">>]],
+            [a1, a2] = erpc:call(N, typed(<<"Stream.map(1..2, &String.to_atom(\"a#{&1}\")) |> Enum.to_list()">>))
+        end)
+    after target:stop(Peer) end.
+
+%% Short calls that each bring a few atoms end before the table is full.
+-spec nearly_full_atom_table(list()) -> term().
+nearly_full_atom_table(C) ->
+    N = given:target(C),
+    Peer = target:start_peer(#{args => ["+t", "100000"]}),
+    try
+        ?ON(Peer, begin
+            {ok, _} = application:ensure_all_started(elixir),
+            ends_as_killed(N, <<"for i <- 1..200, do: Enum.dedup_by(for(j <- 1..1000, do: String.to_atom(\"a#{i}_#{j}\")), fn _ -> 0 end)">>),
+            ?assert(erlang:system_info(atom_count) < 0.8 * erlang:system_info(atom_limit))
+        end)
+    after target:stop(Peer) end.
+
+-spec no_files(list()) -> term().
+no_files(C) ->
+    N = given:target(C),
+    Path = filename:join(target:log_dir(), target:unique("file")),
+    ok = file:write_file(Path, "before\n"),
+    ?ON(given:peer(C), begin
+        File = 'Elixir.File':'stream!'(list_to_binary(Path)),
+        Bindings = [{file, File}, {mapped, 'Elixir.Stream':map(File, fun erlang:byte_size/1)}, {joined, 'Elixir.Stream':concat([File])}],
+        [?assertMatch({_, {badrpc, {'EXIT', {undef, [{'Elixir.Enumerable.File.Stream', _, _, _} | _]}}}},
+                      {Text, rpc:call(N, erlang, apply, [typed(Text, Bindings), []])})
+         || Text <- [<<"Enum.into([\"after\"], file)">>, <<"for x <- [\"after\"], into: file, do: x">>, <<"Enum.to_list(file)">>,
+                     <<"Enum.to_list(mapped)">>, <<"Enum.to_list(joined)">>, <<"MapSet.new(file)">>,
+                     <<"Stream.flat_map([1], fn _ -> file end) |> Enum.to_list()">>,
+                     <<"Stream.flat_map([file.path], &%File.Stream{path: &1}) |> Enum.to_list()">>,
+                     <<"Process.put(:f, file); Stream.flat_map([:f], &Process.get/1) |> Enum.to_list()">>]],
+        {badrpc, {'EXIT', {undef, _}}} = rpc:call(N, 'Elixir.Enum', to_list, [File]),
+        %% other structs are data, and any struct can be printed
+        [_] = erpc:call(N, typed(<<"Enum.dedup_by([%File.Stat{}, %File.Stat{}], & &1.size)">>)),
+        <<"%File.Stream{", _/binary>> = erpc:call(N, typed(<<"inspect(file)">>, Bindings))
+    end),
+    ?assertEqual({ok, <<"before\n">>}, file:read_file(Path)).
+
+-spec no_other_effects(list()) -> term().
+no_other_effects(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        [?assertError({exception, undef, _}, erpc:call(N, typed(Text)))
+         || Text <- [<<"Inspect.Opts.default_inspect_fun(&Inspect.inspect/2)">>, <<"Calendar.put_time_zone_database(Calendar.UTCOnlyTimeZoneDatabase)">>,
+                     <<"Macro.compile_apply(:os, :getpid, [], %{})">>]],
+        Bindings = [{bytes, term_to_binary(fun erlang:node/0)}],
+        [?assertEqual({Text, [N]}, {Text, erpc:call(N, typed(Text, Bindings))})
+         || Text <- [<<"Stream.map([bytes], fn b -> :erlang.binary_to_term(b).() end) |> Enum.to_list()">>,
+                     <<"Stream.map([bytes], &:erlang.binary_to_term/1) |> Stream.map(fn f -> f.() end) |> Enum.to_list()">>]]
+    end).

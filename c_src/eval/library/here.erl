@@ -2,6 +2,7 @@
 %% As is the list of its arguments, F the fun and N its node. The process there is the child of the one that asked.
 -module('$here').
 -export([run/1, compile/3, random/3]).
+-include("protocols.hrl").
 run(As) ->
     '$here',
     case node() =/= N andalso erlang:process_info(self(), parent) of
@@ -10,6 +11,7 @@ run(As) ->
             Asks ! {'$here', self(), Ref, F, As},
             receive
                 {Ref, value, V} -> erlang:demonitor(Ref, [flush]), V;
+                {Ref, {structs, Structs}, V} -> erlang:demonitor(Ref, [flush]), ?REFUSE_COLLECTIONS(Structs), V;
                 {Ref, Class, Reason, Stack} ->
                     erlang:demonitor(Ref, [flush]),
                     %% Elixir cuts a stack that does not go on with those who called.

@@ -41,6 +41,10 @@ static void knows_functions_without_effects(void **state) {
         {"Elixir.MyApp", "message", 1, false},
         {"Elixir.", "exception", 1, false},
         {"os", "cmd", 1, false},
+        {"Elixir.Inspect.Opts", "default_inspect_fun", 0, true},
+        {"Elixir.Inspect.Opts", "default_inspect_fun", 1, false},
+        {"Elixir.Date", "__struct__", 0, true},
+        {"Elixir.Kernel", "of_a_later_release", 1, false},
     };
     (void)state;
     for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {

@@ -1,0 +1,66 @@
+%% The limits of a call on the calling node. That node's erl_eval evaluates the bodies of these functions; limited.c binds their variables.
+%% A process that is over a limit exits by a signal, which the function cannot catch: {'$limit', Which}, or killed for its heap.
+%% Every call pays for each form and each variable of call/0 and wait/0, so they have few.
+-module('$limited').
+-export([call/0, check_structs/0, wait/0, watch/0]).
+-include("protocols.hrl").
+
+%% Call is [outcome, M, F, As]. Bytes limits its heap and its result. Watcher is {Wait, Bindings}.
+-spec call() -> term().
+call() ->
+    erlang:system_info(atom_count) / erlang:system_info(atom_limit) < 0.75 orelse exit(self(), {'$limit', atoms}),
+    process_flag(max_heap_size, #{size => Bytes div 8, kill => true, error_logger => false}),
+    spawn(erl_eval, expr, [element(1, Watcher), [{'Pid', self()} | element(2, Watcher)], none, none, value]),
+    %% execute_call cuts the frames of erl_eval from a stack trace.
+    try apply(erpc, execute_call, Call)
+    catch exit:Outcome ->
+        %% A term with shared parts is far larger on the wire than on the heap.
+        erlang:external_size(Outcome) =< Bytes orelse exit(self(), {'$limit', memory}),
+        case Outcome of
+            {_, return, Value} -> Value;
+            {_, Class, Reason} -> erlang:raise(Class, Reason, []);
+            {_, Class, Reason, Stack} -> erlang:raise(Class, Reason, Stack)
+        end
+    end.
+
+%% Comes before call/0 if the arguments have structs.
+-spec check_structs() -> term().
+check_structs() -> ?REFUSE_COLLECTIONS(Structs).
+
+%% Most calls end within 10 ms, and their watchers never decode Watch: {Body, Bindings} of watch/0 as a binary.
+-spec wait() -> term().
+wait() ->
+    Ref = monitor(process, Pid),
+    receive {'DOWN', _, _, _, _} -> ok
+    after 10 ->
+        {Body, Bindings} = binary_to_term(Watch),
+        erl_eval:expr(Body, Bindings ++ [{'Pid', Pid}, {'Ref', Ref}], none, none, value)
+    end.
+
+%% Checks Pid every 10 ms for what max_heap_size does not cover: Bytes of large binaries, more than Atoms new atoms, Ms without waiting,
+%% and a caller that has disconnected. Base is the atom count that growth is measured from. It rises with what others add while Pid is idle.
+-spec watch() -> term().
+watch() ->
+    process_flag(priority, high),
+    Before = erlang:system_info(atom_count),
+    (fun Check(Since, Base, LastCount, LastWork, Collected) ->
+         Count = erlang:system_info(atom_count),
+         case process_info(Pid, [status, reductions, monitored_by, garbage_collection_info]) of
+             undefined -> ok;
+             [{_, Status}, {_, Work}, {_, Monitors}, {_, Heap}] ->
+                 Now = erlang:monotonic_time(millisecond),
+                 Binaries = 8 * (proplists:get_value(bin_vheap_size, Heap) + proplists:get_value(bin_old_vheap_size, Heap)),
+                 %% Answering process_info costs a reduction.
+                 NewBase = if Status =:= waiting, Work - LastWork < 5 -> Base + Count - LastCount; true -> Base end,
+                 if Monitors =:= [self()] -> exit(Pid, kill);
+                    Binaries > Bytes, Collected -> exit(Pid, {'$limit', memory});
+                    Binaries > Bytes -> garbage_collect(Pid), Check(Since, NewBase, Count, Work, true);
+                    Count - NewBase > Atoms -> exit(Pid, {'$limit', atoms});
+                    Status =/= waiting, Since =/= idle, Now - Since > Ms -> exit(Pid, {'$limit', steps});
+                    true ->
+                        receive {'DOWN', Ref, _, _, _} -> ok
+                        after 10 -> Check(if Status =:= waiting -> idle; Since =:= idle -> Now; true -> Since end, NewBase, Count, Work, false)
+                        end
+                 end
+         end
+     end)(idle, Before, Before, 0, false).

@@ -1,0 +1,7 @@
+%% Raises undef if one of these structs (survey.h) is an Enumerable or a Collectable on the calling node. Such code is the application's, or works with files.
+-define(REFUSE_COLLECTIONS(Structs),
+        [erlang:raise(error, undef, [{Impl, Function, Arity, []}])
+         || Struct <- Structs,
+            {Protocol, Function, Arity} <- [{'Elixir.Enumerable', reduce, 3}, {'Elixir.Collectable', into, 1}],
+            Impl <- [try Protocol:impl_for(#{'__struct__' => Struct}) catch error:_ -> nil end],
+            Impl =/= nil]).

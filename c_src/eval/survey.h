@@ -1,0 +1,20 @@
+/*
+ * eval/survey: what a term would bring to the calling node: structs whose protocols may have effects there, and atoms.
+ *
+ * Looks into funs, too. Pure functions, one thread.
+ */
+#ifndef HM_EVAL_SURVEY_H
+#define HM_EVAL_SURVEY_H
+
+#include "eval/value.h"
+
+enum { SURVEY_ATOMS = 32768 }; /* about how many one call may add to the atom table of the calling node */
+
+struct survey {
+    value structs;       /* a list of the modules of its structs, except those of eval/pure's table */
+    bool too_many_atoms; /* it has more different atoms than about SURVEY_ATOMS */
+};
+
+struct survey survey_term(struct heap *heap, value term);
+
+#endif
