@@ -52,9 +52,10 @@ static value encoded_watch(struct machine *machine, value bytes) {
 value limited_call(struct machine *machine, const value call[3], value structs) {
     struct heap *heap = &machine->heap;
     value bytes = heap_integer(heap, (int64_t)limited_bytes(machine));
-    value watch = encoded_watch(machine, bytes);
-    if (!watch)
+    value watch = machine->watch ? machine->watch : encoded_watch(machine, bytes);
+    if (!watch || heap->exhausted)
         return VALUE_NONE;
+    machine->watch = watch;
     value body = body_of(machine, "call");
     value bindings = bind(machine, "Watcher", heap_tuple_of(heap, body_of(machine, "wait"), bind(machine, "Watch", watch, VALUE_NIL)), VALUE_NIL);
     if (structs != VALUE_NIL) {

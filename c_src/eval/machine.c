@@ -74,7 +74,7 @@ void machine_body(struct machine *m, value expressions) {
 static void visit_roots(void *arg, struct heap *heap) {
     struct machine *m = arg;
     value *const registers[] = {&m->expr,   &m->env,   &m->result, &m->class,
-                                &m->reason, &m->stack, &m->origin, &m->dictionary};
+                                &m->reason, &m->stack, &m->origin, &m->dictionary, &m->watch};
     for (size_t i = 0; i < sizeof registers / sizeof *registers; i++)
         heap_visit(heap, registers[i]);
     for (size_t i = 0; i < m->count; i++) {

@@ -98,6 +98,7 @@ struct machine {
     value class, reason, stack;
     value origin; /* KIND_EXT: the closure by which it began */
     value dictionary;
+    value watch; /* limited.c encodes it once; VALUE_NONE until then */
     value *mail;
     size_t mail_count, mail_capacity, mail_seen; /* seen by the receive that waits */
     int64_t wait_ms;
