@@ -98,6 +98,7 @@ struct machine {
     value class, reason, stack;
     value origin; /* KIND_EXT: the closure by which it began */
     value dictionary;
+    value watch; /* limited.c encodes it once; VALUE_NONE until then */
     value *mail;
     size_t mail_count, mail_capacity, mail_seen; /* seen by the receive that waits */
     int64_t wait_ms;
@@ -106,7 +107,7 @@ struct machine {
     bool bad_form;     /* set by match and guards; the step raises */
     uint64_t steps;    /* since it last waited */
     int64_t slice;     /* steps left of this run */
-    const char *limit; /* MACHINE_KILLED */
+    const char *limit; /* MACHINE_KILLED; whoever sets it ends the machine after its next step */
 };
 
 void machine_init(struct machine *m, const struct library *library, const struct machine_limits *limits,
