@@ -53,6 +53,11 @@ start(Kind, Opts0) ->
     Mon = monitor(process, Owner),
     receive
         {Ref, {ok, T}} -> demonitor(Mon, [flush]), T;
+        %% Very rarely a plain BEAM neither reports nor prints anything. That says nothing about Hermod, so it gets a second start.
+        {Ref, {error, {never_ready, []}}} when Kind =:= beam, not is_map_key(is_second_start, Opts) ->
+            demonitor(Mon, [flush]),
+            io:format("~s never became ready, and is started again~n", [maps:get(name, Opts)]),
+            start(Kind, Opts0#{is_second_start => true});
         {Ref, {error, Why}} -> demonitor(Mon, [flush]), error({start_failed, Kind, Why});
         {'DOWN', Mon, _, _, Why} -> error({start_failed, Kind, Why})
     end.
