@@ -410,6 +410,7 @@ full_recording(_) ->
         ?assert(Count > 10),
         1 = hits(N, 'trace-memory'),
         #{hermod_trace_events_total := Count} = rpc:call(N, hermod, metrics, []),
+        x = given:call(Pid, {echo, x}), % so that the next trace sees none of the 200 casts
         {ok, New} = ask(N, {trace, Pid, 1, [record]}),
         %% Larger than the event that did not fit: how much room is left depends on the length of the nodes' names.
         Larger = {new, <<0:4000>>},
@@ -451,8 +452,13 @@ not_traced_themselves(C) ->
         {subject, N} ! once,
         ?EXPECT({trace, _, 'receive', {{reg_send, _, subject}, once}}),
         [] = [E || #{id := I, events := E} <- ask(N, list), I =:= B, E > 1],
-        [E1] = [E || #{id := I, events := E} <- ask(N, list), I =:= A],
-        ?assert(E1 < 20),
+        [A] = [I || #{id := I} <- ask(N, list), I =:= A],
+        %% Events keep their order. Their number says nothing, because global uses the connection, too.
+        {subject, N} ! last,
+        ?EXPECT({trace, _, 'receive', {{reg_send, _, subject}, last}}),
+        Sent = [Message || {trace, _, send, {_, Message}, _} <- given:mailbox()],
+        ?assertNotEqual([], Sent),
+        ?assertEqual([], [Message || Message <- Sent, element(1, Message) =:= trace]),
         {error, {badarg, _}} = ask(N, {trace, tracer, 10}),
         {error, {badarg, _}} = ask(N, {trace, rpc:call(N, erlang, whereis, [tracer]), 10})
     end).
