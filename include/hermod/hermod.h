@@ -163,7 +163,7 @@ HM_API uint32_t hm_node_creation(const hm_node *node);   /* tells this life of t
 /* ---- other nodes ------------------------------------------------------------------------------------------- */
 
 /* The interned name of a node, to compare and to address it. One without a host, "shop", is on the host of this node. NULL when the text is no node name, or
- * without memory. hm_to_name takes NULL for this node, so pass an unchecked result to hm_to_name_at. */
+ * without memory. hm_to_name takes NULL for this node, so pass an unchecked result that is in a variable to hm_to_name_at. */
 HM_API const hm_node_name *hm_node_find(hm_node *node, const char *name);
 
 /* error 0: connected (or it was already). text: a sentence on what failed. */

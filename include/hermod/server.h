@@ -150,6 +150,12 @@ static inline hm_address hm_to_name_at(const char *name, const hm_node_name *nod
     return hm_to_name(node ? name : NULL, node);
 }
 
+/* In hm_to_name("x", hm_node_find(...)) nobody has checked the result, so NULL means "no such node" there, as for hm_to_name_at. */
+static inline hm_address hm_to_name_written(const char *name, const hm_node_name *node, const char *expression) {
+    return __builtin_strncmp(expression, "hm_node_find(", 13) == 0 ? hm_to_name_at(name, node) : hm_to_name(name, node);
+}
+#define hm_to_name(name, ...) hm_to_name_written(name, __VA_ARGS__, #__VA_ARGS__)
+
 /* Sending never blocks and, as on the BEAM, says nothing about arrival: a message to nobody is lost, and the answer is HM_OK. A node that is not
  * connected is dialled first. Messages of one process to another arrive in order. Everything is borrowed until the function returns. HM_ENOMEM,
  * HM_ELIMIT (too much waits for a connection that is being made), HM_EINVAL (no pid, or a message of size 0: that of a failed builder).

@@ -182,6 +182,8 @@ static void two_nodes_talk(void **state) {
     hm_node *server = make_node("server@127.0.0.1", "secret", 0);
     start_node(server);
     assert_int_not_equal(hm_node_port(server), 0);
+    assert_null(hm_to_name("adder", hm_node_find(server, "")).name); /* no address, instead of one on this node */
+    assert_non_null(hm_to_name("adder", NULL).name);
     hm_node *client_node = make_node("client@127.0.0.1", "secret", hm_node_port(server));
     start_node(client_node);
     struct client client = {.server = hm_node_find(client_node, "server@127.0.0.1")};
