@@ -125,7 +125,7 @@ many_small(C) ->
         ?assertEqual([{cast, I} || I <- lists:seq(1, 50000)], given:call(Sub, events, infinity))
     end).
 
-%% Alone on the connection they go whole, beside small ones in fragments: nothing is lost when that changes.
+%% Alone on the connection they go at once, beside small ones in batches: nothing is lost when that changes.
 -spec large_in_a_row([tuple()]) -> ok.
 large_in_a_row(C) ->
     N = given:target(C),

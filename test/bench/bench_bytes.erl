@@ -9,7 +9,7 @@
 -define(CALLERS, 4). % of answers, results and calls
 -define(ALONE, 1000). % small calls
 -define(NOW_AND_THEN_MS, 2).
-%% Of each measurement, and of warming up: then the small calls of the round before are forgotten (dist/flow/sharing.h).
+%% Of each measurement, and of warming up: then the small calls of the round before are forgotten (dist/flow/pacer.h).
 -define(SPAN_MS, 300).
 
 -type target() :: {node(), string()}.

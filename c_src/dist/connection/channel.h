@@ -184,7 +184,7 @@ uint32_t channel_creation(const struct channel *channel);  /* the peer's */
 bool channel_is_visible(const struct channel *channel);    /* both sides are PUBLISHED, as far as they have said so */
 bool channel_is_beam(const struct channel *channel);       /* the peer runs Erlang code, when up */
 bool channel_is_busy(const struct channel *channel);
-/* For a process that sends much and can wait (dist/flow/room.h). */
+/* For a process that sends much and can wait (dist/flow/channel_pace.c). */
 bool channel_has_room(struct channel *channel, hm_pid sender);
 void channel_want_room(struct channel *channel);
 /* Before a message that is one of many. true: they have become a flood, and what other processes send passes it, until channel_let_go. */

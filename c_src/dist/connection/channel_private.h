@@ -19,8 +19,6 @@
 #include "dist/connection/output.h"
 #include "dist/flow/pacer.h"
 #include "dist/flow/read_size.h"
-#include "dist/flow/room.h"
-#include "dist/flow/sharing.h"
 #include "dist/connection/tick.h"
 #include "dist/transport/transport.h"
 
@@ -71,6 +69,9 @@ struct send_memo {
 /* A control tuple holds at most a reason, for peers without EXIT_PAYLOAD. */
 enum { SCRATCH_MAX = 16 * 1024 * 1024 };
 
+/* A sender that asks has room while fewer bytes wait to be written. They are enough for a socket that has become empty. */
+enum { ROOM_BYTES = 256 * 1024 };
+
 struct channel {
     struct dist *dist;
     enum channel_state state;
@@ -89,7 +90,7 @@ struct channel {
     struct transport transport;
     struct event read_event, write_event;
     struct alarm alarm;          /* the limit of dialling and handshake, then ticks */
-    struct alarm next_helping;
+    struct alarm next_batch;
     struct alarm wide_end;       /* of read_size */
     struct event coalesce_timer; /* of libevent: 1 ms, and often set anew */
     bool has_events;
@@ -97,10 +98,8 @@ struct channel {
     struct input input;
     struct fragments fragments;
     struct output output;
-    bool is_near_beam;
-    struct sharing sharing;
     struct pacer pacer;
-    struct room room;
+    bool wants_room; /* a process waits for it */
     uint64_t credit; /* of a worker: up to which byte of its output the VM has asked for it */
     struct read_size read_size;
     struct platform_unread *unread; /* NULL: there is no need to pace, or no way */

@@ -111,7 +111,7 @@ static int put_cold(struct channel *channel, const struct control *control, hm_t
 
 /* What a sender holds back for want of room would stand in line, too. */
 static size_t bytes_ahead(const struct channel *channel) {
-    return output_pending(&channel->output) + (channel->room.is_wanted ? ROOM_BYTES : 0);
+    return output_pending(&channel->output) + (channel->wants_room ? ROOM_BYTES : 0);
 }
 
 static void note_queued(struct channel *channel, size_t size, size_t count) {
@@ -132,10 +132,10 @@ int channel_send(struct channel *channel, const struct control *control, hm_term
     if (channel->state != CHANNEL_UP)
         return HM_ENOCONNECTION;
     bool small = payload.size > 0 && payload.size <= FRAME_PIECE; /* and never fragmented */
-    if (channel->is_near_beam && (!small || channel->sharing.large_bytes))
-        sharing_queued(&channel->sharing, control->from, payload.size, bytes_ahead(channel));
-    if (channel->room.is_rationed && small)
-        room_take(&channel->room, payload.size);
+    if (channel->unread && (!small || channel->pacer.bulk_size))
+        pacer_queued(&channel->pacer, control->from, payload.size, bytes_ahead(channel));
+    if (channel->pacer.is_pacing && small)
+        pacer_spend(&channel->pacer, payload.size);
     size_t hot = small ? control_hot_size(control, channel->flags) : 0;
     int error = hot ? put_hot(channel, control, hot, payload, shared) : put_cold(channel, control, payload, shared);
     if (!error)
@@ -161,8 +161,8 @@ size_t channel_repeat(struct channel *channel, const struct control *sent, const
         if (done)
             memcpy(at, first, frame);
         pid_put_numbers(&to[done], at + tuple_end);
-        if (channel->room.is_rationed)
-            room_take(&channel->room, payload.size);
+        if (channel->pacer.is_pacing)
+            pacer_spend(&channel->pacer, payload.size);
     }
     output_commit(&channel->output, done * frame);
     channel->output.fanned_out += done * frame;
@@ -173,7 +173,7 @@ size_t channel_repeat(struct channel *channel, const struct control *sent, const
 bool channel_hold_back(struct channel *channel, hm_pid sender, size_t size) {
     if (size > FRAME_PIECE || channel->state != CHANNEL_UP || !output_hold_back(&channel->output, sender, FRONT_BYTES + size))
         return false;
-    sharing_streams(&channel->sharing, sender);
+    pacer_streams(&channel->pacer, sender);
     return true;
 }
 

@@ -17,7 +17,7 @@ bool worker_on_frame(struct channel *channel, struct bytes body) {
     if (!channel->dist->is_worker || body.size != CREDIT_BYTES || body.at[0] != CREDIT)
         return false;
     channel->credit = get_be64(body.at + 1);
-    if (channel->room.is_wanted)
+    if (channel->wants_room)
         channel_write_later(channel); /* which tells those who wait for room */
     return true;
 }

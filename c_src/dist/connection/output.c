@@ -27,7 +27,7 @@ struct reference {
 _Static_assert(sizeof(struct reference) + alignof(struct reference) <= OUTPUT_REFERENCE, "what a reference takes");
 
 void output_init(struct output *output, size_t spare) {
-    *output = (struct output){.next_sequence = 1, .piece = FRAME_PIECE, .helping = SIZE_MAX, .spare_max = spare / CHUNK_USUAL};
+    *output = (struct output){.next_sequence = 1, .piece = FRAME_PIECE, .allowance = SIZE_MAX, .spare_max = spare / CHUNK_USUAL};
     TAILQ_INIT(&output->wire);
     TAILQ_INIT(&output->spare);
     TAILQ_INIT(&output->bulk);
@@ -258,7 +258,7 @@ static int gather(const struct output *output, struct iovec parts[PARTS_MAX], si
 
 /* Also behind a wire lane that others never let run low. */
 static bool is_turn_of_bulk(const struct output *output) {
-    return output_has_bulk(output) && output->helping > 0 && (output->wire_bytes < WIRE_LOW || output->passed >= WIRE_LOW);
+    return output_has_bulk(output) && output->allowance > 0 && (output->wire_bytes < WIRE_LOW || output->passed >= WIRE_LOW);
 }
 
 enum output_result output_write(struct output *output, struct transport *transport, size_t budget,

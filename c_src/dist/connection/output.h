@@ -40,9 +40,8 @@ struct output {
     size_t held; /* memory that is kept until it was written: about, and a shared payload once for all messages in a row that have it */
     size_t spare_count, spare_max;
     bool header_mode;
-    size_t piece; /* bytes of a payload in one fragment, for messages that have not begun */
-    size_t whole; /* a payload up to this size goes in one frame all the same, if it has not begun */
-    size_t helping; /* so many bytes of the bulk lane may go now, and the rest of a piece; SIZE_MAX: all */
+    size_t piece; /* bytes of a payload in one fragment; set before the first message */
+    size_t allowance; /* so many bytes of the bulk lane may go now, and the rest of a piece; SIZE_MAX: all */
     uint64_t next_sequence;
     uint64_t fragments; /* how many were put on the wire lane */
 };
@@ -100,7 +99,7 @@ int output_message(struct output *output, const struct outgoing *message);
 
 enum output_result {
     OUTPUT_EMPTY,   /* all of it was written */
-    OUTPUT_SERVED,  /* all but what waits for the next helping */
+    OUTPUT_SERVED,  /* all but what waits for the next batch */
     OUTPUT_BLOCKED, /* the peer takes no more now */
     OUTPUT_BUDGET,  /* there is more, but others want their turn */
     OUTPUT_FAILED,  /* the connection broke: errno */

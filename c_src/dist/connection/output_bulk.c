@@ -14,7 +14,7 @@
 
 enum {
     RUN_BYTES = 64 * 1024,    /* a run that stands for so many is complete */
-    FLOOD_BYTES = 384 * 1024, /* more than a sender queues who asks for room (dist/flow/room.h) */
+    FLOOD_BYTES = 384 * 1024, /* more than a sender queues who asks for room (ROOM_BYTES) */
 };
 
 /* A message in fragments (block), or a run of frames that are ready and wait for their sender. */
@@ -23,7 +23,6 @@ struct bulk {
     struct chunk *run;
     struct block *block;
     size_t from, left; /* of the payload, in the block */
-    size_t piece;      /* is settled when it starts */
     uint64_t sequence, fragments_left;
     bool started;
     size_t held;
@@ -191,21 +190,19 @@ int output_bulk_add(struct output *output, const struct outgoing *message) {
     return HM_OK;
 }
 
-static void take_from_helping(struct output *output, size_t size) {
-    if (output->helping != SIZE_MAX)
-        output->helping -= size < output->helping ? size : output->helping;
+static void take_from_allowance(struct output *output, size_t size) {
+    if (output->allowance != SIZE_MAX)
+        output->allowance -= size < output->allowance ? size : output->allowance;
 }
 
 /* Of the first message of the sender's queue. false: no memory, nothing was moved. */
 static bool move_fragment(struct output *output, struct sender *sender) {
     struct bulk *bulk = STAILQ_FIRST(&sender->queue);
-    if (!bulk->started) {
-        bulk->piece = output->piece;
-        bulk->fragments_left = (bulk->left + bulk->piece - 1) / bulk->piece;
-    }
+    if (!bulk->started)
+        bulk->fragments_left = (bulk->left + output->piece - 1) / output->piece;
     size_t front = bulk->started ? 0 : bulk->size;
-    bool is_whole = !bulk->started && (bulk->fragments_left == 1 || bulk->left <= output->whole);
-    size_t piece = is_whole || bulk->left < bulk->piece ? bulk->left : bulk->piece;
+    bool is_whole = !bulk->started && bulk->fragments_left == 1;
+    size_t piece = bulk->left < output->piece ? bulk->left : output->piece;
     uint8_t *at = output_reserve(output, FRAME_FIRST_HEAD + front + output_reference_size(bulk->block, bulk->from, piece));
     if (!at)
         return false;
@@ -222,7 +219,7 @@ static bool move_fragment(struct output *output, struct sender *sender) {
     output_commit(output, used + front);
     output_refer_to(output, bulk->block, bulk->from, piece, piece);
     output->bulk_bytes -= front + piece;
-    take_from_helping(output, piece);
+    take_from_allowance(output, piece);
     bulk->started = true;
     bulk->from += piece;
     bulk->left -= piece;
@@ -240,7 +237,7 @@ bool output_bulk_give(struct output *output) {
     struct sender *sender = TAILQ_FIRST(&output->bulk);
     const struct bulk *bulk = STAILQ_FIRST(&sender->queue); /* none: who was held back had no memory for its message */
     if (bulk && bulk->run)
-        take_from_helping(output, move_run(output, sender));
+        take_from_allowance(output, move_run(output, sender));
     else if (bulk && !move_fragment(output, sender))
         return false;
     output->passed = 0;

@@ -1,72 +1,84 @@
 #include "dist/flow/pacer.h"
 
+#include "dist/wire/frame.h"
+
 enum {
-    LEFT_OVER = 128 * 1024,    /* so much may be unread when the next helping comes: the peer does not wait */
-    SHORTEST_NS = 20 * 1000,  /* a timer costs more than it gains */
+    MUCH_SMALLER = 16,
+    MUCH_UNREAD = 32 * 1024,
+    LEFT_OVER = 128 * 1024,   /* may be unread when the next batch comes, so that the peer does not wait */
+    LATELY = 2 * PACER_BATCH,
+    BYTES_PER_NS = 2,         /* that a BEAM reads. Measuring the rate gains nothing, since a look that comes too early is repeated */
+    SHORTEST_NS = 20 * 1000,  /* below this a timer costs more than it gains */
     LONGEST_NS = 1000 * 1000,
-    TALK_NS = 600 * 1000,              /* between two small messages of a talk, at most */
-    PAUSE_NS = 250 * 1000,             /* then its next call is late */
-    TALK_LASTS_NS = 100 * 1000 * 1000, /* a message keeps the size of fragments that it has begun with */
 };
 
-static const double first_rate = 2, least_rate = 0.05, most_rate = 16; /* GB/s */
+/* ---- who shares the connection ---- */
 
-void pacer_init(struct pacer *pacer) {
-    *pacer = (struct pacer){.rate = first_rate};
+void pacer_queued(struct pacer *pacer, hm_pid sender, size_t size, size_t behind) {
+    if (size > 0 && size < pacer->bulk_size / MUCH_SMALLER && !hm_pid_equal(sender, pacer->bulk_sender)) {
+        pacer->has_small = true;
+        if (behind > FRAME_PIECE)
+            pacer->has_met = true;
+    }
+    if (size > FRAME_PIECE) {
+        pacer->bulk_sender = sender;
+        pacer->bulk_size = size;
+    }
 }
 
-static void learn(struct pacer *pacer, size_t unread, int64_t elapsed) {
-    if (elapsed <= 0 || pacer->unread <= unread)
-        return;
-    double seen = (double)(pacer->unread - unread) / (double)elapsed;
-    if (unread > 0)
-        pacer->rate += (seen - pacer->rate) / 2;
-    else if (2 * seen > pacer->rate) /* it had read all, who knows when */
-        pacer->rate = 2 * seen;
-    if (pacer->rate < least_rate)
-        pacer->rate = least_rate;
-    if (pacer->rate > most_rate)
-        pacer->rate = most_rate;
+void pacer_streams(struct pacer *pacer, hm_pid sender) {
+    pacer->bulk_sender = sender;
+    if (pacer->bulk_size < FRAME_PIECE)
+        pacer->bulk_size = FRAME_PIECE;
+}
+
+bool pacer_begin_write(struct pacer *pacer, bool has_bulk, struct mono now) {
+    if (pacer->has_met)
+        pacer->shared_until = mono_after_ms(now, PACER_HOLD_MS);
+    pacer->is_pacing = now.ns < pacer->shared_until.ns;
+    if (pacer->has_small && !has_bulk && !pacer->is_pacing)
+        pacer->bulk_size = 0;
+    pacer->has_small = pacer->has_met = false;
+    return pacer->is_pacing;
+}
+
+/* ---- batches ---- */
+
+void pacer_spend(struct pacer *pacer, size_t size) {
+    size_t work = size + PACER_MESSAGE_WORK;
+    pacer->allowance -= work < pacer->allowance ? work : pacer->allowance;
+    pacer->messages++;
 }
 
 static void wait_until_read(struct pacer *pacer) {
-    int64_t wait = pacer->unread > LEFT_OVER ? (int64_t)((double)(pacer->unread - LEFT_OVER) / pacer->rate) : 0;
-    pacer->due.ns = pacer->looked.ns + (wait < SHORTEST_NS ? 0 : wait < LONGEST_NS ? wait : LONGEST_NS);
+    int64_t wait = pacer->unread > LEFT_OVER ? (int64_t)((pacer->unread - LEFT_OVER) / BYTES_PER_NS) : 0;
+    wait = wait < SHORTEST_NS ? 0 : wait + pacer->stalled_ns;
+    pacer->due.ns = pacer->looked.ns + (wait < LONGEST_NS ? wait : LONGEST_NS);
 }
 
-void pacer_hear(struct pacer *pacer, struct mono now) {
-    if (now.ns - pacer->heard.ns < TALK_NS)
-        pacer->talked = now;
-    pacer->heard = pacer->due = now;
+bool pacer_wants_look(const struct pacer *pacer, struct mono now) {
+    return pacer->has_small || (now.ns < pacer->shared_until.ns && now.ns >= pacer->due.ns);
 }
 
-static bool has_talked(const struct pacer *pacer, int64_t within_ns) {
-    return pacer->looked.ns - pacer->talked.ns < within_ns;
-}
-
-static void wait_for_next_call(struct pacer *pacer) {
-    if (pacer->due.ns < pacer->talked.ns + PAUSE_NS)
-        pacer->due.ns = pacer->talked.ns + PAUSE_NS;
-}
-
-size_t pacer_look(struct pacer *pacer, size_t unread, struct mono now) {
-    learn(pacer, unread, now.ns - pacer->looked.ns);
+bool pacer_look(struct pacer *pacer, size_t unread, bool are_small, struct mono now) {
+    if (pacer->has_small && unread > MUCH_UNREAD)
+        pacer->has_met = true;
+    if (are_small && pacer->bytes)
+        unread += (size_t)((double)unread * (double)(pacer->messages * PACER_MESSAGE_WORK) / (double)pacer->bytes);
+    pacer->stalled_ns = unread == pacer->unread ? pacer->stalled_ns + SHORTEST_NS : 0;
     pacer->unread = unread;
     pacer->looked = now;
     wait_until_read(pacer);
-    if (pacer_is_due(pacer, now))
-        return has_talked(pacer, TALK_NS) ? PACER_TALK_HELPING : PACER_HELPING;
-    wait_for_next_call(pacer);
-    return 0;
+    return now.ns >= pacer->due.ns;
 }
 
-void pacer_wrote(struct pacer *pacer, size_t size) {
-    pacer->unread += size;
+void pacer_wrote(struct pacer *pacer, size_t size, size_t granted) {
+    pacer->allowance += granted;
+    pacer->unread += size + granted;
     wait_until_read(pacer);
-    if (size > PACER_TALK_HELPING / 4)
-        wait_for_next_call(pacer);
-}
-
-size_t pacer_piece(const struct pacer *pacer) {
-    return has_talked(pacer, TALK_LASTS_NS) ? PACER_TALK_HELPING : PACER_HELPING;
+    pacer->bytes += size;
+    while (pacer->bytes + pacer->messages * PACER_MESSAGE_WORK > LATELY) {
+        pacer->bytes /= 2;
+        pacer->messages /= 2;
+    }
 }

@@ -1,20 +1,15 @@
 /*
- * dist/flow/pacer: when the next large bytes go to a peer on this machine.
+ * dist/flow/pacer: keeps small messages from waiting behind bulk data, on a connection to a BEAM on this machine.
  *
- * Who writes faster than the peer reads fills the peer's socket, some 500 KB in a BEAM's, and whatever is small stands in line there. So large bytes go in
- * helpings, the next one when the peer has nearly read the last. The system tells what is unread (platform_unread); how fast it is read, and so when to look
- * again, follows from that.
+ * Bulk data is large messages, and the small messages of a sender that asks hm_has_room. It is written at full speed until a much smaller message of another
+ * process has to queue behind it. The connection then counts as shared for PACER_HOLD_MS. On a shared connection bulk data goes in batches, and the next
+ * batch goes when the peer has nearly read the last one. So the peer's socket, which holds some 500 KB, stays almost empty.
  *
- * A caller that has its next call as soon as it has the answer, a talk, sets the time itself: a smaller helping goes right behind each answer, and is read
- * while the next call is on its way. Then nothing goes until that has come, or is late.
+ * A batch is measured in the peer's work: each small message counts as PACER_MESSAGE_WORK bytes more than it has.
  *
- * Calls and helpings share one scheduler of the BEAM, so what one gains the other loses. With two processors and messages of 1 MiB, a call of a talk takes
- * 1.7 times as long as alone while they have 0.9 of a BEAM's rate; with helpings of 256 KiB 2.6 times at 1.4.
+ * vmsplice would be faster than writing. But the peer would then read our memory itself, also after lent memory was given back.
  *
- * vmsplice instead of writing is up to half as fast again. But the peer then reads our memory itself, also after a connection has ended and what
- * was lent is given back: a message could arrive with other bytes.
- *
- * Arithmetic only. Where nobody tells what is unread, there is no pacer.
+ * This module only computes, and is given the time. There is one for each channel, all zero at first. channel_pace.c applies it.
  */
 #ifndef HM_DIST_PACER_H
 #define HM_DIST_PACER_H
@@ -23,31 +18,46 @@
 #include <stddef.h>
 
 #include "base/clock.h"
+#include <hermod/term.h>
 
-/* Each is a fragment's size, too. A BEAM copies what comes in fragments once more, and has memory of up to 512 KiB at hand: with the larger one it takes
- * half the time that it takes with 64 KiB. On a network others would wait too long for such a piece. */
-enum { PACER_HELPING = 256 * 1024, PACER_TALK_HELPING = 128 * 1024 };
-
-struct pacer {
-    double rate;   /* bytes that are read in a nanosecond */
-    size_t unread; /* when it was looked at last, and what went since */
-    struct mono looked, due;
-    struct mono heard;  /* the last small message */
-    struct mono talked; /* the last one that was part of a talk */
+enum {
+    /* It is the size of a fragment, too. A BEAM takes half the time for fragments of this size that it takes for 64 KiB. On a network, other messages would
+     * wait too long for one. */
+    PACER_BATCH = 256 * 1024,
+    PACER_MESSAGE_WORK = 5 * 1024,
+    PACER_HOLD_MS = 250,
 };
 
-void pacer_init(struct pacer *pacer);
-/* Whether it is time to look. */
-static inline bool pacer_is_due(const struct pacer *pacer, struct mono now) {
-    return now.ns >= pacer->due.ns;
-}
-/* A small message of another process is about to be written: it is time to look. */
-void pacer_hear(struct pacer *pacer, struct mono now);
-/* So much is unread now: the helping that may go. If that is 0, it is due later. */
-size_t pacer_look(struct pacer *pacer, size_t unread, struct mono now);
-/* So many bytes of a helping went since the last look. */
-void pacer_wrote(struct pacer *pacer, size_t size);
-/* The size of the fragments of a message that begins now. */
-size_t pacer_piece(const struct pacer *pacer);
+struct pacer {
+    hm_pid bulk_sender;
+    size_t bulk_size;  /* of its messages; 0: nobody sends bulk data */
+    bool has_small;    /* another process has queued a small message since the last write */
+    bool has_met;      /* and that message waits behind bulk data */
+    struct mono shared_until;
+
+    bool is_pacing;    /* the connection was shared at the last write */
+    size_t unread;     /* the peer's work at the last look, and what was written since */
+    int64_t stalled_ns; /* grows while the peer reads nothing */
+    struct mono looked, due;
+
+    size_t allowance;       /* what is left of the batch for senders that ask */
+    size_t bytes, messages; /* that were written lately */
+};
+
+/* A payload of this size is queued behind so many bytes. */
+void pacer_queued(struct pacer *pacer, hm_pid sender, size_t size, size_t behind);
+/* This process sends bulk data, in messages of any size. */
+void pacer_streams(struct pacer *pacer, hm_pid sender);
+/* Counts a small message against the allowance, while the pacer is pacing. */
+void pacer_spend(struct pacer *pacer, size_t size);
+
+/* Whether the next write needs to know what the peer has not read. */
+bool pacer_wants_look(const struct pacer *pacer, struct mono now);
+/* The peer has not read so many bytes. are_small: the bulk data is small messages. Returns whether a batch may go now. */
+bool pacer_look(struct pacer *pacer, size_t unread, bool are_small, struct mono now);
+/* Before a write. has_bulk: bulk data waits. Returns whether the connection is shared. */
+bool pacer_begin_write(struct pacer *pacer, bool has_bulk, struct mono now);
+/* After a write on a shared connection. granted: the allowance that senders got with it. */
+void pacer_wrote(struct pacer *pacer, size_t size, size_t granted);
 
 #endif

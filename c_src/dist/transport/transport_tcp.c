@@ -18,7 +18,7 @@ enum {
     TALK_BYTES = 2048, /* less than this is a small read */
     TALK_READS = 2,    /* so many, each answered at once, make a talk */
     /* Of a send buffer towards this machine. The kernel would let megabytes wait there, which have left the processor's cache when the peer reads them, and
-     * in front of every small message. A helping (dist/flow/pacer.h) fits in; with room for less than two segments it waits for late acknowledgements. */
+     * in front of every small message. A batch (dist/flow/pacer.h) fits in; with room for less than two segments it waits for late acknowledgements. */
     NEAR_BYTES = 512 * 1024,
 };
 

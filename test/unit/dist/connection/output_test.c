@@ -105,35 +105,18 @@ static void describe(struct fixture *f, char *text) {
     *text = '\0';
 }
 
-static void what_has_not_begun_may_go_whole(void **state) {
-    struct fixture *f = *state;
-    char text[32];
-    put(f, f->one, 'a', BIG - 1, NULL);
-    put(f, f->one, 'b', BIG - 1, NULL);
-    put(f, f->one, 'c', 10, NULL);
-    put(f, f->one, 'd', BIG, NULL);
-    f->output.helping = 1;
-    assert_int_equal(write_all(f), OUTPUT_SERVED);
-    f->output.helping = SIZE_MAX;
-    f->output.whole = BIG - 1;
-    assert_int_equal(write_all(f), OUTPUT_EMPTY);
-    describe(f, text);
-    assert_string_equal(text, "A...!bcD...!");
-    assert_int_equal(output_pending(&f->output), 0);
-}
-
-static void a_message_keeps_the_fragments_it_has_begun_with(void **state) {
+static void bulk_data_waits_for_its_allowance(void **state) {
     struct fixture *f = *state;
     char text[32];
     put(f, f->one, 'a', BIG, NULL);
-    put(f, f->one, 'b', BIG, NULL);
-    f->output.helping = 1;
+    put(f, f->one, 'b', 10, NULL);
+    f->output.allowance = 1;
     assert_int_equal(write_all(f), OUTPUT_SERVED);
-    f->output.helping = SIZE_MAX;
-    f->output.piece = BIG / 2;
+    assert_in_range(output_pending(&f->output), BIG / 2, BIG);
+    f->output.allowance = SIZE_MAX;
     assert_int_equal(write_all(f), OUTPUT_EMPTY);
     describe(f, text);
-    assert_string_equal(text, "A...!B!");
+    assert_string_equal(text, "A...!b");
     assert_int_equal(output_pending(&f->output), 0);
 }
 
@@ -421,8 +404,7 @@ static void who_is_held_back_may_send_nothing(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(writes_a_turn_at_once, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(what_has_not_begun_may_go_whole, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_message_keeps_the_fragments_it_has_begun_with, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(bulk_data_waits_for_its_allowance, set_up, tear_down),
         cmocka_unit_test_setup_teardown(small_turns_write_from_the_same_place, set_up, tear_down),
         cmocka_unit_test_setup_teardown(keeps_each_senders_order, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_large_message_of_one_piece_is_whole, set_up, tear_down),

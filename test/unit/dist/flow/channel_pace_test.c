@@ -10,7 +10,7 @@
 #include "dist/connection/channel_private.h"
 #include "support/raw_peer.h"
 
-enum { LARGE = 4 * PACER_HELPING, FRAGMENT_HEAD = 18, HOUR_MS = 3600 * 1000 };
+enum { LARGE = 4 * PACER_BATCH, FRAGMENT_HEAD = 18, HOUR_MS = 3600 * 1000 };
 
 static int connect_beam(struct pair *pair) {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -52,28 +52,28 @@ static int take_fragments(struct pair *pair, int fd) {
     return count;
 }
 
-static void fragments_are_large_again_after_a_talk(void **state) {
+static void a_large_message_arrives_paced_and_unpaced(void **state) {
     (void)state;
     struct pair *pair = pair_new();
     int fd = connect_beam(pair);
     struct channel *channel = pair->b.channel;
-    bool has_pacer = channel->unread != NULL;
 
-    channel->sharing.shared_until = channel->pacer.talked = mono_after_ms(mono_now(), HOUR_MS);
+    channel->pacer.shared_until = mono_after_ms(mono_now(), HOUR_MS);
     send_large(pair);
-    channel->sharing.shared_until = (struct mono){0};
-    channel_write_later(channel);
-    assert_int_equal(take_fragments(pair, fd), LARGE / (has_pacer ? PACER_TALK_HELPING : PACER_HELPING));
+    assert_int_equal(channel->pacer.is_pacing, channel->unread != NULL);
+    assert_int_equal(take_fragments(pair, fd), LARGE / PACER_BATCH);
 
+    channel->pacer.shared_until = (struct mono){0};
     send_large(pair);
-    assert_int_equal(take_fragments(pair, fd), LARGE / PACER_HELPING);
+    assert_false(channel->pacer.is_pacing);
+    assert_int_equal(take_fragments(pair, fd), LARGE / PACER_BATCH);
     close(fd);
     pair_free(pair);
 }
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(fragments_are_large_again_after_a_talk),
+        cmocka_unit_test(a_large_message_arrives_paced_and_unpaced),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,154 +1,102 @@
+/* When bulk data gives way, with a clock of the test's own. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+
 #include <cmocka.h>
 
 #include "dist/flow/pacer.h"
 
-enum { LATE_NS = 20 * 1000 };
+enum { KIB = 1024, MIB = 1024 * KIB, SMALL = 100, MS = 1000 * 1000 };
 
-/* A peer that reads so many bytes in a nanosecond. */
-struct peer {
-    double rate, unread, idle_ns;
-    size_t most;
-    int64_t now, begun;
-    uint64_t sent;
-    struct pacer pacer;
-};
+static const hm_pid one = {.id = 1}, other = {.id = 2};
 
-static void pass(struct peer *peer, int64_t ns) {
-    double read = peer->rate * (double)ns;
-    if (read > peer->unread && peer->rate > 0)
-        peer->idle_ns += (read - peer->unread) / peer->rate;
-    peer->unread = read > peer->unread ? 0 : peer->unread - read;
-    peer->now += ns;
+static struct mono at_ms(int64_t ms) {
+    return (struct mono){(1000 + ms) * MS};
 }
 
-/* Sends all the time, for so long. */
-static void run(struct peer *peer, int64_t ns) {
-    peer->begun = peer->now;
-    peer->sent = peer->most = 0;
-    peer->idle_ns = 0;
-    while (peer->now < peer->begun + ns) {
-        if (pacer_look(&peer->pacer, (size_t)peer->unread, (struct mono){peer->now})) {
-            peer->unread += PACER_HELPING;
-            peer->sent += PACER_HELPING;
-            pacer_wrote(&peer->pacer, PACER_HELPING);
-        }
-        if (peer->unread > (double)peer->most)
-            peer->most = (size_t)peer->unread;
-        int64_t wait = peer->pacer.due.ns - peer->now;
-        pass(peer, (wait > 0 ? wait : 0) + LATE_NS);
-    }
+static struct pacer with_large_message(void) {
+    struct pacer pacer = {0};
+    pacer_queued(&pacer, one, MIB, 0);
+    assert_false(pacer_begin_write(&pacer, true, at_ms(0)));
+    return pacer;
 }
 
-static struct peer peer_new(double rate) {
-    struct peer peer = {.rate = rate, .now = 1000000000};
-    pacer_init(&peer.pacer);
-    return peer;
+static struct pacer shared(void) {
+    struct pacer pacer = with_large_message();
+    pacer_queued(&pacer, other, SMALL, MIB);
+    assert_true(pacer_begin_write(&pacer, true, at_ms(0)));
+    return pacer;
 }
 
-/* It has something to read for nearly all of the time, and never much. */
-static void is_served(const struct peer *peer, int64_t ns) {
-    assert_true(peer->idle_ns < 0.1 * (double)ns);
-    assert_true(peer->most < 2 * PACER_HELPING);
-}
-
-static const int64_t second = 1000000000;
-
-static void test_a_peer_is_served_as_fast_as_it_reads(void **state) {
+static void a_connection_is_shared_for_a_while(void **state) {
     (void)state;
-    const double rates[] = {0.15, 0.5, 1, 2, 3, 5};
-    for (size_t i = 0; i < sizeof rates / sizeof *rates; i++) {
-        struct peer peer = peer_new(rates[i]);
-        run(&peer, second / 20);
-        run(&peer, second);
-        is_served(&peer, second);
-    }
+    struct pacer pacer = shared();
+    assert_true(pacer_begin_write(&pacer, true, at_ms(PACER_HOLD_MS - 1)));
+    assert_false(pacer_begin_write(&pacer, true, at_ms(PACER_HOLD_MS)));
+    assert_false(pacer_wants_look(&pacer, at_ms(PACER_HOLD_MS)));
 }
 
-static void test_a_peer_that_becomes_slower_or_faster(void **state) {
+static void messages_that_gain_nothing_do_not_share_it(void **state) {
     (void)state;
-    struct peer peer = peer_new(2);
-    const double rates[] = {0.5, 3, 1};
-    for (size_t i = 0; i < sizeof rates / sizeof *rates; i++) {
-        run(&peer, second / 10);
-        peer.rate = rates[i];
-        run(&peer, second / 10);
-        run(&peer, second);
-        is_served(&peer, second);
-    }
+    struct pacer pacer = with_large_message();
+    pacer_queued(&pacer, one, SMALL, MIB);     /* it keeps its order */
+    pacer_queued(&pacer, other, MIB / 2, MIB); /* it is as large */
+    assert_false(pacer_begin_write(&pacer, true, at_ms(0)));
+    pacer_queued(&pacer, one, SMALL, 0); /* it waits for nothing */
+    assert_false(pacer_begin_write(&pacer, true, at_ms(0)));
 }
 
-static void test_a_peer_that_stops(void **state) {
+static void bytes_in_the_peers_socket_count(void **state) {
     (void)state;
-    struct peer peer = peer_new(2);
-    run(&peer, second / 10);
-    peer.rate = 0;
-    run(&peer, second / 10);
-    peer.rate = 2;
-    run(&peer, second / 10);
-    run(&peer, second);
-    is_served(&peer, second);
+    struct pacer pacer = {0};
+    pacer_streams(&pacer, one);
+    pacer_queued(&pacer, other, SMALL, 0);
+    assert_true(pacer_wants_look(&pacer, at_ms(0)));
+    assert_false(pacer_look(&pacer, MIB, false, at_ms(0)));
+    assert_true(pacer_begin_write(&pacer, true, at_ms(0)));
 }
 
-/* The helping that goes behind an answer, so long after the last thing that happened. The peer has read all. */
-static size_t answer(struct peer *peer, int64_t after_us) {
-    peer->now += after_us * 1000;
-    pacer_hear(&peer->pacer, (struct mono){peer->now});
-    assert_true(pacer_is_due(&peer->pacer, (struct mono){peer->now}));
-    size_t helping = pacer_look(&peer->pacer, 0, (struct mono){peer->now});
-    pacer_wrote(&peer->pacer, helping);
-    return helping;
-}
-
-static bool is_due_after(const struct peer *peer, int64_t us) {
-    return pacer_is_due(&peer->pacer, (struct mono){peer->now + us * 1000});
-}
-
-static void test_a_talk_has_one_small_helping_behind_each_answer(void **state) {
+static void a_batch_goes_when_the_last_one_is_nearly_read(void **state) {
     (void)state;
-    struct peer peer = peer_new(2);
-    assert_int_equal(answer(&peer, 0), PACER_HELPING);
-    for (int i = 0; i < 100; i++) {
-        assert_int_equal(answer(&peer, 150), PACER_TALK_HELPING);
-        assert_false(is_due_after(&peer, 200));
-        assert_true(is_due_after(&peer, 300));
-    }
-    assert_int_equal(pacer_piece(&peer.pacer), PACER_TALK_HELPING);
-    run(&peer, second / 5); /* the caller has gone */
-    assert_int_equal(pacer_piece(&peer.pacer), PACER_HELPING);
-    run(&peer, second);
-    is_served(&peer, second);
+    struct pacer pacer = shared();
+    assert_true(pacer_look(&pacer, 0, false, at_ms(0)));
+    pacer_wrote(&pacer, PACER_BATCH, 0);
+    assert_false(pacer_wants_look(&pacer, at_ms(0)));
+    assert_true(pacer_wants_look(&pacer, at_ms(1)));
+    assert_false(pacer_look(&pacer, PACER_BATCH, false, at_ms(1)));
+    assert_true(pacer_look(&pacer, PACER_BATCH / 2, false, at_ms(2)));
 }
 
-static void test_nothing_waits_for_a_call_now_and_then(void **state) {
+static void a_stalled_peer_is_looked_at_once_a_millisecond(void **state) {
     (void)state;
-    struct peer peer = peer_new(2);
-    for (int i = 0; i < 100; i++) {
-        assert_int_equal(answer(&peer, 1000), PACER_HELPING);
-        assert_true(is_due_after(&peer, 100));
-    }
+    struct pacer pacer = shared();
+    for (int i = 0; i < 100; i++)
+        assert_false(pacer_look(&pacer, PACER_BATCH, false, pacer.due));
+    assert_int_equal(pacer.due.ns - pacer.looked.ns, MS);
 }
 
-static void test_a_talk_does_not_fill_the_socket(void **state) {
+static void small_messages_are_more_work_than_their_bytes(void **state) {
     (void)state;
-    struct peer peer = peer_new(2);
-    for (int i = 0; i < 100; i++, peer.now += 10000) {
-        pacer_hear(&peer.pacer, (struct mono){peer.now});
-        assert_int_equal(pacer_look(&peer.pacer, (size_t)2 * PACER_HELPING, (struct mono){peer.now}), 0);
-    }
+    struct pacer pacer = shared();
+    size_t count = 0;
+    for (pacer_wrote(&pacer, 0, PACER_BATCH); pacer.allowance > 0; count++)
+        pacer_spend(&pacer, SMALL);
+    assert_int_equal(count, PACER_BATCH / (SMALL + PACER_MESSAGE_WORK) + 1);
+    pacer_wrote(&pacer, count * SMALL, 0);
+    assert_false(pacer_look(&pacer, count * SMALL, true, at_ms(1)));
+    assert_true(pacer_look(&pacer, count * SMALL, false, at_ms(1)));
 }
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_peer_is_served_as_fast_as_it_reads),
-        cmocka_unit_test(test_a_peer_that_becomes_slower_or_faster),
-        cmocka_unit_test(test_a_peer_that_stops),
-        cmocka_unit_test(test_a_talk_has_one_small_helping_behind_each_answer),
-        cmocka_unit_test(test_nothing_waits_for_a_call_now_and_then),
-        cmocka_unit_test(test_a_talk_does_not_fill_the_socket),
+        cmocka_unit_test(a_connection_is_shared_for_a_while),
+        cmocka_unit_test(messages_that_gain_nothing_do_not_share_it),
+        cmocka_unit_test(bytes_in_the_peers_socket_count),
+        cmocka_unit_test(a_batch_goes_when_the_last_one_is_nearly_read),
+        cmocka_unit_test(a_stalled_peer_is_looked_at_once_a_millisecond),
+        cmocka_unit_test(small_messages_are_more_work_than_their_bytes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
