@@ -1,5 +1,5 @@
 # Builds what the suites need into OUT (a directory of the caller's, outside of the tree):
-# ebin/ with every BEAM module, and for `hermod start --load' subject.so, the subject in C, and native.so and unruly.so, the native code of applications.
+# ebin/ with every BEAM module, and for `hermod start --load' subject.so, the subject in C, and native.so, unruly.so and typed.so, the native code of applications.
 # Used by ./run.
 OUT ?= $(error say where to build: make OUT=dir)
 ROOT := $(abspath $(dir $(lastword $(MAKEFILE_LIST)))/..)
@@ -9,7 +9,7 @@ CFLAGS ?= -O2 -g
 
 .PHONY: beams subject
 beams: $(OUT)/ebin/.erlang $(OUT)/ebin/.elixir $(OUT)/lib/hermod/ebin/.erlang
-subject: $(OUT)/subject.so $(OUT)/native.so $(OUT)/unruly.so
+subject: $(OUT)/subject.so $(OUT)/native.so $(OUT)/unruly.so $(OUT)/typed.so
 
 # Those that changed, or all when a header did.
 $(OUT)/ebin/.erlang: $(wildcard $(HERE)/src/*.erl $(HERE)/src/*.hrl $(HERE)/ct/*.erl $(ROOT)/src/native/*.hrl)
@@ -41,3 +41,7 @@ $(OUT)/native.so: $(HERE)/c_src/native/native.c $(wildcard $(ROOT)/include/hermo
 $(OUT)/unruly.so: $(wildcard $(HERE)/c_src/unruly/*.[ch]) $(wildcard $(ROOT)/include/hermod/*.h)
 	@mkdir -p $(OUT)
 	$(CC) -std=gnu11 $(CFLAGS) -Wall -Wextra -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $(filter %.c,$^)
+
+$(OUT)/typed.so: $(wildcard $(HERE)/c_src/typed/*.[ch]) $(wildcard $(ROOT)/include/hermod/*.h)
+	@mkdir -p $(OUT)
+	$(CC) -std=gnu11 $(CFLAGS) -Wall -Wextra -pedantic -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $(filter %.c,$^)

@@ -8,26 +8,18 @@ defmodule Hermod do
       #include <hermod/native.h>
       #include <string.h>
 
-      static enum hm_outcome vowels(struct hm_function_call *call) {
-          struct hm_text text;
-          if (!hm_match(call->arguments[0], "~b", &text))
-              return hm_raise(call, "badarg");
-          uint64_t count = 0;
+      HM_DEF(int, vowels, (binary, text)) {
+          int count = 0;
           for (size_t i = 0; i < text.size; i++)
               count += memchr("aeiou", text.at[i], 5) != NULL;
-          hm_put_uint64(call->result, count);
-          return HM_VALUE;
+          return count;
       }
 
-      HM_NATIVE(HM_FUNCTION(vowels, 1))
-
-  The module, which is a child of your supervisor (`children = [MyApp.Text]`):
+  The module, which is a child of your supervisor (`children = [MyApp.Text]`). It gets the function
+  `vowels/1`, with its spec:
 
       defmodule MyApp.Text do
         use Hermod, otp_app: :my_app, size: 2
-
-        def vowels(text), do: call!(:vowels, [text])
-        def parse(text), do: call(:parse, [text], 2_000)
       end
 
   And in `mix.exs`, which compiles it (see `Mix.Tasks.Compile.Hermod`):
@@ -35,20 +27,23 @@ defmodule Hermod do
       compilers: [:hermod] ++ Mix.compilers()
 
   The C code runs in workers: OS processes that the child starts, watches and replaces. When one
-  crashes, the caller gets `{:error, {:signal, :sigsegv}}`, the log names the line, and the next call
+  crashes, the caller gets a `Hermod.Error`, the log names the line, and the next call
   works. A worker runs one call at a time. `docs/workers.md` says what is promised, and what happens
   at each limit.
 
   ## Options
 
   Of `use Hermod`, and of a child without a module: `{Hermod, name: MyApp.Native, otp_app: :my_app}`.
+  They can also come from the configuration, as in `config :my_app, MyApp.Native, size: 4`.
   Times are in milliseconds.
 
-    * `:name` - the registered name of the child. Defaults to the module with `use Hermod`.
+    * `:name` - the name of the child, as for a `GenServer`. Defaults to the module with `use Hermod`.
     * `:otp_app` - the application whose `priv/native.so` is loaded.
     * `:load` - another file to load, or several.
     * `:module` - the module under which the C functions appear in stack traces. Defaults to `:name`.
     * `:size` - the number of workers. Defaults to `1`, and has to be `1` with `:servers`.
+    * `:timeout` - of a call that gives none. Defaults to `5000`.
+    * `:setup` - a keyword list with the arguments of `HM_SETUP`.
     * `:servers` - names of C servers (`HM_SERVER`) that get a local process of the same name.
     * `:grace` - how long a cancelled call may go on before its worker is killed. Defaults to `1000`.
     * `:max_silence` - how long a handler of a server may block. Defaults to `10_000`.
@@ -73,6 +68,12 @@ defmodule Hermod do
   @typedoc "Why there is no value: see `:hermod`."
   @type reason :: :hermod.reason()
 
+  @typedoc "The name or the pid of a child."
+  @type child :: :hermod.child()
+
+  @typedoc "An object in a worker. It is freed when no process holds the handle, or by `close/1`."
+  @type handle :: :hermod.handle()
+
   @doc "A child of a supervisor. Raises `ArgumentError` for wrong options."
   @spec child_spec([:hermod.option()]) :: Supervisor.child_spec()
   defdelegate child_spec(options), to: :hermod
@@ -91,23 +92,35 @@ defmodule Hermod do
       iex> Hermod.call(MyApp.Text, :vowels, ["hello world"])
       {:ok, 3}
   """
-  @spec call(atom(), atom(), [term()], timeout()) :: {:ok, term()} | {:error, reason()}
-  defdelegate call(name, function, arguments, timeout \\ 5000), to: :hermod
+  @spec call(child(), atom(), [term()], timeout() | :default) :: {:ok, term()} | {:error, reason()}
+  def call(name, function, arguments, timeout \\ :default),
+    do: Hermod.Call.call(name, function, arguments, timeout, [])
 
   @doc "As `call/4`, but returns the value, and raises `Hermod.Error` when there is none."
-  @spec call!(atom(), atom(), [term()], timeout()) :: term()
-  def call!(name, function, arguments, timeout \\ 5000) do
-    case call(name, function, arguments, timeout) do
-      {:ok, value} ->
-        value
+  @spec call!(child(), atom(), [term()], timeout() | :default) :: term()
+  def call!(name, function, arguments, timeout \\ :default),
+    do: Hermod.Call.call!(name, function, arguments, timeout, [])
 
-      {:error, reason} ->
-        raise Hermod.Error,
-          name: name,
-          function: function,
-          arity: length(arguments),
-          reason: reason
-    end
+  @doc """
+  Returns a lazy stream of the items that a function of `HM_STREAM` yields.
+
+  Each enumeration calls the function again, and occupies one worker while it lasts. The timeout
+  counts for each item. Enumerating raises what the function raises, or `Hermod.Error`.
+  """
+  @spec stream(child(), atom(), [term()], timeout() | :default) :: Enumerable.t()
+  def stream(name, function, arguments, timeout \\ :default),
+    do: Hermod.Call.stream(name, function, arguments, timeout, [])
+
+  @doc """
+  Destroys the object of a handle, after the objects that were made from it.
+
+  Later calls with these handles raise `Hermod.Error` with the reason `:closed`. Closing a handle
+  that is closed or stale does nothing. The function waits for the handle's worker as a call does.
+  """
+  @spec close(handle(), timeout() | :default) :: :ok
+  def close(handle, timeout \\ :default) do
+    with {:error, reason} <- :hermod.close(handle, timeout),
+         do: raise(Hermod.Error, name: __MODULE__, function: :close, arity: 1, reason: reason)
   end
 
   @doc """
@@ -116,7 +129,7 @@ defmodule Hermod do
       iex> Hermod.info(MyApp.Text)
       %{waiting: 0, programs: [%{os_pid: 4711, calls: 3, ready: true, busy: false}]}
   """
-  @spec info(atom()) :: :hermod.info()
+  @spec info(child()) :: :hermod.info()
   defdelegate info(name), to: :hermod
 
   @doc """
@@ -125,7 +138,7 @@ defmodule Hermod do
   An old worker takes calls until its successor is ready, and stays if that fails to start. Returns
   when the new workers are ready, or after 250 ms if they take longer.
   """
-  @spec restart(atom()) :: :ok
+  @spec restart(child()) :: :ok
   defdelegate restart(name), to: :hermod
 
   @doc false
@@ -134,18 +147,20 @@ defmodule Hermod do
       @hermod Keyword.put_new(unquote(options), :name, __MODULE__)
 
       @doc false
-      def child_spec(options), do: Hermod.child_spec(Keyword.merge(@hermod, options))
+      def child_spec(options),
+        do: Hermod.child_spec(Hermod.Call.options(__MODULE__, @hermod, options))
 
       @doc false
-      def start_link(options \\ []), do: Hermod.start_link(Keyword.merge(@hermod, options))
+      def start_link(options \\ []),
+        do: Hermod.start_link(Hermod.Call.options(__MODULE__, @hermod, options))
 
       defoverridable child_spec: 1, start_link: 1
 
-      defp call(function, arguments, timeout \\ 5000),
-        do: Hermod.call(@hermod[:name], function, arguments, timeout)
+      defp call(function, arguments, timeout \\ :default),
+        do: Hermod.call(Hermod.Call.name(__MODULE__, @hermod), function, arguments, timeout)
 
-      defp call!(function, arguments, timeout \\ 5000),
-        do: Hermod.call!(@hermod[:name], function, arguments, timeout)
+      defp call!(function, arguments, timeout \\ :default),
+        do: Hermod.call!(Hermod.Call.name(__MODULE__, @hermod), function, arguments, timeout)
     end
   end
 end

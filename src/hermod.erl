@@ -6,19 +6,29 @@
 %% The C code runs in workers: OS processes that this VM starts, watches and ends. docs/native.md is the reference; Elixir has the module Hermod.
 -module(hermod).
 
--export([child_spec/1, start_link/1, call/3, call/4, info/1, restart/1, reload/1]).
+-export([child_spec/1, start_link/1, call/3, call/4]).
+-export([stream/3, stream/4, next/1, close_stream/1, close/1, close/2, info/1, restart/1, reload/1]).
 -export([format_error/2]).
--export_type([option/0, reason/0, info/0]).
+-export_type([name/0, child/0, handle/0, stream/0, option/0, reason/0, info/0]).
 
 -define(RESTART_MS, 250).
+-define(IS_TIMEOUT(T), (T =:= default orelse T =:= infinity orelse (is_integer(T) andalso T >= 0))).
+
+-type name() :: atom() | {global, term()} | {via, module(), term()}.
+-type child() :: name() | pid().
+%% An object in a worker. It is freed when no process holds the handle, or by close/1.
+-type handle() :: reference().
+-type stream() :: hermod_stream:stream().
 
 %% docs/native.md, "Options", has the meaning and the default of each.
 -type option() ::
-    {name, atom()}
+    {name, name()}
   | {otp_app, atom()}
   | {load, file:filename_all() | [file:filename_all()]}
   | {module, atom()}
   | {size, pos_integer()}
+  | {timeout, timeout()}
+  | {setup, [{atom(), term()}]}
   | {servers, [atom()]}
   | {grace, Ms :: non_neg_integer()}
   | {max_silence, Ms :: pos_integer()}
@@ -40,6 +50,9 @@
   | protocol_error % the worker sent malformed data, and was killed
   | timeout        % the call started and did not finish in time
   | busy           % the call never started
+  | closed         % a handle among the arguments was closed
+  | stale_handle   % the worker of such a handle has ended
+  | different_workers % the handles among the arguments belong to more than one worker
   | stopped        % the child was stopped
   | not_started    % there is no child of this name
   | unsupported.   % Hermod has no program for this operating system
@@ -66,6 +79,7 @@ child_spec(Options) ->
 start_link(Options) ->
     case {hermod_system:is_supported(), hermod_options:read(Options)} of
         {true, {ok, Read = #{load := Files}}} ->
+            hermod_options:warn_of_config(Options),
             Program = hermod_system:program(),
             case [File || File <- [Program | Files], not filelib:is_regular(File)] of
                 [] -> hermod_pool:start_link(Read#{load := [filename:absname(File) || File <- Files]});
@@ -80,32 +94,81 @@ start_link(Options) ->
 refuse(Options, Problem) ->
     erlang:error(badarg, [Options], [{error_info, #{cause => #{1 => hermod_options:explain(Problem)}}}]).
 
-%% @equiv call(Name, Function, Arguments, 5000)
--spec call(atom(), atom(), [term()]) -> {ok, term()} | {error, reason()}.
+%% Like call/4, with the child's option `timeout'.
+-spec call(child(), atom(), [term()]) -> {ok, term()} | {error, reason()}.
 call(Name, Function, Arguments) ->
-    call(Name, Function, Arguments, 5000).
+    call(Name, Function, Arguments, default).
 
 %% Calls a C function, and raises what it raises. The timeout, in ms, includes the wait for a free worker. The call is cancelled when the timeout is over, or
 %% when the calling process exits.
--spec call(atom(), atom(), [term()], timeout()) -> {ok, term()} | {error, reason()}.
-call(Name, Function, Arguments, Timeout)
-        when is_atom(Name), is_atom(Function), is_list(Arguments), Timeout =:= infinity orelse (is_integer(Timeout) andalso Timeout >= 0) ->
+-spec call(child(), atom(), [term()], timeout() | default) -> {ok, term()} | {error, reason()}.
+call(Name, Function, Arguments, Timeout) when is_atom(Function), is_list(Arguments), ?IS_TIMEOUT(Timeout) ->
     case hermod_pool:find(Name) of
-        #{pool := Pool, module := Module, telemetry := false} ->
-            element(1, hermod_call:run(Pool, Module, Function, Arguments, Timeout));
-        #{pool := Pool, module := Module} ->
-            hermod_telemetry:call(Name, Function, length(Arguments), fun() -> hermod_call:run(Pool, Module, Function, Arguments, Timeout) end);
+        Child = #{telemetry := false} ->
+            element(1, hermod_call:run(Child, Function, Arguments, timeout(Timeout, Child)));
+        Child = #{name := Registered} ->
+            hermod_telemetry:call(Registered, Function, length(Arguments), fun() -> hermod_call:run(Child, Function, Arguments, timeout(Timeout, Child)) end);
         undefined ->
-            {error, case hermod_system:is_supported() of true -> not_started; false -> unsupported end}
+            no_child()
     end.
 
--spec info(atom()) -> info().
+timeout(default, #{timeout := Timeout}) -> Timeout;
+timeout(Timeout, _) -> Timeout.
+
+no_child() -> {error, case hermod_system:is_supported() of true -> not_started; false -> unsupported end}.
+
+%% Like stream/4, with the child's option `timeout'.
+-spec stream(child(), atom(), [term()]) -> {ok, stream()} | {error, reason()}.
+stream(Name, Function, Arguments) ->
+    stream(Name, Function, Arguments, default).
+
+%% Starts a function of HM_STREAM. It occupies a worker until next/1 has returned something other than an item, until close_stream/1, or until the calling
+%% process exits. The timeout counts for each item.
+-spec stream(child(), atom(), [term()], timeout() | default) -> {ok, stream()} | {error, reason()}.
+stream(Name, Function, Arguments, Timeout) when is_atom(Function), is_list(Arguments), ?IS_TIMEOUT(Timeout) ->
+    case hermod_pool:find(Name) of
+        undefined -> no_child();
+        Child -> hermod_stream:open(Child, Function, Arguments, timeout(Timeout, Child))
+    end.
+
+%% Returns the next item of a stream that this process has started. Raises what the function raises.
+-spec next(stream()) -> {ok, term()} | done | {error, reason()}.
+next(Stream) ->
+    hermod_stream:next(Stream).
+
+%% Stops a stream that this process has started.
+-spec close_stream(stream()) -> ok.
+close_stream(Stream) ->
+    hermod_stream:close(Stream).
+
+%% Like close/2, with the child's option `timeout'.
+-spec close(handle()) -> ok | {error, reason()}.
+close(Handle) ->
+    close(Handle, default).
+
+%% Destroys the object of a handle, after the objects that were made from it. It waits for its worker as a call does. A handle that is closed or stale is ok.
+-spec close(handle(), timeout() | default) -> ok | {error, reason()}.
+close(Handle, Timeout) when ?IS_TIMEOUT(Timeout) ->
+    Name = case hermod_handles:child_of(Handle) of
+        {ok, Found} -> Found;
+        error -> erlang:error(badarg, [Handle, Timeout], [{error_info, #{cause => #{1 => "not a handle"}}}])
+    end,
+    Result = case hermod_pool:find(Name) of
+        undefined -> {error, not_started};
+        Child -> element(1, hermod_call:run(Child#{module := hermod_typed}, close, [Handle], timeout(Timeout, Child)))
+    end,
+    case Result of
+        {error, Reason} when Reason =/= stale_handle, Reason =/= not_started, Reason =/= stopped -> Result;
+        _ -> ok
+    end.
+
+-spec info(child()) -> info().
 info(Name) ->
     hermod_pool:info(Name).
 
 %% Replaces the workers. An old worker takes calls until its successor is ready, and stays if that fails to start. Returns when the new workers are ready,
 %% or after 250 ms if they take longer.
--spec restart(atom()) -> ok.
+-spec restart(child()) -> ok.
 restart(Name) ->
     hermod_pool:restart(Name, ?RESTART_MS).
 
@@ -118,4 +181,4 @@ reload(File) ->
 %% What shells and Elixir print of a badarg from here (EEP 54).
 -spec format_error(term(), erlang:stacktrace()) -> #{pos_integer() | general | reason => unicode:chardata()}.
 format_error(Reason, Stack) ->
-    hermod_call:format_error(Reason, Stack).
+    hermod_failure:format_error(Reason, Stack).

@@ -123,7 +123,7 @@ struct hm_node {
     hm_build *spare_build;          /* node.c */
     struct node_counters counters;
     bool stopping;
-    const _Atomic uint64_t *cancelled_call; /* worker.c */
+    struct worker_orders *orders; /* worker.c */
 
     /* api/node_api.c */
     struct listener *listener;

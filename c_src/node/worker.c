@@ -10,9 +10,9 @@ static _Thread_local struct {
     const _Atomic uint64_t *cancelled;
 } call;
 
-void worker_begin(struct hm_node *node, const _Atomic uint64_t *cancelled_call) {
+void worker_begin(struct hm_node *node, struct worker_orders *orders) {
     node->dist.is_worker = true;
-    node->cancelled_call = cancelled_call;
+    node->orders = orders;
 }
 
 void worker_on_connected(struct hm_node *node) {
@@ -40,9 +40,46 @@ void worker_leave_call(hm_process *process) {
 
 void worker_set_call(const struct hm_node *node, uint64_t call_id) {
     call.id = call_id;
-    call.cancelled = node->cancelled_call;
+    call.cancelled = node->orders ? &node->orders->cancelled_call : NULL;
 }
 
 bool worker_is_cancelled(void) {
     return call.id && atomic_load_explicit(call.cancelled, memory_order_relaxed) == call.id;
+}
+
+/* ---- orders ---- */
+
+void worker_cancel(struct worker_orders *orders, uint64_t call_id) {
+    pthread_mutex_lock(&orders->lock);
+    atomic_store(&orders->cancelled_call, call_id);
+    pthread_cond_broadcast(&orders->changed);
+    if (orders->hook && orders->hook_call == call_id)
+        orders->hook(orders->hook_arg);
+    pthread_mutex_unlock(&orders->lock);
+}
+
+void worker_demand(struct worker_orders *orders, uint64_t call_id) {
+    pthread_mutex_lock(&orders->lock);
+    orders->demand = (orders->demand_call == call_id ? orders->demand : 0) + WORKER_DEMAND;
+    orders->demand_call = call_id;
+    pthread_cond_broadcast(&orders->changed);
+    pthread_mutex_unlock(&orders->lock);
+}
+
+void worker_on_cancel(const struct hm_node *node, void (*hook)(void *arg), void *arg) {
+    struct worker_orders *orders = node->orders;
+    pthread_mutex_lock(&orders->lock);
+    orders->hook_call = call.id;
+    orders->hook = hook;
+    orders->hook_arg = arg;
+    pthread_mutex_unlock(&orders->lock);
+}
+
+bool worker_await_demand(const struct hm_node *node, uint64_t item) {
+    struct worker_orders *orders = node->orders;
+    pthread_mutex_lock(&orders->lock);
+    while (!worker_is_cancelled() && item > WORKER_WINDOW + (orders->demand_call == call.id ? orders->demand : 0))
+        pthread_cond_wait(&orders->changed, &orders->lock);
+    pthread_mutex_unlock(&orders->lock);
+    return !worker_is_cancelled();
 }

@@ -3,15 +3,37 @@
  *
  * The VM gives each call a number, and cancels a call by that number. The cancellation does not come over the connection, because a function may block the
  * thread that reads it. Another thread of the program stores the number, and hm_work_is_wanted compares it with that of the asking thread's call.
+ * That thread also passes on the demand for the items of a stream.
  * dist/connection/channel_worker.c has the flow control.
  */
 #ifndef HM_NODE_WORKER_H
 #define HM_NODE_WORKER_H
 
+#include <pthread.h>
+
 #include "node/process.h"
 
-/* Makes the node a worker, before it starts. Borrows `cancelled_call` for the life of the node; any thread may store into it. */
-void worker_begin(struct hm_node *node, const _Atomic uint64_t *cancelled_call);
+/* A stream may be WORKER_WINDOW items ahead of its consumer, which asks for WORKER_DEMAND at a time (src/native/hermod_call.hrl). */
+enum { WORKER_WINDOW = 16, WORKER_DEMAND = 8 };
+
+/* What the thread that reads the VM's orders shares with the node. */
+struct worker_orders {
+    _Atomic uint64_t cancelled_call;
+    pthread_mutex_t lock;
+    pthread_cond_t changed;
+    uint64_t demand_call, demand;
+    uint64_t hook_call;
+    void (*hook)(void *arg);
+    void *hook_arg;
+};
+#define WORKER_ORDERS_INIT {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER}
+
+/* For that thread. */
+void worker_cancel(struct worker_orders *orders, uint64_t call_id);
+void worker_demand(struct worker_orders *orders, uint64_t call_id);
+
+/* Makes the node a worker, before it starts. Borrows the orders for the life of the node. */
+void worker_begin(struct hm_node *node, struct worker_orders *orders);
 /* A peer has connected. A worker stops listening then. */
 void worker_on_connected(struct hm_node *node);
 
@@ -25,5 +47,9 @@ void worker_leave_call(hm_process *process);
 void worker_set_call(const struct hm_node *node, uint64_t call_id);
 /* Whether the VM has cancelled the call that this thread works for. Any thread. */
 bool worker_is_cancelled(void);
+/* From now on each cancellation of this thread's call runs the hook, on another thread. NULL: no longer; that waits for a hook that is running. */
+void worker_on_cancel(const struct hm_node *node, void (*hook)(void *arg), void *arg);
+/* Waits until the stream of this thread's call may send its item with this number, from 1. Returns false if the call is cancelled. */
+bool worker_await_demand(const struct hm_node *node, uint64_t item);
 
 #endif

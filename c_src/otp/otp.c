@@ -14,6 +14,7 @@
 #include "otp/servers/releases.h"
 #include "otp/servers/supervisor.h"
 #include "otp/trace/trace.h"
+#include "otp/typed/typed.h"
 
 /* Each file of functions brings its own. */
 static int (*const EXPORTS[])(struct hm_node *node) = {
@@ -85,6 +86,7 @@ void otp_stop(struct hm_node *node) {
     task_supervisors_free(node);
     mfa_table_free(node);
     function_free(node);
+    typed_free(node);
     access_free(node);
     free(node->otp);
     node->otp = NULL;

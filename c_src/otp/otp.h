@@ -16,6 +16,7 @@ struct otp_evaluator;
 struct release;
 struct task_supervisor;
 struct tracing;
+struct typed;
 
 /* How a function ended (otp/functions/mfa). */
 enum mfa_outcome {
@@ -50,6 +51,7 @@ struct otp {
     LIST_HEAD(, task_supervisor) task_supervisors;
     struct otp_evaluator *evaluator;             /* of the layer above; NULL: closures are undef */
     LIST_HEAD(, release) releases;               /* releases.c */
+    struct typed *typed;                         /* typed/typed.c; NULL without typed functions */
     struct tracing *tracing;                     /* trace.c; NULL before the first trace */
     const struct otp_trace *trace;               /* likewise */
     int64_t runtime_told_ms, wall_clock_told_ms; /* statistics/1 tells what passed since the last call */

@@ -1,5 +1,7 @@
 /*
- * Native code of an application: the functions and servers of one shared object, in a table. The application runs it in workers (docs/workers.md).
+ * Native code of an application, which runs it in workers (docs/workers.md). <hermod/define.h> has the typed functions.
+ *
+ * Servers, and functions that read their arguments themselves, stand in a table:
  *
  *     static enum hm_outcome add(struct hm_function_call *call) {
  *         int64_t a, b;
@@ -17,6 +19,7 @@
 #ifndef HERMOD_NATIVE_H
 #define HERMOD_NATIVE_H
 
+#include <hermod/define.h>
 #include <hermod/function.h>
 #include <hermod/log.h>
 #include <hermod/server.h>

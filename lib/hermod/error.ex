@@ -1,13 +1,13 @@
 defmodule Hermod.Error do
   @moduledoc """
-  Raised by `Hermod.call!/4` when the worker that ran a function gave no answer.
+  Raised by typed functions, streams and `Hermod.call!/4` when a worker gave no answer.
 
   `reason` is what `Hermod.call/4` has in `{:error, reason}`.
   """
   defexception [:name, :function, :arity, :reason]
 
   @type t :: %__MODULE__{
-          name: atom(),
+          name: :hermod.child(),
           function: atom(),
           arity: arity(),
           reason: :hermod.reason()
@@ -27,6 +27,14 @@ defmodule Hermod.Error do
   defp explain(:protocol_error), do: "the worker sent malformed data, and was killed"
   defp explain(:timeout), do: "no answer in time, so the call was cancelled"
   defp explain(:busy), do: "no worker was free in time, so the call did not start"
+  defp explain(:closed), do: "this handle is closed"
+  defp explain(:stale_handle), do: "this handle belongs to a worker that has ended"
+
+  defp explain(:different_workers),
+    do:
+      "these handles belong to different workers; make one of them in a call that takes the other, " <>
+        "or run this child with size: 1 (after a crash, one of them may be stale)"
+
   defp explain(:stopped), do: "the child was stopped during the call"
   defp explain(:not_started), do: "it is not started: is it in the children of a supervisor?"
   defp explain(:unsupported), do: "Hermod has no program for this operating system"

@@ -78,6 +78,8 @@ by_address([First | Lines]) ->
 own_place(Line) ->
     Place = "^(?:0x[0-9a-f]+:| \\(inlined by\\)) (.*?) at (.*/)?([^/]*:[1-9]\\d*)(?: \\(discriminator \\d+\\))?$",
     case re:run(Line, Place, [{capture, all_but_first, binary}]) of
+        {match, [<<"hm_run_", _/binary>>, _, _]} -> []; % what HM_DEF puts around a body
+        {match, [<<"hm_def_", Body/binary>>, _, FileAndLine]} -> [[Body, " at ", FileAndLine]];
         {match, [Function, Folder, FileAndLine]} -> [[Function, " at ", FileAndLine] || re:run(Folder, ?NOT_OWN, [{capture, none}]) =:= nomatch];
         nomatch -> []
     end.

@@ -4,7 +4,8 @@
 %% The caller keeps its own time, so its timeout holds whatever the pool does. Whether the call has started is decided once, by a compare-and-swap: either
 %% the connection starts it, or the caller gives up first. That is why `busy' always means that the function did not run.
 -module(hermod_call).
--export([run/5, start/1, is_waiting/1, answer/2, format_error/2]).
+-export([run/4, submit/5, await/2, give_up/1, result/4]).
+-export([start/1, is_waiting/1, answer/2]).
 -export_type([call/0, answer/0]).
 
 -include("hermod_call.hrl").
@@ -12,6 +13,7 @@
 -type call() :: #call{}.
 -type answer() ::
     {done, ExitReason :: term()}         % of erpc:execute_call/4 in the worker
+  | {item, Worker :: pid(), term()}      % of a stream, before its answer
   | {refused, Reason :: atom()}          % by the worker
   | {too_much, hermod_guard:excess()}    % the result is over a limit of the VM
   | {error, hermod:reason()}.
@@ -27,40 +29,82 @@
 -define(MAX_REQUEST_BYTES, 16#7fff0000). % of a frame in a socket of the VM
 
 %% Returns the result, and when a worker started the call, in native units. Raises what the function raises.
--spec run(pid(), module(), atom(), [term()], timeout()) -> {{ok, term()} | {error, hermod:reason()}, integer() | undefined}.
-run(_, _, _, _, 0) ->
-    {{error, busy}, undefined};
-run(Pool, Module, Function, Arguments, Timeout) ->
-    Deadline = case Timeout of
-        infinity -> infinity;
-        _ -> erlang:monotonic_time(millisecond) + Timeout
-    end,
-    Request = request([0, Module, Function, Arguments]),
-    Id = erlang:unique_integer([positive, monotonic]),
-    Progress = atomics:new(2, []),
-    Alias = erlang:monitor(process, Pool, [{alias, reply_demonitor}]),
-    Pool ! {call, #call{id = Id, alias = Alias, progress = Progress, caller = self(), leader = leader(), function = Function, request = Request,
-                        timeout = Timeout, deadline = Deadline}},
-    Answer = receive
-        {Alias, InTime} -> InTime;
-        {'DOWN', Alias, _, _, noproc} -> {error, not_started};
-        {'DOWN', Alias, _, _, _} -> {error, stopped}
-    after time_left(Deadline) ->
-        erlang:demonitor(Alias, [flush]),
-        receive {Alias, Late} -> Late after 0 -> give_up(Pool, Id, Progress) end
-    end,
-    {result(Answer, Module, Function, Arguments), started_at(Progress)}.
-
-request(Term) ->
-    case hermod_terms:any_pid(fun erlang:is_pid/1, Term) of
-        true ->
-            check_size(erlang:external_size(Term)),
-            {term, Term};
-        false ->
-            Encoded = erlang:term_to_iovec(Term),
-            check_size(iolist_size(Encoded)),
-            {encoded, Encoded}
+-spec run(hermod_pool:child(), atom(), [term()], timeout()) -> {{ok, term()} | {error, hermod:reason()}, integer() | undefined}.
+run(Child = #{module := Module}, Function, Arguments, Timeout) ->
+    case prepare(Child, Function, Arguments, Timeout, call) of
+        {ok, Call = #call{pool = Pool, progress = Progress, deadline = Deadline}} ->
+            %% Not submit/5 and await/2: with the monitor in the same function, the receive skips older messages
+            Alias = erlang:monitor(process, Pool, [{alias, reply_demonitor}]),
+            Pool ! {call, Call#call{alias = Alias}},
+            Answer = receive
+                {Alias, InTime} -> InTime;
+                {'DOWN', Alias, _, _, Reason} -> pool_down(Reason)
+            after time_left(Deadline) ->
+                erlang:demonitor(Alias, [flush]),
+                receive {Alias, Late} -> Late after 0 -> give_up(Call) end
+            end,
+            {result(Answer, Module, Function, Arguments), started_at(Progress)}; % the handles among the arguments had to live until now
+        Error ->
+            {Error, undefined}
     end.
+
+%% Gives a call to the pool, and returns without waiting. Its alias takes answers until the caller removes that monitor.
+-spec submit(hermod_pool:child(), atom(), [term()], timeout(), call | stream) -> {ok, call()} | {error, hermod:reason()}.
+submit(Child, Function, Arguments, Timeout, Kind) ->
+    case prepare(Child, Function, Arguments, Timeout, Kind) of
+        {ok, Prepared = #call{pool = Pool}} ->
+            Call = Prepared#call{alias = erlang:monitor(process, Pool, [{alias, demonitor}])},
+            Pool ! {call, Call},
+            {ok, Call#call{request = {encoded, []}}};
+        Error ->
+            Error
+    end.
+
+%% The next answer to a call of submit/5.
+-spec await(call(), timeout()) -> answer().
+await(Call = #call{alias = Alias}, Timeout) ->
+    receive
+        {Alias, Answer} -> Answer;
+        {'DOWN', Alias, _, _, Reason} -> pool_down(Reason)
+    after time_left(deadline(Timeout)) ->
+        give_up(Call)
+    end.
+
+pool_down(noproc) -> {error, not_started};
+pool_down(_) -> {error, stopped}.
+
+prepare(_, _, _, 0, _) ->
+    {error, busy};
+prepare(#{pool := Pool, module := Module, number := Number}, Function, Arguments, Timeout, Kind) ->
+    Deadline = deadline(Timeout),
+    case request([0, Module, Function, Arguments], Number) of
+        {_, [_, _ | _]} ->
+            {error, different_workers};
+        {Request, Workers} ->
+            {ok, #call{id = erlang:unique_integer([positive, monotonic]), progress = atomics:new(2, []), pool = Pool, worker = hd(Workers ++ [any]),
+                       kind = Kind, caller = self(), leader = leader(), function = Function, request = Request, timeout = Timeout, deadline = Deadline}}
+    end.
+
+deadline(infinity) -> infinity;
+deadline(Timeout) -> erlang:monotonic_time(millisecond) + Timeout.
+
+%% Also returns the workers that have the handles in it.
+request(Term, Child) ->
+    case hermod_terms:has_ids(Term) of
+        false ->
+            {encoded(Term), []};
+        true ->
+            {Wire, Workers} = hermod_handles:to_wire(Term, Child),
+            case hermod_terms:any_pid(fun erlang:is_pid/1, Wire) of
+                true -> check_size(erlang:external_size(Wire)), {{term, Wire}, Workers};
+                false -> {encoded(Wire), Workers}
+            end
+    end.
+
+encoded(Term) ->
+    Encoded = erlang:term_to_iovec(Term),
+    check_size(iolist_size(Encoded)),
+    {encoded, Encoded}.
 
 check_size(Bytes) when Bytes > ?MAX_REQUEST_BYTES -> erlang:error(system_limit);
 check_size(_) -> ok.
@@ -72,10 +116,12 @@ leader() ->
 time_left(infinity) -> infinity;
 time_left(Deadline) -> min(?MAX_WAIT_MS, max(0, Deadline - erlang:monotonic_time(millisecond))).
 
-give_up(Pool, Id, Progress) ->
+%% Cancels the call.
+-spec give_up(call()) -> {error, busy | timeout}.
+give_up(#call{pool = Pool, id = Id, progress = Progress}) ->
     Reason = case atomics:compare_exchange(Progress, ?STATUS, ?WAITING, ?GIVEN_UP) of
-        ok -> busy;
-        ?STARTED -> timeout
+        ?STARTED -> timeout;
+        _ -> busy
     end,
     Pool ! {cancel, Id},
     {error, Reason}.
@@ -107,43 +153,21 @@ answer(#call{alias = Alias}, Answer) ->
 
 %% ---- the result
 
+%% Raises what the function has raised.
+-spec result(answer(), module(), atom(), [term()]) -> {ok, term()} | {error, hermod:reason()}.
 result({done, {_, return, Value}}, _, _, _) ->
     {ok, Value};
-result({done, {_, error, undef, [{Module, Function, _, _} | _]}}, Module, Function, Arguments) ->
-    no_function(Module, Function, Arguments);
-result({done, {_, error, {bad_result, Problem} = Reason, [_]}}, Module, Function, Arguments) when is_binary(Problem) ->
-    blame_result(Reason, hermod_guard:printable(Problem), Module, Function, Arguments);
-result({done, {_, error, Reason, Stack}}, _, _, _) when length(Stack) >= 0 ->
-    badarg = erlang:raise(error, Reason, Stack ++ callers()), % returns only for a stack that is not valid
-    erlang:error(Reason);
+result({done, {_, error, hermod_closed, _}}, _, _, _) ->
+    {error, closed};
+result({done, {_, error, Reason, Stack}}, Module, Function, Arguments) ->
+    hermod_failure:raise(Reason, Stack, Module, Function, Arguments);
 result({done, {_, Class, Reason}}, _, _, _) when Class =:= exit; Class =:= throw ->
-    erlang:raise(Class, Reason, callers());
+    erlang:raise(Class, Reason, hermod_failure:callers());
 result({done, Reason}, _, _, _) ->
     erlang:error(Reason);
 result({refused, Reason}, _, _, _) ->
     erlang:error(Reason);
 result({too_much, Excess}, Module, Function, Arguments) ->
-    blame_result(system_limit, hermod_guard:explain(Excess), Module, Function, Arguments);
+    hermod_failure:blame_result(system_limit, hermod_guard:explain(Excess), Module, Function, Arguments);
 result({error, _} = Error, _, _, _) ->
     Error.
-
-%% The caller's stack, without this package's own functions.
-callers() ->
-    {current_stacktrace, Stack} = process_info(self(), current_stacktrace),
-    [Frame || Frame = {Module, _, _, _} <- Stack, not lists:member(Module, [?MODULE, hermod, hermod_telemetry, 'Elixir.Hermod'])].
-
-%% Not undef, which would name a function that the caller has usually just gone through, in a module of that name.
--spec no_function(module(), atom(), [term()]) -> no_return().
-no_function(Module, Function, Arguments) ->
-    Cause = io_lib:format("the C code of ~ts exports no ~ts/~b: is it in HM_NATIVE?", [hermod_output:label(Module), Function, length(Arguments)]),
-    erlang:error(badarg, [Module, Function, Arguments], [{error_info, #{cause => #{2 => Cause}}}]).
-
--spec blame_result(term(), unicode:chardata(), module(), atom(), [term()]) -> no_return().
-blame_result(Reason, Problem, Module, Function, Arguments) ->
-    Cause = #{general => unicode:characters_to_binary(["the result of the C function cannot be used: ", Problem])},
-    erlang:raise(error, Reason, [{Module, Function, length(Arguments), [{error_info, #{module => ?MODULE, cause => Cause}}]} | callers()]).
-
-%% What shells and Elixir print for an error from here (EEP 54).
--spec format_error(term(), erlang:stacktrace()) -> #{pos_integer() | general | reason => unicode:chardata()}.
-format_error(_, [{_, _, _, Info} | _]) ->
-    maps:get(cause, proplists:get_value(error_info, Info, #{}), #{}).

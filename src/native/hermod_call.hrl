@@ -1,8 +1,11 @@
 %% A call of a function, on its way from the caller through the pool to a worker. See hermod_call.
 -record(call, {
     id :: pos_integer(),                    % ascending, so that it also gives the order of the queue
-    alias :: reference(),                   % where the answer goes
+    alias :: reference() | undefined,       % where the answer goes
     progress :: atomics:atomics_ref(),      % whether and when a worker has started it
+    pool :: pid(),
+    worker :: pos_integer() | any,          % the number of the one that has the call's handles
+    kind :: call | stream,
     caller :: pid(),
     leader :: pid(),                        % the group leader of the function
     function :: atom(),
@@ -10,3 +13,6 @@
     timeout :: timeout(),
     deadline :: infinity | integer()        % monotonic time in ms
 }).
+
+%% The items of a stream that its consumer asks for at a time (c_src/node/worker.h)
+-define(DEMAND, 8).

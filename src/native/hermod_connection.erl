@@ -16,7 +16,7 @@
 -include("hermod_dist.hrl").
 
 -type pool_event() ::
-    {finished, HasProxies :: boolean()}  % the call has its answer
+    {finished, HasProxies :: boolean(), Handles :: non_neg_integer()} % the call has its answer
   | declined                             % the call was not started
   | outdated.                            % the VM has another name, so the worker needs to be replaced
 -type worker_event() :: connected | {server, atom(), pid()} | alive | closed | {broken, Why :: term()}.
@@ -31,7 +31,8 @@
     guard :: hermod_guard:guard(),
     link :: hermod_link:link() | undefined,
     signals :: hermod_signals:signals() | undefined,
-    call :: #call{} | undefined,
+    handles :: hermod_handles:table(),
+    call = setup :: #call{} | setup | undefined,
     is_pinged = false :: boolean(),
     account :: hermod_credit:account(),
     credit = 0 :: non_neg_integer(),            % up to which byte the worker was invited to send
@@ -53,6 +54,8 @@
 -define(SIGNAL_WEIGHT, 1024).     % beside the bytes of its payload
 -define(WEIGHT_PER_CHECK, (8 bsl 20)).
 -define(MERGED_BYTES, 65536).
+-define(SETUP_ID, 0).
+-define(ITEM, {send, '$hermod_item'}). % c_src/otp/typed/call.c
 
 %% The caller is the worker's process.
 -spec start_link(hermod_pool:context(), non_neg_integer(), Address :: string(), Cookie :: string()) -> {ok, pid()}.
@@ -74,9 +77,10 @@ finish(Connection, Reason) -> gen_server:cast(Connection, {finish, Reason}).
 %% ---- the process
 
 -spec init({hermod_pool:context(), pid(), non_neg_integer(), string(), string()}) -> {ok, #state{}, {continue, term()}}.
-init({Context = #{guard := Guard, credit := Credit}, Worker, OsPid, Address, Cookie}) ->
+init({Context = #{guard := Guard, credit := Credit, child_number := Child, worker_number := Number}, Worker, OsPid, Address, Cookie}) ->
     process_flag(trap_exit, true),
-    {ok, #state{context = Context, worker = Worker, os_pid = OsPid, guard = Guard, account = hermod_credit:open(Credit)},
+    {ok, #state{context = Context, worker = Worker, os_pid = OsPid, guard = Guard, account = hermod_credit:open(Credit),
+                handles = hermod_handles:new(Child, Number)},
      {continue, {connect, Address, Cookie}}}.
 
 -spec handle_continue({connect, string(), string()}, #state{}) -> {noreply, #state{}}.
@@ -85,8 +89,8 @@ handle_continue({connect, Address, Cookie}, State = #state{context = #{options :
     hermod_system:forget_address(Address),
     case Connected of
         {ok, Link, Guard1} ->
-            tell_worker(connected, State),
-            {noreply, read(State#state{link = Link, guard = Guard1, signals = hermod_signals:new(hermod_guard:peer(Guard1), Servers, Options)})};
+            Signals = hermod_signals:new(hermod_guard:peer(Guard1), Servers, Options),
+            {noreply, read(start_setup(Options, State#state{link = Link, guard = Guard1, signals = Signals}))};
         {error, Reason} ->
             {noreply, break({no_connection, Reason}, State)}
     end.
@@ -128,6 +132,9 @@ handle_info({tcp_closed, _}, State) ->
     next(State#state{status = closed});
 handle_info({look_at_receivers, Ms}, State) ->
     next(look_at_receivers(Ms, State));
+handle_info({hermod_handles, Sweep}, State = #state{handles = Handles}) ->
+    {Dead, Handles1} = hermod_handles:sweep(Sweep, Handles),
+    {noreply, release(Dead, State#state{handles = Handles1})};
 handle_info(Message, State = #state{signals = Signals}) ->
     {noreply, apply_effects(State#state{signals = hermod_signals:info(Message, Signals)})}.
 
@@ -154,6 +161,31 @@ tell_pool(Event, #state{context = #{pool := Pool}, worker = Worker}) -> Pool ! {
 warn(Format, Arguments, #state{context = #{output := Output}, os_pid = OsPid}) ->
     hermod_output:event(Output, OsPid, warning, Format, Arguments).
 
+%% ---- the set-up, and handles
+
+start_setup(#{setup := Options}, State) ->
+    Syntax = case code:is_loaded('Elixir.Kernel') of false -> erlang; _ -> elixir end,
+    send(hermod_link:call_frame(?SETUP_ID, self(), group_leader(), term_to_binary([0, hermod_typed, setup, [Options, Syntax]])), State).
+
+end_setup({ok, {_, return, ok}}, State) ->
+    tell_worker(connected, State),
+    State#state{call = undefined};
+end_setup({ok, {_, return, {error, Text}}}, State) when is_binary(Text) ->
+    break({setup, hermod_guard:printable(Text)}, State);
+end_setup(_, State) ->
+    break(protocol_error, State).
+
+with_handles(Signal = #signal{has_handles = true, payload = {ok, Term}}, State = #state{handles = Handles}) ->
+    {Local, Handles1} = hermod_handles:from_wire(Term, Handles),
+    {Signal#signal{payload = {ok, Local}}, State#state{handles = Handles1}};
+with_handles(Signal, State) ->
+    {Signal, State}.
+
+release([], State) ->
+    State;
+release(Dead, State) ->
+    send(hermod_link:cast_frame(hermod_typed, release, [<< <<Number:64, Exports:64>> || {Number, Exports} <- Dead >>]), State).
+
 %% ---- calls
 
 start_call(_, State = #state{home = Home}) when Home =/= node() ->
@@ -174,8 +206,8 @@ start_call(Call = #call{id = Id, caller = Caller, leader = Leader, request = Req
     end.
 
 %% The pool hears first, so that the worker is free when the caller calls again.
-answer(Answer, State = #state{call = Call, signals = Signals}) ->
-    tell_pool({finished, hermod_signals:has_proxies(Signals)}, State),
+answer(Answer, State = #state{call = Call, signals = Signals, handles = Handles}) ->
+    tell_pool({finished, hermod_signals:has_proxies(Signals), hermod_handles:count(Handles)}, State),
     hermod_call:answer(Call, Answer),
     State#state{call = undefined}.
 
@@ -192,19 +224,32 @@ read(State = #state{held = undefined, link = Link, guard = Guard}) ->
 read(State) ->
     apply_effects(State).
 
-admit(Signal = #signal{size = Size}, State = #state{signals = Signals, account = Account}) ->
-    case hermod_credit:spend(hermod_signals:receivers(Signal, Signals), Size, Account) of
-        {ok, Account1} -> handle(Signal, State#state{account = Account1, held = undefined});
-        {wait, Account1} -> wait_for_receivers(State#state{account = Account1, held = Signal, was_held = true})
+admit(Signal = #signal{size = Size}, State = #state{account = Account}) ->
+    case hermod_credit:spend(receivers(Signal, State), Size, Account) of
+        {ok, Account1} ->
+            {Local, State1} = with_handles(Signal, State#state{account = Account1, held = undefined}),
+            handle(Local, State1);
+        {wait, Account1} ->
+            wait_for_receivers(State#state{account = Account1, held = Signal, was_held = true})
     end.
 
+receivers(#signal{control = ?ITEM}, #state{call = #call{kind = stream, caller = Caller}}) -> [Caller];
+receivers(Signal, #state{signals = Signals}) -> hermod_signals:receivers(Signal, Signals).
+
+handle(#signal{control = {result, ?SETUP_ID}, payload = Payload}, State = #state{call = setup}) ->
+    end_setup(Payload, State);
+handle(Signal = #signal{control = ?ITEM}, State = #state{call = Call = #call{kind = stream}, worker = Worker, signals = Signals}) ->
+    {Payload, Signals1} = hermod_signals:localize(Signal, Signals),
+    hermod_call:answer(Call, case Payload of {ok, Item} -> {item, Worker, Item}; {refused, Excess, _} -> {too_much, Excess} end),
+    State#state{signals = Signals1};
 handle(Signal = #signal{control = {result, Id}}, State = #state{call = #call{id = Id, function = Function}, signals = Signals}) ->
     case hermod_signals:localize(Signal, Signals) of
         {{ok, Outcome}, Signals1} ->
             answer({done, Outcome}, State#state{signals = Signals1});
         {{refused, Excess, _}, _} ->
             warn("the result of ~ts was refused: ~ts", [Function, hermod_guard:explain(Excess)], State),
-            answer({too_much, Excess}, State)
+            WasRead = element(1, Signal#signal.payload) =:= ok,
+            answer({too_much, Excess}, send([hermod_link:cast_frame(hermod_typed, refused, []) || not WasRead], State))
     end;
 handle(#signal{control = {call_refused, Id, Reason}}, State = #state{call = #call{id = Id}}) ->
     answer({refused, Reason}, State);

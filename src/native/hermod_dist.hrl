@@ -57,10 +57,15 @@
 %% the same when the VM gets a name.
 -define(CALL_REF(Id), ?NEWER_REFERENCE_EXT, 3:16, ?SMALL_ATOM_UTF8_EXT, 11, "call@hermod", 1:32, 0:32, Id:64).
 
+%% The same for a handle (hermod_handles). Exports is 1 when the worker has counted it, else 0.
+-define(HANDLE_NODE, 'handle@hermod').
+-define(HANDLE_REF(Exports, Number), ?NEWER_REFERENCE_EXT, 3:16, ?SMALL_ATOM_UTF8_EXT, 13, "handle@hermod", 1:32, Exports:32, Number:64).
+
 %% A frame from a worker that hermod_guard has accepted.
 -record(signal, {
     control :: hermod_guard:control(),
     payload = none :: hermod_guard:payload(),
     size = 0 :: non_neg_integer(),  % of the decoded payload, in bytes
-    has_pids = false :: boolean()   % of the worker, in the payload
+    has_pids = false :: boolean(),  % of the worker, in the payload
+    has_handles = false :: boolean()
 }).

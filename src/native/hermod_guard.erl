@@ -108,8 +108,8 @@ oversized(Head, Guard = #guard{max_bytes = Max}) ->
 
 with_payload(Control, Payload, Guard = #guard{max_bytes = MaxBytes, max_heap = MaxHeap}) ->
     case decode(Payload, MaxBytes, MaxHeap, Guard) of
-        {ok, Term, #{rest := <<>>, heap := Heap, binaries := Binaries, has_pids := HasPids}} ->
-            checked(#signal{control = Control, payload = {ok, Term}, size = Heap + Binaries, has_pids = HasPids});
+        {ok, Term, #{rest := <<>>, heap := Heap, binaries := Binaries, has_pids := HasPids, has_handles := HasHandles}} ->
+            checked(#signal{control = Control, payload = {ok, Term}, size = Heap + Binaries, has_pids = HasPids, has_handles = HasHandles});
         {refused, Excess} ->
             refuse(Control, Payload, Excess, Guard);
         _ ->

@@ -5,7 +5,7 @@
 %% Neither the atom cache nor fragments are offered, so a frame is a control message and at most one payload. The socket is read in chunks, and only as long
 %% as its owner asks for the next signal. A worker that sends faster finds its socket full.
 -module(hermod_link).
--export([connect/3, received/1, add/2, next/2, send/2, unsent/1, frame/1, frame/2, call_frame/4, credit_frame/1]).
+-export([connect/3, received/1, add/2, next/2, send/2, unsent/1, frame/1, frame/2, call_frame/4, cast_frame/3, credit_frame/1]).
 -export_type([link/0]).
 
 -include("hermod_dist.hrl").
@@ -200,10 +200,15 @@ frame(Control, Payload) ->
     with_length([?PASS_THROUGH, term_to_binary(Control) | erlang:term_to_iovec(Payload)]).
 
 %% A spawn request for erpc:execute_call/4, with the encoded list of its arguments. The worker answers with the exit reason of that process alone.
--spec call_frame(pos_integer(), Caller :: pid(), Leader :: pid(), iodata()) -> iodata().
+-spec call_frame(non_neg_integer(), Caller :: pid(), Leader :: pid(), iodata()) -> iodata().
 call_frame(Id, Caller, Leader, Arguments) ->
     <<?VERSION, ?SMALL_TUPLE_EXT, 4, Elements/binary>> = term_to_binary({Caller, Leader, {erpc, execute_call, 4}, [monitor, {reply, error_only}]}),
     with_length([<<?PASS_THROUGH, ?VERSION, ?SMALL_TUPLE_EXT, 6, ?SMALL_INTEGER_EXT, ?SPAWN_REQUEST, ?CALL_REF(Id)>>, Elements, Arguments]).
+
+%% A spawn request that has no answer unless it fails.
+-spec cast_frame(module(), atom(), [term()]) -> iodata().
+cast_frame(Module, Function, Arguments) ->
+    frame({?SPAWN_REQUEST, make_ref(), self(), self(), {Module, Function, length(Arguments)}, [{reply, error_only}]}, Arguments).
 
 %% Invites the worker to send up to this byte of the connection.
 -spec credit_frame(non_neg_integer()) -> iodata().

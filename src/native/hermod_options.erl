@@ -1,11 +1,12 @@
 %% @private
 %% The options of a child, and the command that they stand for.
 -module(hermod_options).
--export([read/1, default/1, command/1, explain/1]).
+-export([read/1, configured/2, warn_of_config/1, default/1, command/1, explain/1]).
 -export_type([options/0]).
 
 -type options() :: #{
-    name := atom(), module := atom(), load := [file:filename()], size := pos_integer(), servers := [atom()],
+    name := hermod:name(), setup := [{atom(), term()}], timeout := timeout(),
+    module := atom(), load := [file:filename()], size := pos_integer(), servers := [atom()],
     max_memory := pos_integer() | infinity, max_silence := pos_integer(), start_timeout := pos_integer(), shutdown := non_neg_integer(),
     grace := non_neg_integer(), max_result := pos_integer() | undefined, max_unread := pos_integer(), max_atoms := non_neg_integer(),
     max_processes := non_neg_integer(), max_lines := pos_integer(), env := [{string(), string() | false}], args := [string()]
@@ -15,7 +16,7 @@
 -define(DEFAULTS, #{
     name => undefined, module => undefined, otp_app => undefined, load => undefined, size => 1, servers => [], max_memory => infinity,
     max_silence => 10000, start_timeout => 5000, shutdown => 5000, grace => 1000, max_result => undefined, max_unread => 128 bsl 20,
-    max_atoms => 100000, max_processes => 10000, max_lines => 250, env => [], args => []
+    max_atoms => 100000, max_processes => 10000, max_lines => 250, setup => [], timeout => 5000, env => [], args => []
 }).
 -define(MIN_BYTES, 1024).       % of max_result and max_unread: the answers to the VM's own questions have to fit
 -define(MAX_MS, 16#ffffffff).   % of a timer
@@ -26,12 +27,35 @@ read(Given) ->
     try
         Map = to_map(Given),
         lists:foreach(fun(Key) -> is_map_key(Key, ?DEFAULTS) orelse throw({unknown, Key}) end, maps:keys(Map)),
-        All = maps:merge(?DEFAULTS, Map),
+        Config = maps:from_list(configured(maps:get(otp_app, Map, undefined), maps:get(name, Map, undefined))),
+        All = maps:merge(maps:merge(?DEFAULTS, Config), Map),
         maps:foreach(fun(Key, Value) -> is_good(Key, Value) orelse throw({wrong, Key, Value}) end, All),
         {ok, finish(All)}
     catch
         throw:Problem -> {error, Problem}
     end.
+
+%% The options in the application's configuration under this key. Applications may keep values of their own there, so other keys are skipped.
+-spec configured(App :: term(), Key :: term()) -> [{atom(), term()}].
+configured(App, Key) ->
+    [Option || Option = {Name, _} <- config(App, Key), is_map_key(Name, ?DEFAULTS)].
+
+config(App, Key) when is_atom(App), is_atom(Key) ->
+    case application:get_env(App, Key, []) of
+        Map when is_map(Map) -> maps:to_list(Map);
+        List when length(List) >= 0 -> List;
+        _ -> []
+    end;
+config(_, _) ->
+    [].
+
+%% Logs the keys of the configuration that look like misspelt options.
+-spec warn_of_config([{atom(), term()}] | #{atom() => term()}) -> ok.
+warn_of_config(Given) ->
+    #{otp_app := App, name := Name} = maps:merge(?DEFAULTS, to_map(Given)),
+    _ = [logger:warning("~ts: the configuration has the key ~tp, which is ignored; did you mean ~ts?", [hermod_output:label(Name), Key, Nearest])
+         || {Key, _} <- config(App, Name), {Distance, Nearest} <- [nearest(Key)], Distance > 0, Distance < ?TYPING_ERRORS],
+    ok.
 
 -spec default(atom()) -> term().
 default(Key) -> map_get(Key, ?DEFAULTS).
@@ -40,11 +64,15 @@ to_map(Given) when is_map(Given) -> Given;
 to_map(Given) ->
     try maps:from_list(Given) catch error:_ -> throw({no_options, Given}) end.
 
+is_good(name, {global, _}) -> true;
+is_good(name, {via, Module, _}) -> is_atom(Module);
 is_good(name, V) -> is_atom(V) andalso V =/= undefined;
 is_good(module, V) -> is_atom(V);
 is_good(otp_app, V) -> is_atom(V);
 is_good(load, undefined) -> true;
 is_good(load, V) -> V =/= [] andalso lists:all(fun is_text/1, files(V));
+is_good(setup, V) -> is_map(V) orelse is_keywords(V);
+is_good(timeout, infinity) -> true;
 is_good(size, V) -> is_integer(V) andalso V > 0;
 is_good(servers, V) -> is_list(V) andalso lists:all(fun is_atom/1, V);
 is_good(max_memory, V) -> V =:= infinity orelse is_integer(V) andalso V > 0;
@@ -55,6 +83,9 @@ is_good(Key, V) when Key =:= shutdown; Key =:= max_atoms; Key =:= max_processes 
 is_good(env, V) -> is_list(V) andalso lists:all(fun({N, X}) -> is_text(N) andalso (X =:= false orelse is_text(X)); (_) -> false end, V);
 is_good(args, V) -> is_list(V) andalso lists:all(fun is_text/1, V);
 is_good(_, V) -> is_integer(V) andalso V > 0.
+
+is_keywords([{Key, _} | Rest]) when is_atom(Key) -> is_keywords(Rest);
+is_keywords(Rest) -> Rest =:= [].
 
 is_text(Text) when is_binary(Text) -> is_list(unicode:characters_to_list(Text));
 is_text(Text) -> io_lib:char_list(Text) andalso Text =/= [].
@@ -69,13 +100,14 @@ finish(#{load := undefined, otp_app := undefined}) ->
     throw(nothing_to_load);
 finish(#{servers := [_ | _], size := Size}) when Size > 1 ->
     throw(servers_and_size);
-finish(All = #{name := Name, module := Module, load := Load, otp_app := App, env := Env, args := Args}) ->
+finish(All = #{name := Name, module := Module, load := Load, otp_app := App, env := Env, args := Args, setup := Setup}) ->
     Files = case Load of
         undefined -> [library(App)];
         _ -> [hermod_system:os_text(File) || File <- files(Load)]
     end,
     (maps:remove(otp_app, All))#{
-        module := case Module of undefined -> Name; _ -> Module end,
+        module := if Module =/= undefined -> Module; is_atom(Name) -> Name; true -> native end,
+        setup := if is_map(Setup) -> maps:to_list(Setup); true -> Setup end,
         load := Files,
         env := [{hermod_system:os_text(N), case V of false -> false; _ -> hermod_system:os_text(V) end} || {N, V} <- Env],
         args := [hermod_system:os_text(Arg) || Arg <- Args]
@@ -112,12 +144,11 @@ sanitizer() ->
 %% What is wrong, for people.
 -spec explain(term()) -> unicode:chardata().
 explain({unknown, Key}) ->
-    Known = [atom_to_list(K) || K <- maps:keys(?DEFAULTS)],
     Given = io_lib:format("~tp", [Key]),
-    {Distance, Nearest} = lists:min([{distance(lists:flatten(Given), K, ?TYPING_ERRORS), K} || K <- Known]),
+    {Distance, Nearest} = nearest(Key),
     case Distance =< ?TYPING_ERRORS of
         true -> ["unknown option ", Given, ", did you mean ", Nearest, "?"];
-        false -> ["unknown option ", Given, "; there are ", lists:join(", ", Known)]
+        false -> ["unknown option ", Given, "; there are ", lists:join(", ", known())]
     end;
 explain({wrong, name, undefined}) -> "the option name is missing";
 explain({wrong, Key, Value}) -> io_lib:format("~ts cannot be ~tp: it is ~ts", [Key, Value, allowed(Key)]);
@@ -126,7 +157,16 @@ explain(nothing_to_load) -> "otp_app is missing: the application whose c_src/ wa
 explain(servers_and_size) -> "with servers, size has to be 1: a name belongs to one process";
 explain({no_application, App}) -> io_lib:format("otp_app: there is no application ~tp here", [App]).
 
-allowed(Key) when Key =:= name; Key =:= module; Key =:= otp_app -> "an atom";
+known() -> [atom_to_list(Key) || Key <- maps:keys(?DEFAULTS)].
+
+nearest(Key) ->
+    Given = lists:flatten(io_lib:format("~tp", [Key])),
+    lists:min([{distance(Given, Known, ?TYPING_ERRORS), Known} || Known <- known()]).
+
+allowed(name) -> "an atom, {global, Name} or {via, Module, Name}";
+allowed(setup) -> "a keyword list";
+allowed(timeout) -> "a number of milliseconds, or infinity";
+allowed(Key) when Key =:= module; Key =:= otp_app -> "an atom";
 allowed(load) -> "the name of a file, or a list of them";
 allowed(servers) -> "a list of atoms";
 allowed(env) -> "a list of {name, value} with strings";

@@ -27,7 +27,7 @@
   | {crash, hermod_watchdog:status(), Backtrace :: binary(), LastLines :: [binary()]}.
 
 -record(state, {
-    name :: atom(),
+    name :: hermod:name(),
     loaded :: [file:filename()],
     max_lines :: pos_integer(),
     counts :: atomics:atomics_ref(),
@@ -46,7 +46,7 @@
 -define(STOP_MS, 500).
 
 %% Returns the process, too, which is linked to the caller.
--spec start_link(Name :: atom(), Loaded :: [file:filename()], MaxLines :: pos_integer()) -> {pid(), output()}.
+-spec start_link(hermod:name(), Loaded :: [file:filename()], MaxLines :: pos_integer()) -> {pid(), output()}.
 start_link(Name, Loaded, MaxLines) ->
     Counts = atomics:new(3, []),
     {ok, Pid} = gen_server:start_link(?MODULE, #state{name = Name, loaded = Loaded, max_lines = MaxLines, counts = Counts}, []),
@@ -75,7 +75,11 @@ event(Output, OsPid, Level, Format, Arguments) ->
     write(Output, OsPid, {event, Level, Format, Arguments}).
 
 %% How people know a child: MyApp.Text.
--spec label(atom()) -> binary().
+-spec label(hermod:name()) -> binary().
+label({via, _, Name}) ->
+    label({global, Name});
+label({global, Name}) ->
+    unicode:characters_to_binary(io_lib:format("~0tp", [Name], [{chars_limit, 200}]));
 label(Name) ->
     case atom_to_binary(Name) of
         <<"Elixir.", Rest/binary>> -> Rest;

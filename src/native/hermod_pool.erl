@@ -6,28 +6,36 @@
 %%   - a standby that is starting, because the current worker is stuck in a cancelled call while other calls wait;
 %%   - retired workers that finish their call, since a successor or standby has taken over.
 %%
+%% A call with handles goes to the worker that has them, and waits in that worker's own queue. Other calls go to any worker.
+%%
 %% The pool registers the names of the servers, so that they pass from one worker to the next in one place.
 -module(hermod_pool).
 -behaviour(gen_server).
 
 -export([start_link/1, find/1, running/0, info/1, restart/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
--export_type([context/0]).
+-export_type([context/0, child/0]).
 
 -include("hermod_call.hrl").
 
 %% What the processes of a child share.
 -type context() :: #{pool := pid(), options := hermod_options:options(), guard := hermod_guard:guard(), credit := pid(),
-                     output := hermod_output:output(), is_first_start := boolean()}.
+                     output := hermod_output:output(), is_first_start := boolean(), child_number := pos_integer(), worker_number => pos_integer()}.
+%% What a caller needs to know of a child.
+-type child() :: #{pool := pid(), name := hermod:name(), number := pos_integer(), module := atom(), load := [file:filename()], timeout := timeout(),
+                   telemetry := boolean()}.
 
 -record(worker, {
     slot :: pos_integer(),
+    number = 0 :: non_neg_integer(),          % by which handles name it
     role :: current | successor | standby | retired,
     status = starting :: starting | ready | stopping,
     os_pid :: pos_integer() | undefined,
     connection :: pid() | undefined,
     servers = #{} :: #{atom() => pid()},
-    has_state = false :: boolean(),           % that the VM knows of: servers, or other processes with a proxy
+    has_state = false :: boolean(),           % that the VM knows of: servers, other processes with a proxy, or handles
+    handles = 0 :: non_neg_integer(),         % after its last call
+    queue = hermod_queue:new(1) :: hermod_queue:queue(), % the calls with its handles
     is_outdated = false :: boolean(),         % it stops after its call
     calls = 0 :: non_neg_integer(),
     running :: hermod_queue:entry() | undefined,
@@ -54,41 +62,52 @@
 
 -spec start_link(hermod_options:options()) -> {ok, pid()} | {error, term()}.
 start_link(Options = #{name := Name}) ->
-    gen_server:start_link({local, Name}, ?MODULE, Options, [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
+    gen_server:start_link(if is_atom(Name) -> {local, Name}; true -> Name end, ?MODULE, Options, [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
 
-%% What a caller needs to know of the child with this name.
--spec find(atom()) -> #{pool := pid(), module := atom(), load := [file:filename()], telemetry := boolean()} | undefined.
+-spec find(hermod:child()) -> child() | undefined.
 find(Name) ->
-    persistent_term:get({?MODULE, Name}, undefined).
+    persistent_term:get({?MODULE, where(Name)}, undefined).
+
+where(Name) when is_atom(Name) -> whereis(Name);
+where({global, Name}) -> global:whereis_name(Name);
+where({via, Module, Name}) -> Module:whereis_name(Name);
+where(Pid) when is_pid(Pid) -> Pid.
 
 %% All children of this VM, with the files that they have loaded.
--spec running() -> [{atom(), [file:filename()]}].
+-spec running() -> [{pid(), [file:filename()]}].
 running() ->
-    [{Name, Files} || {{?MODULE, Name}, #{pool := Pool, load := Files}} <- persistent_term:get(), is_process_alive(Pool)].
+    [{Pool, Files} || {{?MODULE, Pool}, #{load := Files}} <- persistent_term:get(), is_process_alive(Pool)].
 
--spec info(atom()) -> hermod:info().
+%% A pool that was killed has left its entry behind.
+publish(Child) ->
+    _ = [persistent_term:erase(Key) || {Key = {?MODULE, Pool}, _} <- persistent_term:get(), not is_process_alive(Pool)],
+    persistent_term:put({?MODULE, self()}, Child).
+
+-spec info(hermod:child()) -> hermod:info().
 info(Name) ->
     gen_server:call(Name, info).
 
 %% Replaces all workers. Waits at most that long for the new ones.
--spec restart(atom(), timeout()) -> ok.
+-spec restart(hermod:child(), timeout()) -> ok.
 restart(Name, Timeout) ->
     try gen_server:call(Name, restart, Timeout) catch exit:_ -> ok end.
 
 %% ---- the process
 
 -spec init(hermod_options:options()) -> {ok, #state{}} | {stop, term()}.
-init(Options = #{name := Name, size := Size, module := Module, load := Files, max_lines := MaxLines, max_unread := MaxUnread}) ->
+init(Options = #{name := Name, size := Size, load := Files, max_lines := MaxLines, max_unread := MaxUnread}) ->
     process_flag(trap_exit, true),
     hermod_system:load_modules(),
     HasTelemetry = hermod_telemetry:is_wanted(),
     {OutputPid, Output} = hermod_output:start_link(Name, Files, MaxLines),
     {ok, Credit} = hermod_credit:start_link(MaxUnread),
-    Context = #{pool => self(), options => Options, guard => hermod_guard:new(Options), credit => Credit, output => Output, is_first_start => true},
+    Number = hermod_handles:child_number(Name),
+    Context = #{pool => self(), options => Options, guard => hermod_guard:new(Options), credit => Credit, output => Output, is_first_start => true,
+                child_number => Number},
     Empty = #state{context = Context, output_pid = OutputPid, queue = hermod_queue:new(Size)},
     case await_workers(lists:foldl(fun(Slot, State) -> start_worker(Slot, current, State) end, Empty, lists:seq(1, Size))) of
         {ok, State} ->
-            persistent_term:put({?MODULE, Name}, #{pool => self(), module => Module, load => Files, telemetry => HasTelemetry}),
+            publish((maps:with([name, module, load, timeout], Options))#{pool => self(), number => Number, telemetry => HasTelemetry}),
             {ok, State#state{context = Context#{is_first_start := false}}};
         {failed, Reason, State} ->
             terminate(Reason, State),
@@ -101,6 +120,8 @@ await_workers(State = #state{workers = Workers}) ->
     receive
         {hermod_worker, Pid, Event} when Event =/= outdated ->
             await_workers(on_worker(Event, Pid, map_get(Pid, Workers), State));
+        {'EXIT', Pid, {shutdown, #{why := {setup, _} = Why}}} ->
+            {failed, Why, State#state{workers = maps:remove(Pid, Workers)}};
         {'EXIT', Pid, {shutdown, #{why := Why, status := Status, last_lines := Lines}}} ->
             {failed, {program, if Why =:= undefined -> Status; true -> Why end, Lines}, State#state{workers = maps:remove(Pid, Workers)}};
         {'EXIT', Pid, Reason} ->
@@ -108,8 +129,8 @@ await_workers(State = #state{workers = Workers}) ->
     end.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}} | {noreply, #state{}}.
-handle_call(info, _, State = #state{queue = Queue}) ->
-    {reply, #{waiting => hermod_queue:size(Queue), programs => [describe(Slot, State) || Slot <- slots(State)]}, State};
+handle_call(info, _, State) ->
+    {reply, #{waiting => lists:sum([hermod_queue:size(Queue) || Queue <- queues(State)]), programs => [describe(Slot, State) || Slot <- slots(State)]}, State};
 handle_call(restart, From, State = #state{restarting = Restarting}) ->
     {noreply, restart_all(State#state{restarting = [From | Restarting]})};
 handle_call(_, _, State) -> % a child is easily taken for one of its servers
@@ -144,9 +165,9 @@ handle_info(_, State) ->
 
 %% Stops all workers at the same time.
 -spec terminate(term(), #state{}) -> ok.
-terminate(_, #state{context = #{options := #{name := Name}, output := Output, credit := Credit}, workers = Workers, queue = Queue}) ->
-    persistent_term:erase({?MODULE, Name}),
-    Entries = hermod_queue:to_list(Queue) ++ [Entry || #worker{running = Entry = {_, _}} <- maps:values(Workers)],
+terminate(_, State = #state{context = #{output := Output, credit := Credit}, workers = Workers}) ->
+    persistent_term:erase({?MODULE, self()}),
+    Entries = lists:flatmap(fun hermod_queue:to_list/1, queues(State)) ++ [Entry || #worker{running = Entry = {_, _}} <- maps:values(Workers)],
     lists:foreach(fun({Call, _}) -> hermod_call:answer(Call, {error, stopped}) end, Entries),
     maps:foreach(fun shut_down/2, Workers),
     maps:foreach(fun(Pid, Worker) -> receive {'EXIT', Pid, _} -> unregister_servers(Worker) end end, Workers),
@@ -161,6 +182,8 @@ shut_down(Pid, #worker{running = Running}) ->
     hermod_worker:stop(Pid, stopped).
 
 slots(#state{context = #{options := #{size := Size}}}) -> lists:seq(1, Size).
+
+queues(#state{queue = Queue, workers = Workers}) -> [Queue | [Own || #worker{queue = Own} <- maps:values(Workers)]].
 
 %% The worker that has one of these roles in the slot.
 holder(Slot, Roles, #state{workers = Workers}) ->
@@ -178,16 +201,38 @@ describe(Slot, State = #state{workers = Workers}) ->
 
 %% ---- calls
 
-accept(Call, State = #state{idle = [Pid | Idle], workers = Workers}) ->
-    run(watch(Call), Pid, map_get(Pid, Workers), State#state{idle = Idle});
+accept(Call = #call{worker = Number}, State = #state{workers = Workers}) when is_integer(Number) ->
+    case [Found || Found = {_, #worker{number = N, status = ready}} <- maps:to_list(Workers), N =:= Number] of
+        [{Pid, Worker}] -> accept_at(Call, Pid, Worker, State);
+        [] -> refuse(Call, stale_handle, State)
+    end;
+accept(Call, State = #state{idle = [_ | _]}) ->
+    run_anywhere(watch(Call), State);
 accept(Call, State = #state{queue = Queue}) ->
     case hermod_queue:has_time(Call, Queue) of
-        true ->
-            start_standbys(State#state{queue = hermod_queue:add(watch(Call), Queue)});
-        false ->
-            hermod_call:answer(Call, {error, busy}),
-            State
+        true -> start_standbys(State#state{queue = hermod_queue:add(watch(Call), Queue)});
+        false -> refuse(Call, busy, State)
     end.
+
+accept_at(Call, Pid, Worker = #worker{running = undefined}, State = #state{idle = Idle}) ->
+    run(watch(Call), Pid, Worker, State#state{idle = lists:delete(Pid, Idle)});
+accept_at(Call, Pid, Worker = #worker{queue = Queue}, State) ->
+    case hermod_queue:has_time(Call, Queue) of
+        true -> store(Pid, Worker#worker{queue = hermod_queue:add(watch(Call), Queue)}, State);
+        false -> refuse(Call, busy, State)
+    end.
+
+refuse(Call, Reason, State) ->
+    hermod_call:answer(Call, {error, Reason}),
+    State.
+
+%% The worker that ran last has warm caches. But handles are spread, or all their calls would wait for one worker.
+run_anywhere(Entry, State = #state{idle = Idle = [Last | _], workers = Workers}) ->
+    Pid = case Workers of
+        #{Last := #worker{handles = 0}} -> Last;
+        #{} -> element(2, lists:min([{(map_get(P, Workers))#worker.handles, P} || P <- Idle]))
+    end,
+    run(Entry, Pid, map_get(Pid, Workers), State#state{idle = lists:delete(Pid, Idle)}).
 
 watch(Call = #call{id = Id, caller = Caller}) ->
     {Call, erlang:monitor(process, Caller, [{tag, {caller_exited, Id}}])}.
@@ -205,27 +250,58 @@ free(Pid, Worker = #worker{status = stopping}, State) ->
     store(Pid, Worker, State);
 free(Pid, Worker = #worker{role = Role, is_outdated = IsOutdated}, State) when Role =:= retired; IsOutdated ->
     stop(Pid, Worker, State);
-free(Pid, Worker, State = #state{queue = Queue, idle = Idle}) ->
-    case hermod_queue:take(Queue) of
-        {ok, Entry, Queue1} ->
-            run(Entry, Pid, Worker, State#state{queue = Queue1});
-        {too_late, Entry, Queue1} ->
+free(Pid, Worker, State = #state{idle = Idle}) ->
+    case take_oldest(Worker, State) of
+        {ok, Entry, Worker1, State1} ->
+            run(Entry, Pid, Worker1, State1);
+        {too_late, Entry, Worker1, State1} ->
             fail(Entry, busy),
-            free(Pid, Worker, State#state{queue = Queue1});
+            free(Pid, Worker1, State1);
         empty ->
             store(Pid, Worker, State#state{idle = [Pid | Idle]})
     end.
 
+take_oldest(Worker = #worker{queue = Own}, State = #state{queue = Shared}) ->
+    case {hermod_queue:oldest(Own), hermod_queue:oldest(Shared)} of
+        {none, none} ->
+            empty;
+        {OwnId, SharedId} when OwnId < SharedId ->
+            {Verdict, Entry, Own1} = hermod_queue:take(Own),
+            {Verdict, Entry, Worker#worker{queue = Own1}, State};
+        _ ->
+            {Verdict, Entry, Shared1} = hermod_queue:take(Shared),
+            {Verdict, Entry, Worker, State#state{queue = Shared1}}
+    end.
+
+%% Tells the queue of the worker's call how long that took.
+note_duration(Worker = #worker{running = {#call{worker = any}, _}}, State = #state{queue = Shared}) ->
+    {Worker, State#state{queue = note_duration_in(Shared, Worker)}};
+note_duration(Worker = #worker{queue = Own}, State) ->
+    {Worker#worker{queue = note_duration_in(Own, Worker)}, State}.
+
+note_duration_in(Queue, #worker{running = {#call{function = Function}, _}, since_us = Since}) ->
+    {Hopeless, Queue1} = hermod_queue:finished(Function, erlang:monotonic_time(microsecond) - Since, Queue),
+    lists:foreach(fun(Entry) -> fail(Entry, busy) end, Hopeless),
+    Queue1.
+
+%% The worker takes no more calls.
+lose_handles(Worker = #worker{queue = Queue}) ->
+    lists:foreach(fun(Entry) -> fail(Entry, stale_handle) end, hermod_queue:to_list(Queue)),
+    Worker#worker{queue = hermod_queue:new(1)}.
+
 %% The call of a worker has not started. Unless its caller has gone, it goes to the next free worker.
-take_back(#worker{running = Entry = {Call, Monitor}, cancelled = Cancelled}, State = #state{idle = Idle, workers = Workers, queue = Queue}) ->
+take_back(#worker{running = Entry = {Call, Monitor}, cancelled = Cancelled}, State = #state{idle = Idle, queue = Queue}) ->
     case {Cancelled =:= undefined andalso hermod_call:is_waiting(Call), Idle} of
         {false, _} ->
             erlang:demonitor(Monitor),
             State;
+        {true, _} when Call#call.worker =/= any ->
+            fail(Entry, stale_handle),
+            State;
         {true, []} ->
             State#state{queue = hermod_queue:add(Entry, Queue)};
-        {true, [Pid | Others]} ->
-            run(Entry, Pid, map_get(Pid, Workers), State#state{idle = Others})
+        {true, _} ->
+            run_anywhere(Entry, State)
     end.
 
 %% ---- cancelled calls
@@ -236,10 +312,18 @@ cancel(Id, Why, State = #state{queue = Queue, workers = Workers}) ->
             erlang:demonitor(Monitor),
             State#state{queue = Queue1};
         error ->
-            case [{Pid, W} || {Pid, W = #worker{running = {#call{id = Running}, _}, cancelled = undefined}} <- maps:to_list(Workers), Running =:= Id] of
-                [{Pid, Worker}] -> cancel_running(Pid, Worker#worker{cancelled = Why}, State);
-                [] -> State
-            end
+            maps:fold(fun(Pid, Worker, S) -> cancel_at(Id, Why, Pid, Worker, S) end, State, Workers)
+    end.
+
+cancel_at(Id, Why, Pid, Worker = #worker{running = {#call{id = Id}, _}, cancelled = undefined}, State) ->
+    cancel_running(Pid, Worker#worker{cancelled = Why}, State);
+cancel_at(Id, _, Pid, Worker = #worker{queue = Queue}, State) ->
+    case hermod_queue:remove(Id, Queue) of
+        {{_, Monitor}, Queue1} ->
+            erlang:demonitor(Monitor),
+            store(Pid, Worker#worker{queue = Queue1}, State);
+        error ->
+            State
     end.
 
 %% A call that has lost part of its time in the queue gets that time to finish, before its worker counts as stuck.
@@ -277,17 +361,19 @@ recover(Pid, #worker{slot = Slot, role = Role}, State = #state{stuck = Stuck}) -
 
 %% ---- workers
 
-on_worker({finished, HasProxies}, Pid, Worker = #worker{running = {#call{function = Function}, Monitor}, since_us = Since, calls = Calls},
-          State = #state{queue = Queue}) ->
+on_worker({finished, HasProxies, Handles}, Pid, Worker = #worker{running = {_, Monitor}, calls = Calls}, State) ->
     erlang:demonitor(Monitor),
-    {Hopeless, Queue1} = hermod_queue:finished(Function, erlang:monotonic_time(microsecond) - Since, Queue),
-    lists:foreach(fun(Entry) -> fail(Entry, busy) end, Hopeless),
-    free(Pid, Worker#worker{running = undefined, cancelled = undefined, calls = Calls + 1, has_state = HasProxies},
-         recover(Pid, Worker, State#state{queue = Queue1}));
+    {Worker1, State1} = note_duration(Worker, State),
+    free(Pid, Worker1#worker{running = undefined, cancelled = undefined, calls = Calls + 1, has_state = HasProxies orelse Handles > 0, handles = Handles},
+         recover(Pid, Worker, State1));
 on_worker(declined, Pid, Worker = #worker{running = {_, _}}, State) ->
     free(Pid, Worker#worker{running = undefined, cancelled = undefined}, take_back(Worker, recover(Pid, Worker, State)));
 on_worker({stuck, Id}, Pid, #worker{running = {#call{id = Id}, _}, status = ready, has_state = false}, State = #state{stuck = Stuck}) ->
     start_standbys(State#state{stuck = [Pid | Stuck]});
+on_worker({stuck, Id} = Event, Pid, #worker{running = {#call{id = Id}, _}, status = ready}, State) ->
+    hermod_worker:cancel(Pid, Id), % a library may have ignored an HM_CANCEL that came before its work began
+    erlang:send_after(?STUCK_MS, self(), {timer, Pid, Event}),
+    State;
 on_worker({grace_is_over, Id}, Pid, Worker = #worker{running = {#call{id = Id}, _}, cancelled = Why}, State) ->
     kill(Pid, Why, Worker, State);
 on_worker({started, OsPid}, Pid, Worker, State) ->
@@ -308,8 +394,9 @@ on_worker(_, _, _, State) -> % about a call that is over
     State.
 
 start_worker(Slot, Role, State = #state{context = Context}) ->
-    try hermod_worker:start_link(Context) of
-        {ok, Pid} -> store(Pid, #worker{slot = Slot, role = Role}, State)
+    Number = erlang:unique_integer([positive]),
+    try hermod_worker:start_link(Context#{worker_number => Number}) of
+        {ok, Pid} -> store(Pid, #worker{slot = Slot, number = Number, role = Role}, State)
     catch
         error:system_limit -> start_later(Slot, State) % the process table is full
     end.
@@ -357,7 +444,7 @@ kill(Pid, Why, Worker, State) ->
     stopping(Pid, Worker, State).
 
 stopping(Pid, Worker, State = #state{idle = Idle, stuck = Stuck}) ->
-    store(Pid, Worker#worker{status = stopping}, State#state{idle = lists:delete(Pid, Idle), stuck = lists:delete(Pid, Stuck)}).
+    store(Pid, lose_handles(Worker#worker{status = stopping}), State#state{idle = lists:delete(Pid, Idle), stuck = lists:delete(Pid, Stuck)}).
 
 %% ---- the end of a worker
 
@@ -367,7 +454,7 @@ on_exit(Pid, Reason, State = #state{workers = Workers, idle = Idle, stuck = Stuc
         {shutdown, #{why := W, status := S}} -> {W, S};
         _ -> {disconnected, undefined} % the Erlang process has failed or was killed
     end,
-    unregister_servers(Worker),
+    unregister_servers(lose_handles(Worker)),
     State1 = State#state{workers = Workers1, idle = lists:delete(Pid, Idle), stuck = lists:delete(Pid, Stuck)},
     replace(Worker, Why, end_call(Worker, error_reason(Why, Status), State1)).
 

@@ -7,7 +7,7 @@
 %% A call is refused on arrival if the calls ahead of it will use up its time. That forecast rests only on calls that have finished since the queue was last
 %% empty. So one slow call in the past refuses nobody, and a burst that fits into its timeouts is served whole.
 -module(hermod_queue).
--export([new/1, size/1, has_time/2, add/2, remove/2, take/1, finished/3, to_list/1]).
+-export([new/1, size/1, has_time/2, add/2, remove/2, take/1, oldest/1, finished/3, to_list/1]).
 -export_type([queue/0, entry/0]).
 
 -include("hermod_call.hrl").
@@ -56,6 +56,14 @@ remove(Id, Queue = #queue{entries = Entries}) ->
     case gb_trees:take_any(Id, Entries) of
         {Entry, Entries1} -> {Entry, with_entries(Entries1, Queue)};
         error -> error
+    end.
+
+%% The id of the oldest call. `none' is greater than all ids.
+-spec oldest(queue()) -> pos_integer() | none.
+oldest(#queue{entries = Entries}) ->
+    case gb_trees:is_empty(Entries) of
+        true -> none;
+        false -> element(1, gb_trees:smallest(Entries))
     end.
 
 %% Takes the oldest call. `too_late': it has to get `busy'.
@@ -116,6 +124,8 @@ left_ms(#call{deadline = Deadline}) -> Deadline - erlang:monotonic_time(millisec
 
 %% A fifth more than the median of the function's last calls. When the queue has not been empty for long, a call that runs into its timeout costs others
 %% their turn, so the second slowest counts.
+needed_ms(#call{kind = stream}, _) -> % its timeout is for the first item
+    0;
 needed_ms(#call{function = Function}, #queue{durations = Durations, served = Served}) ->
     SlowestFirst = lists:reverse(lists:sort(maps:get(Function, Durations, [0]))),
     Place = if Served < ?SAMPLES -> length(SlowestFirst) div 2 + 1; true -> min(2, length(SlowestFirst)) end,

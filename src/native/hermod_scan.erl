@@ -13,6 +13,7 @@
     heap := non_neg_integer(),     % bytes on the heap of a process
     binaries := non_neg_integer(), % bytes of large binaries, which lie outside of heaps
     has_pids := boolean(),         % of the node that was asked for
+    has_handles := boolean(),
     funs := #{binary() => true}    % what identifies each fun in the VM's tables
 }.
 
@@ -20,6 +21,7 @@
     max_words :: non_neg_integer() | infinity,
     node = <<>> :: binary(),
     has_pids = false :: boolean(),
+    has_handles = false :: boolean(),
     funs = #{} :: #{binary() => true},
     atoms = skipped :: skipped | #{binary() => true}, % those that the VM does not have, in UTF-8
     max_atoms = 0 :: non_neg_integer()
@@ -30,14 +32,15 @@
 -define(HEAP_BINARY_BYTES, 64).
 -define(FLAT_MAP_KEYS, 32).
 -define(HEADER_WORDS, 8).     % of a large binary, a fun, or a pid, port or reference of another node
+-define(HANDLE_WORDS, 48).    % with its array and its entry in hermod_handles
 -define(MAX_FUNS, 10000).     % different ones in one term
 
 %% Measures the term at the beginning of the bytes, which has no version byte. Stops early when its heap is over the limit.
 -spec measure(binary(), MaxHeap :: non_neg_integer(), Node :: binary()) -> measure() | too_large | malformed.
 measure(Bytes, MaxHeap, Node) ->
     try walk(Bytes, 1, 0, 0, #walk{max_words = MaxHeap div ?WORD_BYTES, node = Node}) of
-        {Rest, Words, Binaries, #walk{has_pids = HasPids, funs = Funs}} ->
-            #{rest => Rest, heap => Words * ?WORD_BYTES, binaries => Binaries, has_pids => HasPids, funs => Funs}
+        {Rest, Words, Binaries, #walk{has_pids = HasPids, has_handles = HasHandles, funs = Funs}} ->
+            #{rest => Rest, heap => Words * ?WORD_BYTES, binaries => Binaries, has_pids => HasPids, has_handles => HasHandles, funs => Funs}
     catch
         throw:Problem -> Problem
     end.
@@ -72,6 +75,10 @@ walk(<<?SMALL_ATOM_UTF8_EXT, Size, _:Size/binary, Rest/binary>>, Left, Words, La
     walk(Rest, Left - 1, Words, Large, Walk);
 walk(<<?NEW_PID_EXT, ?SMALL_ATOM_UTF8_EXT, Size, Node:Size/binary, _:12/binary, Rest/binary>>, Left, Words, Large, Walk = #walk{atoms = skipped}) ->
     walk(Rest, Left - 1, Words + ?HEADER_WORDS, Large, note_pid(Node, Walk));
+walk(<<?HANDLE_REF(_, _), Rest/binary>>, Left, Words, Large, Walk) ->
+    walk(Rest, Left - 1, within_limit(Words + ?HANDLE_WORDS, Walk), Large, Walk#walk{has_handles = true});
+walk(<<?NEWER_REFERENCE_EXT, 3:16, ?ATOM_EXT, 13:16, "handle@hermod", _:16/binary, Rest/binary>>, Left, Words, Large, Walk) -> % echoed from OTP 25
+    walk(Rest, Left - 1, within_limit(Words + ?HANDLE_WORDS, Walk), Large, Walk#walk{has_handles = true});
 walk(<<?NEWER_REFERENCE_EXT, Count:16, ?SMALL_ATOM_UTF8_EXT, Size, _:Size/binary, _:32, _:Count/binary-unit:32, Rest/binary>>, Left, Words, Large,
      Walk = #walk{atoms = skipped}) when Count =< 5 ->
     walk(Rest, Left - 1, Words + ?HEADER_WORDS, Large, Walk);

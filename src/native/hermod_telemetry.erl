@@ -13,7 +13,7 @@ is_wanted() ->
     end.
 
 %% Runs a call and reports it. Run returns the result, and the time at which a worker started the call.
--spec call(atom(), atom(), arity(), fun(() -> {Result, Began :: integer() | undefined})) -> Result.
+-spec call(hermod:name(), atom(), arity(), fun(() -> {Result, Began :: integer() | undefined})) -> Result.
 call(Name, Function, Arity, Run) ->
     Metadata = #{name => Name, function => Function, arity => Arity},
     Start = erlang:monotonic_time(),
@@ -35,11 +35,11 @@ times(Start, Began) ->
 kind({ok, _}) -> ok;
 kind(Error) -> Error.
 
--spec worker_started(Name :: atom(), OsPid :: non_neg_integer()) -> ok.
+-spec worker_started(hermod:name(), OsPid :: non_neg_integer()) -> ok.
 worker_started(Name, OsPid) ->
     tell(start, Name, #{os_pid => OsPid}).
 
--spec worker_stopped(Name :: atom(), OsPid :: non_neg_integer(), Reason :: term()) -> ok.
+-spec worker_stopped(hermod:name(), OsPid :: non_neg_integer(), Reason :: term()) -> ok.
 worker_stopped(Name, OsPid, Reason) ->
     tell(stop, Name, #{os_pid => OsPid, reason => Reason}).
 

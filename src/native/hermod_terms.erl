@@ -1,7 +1,7 @@
 %% @private
-%% Finds and replaces pids in tuples, lists and maps of any depth.
+%% Finds and replaces pids and references in tuples, lists and maps of any depth.
 -module(hermod_terms).
--export([any_pid/2, mapfold_pids/3]).
+-export([any_pid/2, has_ids/1, mapfold_pids/3, mapfold_references/3]).
 -dialyzer(no_improper_lists).
 
 -spec any_pid(fun((pid()) -> boolean()), term()) -> boolean().
@@ -14,27 +14,45 @@ any_pid(_, _) -> false.
 any_element(_, _, 0) -> false;
 any_element(Test, Tuple, N) -> any_pid(Test, element(N, Tuple)) orelse any_element(Test, Tuple, N - 1).
 
+%% Whether there is a pid or a reference in the term.
+-spec has_ids(term()) -> boolean().
+has_ids(Id) when is_pid(Id); is_reference(Id) -> true;
+has_ids([Head | Tail]) -> has_ids(Head) orelse has_ids(Tail);
+has_ids(Tuple) when is_tuple(Tuple) -> has_ids_up_to(Tuple, tuple_size(Tuple));
+has_ids(Map) when is_map(Map) -> has_ids(maps:values(Map)) orelse has_ids(maps:keys(Map));
+has_ids(_) -> false.
+
+has_ids_up_to(_, 0) -> false;
+has_ids_up_to(Tuple, N) -> has_ids(element(N, Tuple)) orelse has_ids_up_to(Tuple, N - 1).
+
 %% Replaces each pid. The `From' of a call, {Pid, [Kind | Reference]}, goes to the fun as a whole, since its alias belongs to the pid.
 -spec mapfold_pids(fun((pid() | {pid(), term()}, Acc) -> {term(), Acc}), Acc, term()) -> {term(), Acc}.
-mapfold_pids(Fun, Acc, Pid) when is_pid(Pid) ->
+mapfold_pids(Fun, Acc, Term) -> mapfold(pids, Fun, Acc, Term).
+
+-spec mapfold_references(fun((reference(), Acc) -> {term(), Acc}), Acc, term()) -> {term(), Acc}.
+mapfold_references(Fun, Acc, Term) -> mapfold(references, Fun, Acc, Term).
+
+mapfold(references, Fun, Acc, Reference) when is_reference(Reference) ->
+    Fun(Reference, Acc);
+mapfold(pids, Fun, Acc, Pid) when is_pid(Pid) ->
     Fun(Pid, Acc);
-mapfold_pids(Fun, Acc, {Pid, [Kind | Reference]} = From) when is_pid(Pid), is_atom(Kind), is_reference(Reference) ->
+mapfold(pids, Fun, Acc, {Pid, [Kind | Reference]} = From) when is_pid(Pid), is_atom(Kind), is_reference(Reference) ->
     Fun(From, Acc);
-mapfold_pids(Fun, Acc, [_ | _] = List) ->
-    mapfold_list(Fun, Acc, List, []);
-mapfold_pids(Fun, Acc, Tuple) when is_tuple(Tuple) ->
-    {Elements, Acc1} = mapfold_list(Fun, Acc, tuple_to_list(Tuple), []),
+mapfold(What, Fun, Acc, [_ | _] = List) ->
+    mapfold_list(What, Fun, Acc, List, []);
+mapfold(What, Fun, Acc, Tuple) when is_tuple(Tuple) ->
+    {Elements, Acc1} = mapfold_list(What, Fun, Acc, tuple_to_list(Tuple), []),
     {list_to_tuple(Elements), Acc1};
-mapfold_pids(Fun, Acc, Map) when is_map(Map) ->
+mapfold(What, Fun, Acc, Map) when is_map(Map) ->
     {Keys, Values} = lists:unzip(maps:to_list(Map)),
-    {[Keys1, Values1], Acc1} = mapfold_list(Fun, Acc, [Keys, Values], []),
+    {[Keys1, Values1], Acc1} = mapfold_list(What, Fun, Acc, [Keys, Values], []),
     {maps:from_list(lists:zip(Keys1, Values1)), Acc1};
-mapfold_pids(_, Acc, Term) ->
+mapfold(_, _, Acc, Term) ->
     {Term, Acc}.
 
-mapfold_list(Fun, Acc, [Head | Tail], Done) ->
-    {Head1, Acc1} = mapfold_pids(Fun, Acc, Head),
-    mapfold_list(Fun, Acc1, Tail, [Head1 | Done]);
-mapfold_list(Fun, Acc, Tail, Done) ->
-    {Tail1, Acc1} = mapfold_pids(Fun, Acc, Tail),
+mapfold_list(What, Fun, Acc, [Head | Tail], Done) ->
+    {Head1, Acc1} = mapfold(What, Fun, Acc, Head),
+    mapfold_list(What, Fun, Acc1, Tail, [Head1 | Done]);
+mapfold_list(What, Fun, Acc, Tail, Done) ->
+    {Tail1, Acc1} = mapfold(What, Fun, Acc, Tail),
     {lists:reverse(Done, Tail1), Acc1}.

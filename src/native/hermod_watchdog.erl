@@ -3,7 +3,7 @@
 %%
 %% The owner of the port has to trap exits. When the owner exits, the watchdog stops the program. Output goes straight on to hermod_output.
 -module(hermod_watchdog).
--export([open/5, read/2, stop/1, kill/1, cancel/2, close/1, os_pid/1, last_lines/1, log_crash/2]).
+-export([open/5, read/2, stop/1, kill/1, cancel/2, demand/2, close/1, os_pid/1, last_lines/1, log_crash/2]).
 -export_type([watchdog/0, status/0, event/0]).
 
 -record(watchdog, {
@@ -83,6 +83,10 @@ kill(Watchdog) -> order("k", Watchdog).
 %% Makes hm_work_is_wanted false for this call.
 -spec cancel(watchdog(), CallId :: pos_integer()) -> ok.
 cancel(Watchdog, Id) -> order([integer_to_list(Id), "c"], Watchdog).
+
+%% Lets the stream of this call yield more items.
+-spec demand(watchdog(), CallId :: pos_integer()) -> ok.
+demand(Watchdog, Id) -> order([integer_to_list(Id), "d"], Watchdog).
 
 order(Order, #watchdog{port = Port}) ->
     try port_command(Port, Order, [nosuspend]) of _ -> ok catch error:badarg -> ok end.

@@ -2,7 +2,7 @@
 %% The life of one worker, which is one OS process. This process exits when that one has ended, and the pool starts the next.
 %%
 %%   starting     until the watchdog reports that the worker listens
-%%   connecting   until the connection is up, and every server of `servers' has a proxy
+%%   connecting   until the connection is up, the set-up has run, and every server of `servers' has a proxy
 %%   running      the pool gives it calls
 %%   stopping     it was told to stop, or was killed
 %%   draining     it has ended, and the connection handles its last frames
@@ -12,7 +12,7 @@
 -module(hermod_worker).
 -behaviour(gen_statem).
 
--export([start_link/1, cancel/2, stop/2, kill/2]).
+-export([start_link/1, cancel/2, demand/2, stop/2, kill/2]).
 -export([callback_mode/0, init/1, handle_event/4]).
 -export_type([event/0, ending/0, why/0]).
 
@@ -24,7 +24,7 @@
 
 %% Why the VM has ended a worker; `undefined' if it ended by itself.
 -type why() :: undefined | stopped | replaced | timeout | caller | silence | start_timeout | disconnected | protocol_error | not_reading
-             | {no_server, [atom()]} | {name_taken, atom()} | {no_connection, term()} | {cannot_start, term()}.
+             | {no_server, [atom()]} | {name_taken, atom()} | {no_connection, term()} | {cannot_start, term()} | {setup, binary()}.
 -type ending() :: #{why := why(), status := hermod_watchdog:status(), last_lines := [binary()]}.
 
 -type state() :: starting | connecting | running | stopping | draining.
@@ -54,6 +54,10 @@ start_link(Context) ->
 %% Tells the function of this call that nobody waits for it.
 -spec cancel(pid(), CallId :: pos_integer()) -> ok.
 cancel(Worker, Id) -> gen_statem:cast(Worker, {cancel, Id}).
+
+%% The consumer of this call's stream wants more items.
+-spec demand(pid(), CallId :: pos_integer()) -> ok.
+demand(Worker, Id) -> gen_statem:cast(Worker, {demand, Id}).
 
 %% Stops the worker gracefully, and kills it after `shutdown'.
 -spec stop(pid(), stopped | replaced) -> ok.
@@ -89,6 +93,9 @@ handle_event(internal, launch, starting, Data = #data{context = #{options := Opt
 %% The pool
 handle_event(cast, {cancel, Id}, running, #data{watchdog = Watchdog}) ->
     hermod_watchdog:cancel(Watchdog, Id),
+    keep_state_and_data;
+handle_event(cast, {demand, Id}, running, #data{watchdog = Watchdog}) ->
+    hermod_watchdog:demand(Watchdog, Id),
     keep_state_and_data;
 handle_event(cast, {stop, Why}, running, Data = #data{watchdog = Watchdog}) ->
     hermod_watchdog:stop(Watchdog),
@@ -246,10 +253,11 @@ report_end(Data = #data{watchdog = Watchdog, why = Why, status = Status}) ->
 explain(timeout) -> "a call took longer than its timeout, and did not return when it was cancelled";
 explain(caller) -> "the caller of its call had exited, and the call did not return when it was cancelled";
 explain(silence) -> "a handler of its servers has blocked for longer than max_silence";
-explain(start_timeout) -> "it was not ready within start_timeout";
+explain(start_timeout) -> "it was not ready within start_timeout, which includes HM_SETUP";
 explain(disconnected) -> "its connection to the VM was closed";
 explain(protocol_error) -> "it sent malformed data; does the native code write to a file descriptor that is not its own?";
 explain(not_reading) -> "it went on sending and did not read, while max_unread bytes piled up for it";
+explain({setup, Text}) -> ["its set-up has failed: ", Text];
 explain({no_server, Names}) -> io_lib:format("it has not registered the servers ~tp", [Names]);
 explain({name_taken, Name}) -> io_lib:format("another process has the name of its server ~tp", [Name]);
 explain({no_connection, Reason}) -> io_lib:format("the VM cannot connect to it: ~tp", [Reason]).

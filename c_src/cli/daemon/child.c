@@ -5,7 +5,6 @@
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
-#include <stdatomic.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,6 +18,7 @@
 #include "cli/program/complain.h"
 #include "cli/watchdog/watchdog.h"
 #include "node/worker.h"
+#include "otp/typed/typed.h"
 #include "services/services.h"
 
 enum { GRACE_MS = 2000 };
@@ -55,8 +55,8 @@ int child_settings(struct settings *settings, char *why, size_t capacity) {
 static struct {
     int fd;
     bool is_watchdog;
-    _Atomic uint64_t cancelled_call;
-} parent;
+    struct worker_orders orders;
+} parent = {.orders = WORKER_ORDERS_INIT};
 
 enum { ORDER_GONE = -1 };
 
@@ -90,7 +90,9 @@ static void *obey(void *arg) {
         if (order == 'q')
             stop_gracefully(&is_stopping);
         if (order == 'c')
-            atomic_store(&parent.cancelled_call, number);
+            worker_cancel(&parent.orders, number);
+        if (order == 'd')
+            worker_demand(&parent.orders, number);
         number = order >= '0' && order <= '9' ? 10 * number + (uint64_t)(order - '0') : 0;
     }
     if (parent.is_watchdog) /* it was killed, so nobody else ends the process group */
@@ -192,8 +194,9 @@ int child_keep_cookie(const char *cookie) {
     return EXIT_FINE;
 }
 
-void child_become_worker(hm_node *node) {
-    worker_begin(node, &parent.cancelled_call);
+int child_become_worker(hm_node *node) {
+    worker_begin(node, &parent.orders);
+    return typed_serve_vm(node) == HM_OK ? EXIT_FINE : give_up(EXIT_FAILED, "out of memory");
 }
 
 void child_report_ready(void) {

@@ -19,7 +19,8 @@ int child_settings(struct settings *settings, char *why, size_t capacity);
 
 /*
  * For --child, --with-parent and --watched. From now on standard input is the parent's: `q` stops this program as SIGTERM does, `k` ends it at once, and the
- * end of the input does one after the other. A decimal number and `c` cancel that call of a worker (node/worker.h).
+ * end of the input does one after the other. A decimal number and `c` cancel that call of a worker, and with `d` they ask for items of its
+ * stream (node/worker.h).
  *
  * A crash writes a backtrace (child_fall.h) to standard error, or with --watched to the watchdog (cli/watchdog/watchdog.h). Processes that this one starts
  * have default signal handlers. For the main thread, before any other is started. Returns an exit code, after a message.
@@ -29,8 +30,8 @@ int child_begin(const struct settings *settings);
 /* Takes the cookie out of the environment, before native code is loaded. Refuses `nocookie`, which a VM without a name reports as its cookie. Returns an
  * exit code, after a message. */
 int child_keep_cookie(const char *cookie);
-/* For --child --watched: makes the node a worker, whose calls the parent can cancel. */
-void child_become_worker(hm_node *node);
+/* For --child --watched: makes the node a worker, whose calls the parent can cancel. Returns an exit code, after a message. */
+int child_become_worker(hm_node *node);
 /* For --watched: tells the watchdog that the node can be reached. */
 void child_report_ready(void);
 

@@ -16,6 +16,7 @@
 
 #include <event2/event.h>
 
+#include <hermod/define.h>
 #include <hermod/function.h>
 #include <hermod/log.h>
 #include <hermod/trace.h>
@@ -211,13 +212,16 @@ static int load_one(struct daemon *daemon, const char *given) {
     int code = EXIT_FINE;
     void *object = dlopen(path, RTLD_NOW | RTLD_LOCAL);
     void *symbol = object ? dlsym(object, "hermod_load") : NULL;
+    int defined = object ? hm_export_definitions(daemon->node, argument) : 0;
     if (!object) {
         code = give_up(EXIT_USAGE, "--load: %s", dlerror());
-    } else if (!symbol) {
+    } else if (defined < 0) {
+        code = give_up(EXIT_FAILED, "--load: the typed functions of %s cannot be used", path);
+    } else if (!symbol && !defined) {
         code = give_up(EXIT_USAGE,
-                       "--load: %s has no function hermod_load (see hm_load_function in <hermod/hermod.h>)",
+                       "--load: %s has no function hermod_load (see hm_load_function in <hermod/hermod.h>), and no HM_DEF or HM_EXPORT",
                        path);
-    } else {
+    } else if (symbol) {
         hm_load_function *load;
         memcpy(&load, &symbol, sizeof load); /* ISO C has no cast from an object's address to a function's */
         int error = load(daemon->node, argument);
@@ -466,8 +470,8 @@ static int run_daemon(struct daemon *daemon) {
     error = node_setup_node(&daemon->setup, daemon->base, &daemon->node, why, sizeof why);
     if (error)
         return give_up(exit_code_of(error), "%s", why);
-    if (settings->child && settings->watched)
-        child_become_worker(daemon->node);
+    if (settings->child && settings->watched && (code = child_become_worker(daemon->node)))
+        return code;
     if ((code = set_rules(daemon, &settings->allow_rpc, "allow-rpc", hm_rpc_allow)) ||
         (code = set_rules(daemon, &settings->deny_rpc, "deny-rpc", hm_rpc_deny)))
         return code;

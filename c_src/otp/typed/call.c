@@ -1,0 +1,396 @@
+#include "otp/typed/call.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "etf/build.h"
+#include "node/terms.h"
+#include "node/worker.h"
+
+/* The VM takes messages to this name for the items of its running call (src/native/hermod_connection.erl). */
+#define ITEM_RECEIVER "$hermod_item"
+
+static _Thread_local struct typed_call *current;
+
+struct typed_call *call_current(const char *function) {
+    if (!current)
+        fprintf(stderr, "%s works only on the thread that runs a typed function\n", function);
+    return current;
+}
+
+const struct hm_function_call *hm_current_call(void) {
+    return current ? current->function : NULL;
+}
+
+/* ---- failures ---- */
+
+bool call_fail(struct typed_call *call, enum failure failure, char *text) {
+    if (call->failure != FAILURE_NONE) {
+        free(text);
+        return false;
+    }
+    call->failure = text || failure == FAILURE_CLOSED ? failure : FAILURE_MEMORY;
+    call->text = text;
+    return false;
+}
+
+__attribute__((format(printf, 3, 0))) static void fail_with(struct typed_call *call, enum failure failure, const char *format, va_list arguments) {
+    char *text;
+    if (call)
+        call_fail(call, failure, vasprintf(&text, format, arguments) < 0 ? NULL : text);
+}
+
+void hm_fail(const char *format, ...) {
+    va_list arguments;
+    va_start(arguments, format);
+    fail_with(call_current(__func__), FAILURE_TEXT, format, arguments);
+    va_end(arguments);
+}
+
+void hm_fail_argument(const char *format, ...) {
+    va_list arguments;
+    va_start(arguments, format);
+    fail_with(call_current(__func__), FAILURE_ARGUMENT, format, arguments);
+    va_end(arguments);
+}
+
+/* ---- memory ---- */
+
+void *hm_scratch(size_t size) {
+    struct typed_call *call = call_current(__func__);
+    void *memory = call ? scratch_alloc(&call->scratch, size) : NULL;
+    if (call && !memory)
+        call_fail(call, FAILURE_MEMORY, NULL);
+    return memory;
+}
+
+/* Without memory the object leaks, since the body may still use it. */
+void *hm_defer(void (*release)(void *), void *object) {
+    struct typed_call *call = call_current(__func__);
+    if (call && object && !scratch_defer(&call->scratch, release, object))
+        call_fail(call, FAILURE_MEMORY, NULL);
+    return object;
+}
+
+static void free_build(void *build) {
+    hm_build_free(build);
+}
+
+hm_term(hm_make)(const char *pattern, ...) {
+    hm_build *build = hm_defer(free_build, hm_build_new());
+    va_list arguments;
+    if (!build)
+        return (hm_term){0};
+    va_start(arguments, pattern);
+    hm_put_vformat(build, pattern, arguments);
+    va_end(arguments);
+    return hm_build_term(build);
+}
+
+/* Makes room for one more element. */
+static bool grow(struct typed_call *call, void **at, size_t count, size_t *capacity, size_t element_size) {
+    if (count < *capacity)
+        return true;
+    size_t wanted = count ? 2 * count : 8;
+    void *larger = realloc(*at, wanted * element_size);
+    if (!larger)
+        return call_fail(call, FAILURE_MEMORY, NULL);
+    *at = larger;
+    *capacity = wanted;
+    return true;
+}
+
+/* ---- handles ---- */
+
+bool call_note_handle(struct typed_call *call, struct handle *handle) {
+    struct handle_array *array = &call->arguments;
+    void *at = array->at;
+    if (!grow(call, &at, array->count, &array->capacity, sizeof *array->at))
+        return false;
+    array->at = at;
+    array->at[array->count++] = handle;
+    return true;
+}
+
+/* The parent of a new handle, which may be NULL. Returns false without memory. */
+static bool find_parent(struct typed_call *call, struct handle **parent) {
+    const struct handle_array *arguments = &call->arguments;
+    if (call->is_detached || arguments->count <= 1) {
+        *parent = call->is_detached || !arguments->count ? NULL : arguments->at[0];
+        return true;
+    }
+    if (!call->group)
+        call->group = handles_add_group(&call->typed->handles, arguments->at, arguments->count);
+    *parent = call->group;
+    return call->group || call_fail(call, FAILURE_MEMORY, NULL);
+}
+
+void call_put_handle(struct typed_call *call, const struct hm_codec *codec, hm_build *build, void *object) {
+    struct typed *typed = call->typed;
+    struct number_array *exported = &typed->exported;
+    struct handle *parent, *handle = handles_find_object(&typed->handles, codec, object);
+    void *at = exported->at;
+    if (!typed->is_worker)
+        call_fail(call, FAILURE_TEXT, strdup("handles work only in the workers of an application"));
+    bool is_ready = typed->is_worker && grow(call, &at, exported->count, &exported->capacity, sizeof *exported->at);
+    exported->at = at;
+    if (!is_ready || (!handle && !find_parent(call, &parent))) {
+        if (!handle)
+            codec->destroy(object);
+        return;
+    }
+    if (!handle && !(handle = handles_add(&typed->handles, codec, object, parent))) {
+        call_fail(call, FAILURE_MEMORY, NULL);
+        return;
+    }
+    handle_export(handle, build);
+    exported->at[exported->count++] = handle_number(handle);
+}
+
+void call_take_back_exports(struct typed *typed) {
+    while (typed->exported.count > 0)
+        handles_release(&typed->handles, typed->exported.at[--typed->exported.count], 1);
+}
+
+void hm_detach(void) {
+    struct typed_call *call = call_current(__func__);
+    if (call)
+        call->is_detached = true;
+}
+
+static void on_cancel(void *arg) {
+    struct typed_call *call = arg;
+    handles_cancel(&call->typed->handles, call->arguments.at, call->arguments.count);
+}
+
+static void arm(struct typed_call *call) {
+    call->is_armed = call->arguments.count > 0;
+    if (call->is_armed)
+        worker_on_cancel(call->typed->node, on_cancel, call);
+}
+
+static void disarm(struct typed_call *call) {
+    if (call->is_armed)
+        worker_on_cancel(call->typed->node, NULL, NULL);
+    call->is_armed = false;
+}
+
+/* What the call returns may have taken the object over, so it is not closed with it. */
+void hm_disown(const void *object) {
+    struct typed_call *call = call_current(__func__);
+    if (!call)
+        return;
+    disarm(call);
+    call->is_detached = true;
+    for (size_t i = 0; i < call->arguments.count; i++)
+        if (handle_object(call->arguments.at[i]) == object)
+            handles_disown(&call->typed->handles, call->arguments.at[i]);
+    arm(call);
+}
+
+/* Closing one argument may close others, so each is looked up by its number. */
+static void finish_handles(struct typed_call *call) {
+    struct handles *handles = &call->typed->handles;
+    uint64_t group = call->group ? handle_number(call->group) : 0;
+    size_t count = 0;
+    for (size_t i = 0; i < call->arguments.count; i++)
+        count += handle_is_disowned(call->arguments.at[i]);
+    uint64_t *disowned = count ? scratch_alloc(&call->scratch, count * sizeof *disowned) : NULL;
+    count = 0;
+    for (size_t i = 0; disowned && i < call->arguments.count; i++)
+        if (handle_is_disowned(call->arguments.at[i]))
+            disowned[count++] = handle_number(call->arguments.at[i]);
+    for (size_t i = 0; i < count; i++) {
+        struct handle *handle = handles_find(handles, disowned[i]);
+        if (handle)
+            handles_close(handles, handle);
+    }
+    handles_release(handles, group, 1);
+    free(call->arguments.at);
+}
+
+/* ---- arguments ---- */
+
+static bool find_option(hm_term options, const char *name, hm_term *value) {
+    struct hm_list list;
+    hm_term element, pair[2];
+    hm_list_begin(options, &list);
+    while (hm_list_next(&list, &element)) {
+        if (hm_tuple_elements(element, 2, pair) && hm_is_atom(pair[0], name)) {
+            *value = pair[1];
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool read_option(struct typed_call *call, const struct hm_codec *codec, void *value) {
+    hm_term term;
+    call->keys[call->position - 1].name = call->name;
+    if (find_option(call->options, call->name, &term))
+        return hm_read(codec, term, value);
+    if (codec->kind == HM_CODEC_OPTIONAL)
+        return hm_read(codec, ATOM_TERM("nil"), value);
+    hm_fail("the option setup lacks the key %s", call->name);
+    return false;
+}
+
+bool hm_read_argument(const char *name, const struct hm_codec *codec, void *value) {
+    struct typed_call *call = current;
+    call->name = name;
+    call->position++;
+    if (call->definition->kind == HM_DEFINES_SETUP)
+        return read_option(call, codec, value);
+    return hm_read(codec, call->function->arguments[call->position - 1], value);
+}
+
+bool hm_begin_body(void) {
+    struct typed_call *call = current;
+    if (call->definition->kind == HM_DEFINES_SETUP) {
+        const struct hm_codec keys = {.kind = HM_CODEC_KEYWORDS, .name = "a keyword list", .fields = call->keys, .field_count = call->position};
+        hm_term found[SETUP_KEYS];
+        call->name = "setup";
+        if (!hm_find_fields(&keys, call->options, found))
+            return false;
+    }
+    call->has_begun = true;
+    arm(call);
+    return true;
+}
+
+/* ---- results ---- */
+
+void hm_write_result(const struct hm_codec *codec, void *value) {
+    struct typed_call *call = current;
+    hm_build *result = call->function->result;
+    disarm(call);
+    if (call->failure != FAILURE_NONE) {
+        void *object = codec->kind == HM_CODEC_HANDLE ? *(void **)value : NULL;
+        if (object && !handles_find_object(&call->typed->handles, codec, object))
+            codec->destroy(object);
+        return;
+    }
+    if (call->definition->kind == HM_DEFINES_FUNCTION_OK) {
+        hm_put_tuple(result, 2);
+        hm_put_atom(result, "ok");
+    }
+    call->has_result = true;
+    hm_write(codec, result, value);
+}
+
+/* src/native/hermod_call.erl makes exceptions of these reasons. */
+static enum hm_outcome put_failure(const struct typed_call *call, hm_build *result) {
+    hm_build_reset(result);
+    if (call->failure == FAILURE_TEXT && call->definition->kind == HM_DEFINES_FUNCTION_OK) {
+        hm_put_format(result, "{error, ~s}", call->text);
+        return HM_VALUE;
+    }
+    if (call->failure == FAILURE_TEXT)
+        hm_put_format(result, "{hermod_failed, ~s}", call->text);
+    else if (call->failure == FAILURE_ARGUMENT && call->has_begun)
+        hm_put_format(result, "{hermod_badarg, ~s}", call->text);
+    else if (call->failure == FAILURE_ARGUMENT)
+        hm_put_format(result, "{hermod_badarg, ~u, ~s, ~s, ~s}", call->position, call->name, call->path, call->text);
+    else if (call->failure == FAILURE_ITEM)
+        hm_put_format(result, "{bad_result, ~s}", call->text);
+    else
+        hm_put_atom(result, call->failure == FAILURE_CLOSED ? "hermod_closed" : "system_limit");
+    return HM_ERROR;
+}
+
+/* ---- streams ---- */
+
+/* Returns the builder for the next item, or NULL if there is to be none. */
+static hm_build *begin_item(struct typed_call *call) {
+    if (!call)
+        return NULL;
+    if (call->definition->kind != HM_DEFINES_STREAM)
+        hm_fail("hm_yield works only in HM_STREAM");
+    if (!call->item && !(call->item = hm_build_new()))
+        call_fail(call, FAILURE_MEMORY, NULL);
+    return call->item;
+}
+
+/* An item that is not sent is written all the same, so that its new handles are destroyed. */
+static bool send_item(struct typed_call *call) {
+    const struct hm_function_call *function = call->function;
+    int error = hm_build_error(call->item);
+    if (error != HM_OK)
+        call_fail(call, FAILURE_ITEM, error == HM_EINVAL ? strdup(build_problem(call->item)) : NULL);
+    bool is_wanted = call->failure == FAILURE_NONE && worker_await_demand(call->typed->node, ++call->items);
+    if (is_wanted && hm_send(function->self, hm_to_name(ITEM_RECEIVER, function->caller.node), hm_build_term(call->item)) != HM_OK)
+        is_wanted = call_fail(call, FAILURE_MEMORY, NULL);
+    if (!is_wanted) {
+        disarm(call);
+        call_take_back_exports(call->typed);
+        arm(call);
+    }
+    call->typed->exported.count = 0;
+    hm_build_reset(call->item);
+    return is_wanted;
+}
+
+bool(hm_yield)(const char *pattern, ...) {
+    struct typed_call *call = call_current(__func__);
+    hm_build *item = begin_item(call);
+    va_list arguments;
+    if (!item)
+        return false;
+    va_start(arguments, pattern);
+    hm_put_vformat(item, pattern, arguments);
+    va_end(arguments);
+    return send_item(call);
+}
+
+bool hm_yield_value(const struct hm_codec *codec, void *value) {
+    struct typed_call *call = call_current(__func__);
+    hm_build *item = begin_item(call);
+    if (!item)
+        return false;
+    hm_write(codec, item, value);
+    return send_item(call);
+}
+
+/* ---- a whole call ---- */
+
+static void run_body(struct typed_call *call) {
+    call->typed->exported.count = 0;
+    current = call;
+    call->definition->run();
+    current = NULL;
+    disarm(call);
+    hm_build_free(call->item);
+}
+
+enum hm_outcome call_run(struct typed *typed, const struct hm_definition *definition, struct hm_function_call *function) {
+    struct typed_call call = {.typed = typed, .definition = definition, .function = function};
+    run_body(&call);
+    if (call.failure != FAILURE_NONE || (call.has_result && hm_build_error(function->result) != HM_OK))
+        call_take_back_exports(typed);
+    enum hm_outcome outcome = call.failure == FAILURE_NONE ? HM_VALUE : put_failure(&call, function->result);
+    finish_handles(&call);
+    scratch_fini(&call.scratch);
+    free(call.text);
+    return outcome;
+}
+
+char *call_run_setup(struct typed *typed, struct hm_function_call *function, hm_term options, bool *has_failed) {
+    struct typed_call call = {.typed = typed, .definition = typed->setup, .function = function};
+    void *copy = scratch_alloc(&call.scratch, options.size);
+    char *text = NULL;
+    if (copy) {
+        call.options = (hm_term){memcpy(copy, options.bytes, options.size), options.size};
+        run_body(&call);
+    }
+    *has_failed = !copy || call.failure != FAILURE_NONE;
+    if (call.failure != FAILURE_ARGUMENT || call.has_begun)
+        text = call.text ? strdup(call.text) : NULL;
+    else if (asprintf(&text, "%s%s: %s", call.name, call.path, call.text) < 0)
+        text = NULL;
+    scratch_fini(&typed->setup_memory);
+    typed->setup_memory = call.scratch;
+    free(call.arguments.at);
+    free(call.text);
+    return text;
+}

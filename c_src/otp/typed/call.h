@@ -1,0 +1,73 @@
+/* otp/typed/call: the running call of a typed function. The public functions find it through their thread. */
+#ifndef HM_OTP_TYPED_CALL_H
+#define HM_OTP_TYPED_CALL_H
+
+#include <hermod/define.h>
+
+#include "otp/typed/handles.h"
+#include "otp/typed/scratch.h"
+
+enum { SETUP_KEYS = 32, PATH_BYTES = 256 };
+
+struct handle_array {
+    struct handle **at;
+    size_t count, capacity;
+};
+
+struct number_array {
+    uint64_t *at;
+    size_t count, capacity;
+};
+
+/* What a node knows of its typed functions. */
+struct typed {
+    hm_node *node;
+    struct handles handles;
+    struct number_array exported; /* the handles in the last result or stream item */
+    const struct hm_definition *setup;
+    struct scratch setup_memory;
+    enum hm_syntax syntax; /* of the values in error messages */
+    bool is_worker;
+};
+
+enum failure { FAILURE_NONE, FAILURE_TEXT, FAILURE_ARGUMENT, FAILURE_CLOSED, FAILURE_MEMORY, FAILURE_ITEM };
+
+struct typed_call {
+    struct typed *typed;
+    const struct hm_definition *definition;
+    struct hm_function_call *function; /* NULL for a set-up outside of a worker */
+    struct scratch scratch;
+
+    unsigned position; /* of the argument that was read last, from 1 */
+    const char *name;  /* of that argument */
+    hm_term options;   /* of a set-up */
+    struct hm_field keys[SETUP_KEYS];
+
+    enum failure failure;
+    char *text;
+    char path[PATH_BYTES]; /* of a mismatch within its argument */
+    bool has_begun, has_result, is_detached, is_armed;
+
+    struct handle_array arguments; /* the handles among them */
+    struct handle *group;          /* of those, once a new handle needs it */
+    hm_build *item;
+    uint64_t items;
+};
+
+/* The call that this thread runs. Outside of one: NULL, and a line on standard error that names `function`. */
+struct typed_call *call_current(const char *function);
+
+/* Runs a function or a stream. */
+enum hm_outcome call_run(struct typed *typed, const struct hm_definition *definition, struct hm_function_call *function);
+/* Runs the set-up with a keyword list. `function` may be NULL. Returns NULL, or why it failed, which the caller frees. */
+char *call_run_setup(struct typed *typed, struct hm_function_call *function, hm_term options, bool *has_failed);
+/* The VM will never see the handles of the last result or item. */
+void call_take_back_exports(struct typed *typed);
+
+/* The first failure counts. Takes the text, which may be NULL. Returns false. */
+bool call_fail(struct typed_call *call, enum failure failure, char *text);
+/* They fail the call without memory. */
+bool call_note_handle(struct typed_call *call, struct handle *handle);
+void call_put_handle(struct typed_call *call, const struct hm_codec *codec, hm_build *build, void *object);
+
+#endif

@@ -1,0 +1,258 @@
+#include "otp/typed/handles.h"
+
+#define HASH_NONFATAL_OOM 1
+#define uthash_nonfatal_oom(element) ((element)->is_lost = true)
+#include <assert.h>
+#include <stdlib.h>
+#include <sys/queue.h>
+#include <uthash.h>
+
+#include "base/bytes.h"
+
+/* Each file of a library has its own codec for a type. The name and the C type say which are the same. */
+struct handle_type {
+    struct handle_type *next;
+    const struct hm_codec *codec;
+    void (*cancel)(void *object);
+};
+
+struct edge {
+    LIST_ENTRY(edge) link;
+    struct handle *parent, *child;
+};
+
+struct handle {
+    UT_hash_handle number_entry, object_entry;
+    struct object_key {
+        void *object; /* NULL: a group, or disowned */
+        const struct handle_type *type;
+    } key;
+    uint64_t number, exports;
+    bool is_lost, is_closing;
+    uint64_t visit;      /* of handles_cancel */
+    struct handle *next; /* on the stack of a walk */
+    LIST_HEAD(, edge) children;
+    size_t parent_count;
+    struct edge parents[];
+};
+
+/* NEWER_REFERENCE_EXT with three words, the node, the creation 1, and the first word. The number follows. In an export the first word is 1. */
+static const unsigned char TERM_HEAD[] = {90, 0, 3, 119, 13, 'h', 'a', 'n', 'd', 'l', 'e', '@', 'h', 'e', 'r', 'm', 'o', 'd', 0, 0, 0, 1, 0, 0, 0, 0};
+
+enum { TERM_BYTES = sizeof TERM_HEAD + 8, LATIN1_ATOM = 100 };
+
+/* ---- types ---- */
+
+static bool is_same_type(const struct hm_codec *a, const struct hm_codec *b) {
+    return a == b || (strcmp(a->name, b->name) == 0 && strcmp(a->text, b->text) == 0);
+}
+
+/* NULL without memory. */
+static struct handle_type *type_of(struct handles *handles, const struct hm_codec *codec) {
+    struct handle_type *type = handles->types;
+    while (type && !is_same_type(type->codec, codec))
+        type = type->next;
+    if (!type && (type = malloc(sizeof *type))) {
+        *type = (struct handle_type){.next = handles->types, .codec = codec};
+        handles->types = type;
+    }
+    return type;
+}
+
+bool handles_set_cancel(struct handles *handles, const struct hm_codec *codec, void (*cancel)(void *object)) {
+    struct handle_type *type = type_of(handles, codec);
+    if (type)
+        type->cancel = cancel;
+    return type != NULL;
+}
+
+/* ---- finding ---- */
+
+/* OTP 25 writes the node as a Latin-1 atom, whose length has one byte more. */
+uint64_t handle_number_in(hm_term term) {
+    enum { ATOM_AT = 3 };
+    if (term.size < TERM_BYTES || memcmp(term.bytes, TERM_HEAD, ATOM_AT) != 0)
+        return 0;
+    size_t skipped = ATOM_AT + 1 + (term.bytes[ATOM_AT] == LATIN1_ATOM), rest = sizeof TERM_HEAD - ATOM_AT - 1;
+    if (term.size != skipped + rest + 8 || memcmp(term.bytes + skipped, TERM_HEAD + ATOM_AT + 1, rest) != 0)
+        return 0;
+    return get_be64(term.bytes + skipped + rest);
+}
+
+struct handle *handles_find(const struct handles *handles, uint64_t number) {
+    struct handle *handle;
+    HASH_FIND(number_entry, handles->by_number, &number, sizeof number, handle);
+    return handle;
+}
+
+struct handle *handles_find_object(struct handles *handles, const struct hm_codec *codec, const void *object) {
+    struct object_key key;
+    struct handle *handle;
+    memset(&key, 0, sizeof key);
+    key.object = (void *)(uintptr_t)object;
+    key.type = type_of(handles, codec);
+    HASH_FIND(object_entry, handles->by_object, &key, sizeof key, handle);
+    return handle;
+}
+
+void *handle_object(const struct handle *handle) {
+    return handle->key.object;
+}
+
+uint64_t handle_number(const struct handle *handle) {
+    return handle->number;
+}
+
+const char *handle_type_name(const struct handle *handle) {
+    return handle->key.type ? handle->key.type->codec->name : "";
+}
+
+bool handle_has_type(const struct handle *handle, const struct hm_codec *codec) {
+    return handle->key.type && is_same_type(handle->key.type->codec, codec);
+}
+
+bool handle_is_disowned(const struct handle *handle) {
+    return !handle->key.object;
+}
+
+/* ---- making ---- */
+
+static struct handle *handle_new(struct handles *handles, struct object_key key, struct handle *const parents[], size_t count) {
+    struct handle *handle = calloc(1, sizeof *handle + count * sizeof(struct edge));
+    if (!handle)
+        return NULL;
+    handle->key = key;
+    handle->number = ++handles->last_number;
+    HASH_ADD(number_entry, handles->by_number, number, sizeof handle->number, handle);
+    if (!handle->is_lost && key.object) {
+        HASH_ADD(object_entry, handles->by_object, key, sizeof handle->key, handle);
+        if (handle->is_lost)
+            HASH_DELETE(number_entry, handles->by_number, handle);
+    }
+    if (handle->is_lost) {
+        free(handle);
+        return NULL;
+    }
+    handle->parent_count = count;
+    for (size_t i = 0; i < count; i++) {
+        handle->parents[i] = (struct edge){.parent = parents[i], .child = handle};
+        LIST_INSERT_HEAD(&parents[i]->children, &handle->parents[i], link);
+    }
+    return handle;
+}
+
+struct handle *handles_add(struct handles *handles, const struct hm_codec *codec, void *object, struct handle *parent) {
+    const struct handle_type *type = type_of(handles, codec);
+    struct handle *handle = type ? handle_new(handles, (struct object_key){object, type}, &parent, parent != NULL) : NULL;
+    if (!handle)
+        codec->destroy(object);
+    return handle;
+}
+
+struct handle *handles_add_group(struct handles *handles, struct handle *const parents[], size_t count) {
+    struct handle *group = handle_new(handles, (struct object_key){0}, parents, count);
+    if (group)
+        group->exports = 1;
+    return group;
+}
+
+void handle_export(struct handle *handle, hm_build *build) {
+    unsigned char bytes[TERM_BYTES];
+    memcpy(bytes, TERM_HEAD, sizeof TERM_HEAD);
+    bytes[sizeof TERM_HEAD - 1] = 1;
+    set_be64(bytes + sizeof TERM_HEAD, handle->number);
+    hm_put_term(build, (hm_term){bytes, sizeof bytes});
+    handle->exports++;
+}
+
+/* ---- destroying ---- */
+
+void handles_disown(struct handles *handles, struct handle *handle) {
+    if (!handle->key.object)
+        return;
+    assert(handles->by_object);
+    HASH_DELETE(object_entry, handles->by_object, handle);
+    handle->key.object = NULL;
+}
+
+static bool is_unused(const struct handle *handle) {
+    return handle->exports == 0 && LIST_EMPTY(&handle->children);
+}
+
+static struct handle *push_closing(struct handle *handle, struct handle *stack) {
+    handle->is_closing = true;
+    handle->next = stack;
+    return handle;
+}
+
+/* Destroys the top of the stack, which has no children. Returns the rest, with the parents that nothing else has kept alive. */
+static struct handle *destroy_top(struct handles *handles, struct handle *handle) {
+    struct handle *stack = handle->next;
+    void *object = handle->key.object;
+    handles_disown(handles, handle);
+    if (object)
+        handle->key.type->codec->destroy(object);
+    for (size_t i = 0; i < handle->parent_count; i++) {
+        struct handle *parent = handle->parents[i].parent;
+        LIST_REMOVE(&handle->parents[i], link);
+        if (is_unused(parent) && !parent->is_closing)
+            stack = push_closing(parent, stack);
+    }
+    assert(handles->by_number);
+    HASH_DELETE(number_entry, handles->by_number, handle);
+    free(handle);
+    return stack;
+}
+
+/* Without recursion, since a chain of handles can have any length. */
+void handles_close(struct handles *handles, struct handle *handle) {
+    for (struct handle *stack = push_closing(handle, NULL); stack;) {
+        const struct edge *edge = LIST_FIRST(&stack->children);
+        /* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a destroyed child has left this list */
+        stack = edge ? push_closing(edge->child, stack) : destroy_top(handles, stack);
+    }
+}
+
+void handles_release(struct handles *handles, uint64_t number, uint64_t count) {
+    struct handle *handle = handles_find(handles, number);
+    if (!handle)
+        return;
+    handle->exports -= count < handle->exports ? count : handle->exports;
+    if (is_unused(handle))
+        handles_close(handles, handle);
+}
+
+void handles_fini(struct handles *handles) {
+    while (handles->by_number)
+        handles_close(handles, handles->by_number); /* NOLINT(clang-analyzer-unix.Malloc): a destroyed handle has left the table */
+    for (struct handle_type *type = handles->types, *next; type; type = next) {
+        next = type->next;
+        free(type);
+    }
+    *handles = (struct handles){0};
+}
+
+/* ---- cancelling ---- */
+
+static struct handle *push_unvisited(struct handle *handle, uint64_t visit, struct handle *stack) {
+    if (handle->visit == visit)
+        return stack;
+    handle->visit = visit;
+    handle->next = stack;
+    return handle;
+}
+
+void handles_cancel(struct handles *handles, struct handle *const start[], size_t count) {
+    uint64_t visit = ++handles->visit;
+    struct handle *stack = NULL;
+    for (size_t i = 0; i < count; i++)
+        stack = push_unvisited(start[i], visit, stack);
+    while (stack) {
+        const struct handle *handle = stack;
+        stack = handle->next;
+        if (handle->key.object && handle->key.type->cancel)
+            handle->key.type->cancel(handle->key.object);
+        for (size_t i = 0; i < handle->parent_count; i++)
+            stack = push_unvisited(handle->parents[i].parent, visit, stack);
+    }
+}

@@ -1,0 +1,314 @@
+/* Terms to C values, as their codecs describe them. The recursion is as deep as the types are nested, whatever the term is. */
+#include <float.h>
+#include <inttypes.h>
+#include <math.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "etf/build.h"
+#include "otp/typed/call.h"
+
+enum { PRINTED_BYTES = 200, KEY_BYTES = 40, MAX_FIELDS = 32, EXPECTED_BYTES = 512 };
+
+/* ---- mismatches ---- */
+
+/* Returns NULL without memory. */
+static char *describe(const struct typed *typed, hm_term term, size_t limit) {
+    uint64_t number = handle_number_in(term);
+    const struct handle *handle = handles_find(&typed->handles, number);
+    char *text = NULL;
+    if (number)
+        return asprintf(&text, "a handle%s%s", handle ? " of type " : "", handle ? handle_type_name(handle) : "") < 0 ? NULL : text;
+    if (!term.size)
+        return strdup("nothing");
+    return hm_term_print(term, typed->syntax, limit, &text) == HM_OK ? text : NULL;
+}
+
+bool hm_mismatch(const char *expected, hm_term term) {
+    struct typed_call *call = call_current(__func__);
+    char *text, *got = describe(call->typed, term, PRINTED_BYTES);
+    if (!got || asprintf(&text, "expected %s, got %s", expected, got) < 0)
+        text = NULL;
+    free(got);
+    return call_fail(call, FAILURE_ARGUMENT, text);
+}
+
+/* A path that is too long loses its inner end. */
+__attribute__((format(printf, 1, 2))) static bool prepend_to_path(const char *format, ...) {
+    struct typed_call *call = call_current(__func__);
+    char path[2 * PATH_BYTES];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(path, PATH_BYTES, format, arguments);
+    va_end(arguments);
+    memcpy(path + strlen(path), call->path, PATH_BYTES);
+    memcpy(call->path, path, PATH_BYTES - 1);
+    return false;
+}
+
+bool hm_mismatch_in_field(const char *name) {
+    return prepend_to_path(".%s", name);
+}
+
+bool hm_mismatch_in_element(size_t index) {
+    return prepend_to_path("[%zu]", index);
+}
+
+bool hm_mismatch_in_entry(hm_term key) {
+    char *text = describe(call_current(__func__)->typed, key, KEY_BYTES);
+    prepend_to_path("[%s]", text ? text : "");
+    free(text);
+    return false;
+}
+
+/* ---- numbers ---- */
+
+static void store_integer(void *value, size_t size, uint64_t bits) {
+    uint8_t one = (uint8_t)bits;
+    uint16_t two = (uint16_t)bits;
+    uint32_t four = (uint32_t)bits;
+    const void *by_size[] = {[1] = &one, [2] = &two, [4] = &four, [8] = &bits};
+    memcpy(value, by_size[size], size);
+}
+
+static bool read_integer(const struct hm_codec *codec, hm_term term, void *value) {
+    bool is_signed = codec->kind == HM_CODEC_SIGNED;
+    uint64_t bits, most = UINT64_MAX >> (64 - 8 * codec->size + is_signed);
+    int64_t number, least = is_signed ? -(int64_t)most - 1 : 0;
+    char expected[EXPECTED_BYTES];
+    if (hm_get_int64(term, &number) && number < 0 && number >= least) {
+        store_integer(value, codec->size, (uint64_t)number);
+        return true;
+    }
+    if (hm_get_uint64(term, &bits) && bits <= most) {
+        store_integer(value, codec->size, bits);
+        return true;
+    }
+    if (hm_term_type(term) != HM_TYPE_INTEGER)
+        return hm_mismatch(codec->name, term);
+    snprintf(expected, sizeof expected, "%s (%" PRId64 "..%" PRIu64 ")", codec->name, least, most);
+    return hm_mismatch(expected, term);
+}
+
+static bool read_float(const struct hm_codec *codec, hm_term term, void *value) {
+    double number;
+    if (!hm_get_double(term, &number) || (codec->size == sizeof(float) && fabs(number) > FLT_MAX))
+        return hm_mismatch(codec->name, term);
+    if (codec->size == sizeof(float))
+        *(float *)value = (float)number;
+    else
+        *(double *)value = number;
+    return true;
+}
+
+/* ---- text ---- */
+
+static bool copy_text(const struct hm_codec *codec, hm_term term, struct hm_text text, const char **value) {
+    if (memchr(text.at, 0, text.size))
+        return hm_mismatch(codec->kind == HM_CODEC_ATOM ? "atom without a zero byte" : "string without a zero byte", term);
+    char *copy = hm_scratch(text.size + 1);
+    if (!copy)
+        return false;
+    memcpy(copy, text.at, text.size);
+    copy[text.size] = '\0';
+    *value = copy;
+    return true;
+}
+
+static bool read_atom(const struct hm_codec *codec, hm_term term, const char **value) {
+    char converted[HM_ATOM_BYTES];
+    struct hm_text text = {converted, 0};
+    if (hm_term_type(term) != HM_TYPE_ATOM || !(hm_get_atom(term, &text) || hm_get_text(term, converted, sizeof converted, &text.size)))
+        return hm_mismatch(codec->name, term);
+    return copy_text(codec, term, text, value);
+}
+
+static bool read_binary(const struct hm_codec *codec, hm_term term, struct hm_text *value) {
+    const void *bytes;
+    if (!hm_get_binary(term, &bytes, &value->size))
+        return hm_mismatch(codec->name, term);
+    value->at = bytes;
+    return true;
+}
+
+static bool read_string(const struct hm_codec *codec, hm_term term, const char **value) {
+    struct hm_text text = {"", 0};
+    return read_binary(codec, term, &text) && copy_text(codec, term, text, value);
+}
+
+/* ---- handles ---- */
+
+static bool read_handle(const struct hm_codec *codec, hm_term term, void **value) {
+    struct typed_call *call = call_current(__func__);
+    uint64_t number = handle_number_in(term);
+    struct handle *handle = handles_find(&call->typed->handles, number);
+    if (number && (!handle || handle_is_disowned(handle)))
+        return call_fail(call, FAILURE_CLOSED, NULL);
+    if (!handle || !handle_has_type(handle, codec))
+        return hm_mismatch(codec->name, term);
+    *value = handle_object(handle);
+    return call_note_handle(call, handle);
+}
+
+/* ---- lists and maps ---- */
+
+struct array {
+    char *at;
+    size_t count;
+};
+
+static bool read_field(const struct hm_field *field, hm_term term, char *value) {
+    return hm_read(field->codec, term, value + field->offset);
+}
+
+static bool read_list(const struct hm_codec *codec, hm_term term, void *value) {
+    struct hm_list list;
+    hm_term element;
+    if (!hm_list_begin(term, &list))
+        return hm_mismatch("a list", term);
+    struct array array = {hm_scratch((size_t)hm_list_length(term) * codec->size), 0};
+    for (; array.at && hm_list_next(&list, &element); array.count++)
+        if (!read_field(codec->fields, element, array.at + array.count * codec->size))
+            return hm_mismatch_in_element(array.count);
+    memcpy(value, &array, sizeof array);
+    return array.at && (hm_list_end(&list, NULL) || hm_mismatch("a proper list", term));
+}
+
+static bool read_map(const struct hm_codec *codec, hm_term term, void *value) {
+    struct hm_map map;
+    hm_term key, item;
+    if (!hm_map_begin(term, &map))
+        return hm_mismatch("a map", term);
+    struct array array = {hm_scratch((size_t)hm_map_size(term) * codec->size), 0};
+    for (; array.at && hm_map_next(&map, &key, &item); array.count++) {
+        char *entry = array.at + array.count * codec->size;
+        if (!read_field(&codec->fields[0], key, entry))
+            return prepend_to_path(" (a key)");
+        if (!read_field(&codec->fields[1], item, entry))
+            return hm_mismatch_in_entry(key);
+    }
+    memcpy(value, &array, sizeof array);
+    return array.at != NULL;
+}
+
+/* ---- types with members ---- */
+
+static bool read_optional(const struct hm_codec *codec, hm_term term, void *value) {
+    memset(value, 0, codec->size);
+    *(bool *)value = !hm_is_atom(term, "nil");
+    return !*(bool *)value || read_field(codec->fields, term, value);
+}
+
+static bool read_tuple(const struct hm_codec *codec, hm_term term, void *value) {
+    hm_term elements[MAX_FIELDS];
+    char expected[EXPECTED_BYTES];
+    if (!hm_tuple_elements(term, (unsigned)codec->field_count, elements)) {
+        snprintf(expected, sizeof expected, "a tuple of %zu elements", codec->field_count);
+        return hm_mismatch(expected, term);
+    }
+    for (size_t i = 0; i < codec->field_count; i++)
+        if (!read_field(&codec->fields[i], elements[i], value))
+            return hm_mismatch_in_field(codec->fields[i].name);
+    return true;
+}
+
+/* Returns field_count if no field has this name. */
+static size_t field_index(const struct hm_codec *codec, hm_term key) {
+    size_t i = 0;
+    while (i < codec->field_count && !hm_is_atom(key, codec->fields[i].name))
+        i++;
+    return i;
+}
+
+static bool is_module(hm_term term, const char *module) {
+    char whole[HM_ATOM_BYTES];
+    snprintf(whole, sizeof whole, "Elixir.%s", module);
+    return hm_is_atom(term, whole) || hm_is_atom(term, module);
+}
+
+static bool find_in_struct(const struct hm_codec *codec, hm_term term, hm_term found[]) {
+    struct hm_map map;
+    hm_term key, item;
+    char expected[EXPECTED_BYTES];
+    bool is_map = hm_map_begin(term, &map), has_module = !*codec->text;
+    while (is_map && hm_map_next(&map, &key, &item)) {
+        size_t i = field_index(codec, key);
+        if (i < codec->field_count)
+            found[i] = item;
+        else if (hm_is_atom(key, "__struct__") && is_module(item, codec->text))
+            has_module = true;
+    }
+    if (is_map && has_module)
+        return true;
+    snprintf(expected, sizeof expected, "%%%s{}", codec->text);
+    return hm_mismatch(*codec->text ? expected : "a map", term);
+}
+
+static bool refuse_key(const struct hm_codec *codec, hm_term key) {
+    char expected[EXPECTED_BYTES] = "no keys";
+    size_t size = 0;
+    for (size_t i = 0; i < codec->field_count && size < sizeof expected; i++)
+        size += (size_t)snprintf(expected + size, sizeof expected - size, "%s%s", i ? ", " : "one of the keys ", codec->fields[i].name);
+    return hm_mismatch(expected, key);
+}
+
+/* Of a key that is there twice the first one counts, as for Keyword.get/2. */
+static bool find_in_keywords(const struct hm_codec *codec, hm_term term, hm_term found[]) {
+    struct hm_list list;
+    hm_term element, pair[2];
+    if (!hm_list_begin(term, &list))
+        return hm_mismatch("a keyword list", term);
+    while (hm_list_next(&list, &element)) {
+        if (!hm_tuple_elements(element, 2, pair))
+            return hm_mismatch("a keyword list", term);
+        size_t i = field_index(codec, pair[0]);
+        if (i == codec->field_count)
+            return refuse_key(codec, pair[0]);
+        if (!found[i].size)
+            found[i] = pair[1];
+    }
+    return hm_list_end(&list, NULL) || hm_mismatch("a keyword list", term);
+}
+
+bool hm_find_fields(const struct hm_codec *codec, hm_term term, hm_term found[]) {
+    memset(found, 0, codec->field_count * sizeof *found);
+    return codec->kind == HM_CODEC_STRUCT ? find_in_struct(codec, term, found) : find_in_keywords(codec, term, found);
+}
+
+static bool read_named_fields(const struct hm_codec *codec, hm_term term, void *value) {
+    hm_term found[MAX_FIELDS];
+    if (!hm_find_fields(codec, term, found))
+        return false;
+    memset(value, 0, codec->size);
+    for (size_t i = 0; i < codec->field_count; i++) {
+        const struct hm_field *field = &codec->fields[i];
+        bool may_be_absent = codec->kind == HM_CODEC_KEYWORDS || field->codec->kind == HM_CODEC_OPTIONAL;
+        if (found[i].size ? !read_field(field, found[i], value) : !(may_be_absent || hm_mismatch(field->codec->name, found[i])))
+            return hm_mismatch_in_field(field->name);
+    }
+    return true;
+}
+
+bool hm_read(const struct hm_codec *codec, hm_term term, void *value) {
+    switch (codec->kind) {
+    case HM_CODEC_BOOLEAN: return hm_get_bool(term, value) || hm_mismatch(codec->name, term);
+    case HM_CODEC_SIGNED:
+    case HM_CODEC_UNSIGNED: return read_integer(codec, term, value);
+    case HM_CODEC_FLOAT: return read_float(codec, term, value);
+    case HM_CODEC_STRING: return read_string(codec, term, value);
+    case HM_CODEC_ATOM: return read_atom(codec, term, value);
+    case HM_CODEC_BINARY: return read_binary(codec, term, value);
+    case HM_CODEC_PID: return hm_get_pid(call_current(__func__)->typed->node, term, value) || hm_mismatch(codec->name, term);
+    case HM_CODEC_TERM: *(hm_term *)value = term; return true;
+    case HM_CODEC_HANDLE: return read_handle(codec, term, value);
+    case HM_CODEC_LIST: return read_list(codec, term, value);
+    case HM_CODEC_MAP: return read_map(codec, term, value);
+    case HM_CODEC_OPTIONAL: return read_optional(codec, term, value);
+    case HM_CODEC_TUPLE: return read_tuple(codec, term, value);
+    case HM_CODEC_STRUCT:
+    case HM_CODEC_KEYWORDS: return read_named_fields(codec, term, value);
+    case HM_CODEC_CUSTOM: return codec->read(term, value);
+    }
+    return false;
+}

@@ -1,0 +1,66 @@
+#include "otp/typed/scratch.h"
+
+#include <stdalign.h>
+#include <stdlib.h>
+
+enum { LARGE_BYTES = 64 * 1024 };
+
+struct scratch_item {
+    struct scratch_item *next;
+    void (*release)(void *);
+    void *object;
+    size_t size, holders;
+    alignas(max_align_t) unsigned char bytes[];
+};
+
+static struct scratch_item *add_item(struct scratch *scratch, size_t size) {
+    struct scratch_item *item = size <= PTRDIFF_MAX - sizeof *item ? malloc(sizeof *item + size) : NULL;
+    if (!item)
+        return NULL;
+    *item = (struct scratch_item){.next = scratch->items, .size = size, .holders = 1};
+    scratch->items = item;
+    if (size >= LARGE_BYTES)
+        scratch->large = item;
+    return item;
+}
+
+void *scratch_alloc(struct scratch *scratch, size_t size) {
+    struct scratch_item *item = add_item(scratch, size);
+    return item ? item->bytes : NULL;
+}
+
+bool scratch_defer(struct scratch *scratch, void (*release)(void *), void *object) {
+    struct scratch_item *item = add_item(scratch, 0);
+    if (item) {
+        item->release = release;
+        item->object = object;
+    }
+    return item != NULL;
+}
+
+static void release_item(void *arg) {
+    struct scratch_item *item = arg;
+    if (--item->holders == 0)
+        free(item);
+}
+
+void scratch_put_binary(struct scratch *scratch, hm_build *build, const void *bytes, size_t size) {
+    struct scratch_item *item = scratch->large;
+    if (size < LARGE_BYTES || !item || size > item->size || (uintptr_t)bytes - (uintptr_t)item->bytes > item->size - size) {
+        hm_put_binary(build, bytes, size);
+        return;
+    }
+    item->holders++;
+    hm_put_binary_lent(build, bytes, size, release_item, item);
+}
+
+void scratch_fini(struct scratch *scratch) {
+    struct scratch_item *item;
+    while ((item = scratch->items)) {
+        scratch->items = item->next;
+        if (item->release)
+            item->release(item->object);
+        release_item(item);
+    }
+    scratch->large = NULL;
+}

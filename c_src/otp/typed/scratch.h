@@ -1,0 +1,24 @@
+/* otp/typed/scratch: the memory and the deferred releases of one call. One thread. */
+#ifndef HM_OTP_TYPED_SCRATCH_H
+#define HM_OTP_TYPED_SCRATCH_H
+
+#include <hermod/term.h>
+
+struct scratch_item;
+
+/* All zero at first. */
+struct scratch {
+    struct scratch_item *items; /* the newest first */
+    struct scratch_item *large; /* the newest large block */
+};
+
+/* NULL without memory. */
+void *scratch_alloc(struct scratch *scratch, size_t size);
+/* false without memory. */
+bool scratch_defer(struct scratch *scratch, void (*release)(void *), void *object);
+/* Writes a binary. If it is large and lies in the newest large block, that block lives on until the binary is sent. */
+void scratch_put_binary(struct scratch *scratch, hm_build *build, const void *bytes, size_t size);
+/* Releases everything, the newest first. */
+void scratch_fini(struct scratch *scratch);
+
+#endif

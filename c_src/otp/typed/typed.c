@@ -1,0 +1,162 @@
+#include "otp/typed/typed.h"
+
+#include <hermod/log.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/bytes.h"
+#include "otp/otp.h"
+#include "otp/typed/call.h"
+
+/* A stream is exported under this prefix, so that an ordinary call cannot start it (src/native/hermod_stream.erl). */
+#define STREAM_PREFIX "stream "
+
+enum { RELEASE_BYTES = 16 };
+
+/* What constructors have registered, the newest first. They run on the thread that loads their library. */
+static _Thread_local struct hm_definition *registered;
+
+void hm_define(struct hm_definition *definition) {
+    definition->next = registered;
+    registered = definition;
+}
+
+/* NULL without memory. */
+static struct typed *typed_of(hm_node *node) {
+    struct otp *otp = otp_of(node);
+    if (!otp->typed && (otp->typed = calloc(1, sizeof *otp->typed)))
+        otp->typed->node = node;
+    return otp->typed;
+}
+
+void typed_free(hm_node *node) {
+    struct typed *typed = otp_of(node)->typed;
+    if (!typed)
+        return;
+    handles_fini(&typed->handles);
+    scratch_fini(&typed->setup_memory);
+    free(typed->exported.at);
+    free(typed);
+}
+
+static struct typed *typed_in(const struct hm_function_call *call) {
+    return otp_of(hm_node_of(call->self))->typed;
+}
+
+/* ---- the definitions ---- */
+
+static enum hm_outcome run_definition(struct hm_function_call *call) {
+    return call_run(typed_in(call), call->argument, call);
+}
+
+static enum hm_outcome refuse_stream(struct hm_function_call *call) {
+    hm_put_format(call->result, "{hermod_badarg, ~s}", "the function is a stream: call it with Hermod.stream/4 or hermod:stream/4, in an application");
+    return HM_ERROR;
+}
+
+static int export_function(struct typed *typed, const char *module, struct hm_definition *definition) {
+    char stream_name[HM_ATOM_BYTES];
+    snprintf(stream_name, sizeof stream_name, STREAM_PREFIX "%.*s", (int)strcspn(definition->name, ", "), definition->name);
+    const char *name = stream_name + strlen(STREAM_PREFIX);
+    bool is_stream = definition->kind == HM_DEFINES_STREAM;
+    const struct hm_function functions[] = {
+        {.module = module, .function = name, .arity = definition->arity, .handler = is_stream ? refuse_stream : run_definition, .argument = definition},
+        {.module = module, .function = stream_name, .arity = definition->arity, .handler = run_definition, .argument = definition},
+    };
+    int error = *module ? hm_export(typed->node, functions, is_stream && typed->is_worker ? 2 : 1) : HM_EINVAL;
+    if (error)
+        hm_node_log(typed->node, HM_LOG_ERROR, "native.start", "the function %s:%s/%u cannot be exported: %s", module, name, definition->arity,
+                    !*module                ? "it needs a module, as in --load FILE.so:MODULE"
+                    : error == HM_ETAKEN ? "it is defined twice"
+                    : error == HM_EINVAL ? "it has more than 16 parameters"
+                                         : hm_strerror(error));
+    return error;
+}
+
+/* Outside of a worker nobody gives options, so the set-up runs at once. */
+static int take_setup(struct typed *typed, const struct hm_definition *definition) {
+    static const unsigned char NIL[] = {106};
+    bool has_failed = typed->setup != NULL;
+    char *text = has_failed ? strdup("there is more than one") : NULL;
+    typed->setup = definition;
+    if (!has_failed && !typed->is_worker)
+        text = call_run_setup(typed, NULL, (hm_term){NIL, sizeof NIL}, &has_failed);
+    if (has_failed)
+        hm_node_log(typed->node, HM_LOG_ERROR, "native.start", "HM_SETUP has failed: %s", text ? text : hm_strerror(HM_ENOMEM));
+    free(text);
+    return has_failed ? HM_EINVAL : HM_OK;
+}
+
+static int take_definition(struct typed *typed, const char *module, struct hm_definition *definition) {
+    switch (definition->kind) {
+    case HM_DEFINES_SETUP: return take_setup(typed, definition);
+    case HM_DEFINES_CANCEL: return handles_set_cancel(&typed->handles, definition->handle, definition->cancel) ? HM_OK : HM_ENOMEM;
+    case HM_DEFINES_TYPE: return HM_OK;
+    default: return export_function(typed, module, definition);
+    }
+}
+
+int hm_export_definitions(hm_node *node, const char *module) {
+    struct hm_definition *definition = registered;
+    struct typed *typed = definition ? typed_of(node) : NULL;
+    int count = 0, error = definition && !typed ? HM_ENOMEM : HM_OK;
+    registered = NULL;
+    if (typed && strncmp(module, "Elixir.", 7) == 0)
+        typed->syntax = HM_SYNTAX_ELIXIR;
+    for (; definition && !error; definition = definition->next, count++)
+        error = take_definition(typed, module, definition);
+    return error ? error : count;
+}
+
+/* ---- what the VM of a worker calls ---- */
+
+/* setup(Options, elixir | erlang) -> ok | {error, Text} */
+static enum hm_outcome setup(struct hm_function_call *call) {
+    struct typed *typed = typed_in(call);
+    bool has_failed = hm_list_length(call->arguments[0]) != 0;
+    typed->syntax = hm_is_atom(call->arguments[1], "elixir") ? HM_SYNTAX_ELIXIR : HM_SYNTAX_ERLANG;
+    char *text = typed->setup ? call_run_setup(typed, call, call->arguments[0], &has_failed) : strdup("the native code has no HM_SETUP");
+    if (has_failed)
+        hm_put_format(call->result, "{error, ~s}", text ? text : hm_strerror(HM_ENOMEM));
+    free(text);
+    return HM_VALUE;
+}
+
+static enum hm_outcome close_handle(struct hm_function_call *call) {
+    struct handles *handles = &typed_in(call)->handles;
+    struct handle *handle = handles_find(handles, handle_number_in(call->arguments[0]));
+    if (handle)
+        handles_close(handles, handle);
+    return HM_VALUE;
+}
+
+/* release(<<Number:64, Exports:64, ...>>) */
+static enum hm_outcome release(struct hm_function_call *call) {
+    const void *bytes;
+    size_t size;
+    if (!hm_get_binary(call->arguments[0], &bytes, &size))
+        return hm_raise(call, "badarg");
+    for (const uint8_t *at = bytes; size >= RELEASE_BYTES; at += RELEASE_BYTES, size -= RELEASE_BYTES)
+        handles_release(&typed_in(call)->handles, get_be64(at), get_be64(at + 8));
+    return HM_VALUE;
+}
+
+/* The VM has refused the last result without reading it. */
+static enum hm_outcome refused(struct hm_function_call *call) {
+    call_take_back_exports(typed_in(call));
+    return HM_VALUE;
+}
+
+int typed_serve_vm(hm_node *node) {
+    static const struct hm_function FUNCTIONS[] = {
+        {.module = "hermod_typed", .function = "setup", .arity = 2, .handler = setup},
+        {.module = "hermod_typed", .function = "close", .arity = 1, .handler = close_handle},
+        {.module = "hermod_typed", .function = "release", .arity = 1, .handler = release},
+        {.module = "hermod_typed", .function = "refused", .arity = 0, .handler = refused},
+    };
+    struct typed *typed = typed_of(node);
+    if (!typed)
+        return HM_ENOMEM;
+    typed->is_worker = true;
+    return hm_export(node, FUNCTIONS, sizeof FUNCTIONS / sizeof *FUNCTIONS);
+}

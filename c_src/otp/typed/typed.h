@@ -1,0 +1,22 @@
+/*
+ * otp/typed: runs the typed functions of <hermod/define.h>.
+ *
+ *   typed.c     exports the definitions, and the functions of the module hermod_typed, which a worker's VM calls
+ *   call.c      one call: its arguments, failure, result and stream items
+ *   read.c      terms to C values, and the text of a mismatch
+ *   write.c     C values to terms
+ *   handles.c   the objects that the VM has handles for
+ *   scratch.c   the memory of a call
+ *
+ * Bodies run on the node's thread. This header is for otp/otp.c and the program; the files of the folder share call.h.
+ */
+#ifndef HM_OTP_TYPED_TYPED_H
+#define HM_OTP_TYPED_TYPED_H
+
+#include <hermod/hermod.h>
+
+/* Exports the module hermod_typed. For a worker, before it loads native code. */
+int typed_serve_vm(hm_node *node);
+void typed_free(hm_node *node);
+
+#endif

@@ -1,0 +1,267 @@
+/*
+ * What the macros of <hermod/define.h> and <hermod/native.hpp> are made of. Applications do not
+ * use this header themselves.
+ *
+ * A codec describes how a C type is read from a term and written as one. A definition describes
+ * a function. The constructor of each definition registers it when its library is loaded.
+ *
+ * Each definition and each named type has a signature: HM_SIGNATURE and a text. The compiler
+ * finds these in the linked file, and makes the Elixir and Erlang functions of them.
+ * src/build/hermod_signature.erl has the grammar.
+ */
+#ifndef HERMOD_CODEC_H
+#define HERMOD_CODEC_H
+
+#include <hermod/function.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+#define HM_SIGNATURE "\177hermod1 "
+
+enum hm_codec_kind {
+    HM_CODEC_BOOLEAN,
+    HM_CODEC_SIGNED,
+    HM_CODEC_UNSIGNED,
+    HM_CODEC_FLOAT,
+    HM_CODEC_STRING,
+    HM_CODEC_ATOM,
+    HM_CODEC_BINARY,
+    HM_CODEC_PID,
+    HM_CODEC_TERM,
+    HM_CODEC_HANDLE,
+    HM_CODEC_LIST,     /* a pointer and a count; the field is the element */
+    HM_CODEC_MAP,      /* a pointer and a count; the fields are the key and value of an entry */
+    HM_CODEC_OPTIONAL, /* a bool, and the field */
+    HM_CODEC_TUPLE,
+    HM_CODEC_STRUCT,
+    HM_CODEC_KEYWORDS,
+    HM_CODEC_CUSTOM /* read and write do the work */
+};
+
+struct hm_field {
+    const char *name;
+    const struct hm_codec *codec;
+    size_t offset;
+};
+
+struct hm_codec {
+    enum hm_codec_kind kind;
+    const char *name;
+    size_t size; /* of the C type; of one element for a list or map */
+    const struct hm_field *fields;
+    size_t field_count;
+    const char *text; /* the module of a struct ("" for a plain map), or the C type of a handle */
+    void (*destroy)(void *object);
+    const char *signature;
+    bool (*read)(hm_term term, void *value);
+    void (*write)(hm_build *build, void *value);
+};
+
+enum hm_definition_kind {
+    HM_DEFINES_FUNCTION,
+    HM_DEFINES_FUNCTION_OK,
+    HM_DEFINES_STREAM,
+    HM_DEFINES_SETUP,
+    HM_DEFINES_CANCEL,
+    HM_DEFINES_TYPE /* only keeps its signature in the linked file */
+};
+
+struct hm_definition {
+    enum hm_definition_kind kind;
+    const char *name; /* up to the first comma or space */
+    unsigned arity;
+    void (*run)(void);
+    const char *signature;
+    const struct hm_codec *handle; /* of HM_CANCEL */
+    void (*cancel)(void *object);
+    struct hm_definition *next;
+};
+
+/* Registers a definition, which has to live as long as the program. */
+HM_API void hm_define(struct hm_definition *definition);
+
+/* ---- for the `run` of a definition, in this order ---- */
+
+/* Reads the next argument. Returns false if the call has failed. `name` may be "". */
+HM_API bool hm_read_argument(const char *name, const struct hm_codec *codec, void *value);
+/* Returns whether the body may run. */
+HM_API bool hm_begin_body(void);
+/* Writes what the body has returned. After hm_fail it only destroys a new handle. */
+HM_API void hm_write_result(const struct hm_codec *codec, void *value);
+
+/* ---- for custom codecs ---- */
+
+/* Reads a term. Returns false, and has noted why, if it does not fit. */
+HM_API bool hm_read(const struct hm_codec *codec, hm_term term, void *value);
+HM_API void hm_write(const struct hm_codec *codec, hm_build *build, void *value);
+/* Notes that a term is not what was expected. Returns false. */
+HM_API bool hm_mismatch(const char *expected, hm_term term);
+/* Note where the mismatch was, from the inside out. They return false. */
+HM_API bool hm_mismatch_in_field(const char *name);
+HM_API bool hm_mismatch_in_element(size_t index);
+HM_API bool hm_mismatch_in_entry(hm_term key);
+/* Finds the terms of named fields in a struct or a keyword list, as the codec's kind and text say.
+ * Only the names of its fields count. A field that is absent gets a term of size 0. */
+HM_API bool hm_find_fields(const struct hm_codec *codec, hm_term term, hm_term found[]);
+/* Writes the head of a struct of this module, or of a plain map if the module is "". */
+HM_API void hm_put_struct(hm_build *build, const char *module, uint32_t field_count);
+/* hm_yield for a value of a codec. */
+HM_API bool hm_yield_value(const struct hm_codec *codec, void *value);
+
+#ifdef __cplusplus
+}
+#endif
+
+/* ---- the built-in types ---- */
+
+#define HM_BUILT_IN(name, ctype, kind) \
+    typedef ctype hm_ctype_##name;     \
+    __attribute__((unused)) static const struct hm_codec hm_codec_##name = {kind, #name, sizeof(ctype), 0, 0, 0, 0, 0, 0, 0};
+
+typedef void hm_ctype_void;
+HM_BUILT_IN(boolean, bool, HM_CODEC_BOOLEAN)
+HM_BUILT_IN(bool, bool, HM_CODEC_BOOLEAN)
+HM_BUILT_IN(int, int, HM_CODEC_SIGNED)
+HM_BUILT_IN(int8, int8_t, HM_CODEC_SIGNED)
+HM_BUILT_IN(int16, int16_t, HM_CODEC_SIGNED)
+HM_BUILT_IN(int32, int32_t, HM_CODEC_SIGNED)
+HM_BUILT_IN(int64, int64_t, HM_CODEC_SIGNED)
+HM_BUILT_IN(unsigned, unsigned, HM_CODEC_UNSIGNED)
+HM_BUILT_IN(uint8, uint8_t, HM_CODEC_UNSIGNED)
+HM_BUILT_IN(uint16, uint16_t, HM_CODEC_UNSIGNED)
+HM_BUILT_IN(uint32, uint32_t, HM_CODEC_UNSIGNED)
+HM_BUILT_IN(uint64, uint64_t, HM_CODEC_UNSIGNED)
+HM_BUILT_IN(size, size_t, HM_CODEC_UNSIGNED)
+HM_BUILT_IN(float, float, HM_CODEC_FLOAT)
+HM_BUILT_IN(double, double, HM_CODEC_FLOAT)
+HM_BUILT_IN(string, const char *, HM_CODEC_STRING)
+HM_BUILT_IN(atom, const char *, HM_CODEC_ATOM)
+HM_BUILT_IN(binary, struct hm_text, HM_CODEC_BINARY)
+HM_BUILT_IN(pid, hm_pid, HM_CODEC_PID)
+HM_BUILT_IN(term, hm_term, HM_CODEC_TERM)
+/* Before C23, `bool` is a macro. */
+#define hm_ctype__Bool hm_ctype_bool
+#define hm_codec__Bool hm_codec_bool
+
+/* ---- HM_EACH(m, x, a, b ...) is m(x, a) m(x, b) ..., for 0 to 32 items ---- */
+
+#define HM_PASTE_(a, b) a##b
+#define HM_PASTE(a, b) HM_PASTE_(a, b)
+#define HM_HEAD_(a, ...) a
+#define HM_HEAD(...) HM_HEAD_(__VA_ARGS__, ~)
+#define HM_PICK_(a, b, ...) b
+#define HM_PICK(...) HM_PICK_(__VA_ARGS__)
+#define HM_ITEMS_(_0, _1, _2, _3, _4, _5, _6, _7, _8, _9, _10, _11, _12, _13, _14, _15, _16, _17, _18, _19, _20, _21, \
+    _22, _23, _24, _25, _26, _27, _28, _29, _30, _31, _32, n, ...) n
+#define HM_ITEMS(...) HM_ITEMS_(__VA_ARGS__, 32, 31, 30, 29, 28, 27, 26, 25, 24, 23, 22, 21, 20, 19, 18, 17, 16, 15, 14, \
+    13, 12, 11, 10, 9, 8, 7, 6, 5, 4, 3, 2, 1, 0, ~)
+#define HM_EACH(m, ...) HM_PASTE(HM_EACH_, HM_ITEMS(__VA_ARGS__))(m, __VA_ARGS__)
+#define HM_EACH_0(m, x)
+#define HM_EACH_1(m, x, a) m(x, a)
+#define HM_EACH_2(m, x, a, ...) m(x, a) HM_EACH_1(m, x, __VA_ARGS__)
+#define HM_EACH_3(m, x, a, ...) m(x, a) HM_EACH_2(m, x, __VA_ARGS__)
+#define HM_EACH_4(m, x, a, ...) m(x, a) HM_EACH_3(m, x, __VA_ARGS__)
+#define HM_EACH_5(m, x, a, ...) m(x, a) HM_EACH_4(m, x, __VA_ARGS__)
+#define HM_EACH_6(m, x, a, ...) m(x, a) HM_EACH_5(m, x, __VA_ARGS__)
+#define HM_EACH_7(m, x, a, ...) m(x, a) HM_EACH_6(m, x, __VA_ARGS__)
+#define HM_EACH_8(m, x, a, ...) m(x, a) HM_EACH_7(m, x, __VA_ARGS__)
+#define HM_EACH_9(m, x, a, ...) m(x, a) HM_EACH_8(m, x, __VA_ARGS__)
+#define HM_EACH_10(m, x, a, ...) m(x, a) HM_EACH_9(m, x, __VA_ARGS__)
+#define HM_EACH_11(m, x, a, ...) m(x, a) HM_EACH_10(m, x, __VA_ARGS__)
+#define HM_EACH_12(m, x, a, ...) m(x, a) HM_EACH_11(m, x, __VA_ARGS__)
+#define HM_EACH_13(m, x, a, ...) m(x, a) HM_EACH_12(m, x, __VA_ARGS__)
+#define HM_EACH_14(m, x, a, ...) m(x, a) HM_EACH_13(m, x, __VA_ARGS__)
+#define HM_EACH_15(m, x, a, ...) m(x, a) HM_EACH_14(m, x, __VA_ARGS__)
+#define HM_EACH_16(m, x, a, ...) m(x, a) HM_EACH_15(m, x, __VA_ARGS__)
+#define HM_EACH_17(m, x, a, ...) m(x, a) HM_EACH_16(m, x, __VA_ARGS__)
+#define HM_EACH_18(m, x, a, ...) m(x, a) HM_EACH_17(m, x, __VA_ARGS__)
+#define HM_EACH_19(m, x, a, ...) m(x, a) HM_EACH_18(m, x, __VA_ARGS__)
+#define HM_EACH_20(m, x, a, ...) m(x, a) HM_EACH_19(m, x, __VA_ARGS__)
+#define HM_EACH_21(m, x, a, ...) m(x, a) HM_EACH_20(m, x, __VA_ARGS__)
+#define HM_EACH_22(m, x, a, ...) m(x, a) HM_EACH_21(m, x, __VA_ARGS__)
+#define HM_EACH_23(m, x, a, ...) m(x, a) HM_EACH_22(m, x, __VA_ARGS__)
+#define HM_EACH_24(m, x, a, ...) m(x, a) HM_EACH_23(m, x, __VA_ARGS__)
+#define HM_EACH_25(m, x, a, ...) m(x, a) HM_EACH_24(m, x, __VA_ARGS__)
+#define HM_EACH_26(m, x, a, ...) m(x, a) HM_EACH_25(m, x, __VA_ARGS__)
+#define HM_EACH_27(m, x, a, ...) m(x, a) HM_EACH_26(m, x, __VA_ARGS__)
+#define HM_EACH_28(m, x, a, ...) m(x, a) HM_EACH_27(m, x, __VA_ARGS__)
+#define HM_EACH_29(m, x, a, ...) m(x, a) HM_EACH_28(m, x, __VA_ARGS__)
+#define HM_EACH_30(m, x, a, ...) m(x, a) HM_EACH_29(m, x, __VA_ARGS__)
+#define HM_EACH_31(m, x, a, ...) m(x, a) HM_EACH_30(m, x, __VA_ARGS__)
+#define HM_EACH_32(m, x, a, ...) m(x, a) HM_EACH_31(m, x, __VA_ARGS__)
+
+/* ---- named types. An item is a pair (type, name) ---- */
+
+#define HM_MEMBER_(type, name) hm_ctype_##type name;
+#define HM_MEMBER(x, pair) HM_MEMBER_ pair
+#define HM_FIELD_NAME(type, name) #name, &hm_codec_##type
+#define HM_FIELD_MEMBER(type, name) name
+#define HM_FIELD(x, pair) {HM_FIELD_NAME pair, offsetof(struct x, HM_FIELD_MEMBER pair)},
+
+#define HM_CODEC(name, kind, size, text, signature)                          \
+    typedef struct name hm_ctype_##name;                                     \
+    __attribute__((unused)) static const struct hm_codec hm_codec_##name = { \
+        kind, #name, size, hm_fields_##name, sizeof hm_fields_##name / sizeof(struct hm_field), text, 0, HM_SIGNATURE signature, 0, 0};
+
+#define HM_RECORD(name, kind, text, signature, ...)                                           \
+    struct name { HM_EACH(HM_MEMBER, name, __VA_ARGS__) };                                    \
+    static const struct hm_field hm_fields_##name[] = {HM_EACH(HM_FIELD, name, __VA_ARGS__)}; \
+    HM_CODEC(name, kind, sizeof(struct name), text, signature)
+
+/* ---- definitions ---- */
+
+#define HM_REGISTER(id, ...)                                                    \
+    __attribute__((constructor)) static void HM_PASTE(hm_register_, id)(void) { \
+        static struct hm_definition definition = {__VA_ARGS__, 0};              \
+        hm_define(&definition);                                                 \
+    }
+
+#define HM_PARAMETER_(type, name) , hm_ctype_##type name
+#define HM_PARAMETER(x, pair) HM_PARAMETER_ pair
+#define HM_READ_(type, name) hm_read_argument(#name, &hm_codec_##type, &name) &&
+#define HM_READ(x, pair) HM_READ_ pair
+#define HM_PASS_(type, name) , name
+#define HM_PASS(x, pair) HM_PASS_ pair
+
+#define HM_RETURNS_void ~, HM_RETURN_NOTHING
+#define HM_RETURN_NOTHING(type, call) call;
+#define HM_RETURN_VALUE(type, call)   \
+    hm_ctype_##type hm_result = call; \
+    hm_write_result(&hm_codec_##type, &hm_result);
+#define HM_RETURN(type, call) HM_PICK(HM_RETURNS_##type, HM_RETURN_VALUE, ~)(type, call)
+
+#if defined(__cplusplus) && defined(__cpp_exceptions)
+#define HM_TRY try
+#define HM_CATCH catch (...) { hermod::fail_with_exception(); }
+#else
+#define HM_TRY
+#define HM_CATCH
+#endif
+
+/* The prefix keeps a body named `open` or `step` apart from the C library. The unused first
+ * parameter lets each of the others begin with a comma. */
+#define HM_BODY(type, id, ...) \
+    static hm_ctype_##type HM_PASTE(hm_def_, id)(__attribute__((unused)) int hm_unused HM_EACH(HM_PARAMETER, __VA_ARGS__))
+
+/* The variable arguments are the name and the pairs. */
+#define HM_DEFINE(kind, type, name, signature, ...) HM_DEFINE_(kind, type, HM_HEAD(__VA_ARGS__), name, signature, __VA_ARGS__)
+#define HM_DEFINE_(kind, type, id, name, signature, ...)                                                   \
+    HM_BODY(type, id, __VA_ARGS__);                                                                        \
+    static void HM_PASTE(hm_run_, id)(void) {                                                              \
+        HM_EACH(HM_MEMBER, __VA_ARGS__)                                                                    \
+        HM_TRY {                                                                                           \
+            if (HM_EACH(HM_READ, __VA_ARGS__) hm_begin_body()) {                                           \
+                HM_RETURN(type, HM_PASTE(hm_def_, id)(0 HM_EACH(HM_PASS, __VA_ARGS__)))                    \
+            }                                                                                              \
+        } HM_CATCH                                                                                         \
+    }                                                                                                      \
+    HM_REGISTER(id, kind, name, HM_ITEMS(__VA_ARGS__), HM_PASTE(hm_run_, id), HM_SIGNATURE signature, 0, 0) \
+    HM_BODY(type, id, __VA_ARGS__)
+
+#define HM_SETUP_HAS_PAIRS(...) ~, HM_SETUP_WITH
+#define HM_SETUP_WITH(signature, ...) HM_DEFINE(HM_DEFINES_SETUP, void, "setup", signature, hm_setup, __VA_ARGS__)
+#define HM_SETUP_WITHOUT(signature, ...) HM_DEFINE(HM_DEFINES_SETUP, void, "setup", "SETUP()", hm_setup)
+
+#endif

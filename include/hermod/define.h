@@ -1,0 +1,171 @@
+/*
+ * Typed functions: plain C functions that an application calls. <hermod/native.h> includes this
+ * header. docs/typed.md is the manual, and has the table of types.
+ *
+ *     HM_DEF(int64, add, (int, a), (int, b)) { return (int64_t)a + b; }
+ *
+ * The macros may stand in any number of files, in C11 or C++11. Put the types that several files
+ * share into a header.
+ *
+ * All functions here are for the thread that runs the body of a typed function.
+ */
+#ifndef HERMOD_DEFINE_H
+#define HERMOD_DEFINE_H
+
+#include <hermod/codec.h>
+
+/* ---- functions ---- */
+
+/* HM_DEF(TYPE, NAME, (TYPE, NAME) ...) { ... } defines a function with up to 16 parameters. The
+ * caller gets its value. Strings, binaries, lists and terms among the arguments live until the
+ * result has been written. */
+#define HM_DEF(type, ...) \
+    HM_DEFINE(HM_DEFINES_FUNCTION, type, #__VA_ARGS__, "DEF(" #type ", " #__VA_ARGS__ ")", __VA_ARGS__)
+
+/* Like HM_DEF, but the caller gets {ok, Value}, or {error, Text} after hm_fail. */
+#define HM_DEF_OK(type, ...) \
+    HM_DEFINE(HM_DEFINES_FUNCTION_OK, type, #__VA_ARGS__, "DEF_OK(" #type ", " #__VA_ARGS__ ")", __VA_ARGS__)
+
+/* HM_STREAM(NAME, (TYPE, NAME) ...) { ... } defines a function that gives its items to hm_yield. */
+#define HM_STREAM(...) HM_DEFINE(HM_DEFINES_STREAM, void, #__VA_ARGS__, "STREAM(" #__VA_ARGS__ ")", __VA_ARGS__)
+
+/* HM_SETUP((TYPE, NAME) ...) { ... } runs once in each worker, before its first call. The values
+ * come from the option `setup`, and live as long as the worker. */
+#define HM_SETUP(...) \
+    HM_PICK(HM_SETUP_HAS_PAIRS __VA_ARGS__, HM_SETUP_WITHOUT, ~)("SETUP(" #__VA_ARGS__ ")", __VA_ARGS__)
+
+/* ---- handles ---- */
+
+/* Defines the type NAME for pointers to CTYPE. `destroy` is called once for each object that a
+ * function has returned. HM_BORROWED in its place is for objects that their parent frees. */
+#define HM_HANDLE(name, ctype, destroy)                                                   \
+    typedef ctype *hm_ctype_##name;                                                       \
+    static void hm_destroy_##name(void *hm_object) { (void)destroy((ctype *)hm_object); } \
+    __attribute__((unused)) static const struct hm_codec hm_codec_##name = {              \
+        HM_CODEC_HANDLE, #name, sizeof(void *), 0, 0, #ctype, hm_destroy_##name, HM_SIGNATURE "HANDLE(" #name ", \"" #ctype "\")", 0, 0};
+#define HM_BORROWED(object) (object)
+
+/* Calls `cancel` when a call with such a handle, or with a handle made from it, is cancelled. It
+ * runs on another thread while the function still runs, and may run more than once. */
+#define HM_CANCEL(name, cancel)                                                                 \
+    static void hm_cancel_##name(void *hm_object) { (void)cancel((hm_ctype_##name)hm_object); } \
+    HM_REGISTER(hm_cancel_##name, HM_DEFINES_CANCEL, #name, 0, 0, 0, &hm_codec_##name, hm_cancel_##name)
+
+/* ---- other types. Each defines `struct NAME` ---- */
+
+/* A list: `at` and `count`. */
+#define HM_LIST(name, type)                                                         \
+    struct name { hm_ctype_##type *at; size_t count; };                             \
+    static const struct hm_field hm_fields_##name[] = {{"", &hm_codec_##type, 0}}; \
+    HM_CODEC(name, HM_CODEC_LIST, sizeof(hm_ctype_##type), 0, "LIST(" #name ", " #type ")")
+
+/* A map: `at` and `count`, of `struct NAME_entry` with `key` and `value`. */
+#define HM_MAP(name, key_type, value_type)                                                                     \
+    struct name##_entry { hm_ctype_##key_type key; hm_ctype_##value_type value; };                             \
+    struct name { struct name##_entry *at; size_t count; };                                                    \
+    static const struct hm_field hm_fields_##name[] = {{"key", &hm_codec_##key_type, 0},                       \
+                                                       {"value", &hm_codec_##value_type, offsetof(struct name##_entry, value)}}; \
+    HM_CODEC(name, HM_CODEC_MAP, sizeof(struct name##_entry), 0, "MAP(" #name ", " #key_type ", " #value_type ")")
+
+/* A value or nil: `is_set` and `value`. */
+#define HM_OPTIONAL(name, type)                                                                               \
+    struct name { bool is_set; hm_ctype_##type value; };                                                      \
+    static const struct hm_field hm_fields_##name[] = {{"", &hm_codec_##type, offsetof(struct name, value)}}; \
+    HM_CODEC(name, HM_CODEC_OPTIONAL, sizeof(struct name), 0, "OPTIONAL(" #name ", " #type ")")
+
+/* The following have up to 32 members, each a pair (TYPE, NAME). */
+
+#define HM_TUPLE(name, ...) HM_RECORD(name, HM_CODEC_TUPLE, 0, "TUPLE(" #name ", " #__VA_ARGS__ ")", __VA_ARGS__)
+
+/* An Elixir struct of a module such as "MyApp.Point". With "" it is a map with atoms as keys. */
+#define HM_STRUCT(name, module, ...) \
+    HM_RECORD(name, HM_CODEC_STRUCT, module, "STRUCT(" #name ", \"" module "\", " #__VA_ARGS__ ")", __VA_ARGS__)
+
+/* A keyword list. Members whose keys are absent are 0 or NULL. An unknown key is an error. */
+#define HM_KEYWORDS(name, ...) HM_RECORD(name, HM_CODEC_KEYWORDS, 0, "KEYWORDS(" #name ", " #__VA_ARGS__ ")", __VA_ARGS__)
+
+/* ---- for the body of a function ---- */
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* Makes the call fail with this text when the body returns. The first failure counts. A new
+ * handle that the body then returns is destroyed; any other value is ignored. */
+HM_API void hm_fail(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Like hm_fail, for an argument that makes no sense. The caller gets an ArgumentError (badarg),
+ * also of HM_DEF_OK. */
+HM_API void hm_fail_argument(const char *format, ...) __attribute__((format(printf, 1, 2)));
+
+/* Gives the next item to the consumer of a stream. The pattern is that of hm_put_format. Waits
+ * while the consumer is 16 items behind. Returns false if the consumer has stopped or the call
+ * has failed: the body should return then. */
+HM_API bool hm_yield(const char *pattern, ...);
+/* Like hm_yield, for a value of a type. */
+#define HM_YIELD(type, ...) \
+    __extension__({ hm_ctype_##type hm_item = __VA_ARGS__; hm_yield_value(&hm_codec_##type, &hm_item); })
+
+/* Returns memory that lives until the result has been written. A large binary in the newest
+ * large block is sent without a copy. Returns NULL, and fails the call, if there is no memory. */
+HM_API void *hm_scratch(size_t size);
+/* Calls release(object) when the result has been written. Returns the object. */
+HM_API void *hm_defer(void (*release)(void *), void *object);
+/* Returns a term made as by hm_put_format. It lives until the result has been written. */
+HM_API hm_term hm_make(const char *pattern, ...);
+
+/* The handles that this call returns do not keep the handles among its arguments alive, and are
+ * not closed with them. For copies, and for other results that stand alone. */
+HM_API void hm_detach(void);
+/* The library has freed this argument or taken it over. Its handle is closed, and its destructor
+ * is not called. */
+HM_API void hm_disown(const void *object);
+
+/* Returns the running call: `self` sends messages, and `caller` is the calling process. */
+HM_API const struct hm_function_call *hm_current_call(void);
+
+/* Exports the typed functions that this thread has loaded since the last time, as functions of
+ * `module`. `hermod start --load` does that. Returns their number, or logs why not and returns a
+ * negative hm_error. */
+HM_API int hm_export_definitions(hm_node *node, const char *module);
+
+#ifdef __cplusplus
+}
+#endif
+
+#if defined(__cplusplus) && defined(__cpp_exceptions)
+#include <stdexcept>
+namespace hermod {
+/* Fails the call with the exception that is being handled. */
+inline void fail_with_exception() {
+    try {
+        throw;
+    } catch (const std::invalid_argument &exception) {
+        hm_fail_argument("%s", exception.what());
+    } catch (const std::exception &exception) {
+        hm_fail("%s", exception.what());
+    } catch (...) {
+        hm_fail("the function threw an exception that is no std::exception");
+    }
+}
+} // namespace hermod
+#endif
+
+/* See typed.h. */
+#ifdef HM_HAS_TYPES
+#ifdef __cplusplus
+template <class... A> inline bool hm_yield(const char *pattern, A... values) {
+    bool (*function)(const char *, ...) = hm_yield;
+    return function(HM_TYPED, hermod::letters<A...>::text(), pattern, values...);
+}
+template <class... A> inline hm_term hm_make(const char *pattern, A... values) {
+    hm_term (*function)(const char *, ...) = hm_make;
+    return function(HM_TYPED, hermod::letters<A...>::text(), pattern, values...);
+}
+#else
+#define HM_CALL_01(function, ...) (function)(__VA_ARGS__)
+#define HM_CALL_00(function, ...) (function)(HM_TYPED, HM_TYPES(__VA_ARGS__), __VA_ARGS__)
+#define hm_yield(...) HM_CALL(0, hm_yield, __VA_ARGS__)
+#define hm_make(...) HM_CALL(0, hm_make, __VA_ARGS__)
+#endif
+#endif
+#endif

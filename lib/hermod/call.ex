@@ -1,0 +1,114 @@
+defmodule Hermod.Call do
+  @moduledoc false
+  # What `Hermod` and the modules with `use Hermod` run: calls and streams with Elixir's exceptions.
+  #
+  # `parameters` are the names of a function's parameters, for C++ functions, whose worker does not know them.
+
+  @type wait :: timeout() | :default
+
+  @doc "The options of a module's child: those of `use`, then the configuration, then the given ones."
+  @spec options(module(), keyword(), keyword()) :: keyword()
+  def options(module, used, given) do
+    options =
+      used
+      |> Keyword.merge(:hermod_options.configured(given[:otp_app] || used[:otp_app], module))
+      |> Keyword.merge(given)
+
+    if is_atom(options[:name]), do: options, else: Keyword.put_new(options, :module, module)
+  end
+
+  @doc "The name of a module's child. The configuration is read only if no process has the name of `use`."
+  @spec name(module(), keyword()) :: :hermod.name()
+  def name(module, used) do
+    name = used[:name]
+
+    if is_atom(name) and Process.whereis(name),
+      do: name,
+      else: Keyword.get(:hermod_options.configured(used[:otp_app], module), :name, name)
+  end
+
+  @doc "Runs a generated function. `options` are its last argument, with `:timeout` and `:name`."
+  @spec typed(:call | :stream, module(), keyword(), atom(), [term()], keyword(), [atom()]) :: term()
+  def typed(kind, module, used, function, arguments, options, parameters) do
+    options = if options == [], do: [], else: validate!(options, function, arguments)
+    name = options[:name] || name(module, used)
+    timeout = Keyword.get(options, :timeout, :default)
+
+    case kind do
+      :call -> call!(name, function, arguments, timeout, parameters)
+      :stream -> stream(name, function, arguments, timeout, parameters)
+    end
+  end
+
+  defp validate!(options, function, arguments) do
+    if Keyword.keyword?(options) and Enum.all?(options, &option?/1) do
+      options
+    else
+      raise ArgumentError,
+            "the last argument of #{function}/#{length(arguments) + 1} is a keyword list with " <>
+              ":timeout (milliseconds or :infinity) or :name, got #{inspect(options)}"
+    end
+  end
+
+  defp option?({:timeout, ms}), do: ms == :infinity or (is_integer(ms) and ms >= 0)
+  defp option?({key, _}), do: key == :name
+
+  @spec call(:hermod.child(), atom(), [term()], wait(), [atom()]) :: {:ok, term()} | {:error, :hermod.reason()}
+  def call(name, function, arguments, timeout, parameters) do
+    :hermod.call(name, function, arguments, timeout)
+  catch
+    :error, reason -> raise_in_elixir(reason, __STACKTRACE__, parameters)
+  end
+
+  @spec call!(:hermod.child(), atom(), [term()], wait(), [atom()]) :: term()
+  def call!(name, function, arguments, timeout, parameters),
+    do: name |> call(function, arguments, timeout, parameters) |> value!(name, function, arguments)
+
+  @spec stream(:hermod.child(), atom(), [term()], wait(), [atom()]) :: Enumerable.t()
+  def stream(name, function, arguments, timeout, parameters) do
+    Stream.resource(
+      fn -> name |> :hermod.stream(function, arguments, timeout) |> value!(name, function, arguments) end,
+      fn stream ->
+        case next(stream, parameters) do
+          :done -> {:halt, stream}
+          result -> {[value!(result, name, function, arguments)], stream}
+        end
+      end,
+      &:hermod.close_stream/1
+    )
+  end
+
+  defp next(stream, parameters) do
+    :hermod.next(stream)
+  catch
+    :error, reason -> raise_in_elixir(reason, __STACKTRACE__, parameters)
+  end
+
+  defp value!({:ok, value}, _, _, _), do: value
+
+  defp value!({:error, reason}, name, function, arguments),
+    do: raise(Hermod.Error, name: name, function: function, arity: length(arguments), reason: reason)
+
+  # The failures of typed functions, as hermod_failure raises them
+  @spec raise_in_elixir(term(), Exception.stacktrace(), [atom()]) :: no_return()
+  defp raise_in_elixir(reason, [{module, function, arguments, [error_info: info]} | callers] = stack, names) do
+    plain = [{module, function, arguments, []} | callers]
+
+    case {reason, info} do
+      {:badarg, %{module: :hermod_failure, argument: {position, name, problem}}} ->
+        name = if name == "", do: Enum.at(names, position - 1, "argument #{position}"), else: name
+        reraise ArgumentError, "#{name}#{problem}", plain
+
+      {:badarg, %{module: :hermod_failure, message: message}} ->
+        reraise ArgumentError, message, plain
+
+      {_, %{module: :hermod_failure, message: message}} ->
+        reraise RuntimeError, message, plain
+
+      _ ->
+        :erlang.raise(:error, reason, stack)
+    end
+  end
+
+  defp raise_in_elixir(reason, stack, _), do: :erlang.raise(:error, reason, stack)
+end

@@ -1,0 +1,58 @@
+%% @private
+%% Raises in the caller what has gone wrong in a native function, with the explanations that shells and Elixir print (EEP 54).
+-module(hermod_failure).
+-export([raise/5, blame_result/5, callers/0, format_error/2]).
+
+%% Raises the reason of an error from a worker. Those that begin with hermod_ are of typed functions (c_src/otp/typed/call.c).
+-spec raise(Reason :: term(), Stack :: term(), module(), atom(), [term()]) -> no_return().
+raise(undef, [{Module, _, _, _} | _], Module, Function, Arguments) ->
+    no_function(Module, Function, Arguments);
+raise({bad_result, Problem} = Reason, [_], Module, Function, Arguments) when is_binary(Problem) ->
+    blame_result(Reason, hermod_guard:printable(Problem), Module, Function, Arguments);
+raise({hermod_badarg, Position, Name, Path, Text}, _, Module, Function, Arguments) when is_integer(Position), is_binary(Name), is_binary(Path),
+                                                                                        is_binary(Text) ->
+    Problem = text(<<Path/binary, ": ", Text/binary>>),
+    Cause = case Name of <<>> -> string:trim(Problem, leading, ": "); _ -> <<(text(Name))/binary, Problem/binary>> end,
+    explained(badarg, #{cause => #{Position => Cause}, argument => {Position, text(Name), Problem}}, Module, Function, Arguments);
+raise({hermod_badarg, Text}, _, Module, Function, Arguments) when is_binary(Text) ->
+    explained(badarg, #{cause => #{general => text(Text)}, message => text(Text)}, Module, Function, Arguments);
+raise({hermod_failed, Text}, _, Module, Function, Arguments) when is_binary(Text) ->
+    explained({failed, text(Text)}, #{message => text(Text)}, Module, Function, length(Arguments));
+raise(Reason, Stack, _, _, _) when length(Stack) >= 0 ->
+    badarg = erlang:raise(error, Reason, Stack ++ callers()), % returns only for a stack that is not valid
+    erlang:error(Reason);
+raise(Reason, _, _, _, _) ->
+    erlang:error(Reason).
+
+text(Bytes) ->
+    case unicode:characters_to_binary(Bytes) of
+        Bytes -> Bytes;
+        _ -> hermod_guard:printable(Bytes)
+    end.
+
+-spec explained(term(), map(), module(), atom(), [term()] | arity()) -> no_return().
+explained(Reason, Info, Module, Function, Arguments) ->
+    erlang:raise(error, Reason, [{Module, Function, Arguments, [{error_info, Info#{module => ?MODULE}}]} | callers()]).
+
+%% Not undef, which would name a function that the caller has usually just gone through, in a module of that name.
+-spec no_function(module(), atom(), [term()]) -> no_return().
+no_function(Module, Function, Arguments) ->
+    Cause = io_lib:format("the C code of ~ts exports no ~ts/~b: is it in HM_NATIVE, or defined with HM_DEF, HM_STREAM or HM_EXPORT?",
+                          [hermod_output:label(Module), Function, length(Arguments)]),
+    erlang:error(badarg, [Module, Function, Arguments], [{error_info, #{cause => #{2 => Cause}}}]).
+
+-spec blame_result(term(), unicode:chardata(), module(), atom(), [term()]) -> no_return().
+blame_result(Reason, Problem, Module, Function, Arguments) ->
+    Cause = #{general => unicode:characters_to_binary(["the result of the C function cannot be used: ", Problem])},
+    explained(Reason, #{cause => Cause}, Module, Function, length(Arguments)).
+
+%% The caller's stack, without this package's own functions.
+-spec callers() -> erlang:stacktrace().
+callers() ->
+    {current_stacktrace, Stack} = process_info(self(), current_stacktrace),
+    Own = [?MODULE, hermod_call, hermod_stream, hermod, hermod_telemetry, 'Elixir.Hermod', 'Elixir.Hermod.Call'],
+    [Frame || Frame = {Module, _, _, _} <- Stack, not lists:member(Module, Own)].
+
+-spec format_error(term(), erlang:stacktrace()) -> #{pos_integer() | general | reason => unicode:chardata()}.
+format_error(_, [{_, _, _, Info} | _]) ->
+    maps:get(cause, proplists:get_value(error_info, Info, #{}), #{}).

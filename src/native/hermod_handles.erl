@@ -1,0 +1,204 @@
+%% @private
+%% Handles: terms that stand for objects in a worker. c_src/otp/typed/handles.h is the other end.
+%%
+%% A handle is the reference of an atomics array, which holds its child, its worker and the object's number. So the VM's garbage collector tracks it, as it
+%% does a NIF's resource. On the wire it is a reference of the node handle@hermod with that number.
+%%
+%% The connection of a worker has a table of its handles. The table keeps only the words of each reference. Decoding them gives a working handle while any
+%% process holds it, and a dead one afterwards. A sweep finds the dead ones, and the connection tells the worker. Young handles are swept soon, and old ones
+%% seldom. There is no timer without handles.
+-module(hermod_handles).
+-export([child_number/1, child_of/1, to_wire/2]).
+-export([new/2, count/1, from_wire/2, sweep/2]).
+-export_type([table/0, sweep/0]).
+
+-include("hermod_dist.hrl").
+
+-record(table, {
+    child :: pos_integer(),
+    worker :: pos_integer(),
+    entries :: ets:table() | undefined,   % {Number, weak(), Exports}; made with the first handle
+    newest = [] :: [pos_integer()],       % the numbers that no sweep has been started for
+    is_sweeping_all = false :: boolean()
+}).
+-opaque table() :: #table{}.
+
+-type weak() :: binary().
+%% The owner of a table gets {hermod_handles, sweep()}, and gives it to sweep/2.
+-opaque sweep() :: newest | {young, DelaysMs :: [pos_integer()], [pos_integer()]} | {all, After :: integer()}.
+
+%% The elements of a handle
+-define(MARK, 1).
+-define(CHILD, 2).
+-define(WORKER, 3).
+-define(NUMBER, 4).
+-define(IS_HANDLE, 16#6865726d6f6448). % tells it from other arrays
+
+-define(FIRST_MS, 2).
+-define(YOUNG_MS, [5, 20, 100, 300]).
+-define(OLD_MS, 1000).
+-define(OLD_PER_MS, 20).  % with more handles than that in OLD_MS, the pause grows. So sweeps take a few percent of a core at most
+-define(CHUNK, 500).      % handles that a sweep looks at before the owner does other work
+-define(WEAK_BYTES, 12).
+
+%% ---- for callers
+
+%% The number of the child with this name. It outlives the child, so that its successor knows old handles as stale.
+-spec child_number(hermod:name()) -> pos_integer().
+child_number(Name) ->
+    case persistent_term:get({?MODULE, number, Name}, undefined) of
+        undefined ->
+            Number = erlang:unique_integer([positive]),
+            persistent_term:put({?MODULE, name, Number}, Name),
+            persistent_term:put({?MODULE, number, Name}, Number),
+            Number;
+        Number ->
+            Number
+    end.
+
+%% The name of the child that has made this handle.
+-spec child_of(term()) -> {ok, hermod:name()} | error.
+child_of(Term) ->
+    case is_handle(Term) of
+        true -> {ok, persistent_term:get({?MODULE, name, atomics:get(Term, ?CHILD)})};
+        false -> error
+    end.
+
+is_handle(Term) ->
+    try atomics:get(Term, ?MARK) =:= ?IS_HANDLE catch error:badarg -> false end.
+
+%% Replaces this child's handles in a term by their wire form. Returns the workers that they belong to.
+-spec to_wire(term(), Child :: pos_integer()) -> {term(), Workers :: [pos_integer()]}.
+to_wire(Term, Child) ->
+    hermod_terms:mapfold_references(fun(Reference, Workers) ->
+        case is_handle(Reference) andalso atomics:get(Reference, ?CHILD) =:= Child of
+            true ->
+                Wire = binary_to_term(<<?VERSION, ?HANDLE_REF(0, (atomics:get(Reference, ?NUMBER)))>>),
+                {Wire, ordsets:add_element(atomics:get(Reference, ?WORKER), Workers)};
+            false ->
+                {Reference, Workers}
+        end
+    end, [], Term).
+
+%% ---- for the connection of a worker
+
+-spec new(Child :: pos_integer(), Worker :: pos_integer()) -> table().
+new(Child, Worker) ->
+    #table{child = Child, worker = Worker}.
+
+-spec count(table()) -> non_neg_integer().
+count(#table{entries = undefined}) -> 0;
+count(#table{entries = Entries}) -> ets:info(Entries, size).
+
+%% Replaces the wire forms in a term from the worker by handles. An object that still has a handle gets the same one.
+-spec from_wire(term(), table()) -> {term(), table()}.
+from_wire(Term, Table = #table{entries = undefined}) ->
+    from_wire(Term, Table#table{entries = ets:new(?MODULE, [ordered_set, private])});
+from_wire(Term, Table) ->
+    hermod_terms:mapfold_references(fun
+        (Reference, T) when node(Reference) =:= ?HANDLE_NODE ->
+            <<Exports:32, Number:64>> = weak(Reference), % a handle that the worker has only echoed is no export
+            import(Number, min(1, Exports), T);
+        (Reference, T) ->
+            {Reference, T}
+    end, Table, Term).
+
+import(Number, Exports, Table = #table{entries = Entries}) ->
+    {Known, Before} = case ets:lookup(Entries, Number) of
+        [{_, Weak, Count}] -> {strong(Weak), Count};
+        [] -> {dead, 0}
+    end,
+    {Handle, Table1} = case Known of
+        dead -> {make(Number, Table), note_newest(Number, Table)};
+        _ -> {Known, Table}
+    end,
+    ets:insert(Entries, {Number, binary:copy(weak(Handle)), Before + Exports}),
+    {Handle, Table1}.
+
+make(Number, #table{child = Child, worker = Worker}) ->
+    Handle = atomics:new(?NUMBER, [{signed, false}]),
+    atomics:put(Handle, ?MARK, ?IS_HANDLE),
+    atomics:put(Handle, ?CHILD, Child),
+    atomics:put(Handle, ?WORKER, Worker),
+    atomics:put(Handle, ?NUMBER, Number),
+    Handle.
+
+note_newest(Number, Table = #table{newest = Newest}) ->
+    _ = Newest =:= [] andalso later(?FIRST_MS, newest),
+    Table#table{newest = [Number | Newest]}.
+
+%% ---- weak references
+
+%% Without the node, which changes with Node.start/2.
+-spec weak(reference()) -> weak().
+weak(Reference) ->
+    Bytes = term_to_binary(Reference),
+    binary_part(Bytes, byte_size(Bytes), -?WEAK_BYTES).
+
+strong(Weak) ->
+    {Node, Creation} = Identity = identity(),
+    Name = atom_to_binary(Node),
+    Reference = binary_to_term(<<?VERSION, ?NEWER_REFERENCE_EXT, 3:16, ?ATOM_UTF8_EXT, (byte_size(Name)):16, Name/binary, Creation:32, Weak/binary>>),
+    case is_handle(Reference) of
+        true -> Reference;
+        false -> case identity() of Identity -> dead; _ -> strong(Weak) end
+    end.
+
+identity() -> {node(), erlang:system_info(creation)}.
+
+%% ---- sweeps
+
+later(Ms, Sweep) -> erlang:send_after(Ms, self(), {?MODULE, Sweep}).
+
+%% Returns the objects that have lost their handles, each with the count of its exports. The owner's heap is collected, since it keeps handles alive.
+-spec sweep(sweep(), table()) -> {[{Number :: pos_integer(), Exports :: non_neg_integer()}], table()}.
+sweep(newest, Table = #table{newest = Newest}) ->
+    garbage_collect(),
+    start_young(Newest),
+    {[], keep_sweeping_all(Table#table{newest = []})};
+sweep({young, Delays, Numbers}, Table = #table{entries = Entries}) ->
+    {Dead, Alive} = look([Entry || Number <- Numbers, Entry <- ets:lookup(Entries, Number)], Entries),
+    _ = [later(hd(Delays), {young, tl(Delays), Alive}) || Alive =/= [], Delays =/= []],
+    {Dead, Table};
+sweep({all, After}, Table = #table{entries = Entries}) ->
+    case next_entries(After, ?CHUNK, Entries, []) of
+        [] ->
+            {[], keep_sweeping_all(Table#table{is_sweeping_all = false})};
+        [{Last, _, _} | _] = Chunk ->
+            self() ! {?MODULE, {all, Last}},
+            {element(1, look(Chunk, Entries)), Table}
+    end.
+
+start_young([]) ->
+    ok;
+start_young(Numbers) ->
+    {Chunk, Rest} = try lists:split(?CHUNK, Numbers) catch error:badarg -> {Numbers, []} end,
+    self() ! {?MODULE, {young, ?YOUNG_MS, Chunk}},
+    start_young(Rest).
+
+keep_sweeping_all(Table = #table{is_sweeping_all = IsSweeping}) ->
+    case count(Table) of
+        Count when Count > 0, not IsSweeping ->
+            later(max(?OLD_MS, Count div ?OLD_PER_MS), {all, -1}),
+            Table#table{is_sweeping_all = true};
+        _ ->
+            Table
+    end.
+
+%% The last one first.
+next_entries(After, Left, Entries, Found) ->
+    case Left > 0 andalso ets:next(Entries, After) of
+        Number when is_integer(Number) -> next_entries(Number, Left - 1, Entries, ets:lookup(Entries, Number) ++ Found);
+        _ -> Found
+    end.
+
+%% A fold, because each exception inside a list comprehension would walk its whole stack.
+look(Chunk, Entries) ->
+    Result = lists:foldl(fun({Number, Weak, Exports}, {Dead, Alive}) ->
+        case strong(Weak) of
+            dead -> ets:delete(Entries, Number), {[{Number, Exports} | Dead], Alive};
+            _ -> {Dead, [Number | Alive]}
+        end
+    end, {[], []}, Chunk),
+    garbage_collect(),
+    Result.
