@@ -53,7 +53,8 @@ defmodule Hermod.Call do
   defp option?({:timeout, ms}), do: ms == :infinity or (is_integer(ms) and ms >= 0)
   defp option?({key, _}), do: key == :name
 
-  @spec call(:hermod.child(), atom(), [term()], wait(), [atom()]) :: {:ok, term()} | {:error, :hermod.reason()}
+  @spec call(:hermod.child(), atom(), [term()], wait(), [atom()]) ::
+          {:ok, term()} | {:error, :hermod.reason()}
   def call(name, function, arguments, timeout, parameters) do
     :hermod.call(name, function, arguments, timeout)
   catch

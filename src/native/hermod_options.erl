@@ -1,7 +1,7 @@
 %% @private
 %% The options of a child, and the command that they stand for.
 -module(hermod_options).
--export([read/1, configured/2, warn_of_config/1, default/1, command/1, explain/1]).
+-export([read/1, configured/2, warn_of_config/1, default/1, library/1, command/1, explain/1]).
 -export_type([options/0]).
 
 -type options() :: #{
@@ -114,6 +114,7 @@ finish(All = #{name := Name, module := Module, load := Load, otp_app := App, env
     }.
 
 %% What the compiler has made of c_src/. With HERMOD_SANITIZE it makes another file (see Mix.Tasks.Compile.Hermod), which lies beside it.
+-spec library(App :: atom()) -> file:filename().
 library(App) ->
     Directory = case code:priv_dir(App) of
         {error, _} -> throw({no_application, App});
