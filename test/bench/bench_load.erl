@@ -149,6 +149,8 @@ figure(users, _, _) ->
                || N <- [10, 1000, 100000], {Way, Text} <- [{each, "Hermod tells the change, the BEAM the list"}, {lists, "both tell the list"}]]);
 figure(native, _, {Beam, _}) ->
     bench_native:run(Beam);
+figure(typed, _, _) ->
+    bench_typed:run();
 figure(overload, _, _) ->
     bench_overload:run();
 figure(browsers, _, _) ->

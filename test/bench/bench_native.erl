@@ -2,7 +2,7 @@
 %% function on a second BEAM. All from one VM, in turns of a hundred calls, so that what else the machine does hits all of them.
 -module(bench_native).
 -behaviour(gen_server).
--export([run/1, measure/1, init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export([run/1, measure/1, target/3, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(TURNS, 100).
 -define(CALLS, 100).

@@ -1,0 +1,59 @@
+%% The figure typed: what a typed function costs beside one that decodes its arguments by hand, and what a million handles leave behind.
+-module(bench_typed).
+-export([run/0, measure/0]).
+
+-define(TURNS, 200).
+-define(CALLS, 100).
+-define(HANDLES, 1000000).
+-define(WARM_HANDLES, 20000).
+
+%% Returns how many targets are missed. In a new VM with the flags that an application has.
+-spec run() -> non_neg_integer().
+run() ->
+    {ok, Peer, _} = peer:start_link(#{connection => standard_io, args => ["-pa", os:getenv("HOME"), os:getenv("HOME") ++ "/lib/hermod/ebin"]}),
+    try peer:call(Peer, ?MODULE, measure, [], infinity) after peer:stop(Peer) end.
+
+-spec measure() -> non_neg_integer().
+measure() ->
+    {ok, _} = hermod:start_link([{name, ?MODULE}, {load, os:getenv("HOME") ++ "/bench_typed.so"}]),
+    Turns = ?TURNS * list_to_integer(os:getenv("BENCH_ROUNDS")),
+    {ByHand, Typed} = lists:unzip([{times(by_hand), times(typed)} || _ <- lists:seq(1, Turns)]),
+    [ByHandUs, TypedUs] = [median(lists:append(Times)) || Times <- [ByHand, Typed]],
+    io:format("~ntyped functions~n  a call, us p50: ~.1f typed, ~.1f decoded by hand~n", [TypedUs, ByHandUs]),
+    bench_native:target("typed to decoded by hand", TypedUs / ByHandUs, 1.05) + handles().
+
+-spec times(atom()) -> [integer()].
+times(Function) ->
+    [begin
+        Before = erlang:monotonic_time(nanosecond),
+        {ok, 6} = hermod:call(?MODULE, Function, [1, <<"hello">>]),
+        erlang:monotonic_time(nanosecond) - Before
+    end || _ <- lists:seq(1, ?CALLS)].
+
+-spec median([integer()]) -> float().
+median(Ns) -> lists:nth(length(Ns) div 2, lists:sort(Ns)) / 1000.
+
+-spec handles() -> non_neg_integer().
+handles() ->
+    {VmBefore, WorkerBefore} = memory_after(?WARM_HANDLES),
+    {Us, {Vm, Worker}} = timer:tc(fun() -> memory_after(?HANDLES) end),
+    io:format("  a million handles made and dropped in ~.1f s: KB of the VM ~b before, ~b after; of the worker ~b before, ~b after~n",
+              [Us / 1.0e6, VmBefore div 1024, Vm div 1024, WorkerBefore div 1024, Worker div 1024]),
+    bench_native:target("memory of the VM, after to before", Vm / VmBefore, 1.1) + bench_native:target("of the worker", Worker / WorkerBefore, 1.1).
+
+%% Of the VM and the worker, when so many handles have come and gone.
+-spec memory_after(non_neg_integer()) -> {pos_integer(), pos_integer()}.
+memory_after(0) ->
+    garbage_collect(),
+    case hermod:call(?MODULE, alive, []) of
+        {ok, 0} ->
+            _ = [garbage_collect(Pid) || Pid <- processes()],
+            #{programs := [#{os_pid := OsPid}]} = hermod:info(?MODULE),
+            {erlang:memory(total), hermod_system:resident_bytes(OsPid)};
+        {ok, _} ->
+            timer:sleep(10),
+            memory_after(0)
+    end;
+memory_after(Count) ->
+    {ok, _} = hermod:call(?MODULE, make, []),
+    memory_after(Count - 1).
