@@ -7,7 +7,8 @@
 all() -> [{group, pipe}, {group, terminal}] ++ case target:kind() of hermod -> [{group, hermod_only}]; beam -> [] end.
 groups() ->
     Cases = [join_and_talk, private_message, users, leave_and_join, quit_leaves, end_of_input, help],
-    [{pipe, [], Cases ++ [nick_in_use, nick_not_allowed, no_server, wrong_cookie, comes_back, nothing_more_to_say, elixir_client_hears]},
+    [{pipe, [], Cases ++ [nick_in_use, nick_not_allowed, no_server, wrong_cookie, comes_back, nothing_more_to_say, elixir_client_hears,
+                          is_hidden]},
      {terminal, [], Cases ++ [prompt_survives]},
      %% what the exercise's server lacks
      {hermod_only, [], [killed_client_has_left]}].
@@ -208,6 +209,14 @@ help(C) ->
     Ann = joined(C, nick("ann")),
     says(Ann, "/help"),
     [sees(Ann, Command) || Command <- ["/leave", "/join", "/users", "/pm", "/quit|message"]],
+    quit(Ann).
+
+%% Libraries give work to the nodes of Node.list().
+-spec is_hidden(list()) -> term().
+is_hidden(C) ->
+    Room = maps:get(node, proplists:get_value(room, C)),
+    #{node := Name} = Ann = joined(C, nick("ann")),
+    ?ON(given:peer(C), ?assert(lists:member(list_to_atom(Name), erpc:call(Room, erlang, nodes, [hidden])))),
     quit(Ann).
 
 nick_in_use(C) ->

@@ -1,5 +1,5 @@
 /*
- * The chat client of the ex_messenger exercise: a visible node with a server named message_handler, to which
+ * The chat client of the ex_messenger exercise: a hidden node with a server named message_handler, to which
  * the chat server casts {message, Nick, Text}; it calls and casts to message_server in turn
  * (services/chat/message_server.c has the protocol).
  */
@@ -215,6 +215,7 @@ static int run(const struct settings *settings, int count, char **arguments) {
     int error = code ? 0 : node_argument_read(&chat->target, server, settings, why, sizeof why);
     if (!code && !error) {
         node_setup_init(&chat->setup, settings);
+        chat->setup.options.hidden = true; /* libraries give work to every visible node */
         chat->setup.options.log =
             option_source(settings, "log-level") == SOURCE_DEFAULT ? NULL : log_above_prompt;
         chat->setup.options.log_arg = chat;
@@ -258,7 +259,7 @@ const struct command command_chat = {
              "With input or output that is no terminal it reads lines and prints lines, without a prompt, "
              "and leaves "
              "at the end of its input.\n\n"
-             "The client is a node of its own, called after the nick: john@HOST, or john-XXXX@HOST when that "
+             "The client is a hidden node of its own, called after the nick: john@HOST, or john-XXXX@HOST when that "
              "name is taken. The "
              "server sends to it, so the server's host must be able to reach it.",
     .examples = examples,
