@@ -405,6 +405,7 @@ static enum bif_outcome spawn(struct machine *m, value fun, value arguments, uns
 SPAWN(spawn_plain, 0)
 SPAWN(spawn_link, LINK)
 SPAWN(spawn_monitor, MONITOR)
+SPAWN(spawn_link_monitor, LINK | MONITOR)
 BIF(in_closure) {
     (void)a;
     return bif_value(result, value_of_bool(m->origin != VALUE_NONE));
@@ -427,7 +428,7 @@ BIF(rpc) {
     return ask_node(m, a, &how, result);
 }
 BIF(spawn_at) {
-    struct remote_call how = {.spawn = true, .link = a[4] == A(link)};
+    struct remote_call how = {.spawn = true, .link = a[4] == A(true), .monitor = a[5] == A(true)};
     return ask_node(m, a, &how, result);
 }
 
@@ -600,9 +601,10 @@ const struct bif_row bif_processes[] = {{"erlang", "self", 0, true, self},
                                         X("spawn", 2, spawn_plain),
                                         X("spawn_link", 2, spawn_link),
                                         X("spawn_monitor", 2, spawn_monitor),
+                                        X("spawn_link_monitor", 2, spawn_link_monitor),
                                         X("in_closure", 0, in_closure),
                                         X("rpc", 5, rpc),
-                                        X("spawn_at", 5, spawn_at),
+                                        X("spawn_at", 6, spawn_at),
                                         X("random_float", 0, random_float),
                                         X("pid_text", 1, pid_text),
                                         X("ref_text", 1, ref_text),

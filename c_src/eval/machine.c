@@ -143,6 +143,11 @@ static void step(struct machine *m) {
     }
 }
 
+/* A call on the calling node is running. The steps of its callbacks add up. */
+static bool is_between_callbacks(const struct machine *m) {
+    return m->mode == MODE_PAUSE && m->count && m->frames[m->count - 1].kind == FRAME_ASKED;
+}
+
 enum machine_status machine_run(struct machine *m, int64_t steps) {
     m->slice = steps;
     while (m->slice > 0) {
@@ -163,8 +168,10 @@ enum machine_status machine_run(struct machine *m, int64_t steps) {
         if (m->mode == MODE_END)
             return m->class ? MACHINE_RAISED : MACHINE_VALUE;
         if (m->mode == MODE_WAIT || m->mode == MODE_PAUSE) {
-            if (m->wait_ms != 0)
+            if (m->wait_ms != 0 && !is_between_callbacks(m)) {
                 m->steps = 0;
+                m->has_waited = true;
+            }
             return MACHINE_WAITING;
         }
     }

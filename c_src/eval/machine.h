@@ -106,6 +106,7 @@ struct machine {
     bool timed_out;
     bool bad_form;     /* set by match and guards; the step raises */
     uint64_t steps;    /* since it last waited */
+    bool has_waited;   /* since it last answered a callback (remote.c) */
     int64_t slice;     /* steps left of this run */
     const char *limit; /* MACHINE_KILLED; whoever sets it ends the machine after its next step */
 };

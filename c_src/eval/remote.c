@@ -18,6 +18,7 @@ struct asked {
     struct process_waiter waiter;
     uint64_t id;
     uint32_t number; /* of its frame, for a call next door */
+    hm_ref monitor;  /* of a spawn with a monitor; else without a node */
 };
 
 static void free_asked(struct process_waiter *waiter, hm_term reason) {
@@ -71,14 +72,18 @@ static enum hm_verdict on_outcome(hm_process *self, void *arg, const struct hm_r
     return HM_CONTINUE;
 }
 
-/* The pid, or {failed, Why}. */
+/* The pid, {Pid, Monitor}, or {failed, Why}. */
 static enum hm_verdict on_spawned(hm_process *self, void *arg, int error, hm_pid pid, hm_term reason) {
+    hm_ref monitor = ((struct asked *)arg)->monitor;
     struct machine *m = take(self, arg);
-    uint8_t bytes[PID_BYTES_MAX];
+    uint8_t bytes[PID_BYTES_MAX], ref_bytes[REF_BYTES_MAX];
     if (!m)
         return HM_CONTINUE;
-    machine_value(m, error == HM_OK ? heap_ext(&m->heap, (hm_term){bytes, pid_encode(pid, bytes)})
-                                    : heap_tuple_of(&m->heap, A(failed), read(m, reason, A(noconnection))));
+    value spawned = error == HM_OK ? heap_ext(&m->heap, (hm_term){bytes, pid_encode(pid, bytes)})
+                                   : heap_tuple_of(&m->heap, A(failed), read(m, reason, A(noconnection)));
+    if (error == HM_OK && monitor.node)
+        spawned = heap_tuple_of(&m->heap, spawned, heap_ext(&m->heap, (hm_term){ref_bytes, ref_encode(&monitor, ref_bytes)}));
+    machine_value(m, spawned);
     evaluator_go_on(m);
     return HM_CONTINUE;
 }
@@ -110,9 +115,10 @@ static int start(struct machine *m, const struct target *target, const struct re
         hm_term arguments = hm_build_term(build);
         *asked = (struct asked){.id = evaluator_id(m), .number = target->number};
         process_wait(m->self, &asked->waiter, &waiter_class);
-        struct hm_spawn spawn = {.node = target->node, .module = module, .function = function, .arguments = arguments, .link = how->link};
+        struct hm_spawn spawn = {
+            .node = target->node, .module = module, .function = function, .arguments = arguments, .link = how->link, .monitor = how->monitor};
         struct hm_rpc rpc = HM_RPC(target->node, module, function, arguments, how->timeout_ms);
-        error = how->spawn        ? hm_spawn(m->self, &spawn, on_spawned, asked, NULL)
+        error = how->spawn        ? hm_spawn(m->self, &spawn, on_spawned, asked, how->monitor ? &asked->monitor : NULL)
                 : target->number ? rpc_call_bound(m->self, &rpc, done, asked)
                                  : hm_rpc_call(m->self, &rpc, done, asked);
         if (error)
@@ -172,6 +178,7 @@ static enum hm_verdict on_answer(hm_process *self, void *arg, const struct hm_rp
     struct machine *m = take(self, arg);
     if (!m || !drop_to(m, number))
         return HM_CONTINUE;
+    m->steps = 0;
     const char *limit = limited_reached(result);
     if (limit)
         end_over_limit(m, limit);
@@ -246,13 +253,14 @@ static bool send_answer(struct machine *m, value to, value outcome) {
 void remote_answer(struct machine *m, const struct frame *frame) {
     struct survey survey = survey_term(&m->heap, m->mode == MODE_RAISE ? m->reason : m->result);
     value kind = survey.structs == VALUE_NIL ? A(value) : heap_tuple_of(&m->heap, named(m, "structs"), survey.structs);
-    value outcome = m->mode == MODE_RAISE ? heap_tuple_of(&m->heap, frame->c, m->class, m->reason, m->stack)
-                                          : heap_tuple_of(&m->heap, frame->c, kind, m->result);
+    value outcome = m->mode == MODE_RAISE ? heap_tuple_of(&m->heap, m->class, m->reason, m->stack) : heap_tuple_of(&m->heap, kind, m->result);
+    value answer = heap_tuple_of(&m->heap, frame->c, value_of_bool(m->has_waited), outcome);
+    m->has_waited = false;
     m->class = VALUE_NONE;
     m->env = frame->a;
     if (survey.too_many_atoms)
         end_over_limit(m, "atoms");
-    else if (send_answer(m, frame->b, outcome))
+    else if (send_answer(m, frame->b, answer))
         machine_pause(m);
     else
         unwind_error(m, A(system_limit), A(expr), 6);

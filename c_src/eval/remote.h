@@ -14,7 +14,7 @@
 
 struct remote_call {
     bool spawn;         /* a process there; else a call */
-    bool link;          /* with it */
+    bool link, monitor; /* with it */
     int64_t timeout_ms; /* of a call; negative: for ever */
 };
 

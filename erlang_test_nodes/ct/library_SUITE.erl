@@ -3,10 +3,12 @@
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
 
-all() -> [typed_lines, known_differences, by_name, funs_with_effects, timers, logger] ++ case target:kind() of hermod -> [{group, hermod_only}]; beam -> [] end.
+all() -> [typed_lines, known_differences, by_name, funs_with_effects, timers, logger, node_spawn]
+         ++ case target:kind() of hermod -> [{group, hermod_only}]; beam -> [] end.
 groups() ->
     [{hermod_only, [], [sent_on, neighbour_goes, ends_with_who_asked, ends_with_the_node, none_to_ask, memory_limit, large_values_within_the_limit,
-                        time_limit, atom_limit, nearly_full_atom_table, no_files, no_other_effects]}].
+                        time_limit, time_limit_with_callbacks, callbacks_end_with_the_caller, atom_limit, nearly_full_atom_table, no_files,
+                        no_other_effects]}].
 
 init_per_suite(C) ->
     C1 = given:nodes(C, #{}),
@@ -164,6 +166,19 @@ none_to_ask(C) ->
     <<"3\n">> = Tool("length", "[\"abc\"]"),
     [?assertMatch({match, _}, re:run(Tool(F, Args), "undef|is undefined")) || {F, Args} <- [{"normalize", "[\"abc\", :nfc]"}, {"length", "[\"\\u00e9\"]"}]].
 
+-spec node_spawn(list()) -> term().
+node_spawn(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        [?assertEqual({Call, {node(), bye}},
+                      {Call, erpc:call(N, typed(<<"m = Node; {pid, ref} = ", Call/binary, "
+                                                   receive do {:DOWN, ^ref, :process, ^pid, why} -> {node(pid), why} end">>, [{there, node()}]), 20000)})
+         || Module <- [<<"Node.">>, <<"m.">>],
+            Rest <- [<<"spawn_monitor(there, fn -> exit(:bye) end)">>, <<"spawn_monitor(there, :erlang, :exit, [:bye])">>,
+                     <<"spawn(there, fn -> exit(:bye) end, [:monitor])">>, <<"spawn(there, :erlang, :exit, [:bye], [:monitor])">>],
+            Call <- [<<Module/binary, Rest/binary>>]]
+    end).
+
 %% ---- limits and effects on the calling node
 
 -spec ends_as_killed(node(), binary()) -> ok.
@@ -227,6 +242,39 @@ time_limit(C) ->
             ok = erpc:call(N, typed(<<"Stream.each(1..3, fn _ -> Process.sleep(500) end) |> Stream.run()">>))
         end),
         target:await_line(T, "eval.limit.*steps")
+    end).
+
+%% self() is an effect, so these functions are called back. The steps of the second one alone would not reach the limit for minutes.
+-spec time_limit_with_callbacks(list()) -> term().
+time_limit_with_callbacks(C) ->
+    with_hermod(["--eval-steps", "1000000"], fun(N, T) ->
+        ?ON(given:peer(C), begin
+            [ends_as_killed(N, <<"Stream.cycle([1]) |> ", Stage/binary, " |> Stream.run()">>)
+             || Stage <- [<<"Stream.map(fn _ -> self() end)">>,
+                          <<"Stream.chunk_every(20_000) |> Stream.map(&length/1) |> Stream.map(fn _ -> self() end)">>,
+                          <<"Stream.map(fn _ -> self(); Enum.each(1..10_000, & &1) end)">>]],
+            %% A callback that waits, for long or often, and a stream that waits between its callbacks
+            Waiting = [erpc:send_request(N, typed(<<Stream/binary, " |> Stream.run()">>))
+                       || Stream <- [<<"Stream.each([1], fn _ -> Process.sleep(1500) end)">>, <<"Stream.each(1..300, fn _ -> Process.sleep(5) end)">>,
+                                     <<"Stream.interval(50) |> Stream.take(30) |> Stream.each(fn _ -> self() end)">>]],
+            [ok, ok, ok] = [erpc:receive_response(Request) || Request <- Waiting]
+        end),
+        target:await_line(T, "eval.limit.*steps")
+    end).
+
+-spec callbacks_end_with_the_caller(list()) -> term().
+callbacks_end_with_the_caller(C) ->
+    with_hermod(["--eval-steps", "100000000000"], fun(N, T) ->
+        [Killed, Disconnected] = ?ON(given:peer(C), [begin
+            Text = <<"Stream.iterate(0, &(&1 + 1)) |> Stream.each(&(&1 == 9 and send(me, :running))) |> Stream.run()">>,
+            Asks = spawn(N, typed(Text, [{me, self()}])),
+            ?EXPECT(running),
+            [_] = calls_of(Asks),
+            Asks
+        end || _ <- [1, 2]]),
+        ?ON(given:peer(C), begin exit(Killed, kill), target:wait(fun() -> calls_of(Killed) =:= [] end) end),
+        target:kill(T),
+        ?ON(given:peer(C), target:wait(fun() -> calls_of(Disconnected) =:= [] end))
     end).
 
 -spec atom_limit(list()) -> term().

@@ -1,7 +1,8 @@
 %% What erlang has beside the functions in C.
 -module(erlang).
 -export(['--'/2, date/0, get_keys/0, get_keys/1, is_alive/0, pid_to_list/1, ref_to_list/1, send_after/3, send_after/4, spawn/1, spawn/3, spawn_link/1, spawn_link/3,
-         spawn_monitor/1, spawn_monitor/3, spawn/2, spawn/4, spawn_link/2, spawn_link/4, spawn_opt/2, spawn_opt/4, start_timer/3, time/0, timestamp/0]).
+         spawn_monitor/1, spawn_monitor/3, spawn/2, spawn/4, spawn_link/2, spawn_link/4, spawn_monitor/2, spawn_monitor/4,
+         spawn_opt/2, spawn_opt/3, spawn_opt/4, spawn_opt/5, start_timer/3, time/0, timestamp/0]).
 
 is_alive() -> true.
 
@@ -40,27 +41,57 @@ spawn_opt(F, Options) -> '$eval':fail_as(badarg, erlang, spawn_opt, [F, Options]
 spawn_opt(M, F, A, Options) when is_atom(M), is_atom(F), is_list(A), is_list(Options) -> spawn_with(applier(), [M, F, A], Options);
 spawn_opt(M, F, A, Options) -> '$eval':fail_as(badarg, erlang, spawn_opt, [M, F, A, Options]).
 spawn_with(F, As, Options) ->
-    Spawned = case lists:member(monitor, Options) orelse lists:keymember(monitor, 1, Options) of
-                  true -> '$eval':spawn_monitor(F, As);
-                  false -> '$eval':spawn(F, As)
-              end,
-    case {lists:member(link, Options), Spawned} of
-        {true, {Pid, _}} -> erlang:link(Pid);
-        {true, Pid} -> erlang:link(Pid);
-        _ -> true
-    end,
-    Spawned.
-spawn(Node, F) when Node =:= node() -> '$eval':spawn(F, []);
-spawn(Node, F) when is_function(F, 0) -> at('$eval':spawn_at(Node, erlang, apply, [F, []], none)).
-spawn(Node, M, F, A) when Node =:= node() -> spawn(M, F, A);
-spawn(Node, M, F, A) -> at('$eval':spawn_at(Node, M, F, A, none)).
-%% No connection: a pid of a process that has ended.
-at({failed, _}) -> '$eval':spawn(fun() -> ok end, []);
-at(Pid) -> Pid.
-spawn_link(Node, F) when Node =:= node() -> '$eval':spawn_link(F, []);
-spawn_link(Node, F) when is_function(F, 0) -> at('$eval':spawn_at(Node, erlang, apply, [F, []], link)).
-spawn_link(Node, M, F, A) when Node =:= node() -> spawn_link(M, F, A);
-spawn_link(Node, M, F, A) -> at('$eval':spawn_at(Node, M, F, A, link)).
+    case {lists:member(link, Options), has_monitor(Options)} of
+        {false, false} -> '$eval':spawn(F, As);
+        {true, false} -> '$eval':spawn_link(F, As);
+        {false, true} -> '$eval':spawn_monitor(F, As);
+        {true, true} -> '$eval':spawn_link_monitor(F, As)
+    end.
+
+-spec has_monitor(list()) -> boolean().
+has_monitor(Options) -> lists:member(monitor, Options) orelse lists:keymember(monitor, 1, Options).
+
+spawn(Node, F) -> spawn_on(Node, F, [], {spawn, [Node, F]}).
+spawn(Node, M, F, A) -> spawn_on(Node, {M, F, A}, [], {spawn, [Node, M, F, A]}).
+spawn_link(Node, F) -> spawn_on(Node, F, [link], {spawn_link, [Node, F]}).
+spawn_link(Node, M, F, A) -> spawn_on(Node, {M, F, A}, [link], {spawn_link, [Node, M, F, A]}).
+-spec spawn_monitor(node(), function()) -> {pid(), reference()}.
+spawn_monitor(Node, F) -> spawn_on(Node, F, [monitor], {spawn_monitor, [Node, F]}).
+-spec spawn_monitor(node(), module(), atom(), list()) -> {pid(), reference()}.
+spawn_monitor(Node, M, F, A) -> spawn_on(Node, {M, F, A}, [monitor], {spawn_monitor, [Node, M, F, A]}).
+-spec spawn_opt(node(), function(), list()) -> pid() | {pid(), reference()}.
+spawn_opt(Node, F, Options) -> spawn_on(Node, F, Options, {spawn_opt, [Node, F, Options]}).
+-spec spawn_opt(node(), module(), atom(), list(), list()) -> pid() | {pid(), reference()}.
+spawn_opt(Node, M, F, A, Options) -> spawn_on(Node, {M, F, A}, Options, {spawn_opt, [Node, M, F, A, Options]}).
+
+%% The last argument is the call that a badarg names.
+-spec spawn_on(term(), term(), term(), {atom(), list()}) -> pid() | {pid(), reference()}.
+spawn_on(Node, Code, Options, {Name, Arguments}) ->
+    case is_atom(Node) andalso are_spawn_options(Options) andalso Code of
+        F when is_function(F), Node =:= node() -> spawn_with(F, [], Options);
+        F when is_function(F) -> spawn_remote(Node, erlang, apply, [F, []], Options);
+        {M, F, A} when is_atom(M), is_atom(F), length(A) >= 0, length(Arguments) > 3 ->
+            if Node =:= node() -> spawn_with(applier(), [M, F, A], Options);
+               true -> spawn_remote(Node, M, F, A, Options)
+            end;
+        _ -> '$eval':fail_as(badarg, erlang, Name, Arguments)
+    end.
+
+-spec are_spawn_options(term()) -> boolean().
+are_spawn_options([Option | Rest]) when Option =:= link; Option =:= monitor; Option =:= {monitor, []} -> are_spawn_options(Rest);
+are_spawn_options([{Tuning, _} | Rest]) ->
+    lists:member(Tuning, [priority, fullsweep_after, min_heap_size, min_bin_vheap_size, max_heap_size, message_queue_data, async_dist])
+        andalso are_spawn_options(Rest);
+are_spawn_options(Rest) -> Rest =:= [].
+
+%% If the node starts no process, a local one exits with the reason, as on a BEAM.
+-spec spawn_remote(node(), module(), atom(), list(), list()) -> pid() | {pid(), reference()}.
+spawn_remote(Node, M, F, A, Options) ->
+    case lists:member($@, atom_to_list(Node)) andalso '$eval':spawn_at(Node, M, F, A, lists:member(link, Options), has_monitor(Options)) of
+        false -> spawn_with(fun(Why) -> exit(Why) end, [noconnection], Options);
+        {failed, Reason} -> spawn_with(fun(Why) -> exit(Why) end, [Reason], Options);
+        Spawned -> Spawned
+    end.
 
 %% A message to another process is sent by one that lives as long as the timer, and longer than who started it.
 send_after(Ms, To, Message) when To =:= self() -> '$eval':send_after(Ms, Message);

@@ -16,4 +16,4 @@ call(N, M, F, A, T) when is_atom(N), is_atom(M), is_atom(F), is_list(A), (T =:= 
     end;
 call(_, _, _, _, _) -> error({erpc, badarg}).
 cast(N, F) when is_function(F, 0) -> cast(N, erlang, apply, [F, []]).
-cast(N, M, F, A) -> '$eval':spawn_at(N, erpc, execute_cast, [M, F, A], none), ok.
+cast(N, M, F, A) -> '$eval':spawn_at(N, erpc, execute_cast, [M, F, A], false, false), ok.

@@ -10,13 +10,18 @@ run(As) ->
             Ref = erlang:monitor(process, Asks),
             Asks ! {'$here', self(), Ref, F, As},
             receive
-                {Ref, value, V} -> erlang:demonitor(Ref, [flush]), V;
-                {Ref, {structs, Structs}, V} -> erlang:demonitor(Ref, [flush]), ?REFUSE_COLLECTIONS(Structs), V;
-                {Ref, Class, Reason, Stack} ->
+                {Ref, HasWaited, Outcome} ->
+                    %% For watch/0 of limited.erl.
+                    HasWaited andalso put('$waited', Ref),
                     erlang:demonitor(Ref, [flush]),
-                    %% Elixir cuts a stack that does not go on with those who called.
-                    {current_stacktrace, Callers} = erlang:process_info(self(), current_stacktrace),
-                    erlang:raise(Class, Reason, Stack ++ Callers);
+                    case Outcome of
+                        {value, V} -> V;
+                        {{structs, Structs}, V} -> ?REFUSE_COLLECTIONS(Structs), V;
+                        {Class, Reason, Stack} ->
+                            %% Elixir cuts a stack that does not go on with those who called.
+                            {current_stacktrace, Callers} = erlang:process_info(self(), current_stacktrace),
+                            erlang:raise(Class, Reason, Stack ++ Callers)
+                    end;
                 {'DOWN', Ref, _, _, Why} -> exit(Why)
             end;
         _ -> apply(F, As)

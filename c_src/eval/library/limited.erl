@@ -39,28 +39,38 @@ wait() ->
 
 %% Checks Pid every 10 ms for what max_heap_size does not cover: Bytes of large binaries, more than Atoms new atoms, Ms without waiting,
 %% and a caller that has disconnected. Base is the atom count that growth is measured from. It rises with what others add while Pid is idle.
+%% Busy is the time since Pid last waited. Pid monitors its caller while it calls a fun back (here.erl), and that is not waiting.
+%% The clock stands still during a long callback, which the caller limits. It restarts after a callback that waited for a message.
 -spec watch() -> term().
 watch() ->
     process_flag(priority, high),
     Before = erlang:system_info(atom_count),
-    (fun Check(Since, Base, LastCount, LastWork, Collected) ->
+    (fun Check(LastBusy, Base, {LastTime, LastCount, LastWork, LastWait}, Collected) ->
          Count = erlang:system_info(atom_count),
-         case process_info(Pid, [status, reductions, monitored_by, garbage_collection_info]) of
+         case process_info(Pid, [status, reductions, monitored_by, monitors, dictionary, garbage_collection_info]) of
              undefined -> ok;
-             [{_, Status}, {_, Work}, {_, Monitors}, {_, Heap}] ->
+             [{_, Status}, {_, Work}, {_, Monitors}, {_, Callbacks}, {_, Dictionary}, {_, Heap}] ->
                  Now = erlang:monotonic_time(millisecond),
+                 Wait = proplists:get_value('$waited', Dictionary),
                  Binaries = 8 * (proplists:get_value(bin_vheap_size, Heap) + proplists:get_value(bin_old_vheap_size, Heap)),
-                 %% Answering process_info costs a reduction.
-                 NewBase = if Status =:= waiting, Work - LastWork < 5 -> Base + Count - LastCount; true -> Base end,
+                 %% Answering process_info costs a few reductions.
+                 IsIdle = Status =:= waiting andalso Work - LastWork < 20,
+                 NewBase = if IsIdle -> Base + Count - LastCount; true -> Base end,
+                 Busy = if Wait =/= LastWait; Status =:= waiting, Callbacks =:= [] -> none;
+                           IsIdle -> LastBusy;
+                           LastBusy =:= none -> 0;
+                           Callbacks =:= [] -> LastBusy + Now - LastTime;
+                           true -> LastBusy + min(Now - LastTime, 100) % a late check may have missed the start of a long callback
+                        end,
                  if Monitors =:= [self()] -> exit(Pid, kill);
                     Binaries > Bytes, Collected -> exit(Pid, {'$limit', memory});
-                    Binaries > Bytes -> garbage_collect(Pid), Check(Since, NewBase, Count, Work, true);
+                    Binaries > Bytes -> garbage_collect(Pid), Check(Busy, NewBase, {Now, Count, Work, Wait}, true);
                     Count - NewBase > Atoms -> exit(Pid, {'$limit', atoms});
-                    Status =/= waiting, Since =/= idle, Now - Since > Ms -> exit(Pid, {'$limit', steps});
+                    Busy =/= none, Busy > Ms -> exit(Pid, {'$limit', steps});
                     true ->
                         receive {'DOWN', Ref, _, _, _} -> ok
-                        after 10 -> Check(if Status =:= waiting -> idle; Since =:= idle -> Now; true -> Since end, NewBase, Count, Work, false)
+                        after 10 -> Check(Busy, NewBase, {Now, Count, Work, Wait}, false)
                         end
                  end
          end
-     end)(idle, Before, Before, 0, false).
+     end)(none, Before, {0, Before, 0, undefined}, false).
