@@ -6,7 +6,9 @@ struct node_watch {
     TAILQ_ENTRY(node_watch) link;
     hm_process *process;
     LIST_HEAD(, node_news) news;
-    bool all; /* hidden nodes too */
+    struct node_watch *next; /* of the same process */
+    unsigned options;        /* enum node_watch_option */
+    bool is_subscription;    /* else it is the one watch of node_watches_add */
 };
 
 /* What a watch will be told of a peer. */
@@ -15,17 +17,45 @@ struct node_news {
     struct node_watch *watch;
     struct peer *peer;
     struct message *up, *down; /* NULL: told */
+    bool visible;
 };
 
-static struct message *make_message(const struct peer *peer, const char *what) {
+static void put_item(hm_build *build, unsigned options, const char *key, const char *atom) {
+    if (!(options & WATCH_AS_MAP))
+        hm_put_tuple(build, 2);
+    hm_put_atom(build, key);
+    hm_put_atom(build, atom);
+}
+
+static void put_info(hm_build *build, const struct node_news *news, const char *reason) {
+    unsigned options = news->watch->options;
+    bool with_reason = reason && options & WATCH_WITH_REASON, with_type = options & WATCH_WITH_TYPE;
+    if (options & WATCH_AS_MAP)
+        hm_put_map(build, (uint32_t)with_reason + with_type);
+    else
+        hm_put_list(build, (uint32_t)with_reason + with_type);
+    if (with_reason)
+        put_item(build, options, "nodedown_reason", reason);
+    if (with_type)
+        put_item(build, options, "node_type", news->visible ? "visible" : "hidden");
+    if (!(options & WATCH_AS_MAP))
+        hm_put_nil(build);
+}
+
+/* nodedown with a reason, nodeup without. */
+static struct message *make_message(const struct node_news *news, const char *reason) {
+    const struct peer *peer = news->peer;
+    bool with_info = news->watch->options & (WATCH_WITH_TYPE | WATCH_WITH_REASON | WATCH_AS_MAP);
     struct hm_node *node = peer_node(peer);
     hm_build *build = node_build_take(node);
     struct message *message = NULL;
     if (!build)
         return NULL;
-    hm_put_tuple(build, 2);
-    hm_put_atom(build, what);
+    hm_put_tuple(build, with_info ? 3 : 2);
+    hm_put_atom(build, reason ? "nodedown" : "nodeup");
     hm_put_atom(build, hm_node_name_text(peer_name(peer)));
+    if (with_info)
+        put_info(build, news, reason);
     if (hm_build_error(build) == HM_OK)
         message = message_new(MESSAGE_TERM, hm_build_term(build), NULL);
     node_build_give(node, build);
@@ -48,16 +78,17 @@ static void drop_news_of_peer(struct peer *peer) {
         drop_news(news);
 }
 
-static int prepare(struct node_watch *watch, struct peer *peer, bool with_up) {
+static int prepare(struct node_watch *watch, struct peer *peer, bool visible, bool with_up) {
     struct node_news *news = calloc(1, sizeof *news);
     if (!news)
         return HM_ENOMEM;
     news->watch = watch;
     news->peer = peer;
+    news->visible = visible;
     LIST_INSERT_HEAD(&peer_relations(peer)->news, news, of_peer);
     LIST_INSERT_HEAD(&watch->news, news, of_watch);
-    news->down = make_message(peer, "nodedown");
-    news->up = with_up ? make_message(peer, "nodeup") : NULL;
+    news->down = make_message(news, "connection_closed");
+    news->up = with_up ? make_message(news, NULL) : NULL;
     if (news->down && (news->up || !with_up))
         return HM_OK;
     drop_news(news);
@@ -75,7 +106,7 @@ struct preparing {
 static void prepare_peer(void *arg, struct peer *peer) {
     struct preparing *preparing = arg;
     if (preparing->error == HM_OK && peer_is_up(peer) && peer_is_visible(peer) != preparing->hidden)
-        preparing->error = prepare(preparing->watch, peer, false);
+        preparing->error = prepare(preparing->watch, peer, !preparing->hidden, false);
 }
 
 static int prepare_peers(struct node_watch *watch, bool hidden) {
@@ -94,43 +125,64 @@ static void drop_hidden(struct node_watch *watch) {
 }
 
 static int change(struct node_watch *watch, bool all) {
-    int error = all && !watch->all ? prepare_peers(watch, true) : HM_OK;
+    int error = all && !(watch->options & WATCH_HIDDEN) ? prepare_peers(watch, true) : HM_OK;
     if (error != HM_OK || !all)
         drop_hidden(watch);
     if (error == HM_OK)
-        watch->all = all;
+        watch->options = WATCH_VISIBLE | (all ? WATCH_HIDDEN : 0);
+    return error;
+}
+
+/* Takes the watch out of the list of its process. */
+static void drop_watch(struct node_watch **place) {
+    struct node_watch *watch = *place;
+    struct node_news *news;
+    while ((news = LIST_FIRST(&watch->news)))
+        drop_news(news);
+    TAILQ_REMOVE(&watch->process->node->watches, watch, link);
+    *place = watch->next;
+    free(watch);
+}
+
+static int add_watch(hm_process *process, unsigned options, bool is_subscription) {
+    struct node_watch *watch = calloc(1, sizeof *watch);
+    if (!watch)
+        return HM_ENOMEM;
+    *watch = (struct node_watch){.process = process, .next = process->node_watch, .options = options, .is_subscription = is_subscription};
+    LIST_INIT(&watch->news);
+    TAILQ_INSERT_TAIL(&process->node->watches, watch, link);
+    process->node_watch = watch;
+    int error = options & WATCH_VISIBLE ? prepare_peers(watch, false) : HM_OK;
+    if (error == HM_OK && options & WATCH_HIDDEN)
+        error = prepare_peers(watch, true);
+    if (error != HM_OK)
+        drop_watch(&process->node_watch);
     return error;
 }
 
 int node_watches_add(hm_process *process, bool all) {
-    struct hm_node *node = process->node;
-    if (process->node_watch)
-        return change(process->node_watch, all);
-    struct node_watch *watch = calloc(1, sizeof *watch);
-    if (!watch)
-        return HM_ENOMEM;
-    watch->process = process;
-    LIST_INIT(&watch->news);
-    TAILQ_INSERT_TAIL(&node->watches, watch, link);
-    process->node_watch = watch;
-    int error = prepare_peers(watch, false);
-    if (error == HM_OK)
-        error = change(watch, all);
-    if (error != HM_OK)
-        node_watches_remove(process);
-    return error;
+    for (struct node_watch *watch = process->node_watch; watch; watch = watch->next)
+        if (!watch->is_subscription)
+            return change(watch, all);
+    return add_watch(process, WATCH_VISIBLE | (all ? WATCH_HIDDEN : 0), false);
 }
 
 void node_watches_remove(hm_process *process) {
-    struct node_watch *watch = process->node_watch;
-    struct node_news *news;
-    if (!watch)
-        return;
-    while ((news = LIST_FIRST(&watch->news)))
-        drop_news(news);
-    TAILQ_REMOVE(&process->node->watches, watch, link);
-    process->node_watch = NULL;
-    free(watch);
+    while (process->node_watch)
+        drop_watch(&process->node_watch);
+}
+
+int node_watches_subscribe(hm_process *process, unsigned options) {
+    return add_watch(process, options, true);
+}
+
+void node_watches_unsubscribe(hm_process *process, unsigned options) {
+    for (struct node_watch **place = &process->node_watch; *place;) {
+        if ((*place)->is_subscription && (*place)->options == options)
+            drop_watch(place);
+        else
+            place = &(*place)->next;
+    }
 }
 
 /* ---- telling ---- */
@@ -138,7 +190,7 @@ void node_watches_remove(hm_process *process) {
 int node_watches_prepare(struct peer *peer, bool visible) {
     struct node_watch *watch;
     TAILQ_FOREACH(watch, &peer_node(peer)->watches, link) {
-        if ((visible || watch->all) && prepare(watch, peer, true) != HM_OK) {
+        if (watch->options & (visible ? WATCH_VISIBLE : WATCH_HIDDEN) && prepare(watch, peer, visible, true) != HM_OK) {
             drop_news_of_peer(peer);
             return HM_ENOMEM;
         }
@@ -159,10 +211,13 @@ void node_watches_tell_up(struct peer *peer) {
     }
 }
 
-void node_watches_tell_down(struct peer *peer) {
+void node_watches_tell_down(struct peer *peer, const char *reason) {
     struct node_news *news;
     LIST_FOREACH(news, &peer_relations(peer)->news, of_peer) {
-        deliver(news, news->down);
+        struct message *exact = news->watch->options & WATCH_WITH_REASON ? make_message(news, reason) : NULL;
+        if (exact)
+            message_free(news->down);
+        deliver(news, exact ? exact : news->down);
         news->down = NULL;
     }
     drop_news_of_peer(peer);

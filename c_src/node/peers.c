@@ -362,7 +362,7 @@ static enum log_level news_level(const struct peer *peer) {
     return is_tool && mono_ms_between(peer->up_since, mono_now()) < BACKOFF_LAST_MS ? LOG_DEBUG : LOG_INFO;
 }
 
-static void went_down(struct peer *peer, const char *why) {
+static void went_down(struct peer *peer, const char *nodedown_reason, const char *why) {
     struct hm_node *node = peer->node;
     struct channel_stats stats;
     channel_stats(peer->up, &stats);
@@ -375,7 +375,7 @@ static void went_down(struct peer *peer, const char *why) {
         peer->backoff_ms = BACKOFF_FIRST_MS;
     log_write(&node->log, level, "peer.down", "node=%s %s", node_name_bytes(peer->name).at, why);
     give_up(peer, HM_ENOCONNECTION, why);
-    node_watches_tell_down(peer);
+    node_watches_tell_down(peer, nodedown_reason);
     old_mail_mark(peer);
     peer->visible = false;
     if (is_kept(peer) && !node->stopping && !peer->accepting)
@@ -391,7 +391,7 @@ bool peers_disconnect(struct peer *peer) {
     }
     if (peer->up) {
         channel_close(peer->up);
-        went_down(peer, "disconnected by this node");
+        went_down(peer, "disconnect", "disconnected by this node");
     }
     return had;
 }
@@ -444,7 +444,7 @@ static void on_proved(void *arg, struct channel *channel) {
     struct peer *peer = channel_user(channel);
     if (peer && peer->up && peer->up != channel) {
         channel_close(peer->up);
-        went_down(peer, "replaced by a new connection of the same node");
+        went_down(peer, "connection_closed", "replaced by a new connection of the same node");
     }
 }
 
@@ -453,7 +453,7 @@ static bool on_up(void *arg, struct channel *channel) {
     struct peer *peer = channel_user(channel);
     if (peer->up && peer->up != channel) {
         channel_close(peer->up);
-        went_down(peer, "replaced by a new connection of the same node");
+        went_down(peer, "connection_closed", "replaced by a new connection of the same node");
     }
     if (!monitors_settle(node, peer->name) || node_watches_prepare(peer, channel_is_visible(channel)) != HM_OK) {
         log_error(&node->log, "peer.memory", "no memory to tell of %s: it is not connected", node_name_bytes(peer->name).at);
@@ -571,7 +571,7 @@ static void on_down(void *arg, struct channel *channel, enum down_reason reason,
     snprintf(why, sizeof why, "%s%s%s", down_reason_text(reason), detail && *detail ? ": " : "",
              detail ? detail : "");
     if (peer->up == channel) {
-        went_down(peer, why);
+        went_down(peer, reason == DOWN_TICK ? "net_tick_timeout" : "connection_closed", why);
     } else if (peer->accepting == channel) {
         peer->accepting = NULL;
         bool is_tool = reason == DOWN_CLOSED && !channel_is_visible(channel); /* no news, as in news_level */

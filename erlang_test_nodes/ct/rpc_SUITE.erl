@@ -6,7 +6,8 @@
 all() ->
     [node_and_nodes, registered, whereis_, processes_, process_info_list, process_info_items, is_process_alive_, system_info,
      memory, statistics, undef, badarg, erpc_undef, erpc_forms, rpc_forms, multicall, casts, spawn_undef, dead_and_unknown,
-     caller_that_dies, many_callers, spawn_by_name, timers_by_name, error_by_name, node_monitors, output_of_erl_call]
+     caller_that_dies, many_callers, spawn_by_name, timers_by_name, error_by_name, node_monitors, node_monitor_options,
+     bad_node_monitor_options, spawn_on_a_node, output_of_erl_call]
         ++ case target:kind() of hermod -> [rex_comes_back]; beam -> [] end.
 
 init_per_suite(C) -> given:nodes(C).
@@ -336,6 +337,81 @@ node_monitors(C) ->
     #{node := New} = Visitor = target:start_peer(),
     try ?ON(Visitor, pong = net_adm:ping(N)) after target:stop(Visitor) end,
     ?ON(given:peer(C), begin Watcher ! {ask, self()}, ?EXPECT({came_and_went, New}) end).
+
+%% Each watcher has its own calls of monitor_nodes/2. A visible node is disconnected, then a hidden one is killed.
+-spec node_monitor_options(list()) -> term().
+node_monitor_options(_) ->
+    #{node := N} = T = target:start(#{}),
+    #{node := V} = Visible = target:start_peer(),
+    #{node := H} = Hidden = target:start_peer(#{hidden => true}),
+    Plain = [{nodeup, V}, {nodedown, V}],
+    Cases = [{[{true, []}], Plain},
+             {[{true, []}, {true, []}], [{nodeup, V}, {nodeup, V}, {nodedown, V}, {nodedown, V}]},
+             {[{true, []}, {true, []}, {false, []}], []},
+             {[{true, []}, {true, [nodedown_reason]}, {false, [nodedown_reason]}, {false, #{}}, {false, [{node_type, visible}]}], Plain},
+             {[{true, #{nodedown_reason => false}}], [{nodeup, V, #{}}, {nodedown, V, #{}}]},
+             {[{true, [nodedown_reason]}], [{nodeup, V, []}, {nodedown, V, [{nodedown_reason, disconnect}]}]},
+             {[{true, [{node_type, visible}]}], [{nodeup, V, [{node_type, visible}]}, {nodedown, V, [{node_type, visible}]}]},
+             {[{true, [{node_type, hidden}, nodedown_reason]}],
+              [{nodeup, H, [{node_type, hidden}]}, {nodedown, H, [{nodedown_reason, connection_closed}, {node_type, hidden}]}]},
+             {[{true, #{node_type => all, nodedown_reason => true}}],
+              [{nodeup, V, #{node_type => visible}}, {nodedown, V, #{node_type => visible, nodedown_reason => disconnect}},
+               {nodeup, H, #{node_type => hidden}}, {nodedown, H, #{node_type => hidden, nodedown_reason => connection_closed}}]}],
+    %% A hidden observer does not make the visible node connect again.
+    Observer = target:start_peer(#{hidden => true}),
+    Watch = "[ok = net_kernel:monitor_nodes(On, Options) || {On, Options} <- Calls], Me ! watching,"
+            "News = [receive M when element(1, M) =/= ask -> M end || _ <- Expected],"
+            "receive {ask, From} -> From ! {self(), News ++ receive More -> [More] after 0 -> [] end} end",
+    try
+        Watchers = ?ON(Observer, [begin
+            Pid = spawn(N, typed(Watch, [{'Me', self()}, {'Calls', Calls}, {'Expected', Expected}])),
+            ?EXPECT(watching),
+            {Pid, Expected}
+        end || {Calls, Expected} <- Cases]),
+        ?ON(Visible, begin pong = net_adm:ping(N), global:sync(), application:set_env(kernel, dist_auto_connect, never) end),
+        ?ON(Observer, true = erpc:call(N, erlang, disconnect_node, [V])),
+        ?ON(Hidden, pong = net_adm:ping(N)),
+        target:kill(Hidden),
+        ?ON(Observer, begin
+            target:wait(fun() -> erpc:call(N, erlang, nodes, [connected]) =:= [node()] end),
+            [begin Pid ! {ask, self()}, ?assertEqual(Expected, ?EXPECT({Pid, News}, News)) end || {Pid, Expected} <- Watchers]
+        end)
+    after [target:stop(X) || X <- [Observer, Visible, Hidden, T]] end.
+
+-spec bad_node_monitor_options(list()) -> term().
+bad_node_monitor_options(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        [?assertEqual(net_kernel:monitor_nodes(On, Options), erpc:call(N, net_kernel, monitor_nodes, [On, Options]))
+         || {On, Options} <- [{perhaps, []}, {true, other}, {true, [other, nodedown_reason]}, {true, [{node_type, other}]},
+                              {true, [{node_type, all}, {node_type, hidden}]}, {true, #{other => 1}}, {true, #{node_type => other}},
+                              {true, #{nodedown_reason => 1}}]],
+        [{badrpc, {'EXIT', {badarg, _}}} = rpc:call(N, erlang, monitor_node, [node(), true, Options]) || Options <- [other, [other]]],
+        Text = "[erlang:monitor_node(Nobody, true, Options) || Options <- [[], [allow_passive_connect]]],"
+               "[receive {nodedown, Nobody} -> down end || _ <- [1, 2]]",
+        [down, down] = erpc:call(N, typed(Text, [{'Nobody', list_to_atom("nobody@" ++ target:host())}]), 20000)
+    end).
+
+-spec spawn_on_a_node(list()) -> term().
+spawn_on_a_node(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        Down = ", receive {'DOWN', Ref, process, Pid, Why} -> {node(Pid), Why} end",
+        Exit = ", receive {'EXIT', Pid, Why} -> {node(Pid), Why} end",
+        [?assertEqual({Text, On, Expected}, {Text, On, erpc:call(N, typed("process_flag(trap_exit, true), " ++ Text, [{'On', On}]), 20000)})
+         || {On, Expected} <- [{node(), {node(), bye}}, {N, {N, bye}}, {list_to_atom("nobody@" ++ target:host()), {N, noconnection}},
+                               {no_host, {N, noconnection}}],
+            Text <- ["{Pid, Ref} = spawn_monitor(On, fun() -> exit(bye) end)" ++ Down,
+                     "{Pid, Ref} = spawn_monitor(On, erlang, exit, [bye])" ++ Down,
+                     "{Pid, Ref} = spawn_opt(On, erlang, exit, [bye], [link, monitor])" ++ Down ++ Exit,
+                     "Pid = spawn_opt(On, fun() -> exit(bye) end, [link, {priority, low}])" ++ Exit,
+                     "Pid = spawn_link(On, erlang, exit, [bye])" ++ Exit]],
+        {Pid, Ref} = erpc:call(N, erlang, spawn_monitor, [node(), erlang, send, [self(), by_name]]),
+        ?assertEqual({node(), N}, {node(Pid), node(Ref)}),
+        ?EXPECT(by_name),
+        [?assertMatch({badrpc, {'EXIT', {badarg, [{erlang, spawn_opt, Arguments, _} | _]}}}, rpc:call(N, erlang, spawn_opt, Arguments))
+         || Arguments <- [[node(), erlang, node, [], [other]], [node(), erlang, node, [], other], [1, erlang, node, [], []], [node(), 1, node, [], []]]]
+    end).
 
 %% What erl_call -fetch_stdout sends.
 -spec output_of_erl_call(list()) -> term().

@@ -1,5 +1,5 @@
 /*
- * net_kernel:monitor_nodes/1 and erlang:monitor_node/2: the process that calls them receives {nodeup, Node} and {nodedown, Node}.
+ * net_kernel:monitor_nodes/1,2 and erlang:monitor_node/2,3: the process that calls them receives {nodeup, Node} and {nodedown, Node}.
  *
  * A monitor of one node is a monitor without a target (node/monitors.h), which only the end of the connection can fire.
  */
@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "node/monitors.h"
+#include "node/node_watches.h"
 #include "node/peers.h"
 #include "otp/bifs/bifs.h"
 
@@ -106,21 +107,133 @@ static enum mfa_outcome monitor_node(struct mfa_call *call) {
     return MFA_VALUE;
 }
 
-static enum mfa_outcome monitor_nodes(struct mfa_call *call) {
+/* The only option, allow_passive_connect, changes nothing here: a monitor always connects. */
+static enum mfa_outcome monitor_node_with_options(struct mfa_call *call) {
+    struct hm_list list;
+    hm_term option;
+    if (!hm_list_begin(call->arguments[2], &list))
+        return mfa_badarg(call);
+    while (hm_list_next(&list, &option))
+        if (!hm_is_atom(option, "allow_passive_connect"))
+            return mfa_badarg(call);
+    return hm_list_end(&list, NULL) ? monitor_node(call) : mfa_badarg(call);
+}
+
+/* ---- monitor_nodes: the errors are those of lib/kernel/src/net_kernel.erl ---- */
+
+/* 0: it is no node type. */
+static unsigned read_node_type(hm_term type) {
+    unsigned nodes = hm_is_atom(type, "visible") ? WATCH_VISIBLE : hm_is_atom(type, "hidden") ? WATCH_HIDDEN : 0;
+    if (hm_is_atom(type, "all"))
+        nodes = WATCH_VISIBLE | WATCH_HIDDEN;
+    return nodes ? nodes | WATCH_WITH_TYPE : 0;
+}
+
+static bool is_list_option(hm_term option) {
+    hm_term type;
+    return hm_is_atom(option, "nodedown_reason") || hm_match(option, "{node_type, ~t}", &type);
+}
+
+static void put_unknown_in_list(hm_term given, uint32_t count, hm_build *error) {
+    struct hm_list list;
+    hm_term option;
+    hm_put_tuple(error, 2);
+    hm_put_atom(error, "error");
+    hm_put_tuple(error, 2);
+    hm_put_atom(error, "unknown_options");
+    hm_put_list(error, count);
+    for (hm_list_begin(given, &list); hm_list_next(&list, &option);)
+        if (!is_list_option(option))
+            hm_put_term(error, option);
+    hm_put_nil(error);
+}
+
+/* false: the error is written. */
+static bool read_option_list(hm_term given, unsigned *options, hm_build *error) {
+    struct hm_list list;
+    hm_term option, type, earlier = {0};
+    unsigned nodes = 0;
+    uint32_t unknown = 0;
+    bool is_list = hm_list_begin(given, &list);
+    while (is_list && hm_list_next(&list, &option)) {
+        if (hm_is_atom(option, "nodedown_reason")) {
+            *options |= WATCH_WITH_REASON;
+        } else if (!hm_match(option, "{node_type, ~t}", &type)) {
+            unknown++;
+        } else if (!read_node_type(type)) {
+            hm_put_format(error, "{error, {bad_option_value, ~t}}", option);
+            return false;
+        } else if (nodes && nodes != read_node_type(type)) {
+            hm_put_format(error, "{error, {option_value_mismatch, [~t, ~t]}}", option, earlier);
+            return false;
+        } else {
+            nodes = read_node_type(type);
+            earlier = option;
+        }
+    }
+    *options |= nodes;
+    if (!is_list || !hm_list_end(&list, NULL)) {
+        hm_put_format(error, "{error, {invalid_options, ~t}}", given);
+        return false;
+    }
+    if (unknown)
+        put_unknown_in_list(given, unknown, error);
+    return !unknown;
+}
+
+/* false: the error is written. It names the first wrong option. */
+static bool read_option_map(struct hm_map *map, unsigned *options, hm_build *error) {
+    hm_term key, value;
+    bool with_reason;
+    *options |= WATCH_AS_MAP;
+    while (hm_map_next(map, &key, &value)) {
+        bool is_type = hm_is_atom(key, "node_type"), is_reason = hm_is_atom(key, "nodedown_reason");
+        if (is_type && read_node_type(value)) {
+            *options |= read_node_type(value);
+        } else if (is_reason && read_flag(value, &with_reason)) {
+            *options |= with_reason ? WATCH_WITH_REASON : 0;
+        } else {
+            hm_put_format(error, "{error, {~a, #{~t => ~t}}}", is_type || is_reason ? "bad_option_value" : "unknown_options", key, value);
+            return false;
+        }
+    }
+    return true;
+}
+
+static enum mfa_outcome subscribe(struct mfa_call *call, unsigned options) {
     bool on;
-    if (!read_flag(call->arguments[0], &on))
+    if (!read_flag(call->arguments[0], &on)) {
         hm_put_atom(call->result, "error");
-    else if (hm_monitor_nodes(call->self, on, false) == HM_OK)
-        hm_put_atom(call->result, "ok");
-    else
+        return MFA_VALUE;
+    }
+    if (!(options & WATCH_WITH_TYPE))
+        options |= WATCH_VISIBLE;
+    if (!on)
+        node_watches_unsubscribe(call->self, options);
+    else if (node_watches_subscribe(call->self, options) != HM_OK)
         return mfa_error(call, "system_limit");
+    hm_put_atom(call->result, "ok");
     return MFA_VALUE;
+}
+
+static enum mfa_outcome monitor_nodes(struct mfa_call *call) {
+    return subscribe(call, 0);
+}
+
+static enum mfa_outcome monitor_nodes_with_options(struct mfa_call *call) {
+    struct hm_map map;
+    unsigned options = 0;
+    hm_term given = call->arguments[1];
+    bool is_valid = hm_map_begin(given, &map) ? read_option_map(&map, &options, call->result) : read_option_list(given, &options, call->result);
+    return is_valid ? subscribe(call, options) : MFA_VALUE;
 }
 
 int bif_node_monitors_export(struct hm_node *node) {
     static const struct mfa_row ROWS[] = {
         {"erlang", "monitor_node", 2, monitor_node, NULL},
+        {"erlang", "monitor_node", 3, monitor_node_with_options, NULL},
         {"net_kernel", "monitor_nodes", 1, monitor_nodes, NULL},
+        {"net_kernel", "monitor_nodes", 2, monitor_nodes_with_options, NULL},
     };
     return mfa_export(node, ROWS, sizeof ROWS / sizeof *ROWS);
 }
