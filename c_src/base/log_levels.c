@@ -6,7 +6,7 @@
 /* The first words of the ids in this tree: test/check-log-ids compares. In alphabetical order. */
 static const char *const MODULES[] = {
     "appmon", "call",   "channels", "chat",   "discovery", "epmd",       "eval",  "global", "greeter", "hs",  "http", "io",   "link",   "listen",
-    "log",    "logger", "monitor", "node",      "notify",     "peer",  "pg",     "phoenix", "presence", "process", "pubsub", "rex",
+    "log",    "logger", "monitor", "native", "node",      "notify",     "peer",  "pg",     "phoenix", "presence", "process", "pubsub", "rex",
     "rpc",    "server", "signal",  "spawn",     "supervisor", "sys",   "task",   "tls",       "trace", "user_list",
 };
 _Static_assert(sizeof MODULES / sizeof *MODULES < LOG_MODULES_MAX, "there must be room for the modules of users");

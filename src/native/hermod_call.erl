@@ -165,6 +165,8 @@ result({done, {_, Class, Reason}}, _, _, _) when Class =:= exit; Class =:= throw
     erlang:raise(Class, Reason, hermod_failure:callers());
 result({done, Reason}, _, _, _) ->
     erlang:error(Reason);
+result({refused, system_limit}, Module, Function, Arguments) ->
+    hermod_failure:blame_arguments(Module, Function, Arguments);
 result({refused, Reason}, _, _, _) ->
     erlang:error(Reason);
 result({too_much, Excess}, Module, Function, Arguments) ->

@@ -1,7 +1,7 @@
 %% @private
 %% Raises in the caller what has gone wrong in a native function, with the explanations that shells and Elixir print (EEP 54).
 -module(hermod_failure).
--export([raise/5, blame_result/5, callers/0, format_error/2]).
+-export([raise/5, blame_result/5, blame_arguments/3, callers/0, format_error/2]).
 
 %% Raises the reason of an error from a worker. Those that begin with hermod_ are of typed functions (c_src/otp/typed/call.c).
 -spec raise(Reason :: term(), Stack :: term(), module(), atom(), [term()]) -> no_return().
@@ -45,6 +45,11 @@ no_function(Module, Function, Arguments) ->
 blame_result(Reason, Problem, Module, Function, Arguments) ->
     Cause = #{general => unicode:characters_to_binary(["the result of the C function cannot be used: ", Problem])},
     explained(Reason, #{cause => Cause}, Module, Function, length(Arguments)).
+
+-spec blame_arguments(module(), atom(), [term()]) -> no_return().
+blame_arguments(Module, Function, Arguments) ->
+    Cause = #{general => <<"the worker has refused the arguments as too large or too deep; for more than 128 MiB, raise its --max-frame in the option args">>},
+    explained(system_limit, #{cause => Cause}, Module, Function, length(Arguments)).
 
 %% The caller's stack, without this package's own functions.
 -spec callers() -> erlang:stacktrace().

@@ -178,7 +178,7 @@ terminate(_, State = #state{context = #{output := Output, credit := Credit}, wor
 shut_down(Pid, #worker{cancelled = Why}) when Why =/= undefined ->
     hermod_worker:kill(Pid, stopped);
 shut_down(Pid, #worker{running = Running}) ->
-    _ = [hermod_worker:cancel(Pid, Id) || {#call{id = Id}, _} <- [Running]],
+    _ = [hermod_worker:cancel(Pid, Id, Function) || {#call{id = Id, function = Function}, _} <- [Running]],
     hermod_worker:stop(Pid, stopped).
 
 slots(#state{context = #{options := #{size := Size}}}) -> lists:seq(1, Size).
@@ -332,7 +332,7 @@ cancel_running(Pid, Worker = #worker{running = {Call = #call{id = Id}, _}, since
         #call{timeout = infinity} -> 0;
         #call{timeout = Timeout, deadline = Deadline} -> max(0, Since div 1000 - (Deadline - Timeout))
     end,
-    hermod_worker:cancel(Pid, Id),
+    hermod_worker:cancel(Pid, Id, Call#call.function),
     erlang:send_after(?STUCK_MS + min(WaitedMs, Grace div 4), self(), {timer, Pid, {stuck, Id}}),
     erlang:send_after(Grace, self(), {timer, Pid, {grace_is_over, Id}}),
     store(Pid, Worker, State).
@@ -370,8 +370,8 @@ on_worker(declined, Pid, Worker = #worker{running = {_, _}}, State) ->
     free(Pid, Worker#worker{running = undefined, cancelled = undefined}, take_back(Worker, recover(Pid, Worker, State)));
 on_worker({stuck, Id}, Pid, #worker{running = {#call{id = Id}, _}, status = ready, has_state = false}, State = #state{stuck = Stuck}) ->
     start_standbys(State#state{stuck = [Pid | Stuck]});
-on_worker({stuck, Id} = Event, Pid, #worker{running = {#call{id = Id}, _}, status = ready}, State) ->
-    hermod_worker:cancel(Pid, Id), % a library may have ignored an HM_CANCEL that came before its work began
+on_worker({stuck, Id} = Event, Pid, #worker{running = {#call{id = Id, function = Function}, _}, status = ready}, State) ->
+    hermod_worker:cancel(Pid, Id, Function), % a library may have ignored an HM_CANCEL that came before its work began
     erlang:send_after(?STUCK_MS, self(), {timer, Pid, Event}),
     State;
 on_worker({grace_is_over, Id}, Pid, Worker = #worker{running = {#call{id = Id}, _}, cancelled = Why}, State) ->

@@ -12,7 +12,7 @@
 -module(hermod_worker).
 -behaviour(gen_statem).
 
--export([start_link/1, cancel/2, demand/2, stop/2, kill/2]).
+-export([start_link/1, cancel/3, demand/2, stop/2, kill/2]).
 -export([callback_mode/0, init/1, handle_event/4]).
 -export_type([event/0, ending/0, why/0]).
 
@@ -38,6 +38,7 @@
     servers = #{} :: #{atom() => pid()},
     was_ready = false :: boolean(),
     silent_ms = 0 :: non_neg_integer(),
+    cancelled :: atom(),                 % the function of the last call that was cancelled
     why :: why(),
     status = {signal, sigkill} :: hermod_watchdog:status()
 }).
@@ -52,8 +53,8 @@ start_link(Context) ->
     {ok, _} = gen_statem:start_link(?MODULE, Context, []).
 
 %% Tells the function of this call that nobody waits for it.
--spec cancel(pid(), CallId :: pos_integer()) -> ok.
-cancel(Worker, Id) -> gen_statem:cast(Worker, {cancel, Id}).
+-spec cancel(pid(), CallId :: pos_integer(), Function :: atom()) -> ok.
+cancel(Worker, Id, Function) -> gen_statem:cast(Worker, {cancel, Id, Function}).
 
 %% The consumer of this call's stream wants more items.
 -spec demand(pid(), CallId :: pos_integer()) -> ok.
@@ -91,9 +92,9 @@ handle_event(internal, launch, starting, Data = #data{context = #{options := Opt
     end;
 
 %% The pool
-handle_event(cast, {cancel, Id}, running, #data{watchdog = Watchdog}) ->
+handle_event(cast, {cancel, Id, Function}, running, Data = #data{watchdog = Watchdog}) ->
     hermod_watchdog:cancel(Watchdog, Id),
-    keep_state_and_data;
+    {keep_state, Data#data{cancelled = Function}};
 handle_event(cast, {demand, Id}, running, #data{watchdog = Watchdog}) ->
     hermod_watchdog:demand(Watchdog, Id),
     keep_state_and_data;
@@ -246,6 +247,7 @@ report_end(Data = #data{watchdog = Watchdog, why = Why, status = Status}) ->
     case Why of
         undefined -> hermod_watchdog:log_crash(Watchdog, Status);
         replaced -> ok;
+        _ when Why =:= timeout; Why =:= caller -> warn("was ended: ~ts (the function ~ts)", [explain(Why), Data#data.cancelled], Data);
         _ -> warn("was ended: ~ts", [explain(Why)], Data)
     end,
     hermod_telemetry:worker_stopped(option(name, Data), os_pid(Data), if Why =:= undefined -> Status; true -> Why end).
