@@ -17,7 +17,7 @@ all() -> [{group, tools}] ++ case target:kind() of hermod -> [{group, start}]; b
 groups() ->
     [{tools, [], [ping, ping_fails, call_erlang, call_elixir, call_json, call_large, call_names, call_noproc, call_timeout,
                   call_exit, call_no_connection, wrong_cookie, usage, cast, send, names, names_without_epmd, cookie_from_environment,
-                  cookie_from_file, long_names, tools_are_hidden, many_at_once, short_of_time, help]},
+                  cookie_from_file, long_names, tools_are_hidden, many_at_once, short_of_time, help, stray_word]},
      %% hermod only
      {start, [], [ready_line, terminal_hints, cookie_is_made, open_cookie_is_refused, bad_names, name_in_use, no_epmd_to_use,
                   starts_epmd, fixed_port, port_range_and_address, without_epmd, any_port_without_epmd, restarted_at_once, config_file, signals, hangup, terminal_closed, idle_options, load_fails, without_service,
@@ -246,6 +246,10 @@ help(_) ->
     Version = hermod(["-v"]),
     {?FINE, Out, ""} = hermod(["--help"]),
     [says(Out, Command) || Command <- ["start", "ping", "call", "cast", "send", "names", "chat"]].
+
+stray_word(_) ->
+    says(refused(?USAGE, hermod(["start", "--hidden", "true"])), "options only, not \"true\": --hidden takes no value.*--hidden=false"),
+    says(refused(?USAGE, hermod(["start", "--sname", "a", "b"])), "options only, not \"b\"\n").
 
 %% ---- start
 

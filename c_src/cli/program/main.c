@@ -106,11 +106,23 @@ static int run_option(int argc, char **argv) {
     return -1;
 }
 
-static int check_operands(const struct command *command, int count, char *why, size_t capacity) {
+/* word is one of argv. Before it may stand a flag, as in "--hidden true". */
+static int complain_stray(const struct command *command, char **argv, const char *word, char *why, size_t capacity) {
+    const char *before = "";
+    for (; *argv != word; argv++)
+        before = *argv;
+    const struct option *option = strncmp(before, "--", 2) == 0 ? option_find(before + 2, strlen(before + 2)) : NULL;
+    if (option && option->kind == KIND_FLAG)
+        return complain(HM_EINVAL, why, capacity, "%s takes options only, not \"%.100s\": %s takes no value, except after \"=\", as in %s=false",
+                        command->name, word, before, before);
+    return complain(HM_EINVAL, why, capacity, "%s takes options only, not \"%.100s\"", command->name, word);
+}
+
+static int check_operands(const struct command *command, char **argv, char **operands, int count, char *why, size_t capacity) {
     if (count >= command->least && count <= command->most)
         return 0;
     if (command->most == 0)
-        return complain(HM_EINVAL, why, capacity, "%s takes options only", command->name);
+        return complain_stray(command, argv, operands[0], why, capacity);
     return complain(HM_EINVAL, why, capacity, "%s takes %s: %s", command->name,
                     command->most > 1                 ? "these arguments"
                     : command->least == command->most ? "one argument"
@@ -135,7 +147,7 @@ static int run_command(const struct command *command, int argc, char **argv) {
         goto done;
     }
     if (!error)
-        error = check_operands(command, count, why, sizeof why);
+        error = check_operands(command, argv, operands, count, why, sizeof why);
     if (!error)
         error = settings_read_environment(&settings, command->bit, settings.child ? child_getenv : getenv, why, sizeof why);
     if (!error && settings.config)
