@@ -25,6 +25,7 @@
 #include "cli/daemon/channels_setup.h"
 #include "cli/daemon/child.h"
 #include "cli/daemon/finder.h"
+#include "cli/daemon/hidden_check.h"
 #include "cli/daemon/idle_options.h"
 #include "cli/daemon/metrics_http.h"
 #include "cli/daemon/notify.h"
@@ -356,7 +357,8 @@ static void on_ready(void *arg, int error, const char *text) {
         finish(daemon, give_up(exit_code_of(error), "%s cannot start: %s%s", hm_node_name_of(daemon->node), why, advice(error, why)));
         return;
     }
-    int code = read_connects(daemon, true);
+    error = hidden_check_start(daemon->node, daemon->settings);
+    int code = error ? give_up(exit_code_of(error), "%s", hm_strerror(error)) : read_connects(daemon, true);
     if (!code && daemon->settings->discover.count)
         code = start_finder(daemon);
     else if (!code)

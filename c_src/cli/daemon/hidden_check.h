@@ -1,0 +1,16 @@
+/*
+ * cli/daemon/hidden_check: warns once when a hidden node that shares groups is connected to only a part of its cluster.
+ *
+ * A few seconds after a peer has connected, a process asks that peer for its visible nodes. It connects to none of them.
+ */
+#ifndef HM_CLI_DAEMON_HIDDEN_CHECK_H
+#define HM_CLI_DAEMON_HIDDEN_CHECK_H
+
+#include <hermod/hermod.h>
+
+#include "cli/program/options.h"
+
+/* Starts the process if the settings call for it. Returns 0 or an enum hm_error. */
+int hidden_check_start(hm_node *node, const struct settings *settings);
+
+#endif
