@@ -30,15 +30,18 @@ static bool put_line(struct tool *tool, const char *event, hm_term key, hm_term 
             hm_put_format(object, "#{event => ~s, key => ~t, meta => ~t}", event, key, meta);
         else if (object)
             hm_put_format(object, "#{key => ~t, meta => ~t}", key, meta);
-        fine = object && !hm_build_error(object) && !hm_term_print(hm_build_term(object), syntax, 0, &texts[0]) && puts(texts[0]) >= 0;
+        fine = object && !hm_build_error(object) && !hm_term_print(hm_build_term(object), syntax, 0, &texts[0]) &&
+               fputs(texts[0], tool->line) >= 0;
         hm_build_free(object);
     } else {
         fine = !hm_term_print(key, syntax, 0, &texts[0]) && !hm_term_print(meta, syntax, 0, &texts[1]) &&
-               printf("%s%s %s\n", !event ? "" : *event == 'j' ? "+ " : "- ", texts[0], texts[1]) >= 0;
+               fprintf(tool->line, "%s%s %s", !event ? "" : *event == 'j' ? "+ " : "- ", texts[0], texts[1]) >= 0;
     }
     free(texts[0]);
     free(texts[1]);
-    return fine && fflush(stdout) == 0;
+    if (fine)
+        tool_end_line(tool);
+    return fine;
 }
 
 /* A line that nobody can read ends the command, as `| head' makes it. */
@@ -80,7 +83,7 @@ static enum hm_verdict on_info(struct tool *tool, hm_term term) {
     if (tool->over)
         return HM_CONTINUE;
     if (hm_match(term, "{'DOWN', _, process, _, _}")) {
-        tool_finish(tool, give_up(EXIT_NO_CONNECTION, "%s on %s is gone", name_shown(presence->tracker), tool->target.text));
+        tool_finish(tool, tool_say(tool, EXIT_NO_CONNECTION, "%s on %s is gone", name_shown(presence->tracker), tool->target.text));
     } else if (hm_map_get_atom(term, "payload", &payload)) {
         print_changes(tool, payload, "leaves", "leave");
         print_changes(tool, payload, "joins", "join");
@@ -100,7 +103,7 @@ static void watch(struct tool *tool, hm_term entries) {
     print_list(tool, entries);
     int error = hm_monitor(tool->self, hm_to_name(presence->tracker, tool->peer), &ref);
     if (error)
-        tool_finish(tool, give_up(exit_code_of(error), "%s", hm_strerror(error)));
+        tool_finish(tool, tool_say(tool, exit_code_of(error), "%s", hm_strerror(error)));
 }
 
 static enum hm_verdict on_answer(hm_process *self, void *arg, int error, hm_term reply) {
@@ -112,7 +115,7 @@ static enum hm_verdict on_answer(hm_process *self, void *arg, int error, hm_term
     if (error) {
         tool_finish(tool, tool_explain(tool, presence->tracker, error, reply, HM_SYNTAX_ELIXIR));
     } else if (hm_match(reply, "{error, ~a}", &reason)) {
-        tool_finish(tool, give_up(EXIT_FAILED, "%s refuses: %.*s", name_shown(presence->tracker), (int)reason.size, reason.at));
+        tool_finish(tool, tool_say(tool, EXIT_FAILED, "%s refuses: %.*s", name_shown(presence->tracker), (int)reason.size, reason.at));
     } else if (hm_match(reply, "{ok, ~t}", &entries)) {
         watch(tool, entries);
     } else {

@@ -29,18 +29,20 @@ static void print_message(struct tool *tool, hm_term topic, hm_term message) {
                     : hm_term_print(both ? hm_build_term(both) : message, syntax, 0, &text);
     hm_build_free(both);
     if (error == HM_EBADTERM && settings->json)
-        give_up(EXIT_FAILED, "a message has parts that JSON cannot say; it is left out");
+        tool_say(tool, EXIT_FAILED, "a message has parts that JSON cannot say; it is left out");
     else if (error)
-        give_up(EXIT_FAILED, "cannot print a message: %s", hm_strerror(error));
-    else if (puts(text) < 0 || fflush(stdout))
-        tool_finish(tool, EXIT_FAILED);
+        tool_say(tool, EXIT_FAILED, "cannot print a message: %s", hm_strerror(error));
+    else {
+        fputs(text, tool->line);
+        tool_end_line(tool);
+    }
     free(text);
     if (++sub->heard == settings->count)
         tool_finish(tool, EXIT_FINE);
 }
 
 static void give_up_service(struct tool *tool) {
-    tool_finish(tool, give_up(EXIT_NOPROC, "pubsub on %s has ended, and the subscription with it", tool->target.text));
+    tool_finish(tool, tool_say(tool, EXIT_NOPROC, "pubsub on %s has ended, and the subscription with it", tool->target.text));
 }
 
 static enum hm_verdict on_info(struct tool *tool, hm_term term) {
@@ -50,7 +52,7 @@ static enum hm_verdict on_info(struct tool *tool, hm_term term) {
         return HM_CONTINUE;
     if (hm_match(term, "{'DOWN', _, process, _, ~t}", &reason)) {
         if (sub->direct || hm_is_atom(reason, "noconnection"))
-            tool_finish(tool, give_up(EXIT_NO_CONNECTION, "%s is gone", tool->target.text));
+            tool_finish(tool, tool_say(tool, EXIT_NO_CONNECTION, "%s is gone", tool->target.text));
         else if (sub->subscribed)
             give_up_service(tool);
         else
@@ -61,7 +63,7 @@ static enum hm_verdict on_info(struct tool *tool, hm_term term) {
         if (hm_term_equal(topic, hm_build_term(sub->topic)))
             print_message(tool, topic, message);
     } else if (hm_match(term, "{pubsub_dropped, ~t, ~t}", &topic, &message)) {
-        give_up(EXIT_FINE, "messages were dropped, since they are not read fast enough here");
+        tool_say(tool, EXIT_FINE, "messages were dropped, since they are not read fast enough here");
     } else if (hm_match(term, "{~t, ~t}", &topic, &message)) {
         print_message(tool, topic, message);
     } else {
@@ -74,7 +76,7 @@ static bool watch(struct tool *tool, const char *name) {
     hm_ref ref;
     int error = hm_monitor(tool->self, hm_to_name(name, tool->peer), &ref);
     if (error)
-        tool_finish(tool, give_up(exit_code_of(error), "%s", hm_strerror(error)));
+        tool_finish(tool, tool_say(tool, exit_code_of(error), "%s", hm_strerror(error)));
     return !error;
 }
 
@@ -99,8 +101,8 @@ static enum hm_verdict on_subscribed(hm_process *self, void *arg, int error, hm_
     if (error)
         tool_finish(tool, tool_explain(tool, "pubsub", error, reply, HM_SYNTAX_ERLANG));
     else if (hm_match(reply, "{error, ~a}", &reason))
-        tool_finish(tool, give_up(EXIT_FAILED, "%s does not take the subscription: %.*s", tool->target.text, (int)reason.size,
-                                  reason.at));
+        tool_finish(tool, tool_say(tool, EXIT_FAILED, "%s does not take the subscription: %.*s", tool->target.text, (int)reason.size,
+                                   reason.at));
     else
         wait_for_messages(tool);
     return HM_CONTINUE;
@@ -110,6 +112,7 @@ static void subscribe(struct tool *tool) {
     struct sub *sub = tool->arg;
     if (sub->direct) {
         tool->info = on_info;
+        tool_refuse_to_stop(tool);
         bus_member_join(&sub->member, tool, wait_for_messages);
         return;
     }
@@ -127,7 +130,7 @@ static void subscribe(struct tool *tool) {
                         on_subscribed, tool);
     hm_build_free(request);
     if (error)
-        tool_finish(tool, give_up(exit_code_of(error), "%s", hm_strerror(error)));
+        tool_finish(tool, tool_say(tool, exit_code_of(error), "%s", hm_strerror(error)));
 }
 
 static int run(const struct settings *settings, int count, char **arguments) {

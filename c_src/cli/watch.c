@@ -12,9 +12,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/term_argument.h"
+
 struct watched_scope {
     struct tool *tool;
-    const char *name;
+    const char *name;         /* given, or atom */
+    const char *given;        /* as it was typed */
+    char atom[HM_ATOM_BYTES]; /* read as other names are: Phoenix.PubSub is Elixir.Phoenix.PubSub */
     hm_ref ref, end; /* of what it tells; of its end */
     bool asked, watching;
     size_t question; /* of questions */
@@ -23,9 +27,9 @@ struct watched_scope {
 /* A node that ends is seen by whatever is heard of it first: the monitor, or the question of the moment. */
 void watch_give_up_on(struct tool *tool, int error) {
     if (error == HM_ENOCONNECTION)
-        tool_finish(tool, give_up(EXIT_NO_CONNECTION, "%s is gone", tool->target.text));
+        tool_finish(tool, tool_say(tool, EXIT_NO_CONNECTION, "%s is gone", tool->target.text));
     else
-        tool_finish(tool, give_up(exit_code_of(error), "%s", hm_strerror(error)));
+        tool_finish(tool, tool_say(tool, exit_code_of(error), "%s", hm_strerror(error)));
 }
 
 /* ---- lines ---- */
@@ -37,15 +41,14 @@ void watch_print_term(struct tool *tool, hm_term term, enum hm_syntax syntax, co
         watch_give_up_on(tool, error);
         return;
     }
-    printf("%s%s", before, text);
+    fprintf(tool->line, "%s%s", before, text);
     free(text);
 }
 
 void watch_end_line(struct tool *tool) {
     struct watch *watch = tool->arg;
-    if (putchar('\n') < 0 || fflush(stdout))
-        tool_finish(tool, EXIT_FAILED);
-    else if (watch->begun && ++watch->lines == tool->settings->count)
+    tool_end_line(tool);
+    if (watch->begun && ++watch->lines == tool->settings->count)
         tool_finish(tool, EXIT_FINE);
 }
 
@@ -75,7 +78,7 @@ static void print_change(struct tool *tool, const char *event, const char *key, 
         hm_put_term(watch->line, atom);
         watch_print_json(tool);
     } else {
-        printf("%s", event);
+        fprintf(tool->line, "%s", event);
         watch_print_term(tool, atom, watch_syntax(tool), " ");
     }
     watch_end_line(tool);
@@ -90,7 +93,7 @@ static void print_member(struct tool *tool, const char *event, const char *scope
         hm_put_format(watch->line, "#{event => ~a, scope => ~a, group => ~t, pid => ~t}", event, scope, group, pid);
         watch_print_json(tool);
     } else {
-        printf("%s %s", event, scope);
+        fprintf(tool->line, "%s %s", event, scope);
         watch_print_term(tool, group, watch_syntax(tool), " ");
         watch_print_term(tool, pid, watch_syntax(tool), " ");
     }
@@ -114,12 +117,15 @@ void watch_begin(struct tool *tool) {
         watch_print_json(tool);
     } else {
         size_t presences = (size_t)watch_presences_count(&watch->presences);
-        printf("watching %s: %zu node%s, %zu name%s, %zu group%s, %zu presence%s", tool->target.text, watch->nodes.count,
+        fprintf(tool->line, "watching %s: %zu node%s, %zu name%s, %zu group%s, %zu presence%s", tool->target.text, watch->nodes.count,
                plural(watch->nodes.count), watch->names.count, plural(watch->names.count), watch->groups, plural(watch->groups),
                presences, plural(presences));
     }
     watch_end_line(tool);
     watch->begun = true;
+    for (size_t i = 0; i < tool->settings->scope.count && !tool->over; i++)
+        if (!watch->scopes[i].watching)
+            tool_say(tool, EXIT_FINE, "%s has no scope %s; its groups are shown if it starts", tool->target.text, watch->scopes[i].given);
 }
 
 /* ---- nodes and names ---- */
@@ -184,7 +190,7 @@ int shot_replace(struct tool *tool, struct shot *old, hm_term list, void (*print
 static void keep_shot(struct tool *tool, struct shot *shot, hm_term list, void (*print)(struct tool *tool, bool came, hm_term item)) {
     int error = shot_replace(tool, shot, list, print);
     if (error)
-        tool_finish(tool, give_up(EXIT_FAILED, "%s gives no list: %s", tool->target.text, hm_strerror(error)));
+        tool_finish(tool, tool_say(tool, EXIT_FAILED, "%s gives no list: %s", tool->target.text, hm_strerror(error)));
 }
 
 /* ---- questions ---- */
@@ -210,7 +216,7 @@ bool watch_has_failed(struct tool *tool, const struct hm_rpc_result *result) {
         return false;
     char *text = NULL;
     if (result->error == HM_EEXIT && hm_term_print(result->value, HM_SYNTAX_ERLANG, 200, &text) == 0)
-        tool_finish(tool, give_up(EXIT_FAILED, "%s does not tell of its nodes and names: %s", tool->target.text, text));
+        tool_finish(tool, tool_say(tool, EXIT_FAILED, "%s does not tell of its nodes and names: %s", tool->target.text, text));
     else if (result->error == HM_ENOCONNECTION)
         watch_give_up_on(tool, result->error);
     else
@@ -250,7 +256,7 @@ static void keep_scope(struct watched_scope *scope, hm_term reply) {
     struct hm_map map;
     if (!hm_match(reply, "{~t, ~t}", &ref, &groups) || !hm_get_ref(tool->node, ref, &scope->ref) || !hm_map_begin(groups, &map) ||
         hm_monitor(tool->self, hm_to_name(scope->name, tool->peer), &scope->end) != 0) {
-        tool_finish(tool, give_up(EXIT_FAILED, "%s on %s is no scope of pg", scope->name, tool->target.text));
+        tool_finish(tool, tool_say(tool, EXIT_FAILED, "%s on %s is no scope of pg", scope->name, tool->target.text));
         return;
     }
     scope->watching = true;
@@ -319,7 +325,7 @@ static enum hm_verdict on_question(hm_process *self, void *arg, const struct hm_
     else if (++scope->question < QUESTIONS)
         error = watch_ask(tool, "erlang", "function_exported", questions[scope->question].exported, on_question, scope);
     else
-        tool_finish(tool, give_up(EXIT_FAILED, "pg on %s cannot be watched: this hermod does not know how its release is asked", tool->target.text));
+        tool_finish(tool, tool_say(tool, EXIT_FAILED, "pg on %s cannot be watched: this hermod does not know how its release is asked", tool->target.text));
     if (error)
         watch_give_up_on(tool, error);
     return HM_CONTINUE;
@@ -332,7 +338,7 @@ static enum hm_verdict on_exported(hm_process *self, void *arg, const struct hm_
     if (watch_has_failed(tool, result))
         return HM_CONTINUE;
     if (!hm_is_atom(result->value, "true")) {
-        tool_finish(tool, give_up(EXIT_FAILED, "pg on %s cannot be watched: it needs OTP 25.1", tool->target.text));
+        tool_finish(tool, tool_say(tool, EXIT_FAILED, "pg on %s cannot be watched: it needs OTP 25.1", tool->target.text));
         return HM_CONTINUE;
     }
     scope->question = 0;
@@ -346,7 +352,10 @@ static void ask_scopes(struct tool *tool) {
     struct watch *watch = tool->arg;
     for (size_t i = 0; i < watch->scope_count && !tool->over; i++) {
         struct watched_scope *scope = &watch->scopes[i];
-        if (scope->asked || scope->watching || !watch_is_registered(watch, scope->name))
+        if (scope->asked || scope->watching)
+            continue;
+        scope->name = watch_is_registered(watch, scope->given) ? scope->given : scope->atom;
+        if (!watch_is_registered(watch, scope->name))
             continue;
         int error = watch_ask(tool, "erlang", "function_exported", "[pg, monitor_scope, 1]", on_exported, scope);
         if (error) {
@@ -436,6 +445,7 @@ static void start(struct tool *tool) {
     tool->waiting_for = "change";
     tool_wait_as_long_as_it_takes(tool);
     tool_end_with_reader(tool);
+    tool_refuse_to_stop(tool);
     int error = hm_monitor(tool->self, hm_to_name("net_kernel", tool->peer), &ref);
     if (error)
         watch_give_up_on(tool, error);
@@ -451,8 +461,13 @@ static int run(const struct settings *settings, int count, char **arguments) {
     watch.scope_count = settings->scope.count ? settings->scope.count : 1;
     watch.scopes = calloc(watch.scope_count, sizeof *watch.scopes);
     int code = watch.line && watch.scopes ? EXIT_FINE : give_up(EXIT_FAILED, "%s", hm_strerror(HM_ENOMEM));
-    for (size_t i = 0; code == EXIT_FINE && i < watch.scope_count; i++)
-        watch.scopes[i].name = names[i];
+    for (size_t i = 0; code == EXIT_FINE && i < watch.scope_count; i++) {
+        struct watched_scope *scope = &watch.scopes[i];
+        char why[WHY_BYTES];
+        scope->given = names[i];
+        if (name_argument_read(scope->atom, sizeof scope->atom, names[i], why, sizeof why))
+            snprintf(scope->atom, sizeof scope->atom, "%s", names[i]);
+    }
     if (code == EXIT_FINE)
         code = tool_run(settings, "watch", arguments[0], start, &watch);
     shot_fini(&watch.nodes);
@@ -466,7 +481,7 @@ static int run(const struct settings *settings, int count, char **arguments) {
 static const struct example examples[] = {
     {"hermod watch hermod", "Prints nodeup web@vm, registered foo, join pg my_group <hermod@vm.83.0>, until Ctrl-C."},
     {"hermod watch --elixir hermod", "The same for Elixir: presence_join MyAppWeb.Presence \"room:1\" \"ann\" %{...}."},
-    {"hermod watch --json --scope Elixir.Phoenix.PubSub web", "The groups of Phoenix.PubSub; one JSON object on each line."},
+    {"hermod watch --json --scope Phoenix.PubSub web", "The groups of Phoenix.PubSub; one JSON object on each line."},
     {NULL, NULL},
 };
 

@@ -29,7 +29,7 @@ static void print_user(struct tool *tool, bool came, hm_term user) {
         hm_put_format(watch->line, "#{event => ~a, tracker => ~a, user => ~t}", event, USERS, user);
         watch_print_json(tool);
     } else {
-        printf("%s %s", event, USERS);
+        fprintf(tool->line, "%s %s", event, USERS);
         watch_print_term(tool, user, watch_syntax(tool), " ");
     }
     watch_end_line(tool);
@@ -50,7 +50,7 @@ static void print_presence(struct tool *tool, const struct presence_line *line) 
                       line->topic, line->key, line->meta);
         watch_print_json(tool);
     } else {
-        printf("%s", line->event);
+        fprintf(tool->line, "%s", line->event);
         watch_print_term(tool, line->tracker, watch_syntax(tool), " ");
         watch_print_term(tool, line->topic, watch_syntax(tool), " ");
         watch_print_term(tool, line->key, watch_syntax(tool), " ");

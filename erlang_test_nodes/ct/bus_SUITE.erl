@@ -7,12 +7,13 @@
 -define(MINE, "name=my.coordinator,scope=my.scope,group=[mine],message={'$message', about, '$topic'}").
 -define(PUBSUB, 'Elixir.My.PubSub').
 
-all() -> [{group, hermes}, {group, own_design}, {group, phoenix}, refused_at_start, hidden].
+all() -> [{group, hermes}, {group, own_design}, {group, phoenix}, refused_at_start, hidden, hidden_with_a_part].
 groups() ->
     [{hermes, [], [in_the_group, beam_to_all, hermod_to_all, another_hermod_to_all, order, coordinator_ends, nothing_else, strange_terms, shell_pub, shell_sub]},
      {own_design, [], [own_in, own_out]},
      {phoenix, [], [members_and_names, broadcast_in, broadcast_out, larger_pool_elsewhere, direct, from_a_process, local_only, channels,
-                    workers_never_crash, worker_restarted, scope_restarted, shell_phoenix_pub, shell_phoenix_sub]}].
+                    workers_never_crash, worker_restarted, scope_restarted, shell_phoenix_pub, shell_phoenix_sub,
+                    stalled_reader, stalled_reader_of_both, slow_reader]}].
 
 init_per_suite(C) ->
     case target:kind() of
@@ -116,6 +117,15 @@ hidden(_) ->
         ?assertEqual([], nodes())
     end),
     [target:stop(X) || X <- [A, P]],
+    ok.
+
+%% It is connected to one of two nodes.
+hidden_with_a_part(_) ->
+    Peers = [#{node := N1} = P1, #{node := N2}] = [target:start_peer() || _ <- [1, 2]],
+    true = ?ON(P1, net_kernel:connect_node(N2)),
+    A = target:start(#{hidden => true, connect => [N1], args => ["--phoenix-pubsub", "My.PubSub"]}),
+    target:await_line(A, "peer.unconnected .*node=" ++ atom_to_list(N2) ++ " "),
+    [target:stop(X) || X <- [A | Peers]],
     ok.
 
 %% ---- Hermes
@@ -245,6 +255,45 @@ to_the_shell(C, Option, Publish) ->
     {0, Out, <<>>} = receive {'DOWN', Ref, process, _, {ended, Result}} -> Result end,
     ?assertEqual(lists:sort(Nodes), lists:sort([binary_to_atom(L) || L <- string:lexemes(Out, "\n")])),
     ?assertEqual(Before, [target:on(P, fun() -> target:wait(fun() -> Members() =:= [] end), whereis(Scope) end) || P <- Peers]).
+
+stalled_reader(C) -> dropped_and_counted(unread(C, 100, "")).
+stalled_reader_of_both(C) -> dropped_and_counted(unread(C, 100, "2>&1")).
+slow_reader(C) -> ?assertEqual({lists:seq(1, 10), []}, unread(C, 10, "")).
+
+dropped_and_counted({Numbers, Said}) ->
+    ?assertEqual(lists:seq(1, length(Numbers)), Numbers),
+    ?assert(length(Numbers) >= 64),
+    ?assertMatch([<<"standard output is not read fast enough", _/binary>>, _], Said),
+    ?assertEqual(iolist_to_binary(io_lib:format("dropped ~b lines of output", [100 - length(Numbers)])), lists:last(Said)).
+
+%% Count broadcasts of 1 MB for a `hermod sub' whose reader starts only when the command has left the cluster; it gets a Ctrl-Z, too.
+%% Returns the numbers of the messages that it printed, and what else it said.
+unread(C, Count, Redirect) ->
+    #{node := Node} = Peer = given:peer(C),
+    {T, Name} = {topic(), target:unique("unread")},
+    Base = filename:join(target:log_dir(), Name),
+    Script = "sh -c 'echo $$ >\"$BASE.pid\"; exec \"$0\" \"$@\"' \"$0\" \"$@\" " ++ Redirect
+             ++ " | { until [ -e \"$BASE.go\" ] || ! kill -0 $PPID; do sleep 0.05; done; cut -c 1-100; }",
+    Args = ["sub", "--sname", Name, "--json", "--count", integer_to_list(Count), "--phoenix", "My.PubSub", atom_to_list(Node), binary_to_list(T)],
+    Sub = target:start(hermod, #{name => Name, expect => exit, env => [{"HERMOD_COOKIE", target:cookie()}, {"BASE", Base}],
+                                 command => {"/bin/sh", ["-c", Script, target:hermod() | Args]}}),
+    IsOurs = fun(N) -> lists:prefix(Name, atom_to_list(N)) end,
+    try
+        ?ON(Peer, target:wait(fun() -> lists:any(IsOurs, [node(P) || P <- pg:get_members('Elixir.Phoenix.PubSub', 'Elixir.My.PubSub.Adapter')]) end)),
+        os:cmd("kill -TSTP $(cat '" ++ Base ++ ".pid')"),
+        ?ON(Peer, begin
+            [Member] = [P || P <- pg:get_members('Elixir.Phoenix.PubSub', 'Elixir.My.PubSub.Adapter'), IsOurs(node(P))],
+            Text = binary:copy(<<"a">>, 1000000),
+            [Member ! {forward_to_local, T, {I, Text}, 'Elixir.Phoenix.PubSub'} || I <- lists:seq(1, Count)],
+            target:wait(fun() -> not lists:any(IsOurs, nodes(connected)) end)
+        end)
+    after
+        file:write_file(Base ++ ".go", "")
+    end,
+    0 = target:await_exit(Sub),
+    Lines = target:lines(Sub),
+    {[_], Said} = lists:partition(fun(L) -> string:prefix(L, "not stopping") =/= nomatch end, [L || <<"hermod: ", L/binary>> <- Lines]),
+    {[element(1, string:to_integer(L)) || <<"[", L/binary>> <- Lines], Said}.
 
 %% ---- a design of one's own
 

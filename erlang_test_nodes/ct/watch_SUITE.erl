@@ -3,7 +3,8 @@
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
 
-all() -> [names, nodes_come_and_go, groups_as_they_change, another_scope, scope_started_later, json, elixir, users, other_user_list,
+all() -> [names, nodes_come_and_go, groups_as_they_change, another_scope, elixir_scope, scope_started_later, json, elixir, users,
+          other_user_list, refuses_to_stop,
           ends_with_the_node, ends_in_time, ends_with_its_reader, nobody_there] ++ case target:kind() of hermod -> [presences, not_told]; beam -> [] end.
 
 init_per_suite(C) ->
@@ -95,8 +96,25 @@ another_scope(C) ->
         [sees(W, L) || L <- ["^join my_scope g ", "^join pg h ", "^leave my_scope g ", "^leave pg h "]]
     end).
 
+%% The prefix is optional, and an atom that lacks it is still found.
+elixir_scope(C) ->
+    [start_scope(C, S) || S <- ['Elixir.My.Scope', 'Elixir.Whole', 'Bare']],
+    watching(C, ["--scope", "My.Scope", "--scope", "Elixir.Whole", "--scope", "Bare"], fun(W) ->
+        ?ON(given:peer(C), [pg:join(S, g, given:idle()) || S <- ['Elixir.My.Scope', 'Elixir.Whole', 'Bare']]),
+        [sees(W, L) || L <- ["^join Elixir.My.Scope g ", "^join Elixir.Whole g ", "^join Bare g "]],
+        [] = [L || <<"hermod:", _/binary>> = L <- changes(W)]
+    end).
+
+refuses_to_stop(C) ->
+    watching(C, fun(#{ospid := Pid} = W) ->
+        os:cmd("kill -TSTP " ++ integer_to_list(Pid)),
+        sees(W, "^hermod: not stopping"),
+        with_name(C, after_ctrl_z, fun() -> sees(W, "^registered after_ctrl_z$") end)
+    end).
+
 scope_started_later(C) ->
     watching(C, ["--scope", "late"], fun(W) ->
+        sees(W, "^hermod: .* has no scope late;"),
         start_scope(C, late),
         sees(W, "^registered late$"),
         ?ON(given:peer(C), pg:join(late, g, given:idle())),

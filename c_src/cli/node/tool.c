@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <signal.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -47,16 +48,17 @@ static void on_deadline(evutil_socket_t fd, short what, void *arg) {
     const char *missed = tool->waiting_for, *node = tool->target.text;
     int code;
     if (!*node && tool->asked)
-        code = give_up(EXIT_TIMEOUT, "no answer from %s within %llu ms", tool->asked, ms);
+        code = tool_say(tool, EXIT_TIMEOUT, "no answer from %s within %llu ms", tool->asked, ms);
     else if (!*node || (strcmp(missed, "connection") && strcmp(missed, "answer")))
-        code = give_up(EXIT_TIMEOUT, "no %s within %llu ms", missed, ms);
+        code = tool_say(tool, EXIT_TIMEOUT, "no %s within %llu ms", missed, ms);
     else if (strcmp(missed, "connection") == 0)
-        code = give_up(EXIT_TIMEOUT, "no connection to %s within %llu ms: is it stopped, or does a firewall drop its port? \"hermod names %s\" tells the port",
-                       node, ms, tool->target.host);
+        code = tool_say(tool, EXIT_TIMEOUT,
+                        "no connection to %s within %llu ms: is it stopped, or does a firewall drop its port? \"hermod names %s\" tells the port",
+                        node, ms, tool->target.host);
     else if (tool->asked)
-        code = give_up(EXIT_TIMEOUT, "no answer from %s on %s within %llu ms: it is busy, or is no GenServer", name_shown(tool->asked), node, ms);
+        code = tool_say(tool, EXIT_TIMEOUT, "no answer from %s on %s within %llu ms: it is busy, or is no GenServer", name_shown(tool->asked), node, ms);
     else
-        code = give_up(EXIT_TIMEOUT, "no answer from %s within %llu ms", node, ms);
+        code = tool_say(tool, EXIT_TIMEOUT, "no answer from %s within %llu ms", node, ms);
     tool_finish(tool, code);
 }
 
@@ -90,11 +92,28 @@ static void on_reader(evutil_socket_t fd, short what, void *arg) {
 
 void tool_end_with_reader(struct tool *tool) {
     struct stat is;
+    tool_output_bound(tool);
     if (tool->reader || fstat(STDOUT_FILENO, &is) || !(S_ISFIFO(is.st_mode) || S_ISSOCK(is.st_mode)))
         return;
     tool->reader = event_new(tool->base, STDOUT_FILENO, EV_READ, on_reader, tool);
     if (tool->reader)
         event_add(tool->reader, NULL);
+}
+
+static void on_suspend(evutil_socket_t number, short what, void *arg) {
+    const struct tool *tool = arg;
+    (void)number;
+    (void)what;
+    tool_say(tool, EXIT_FINE, "not stopping, since %s would suspend the processes that send here; Ctrl-C ends this command", tool->target.text);
+}
+
+void tool_refuse_to_stop(struct tool *tool) {
+    /* A pager in the background stops its whole pipeline with these. */
+    signal(SIGTTIN, SIG_IGN);
+    signal(SIGTTOU, SIG_IGN);
+    tool->suspend = evsignal_new(tool->base, SIGTSTP, on_suspend, tool);
+    if (!tool->suspend || event_add(tool->suspend, NULL))
+        tool_finish(tool, tool_say(tool, EXIT_FAILED, "out of memory"));
 }
 
 /* Without --log-level a tool says nothing of itself; but what remote processes log below it is seen nowhere else. */
@@ -225,7 +244,7 @@ static int run(struct tool *tool, const char *command) {
 
     tool->base = loop_new();
     tool->deadline = tool->base ? evtimer_new(tool->base, on_deadline, tool) : NULL;
-    if (!tool->deadline)
+    if (!tool->deadline || !tool_output_open(tool))
         return give_up(EXIT_FAILED, "out of memory");
     tool->begun_us = tool_now_us();
     tool->ends_us = tool->begun_us + (int64_t)settings->timeout_ms * 1000;
@@ -266,6 +285,9 @@ static int run_and_free(struct tool *tool, const char *command) {
         event_free(tool->deadline);
     if (tool->reader)
         event_free(tool->reader);
+    if (tool->suspend)
+        event_free(tool->suspend);
+    code = tool_output_close(tool, code); /* may wait for the reader, so the node is gone by now */
     loop_free(tool->base);
     return code;
 }
@@ -298,21 +320,21 @@ int tool_explain(const struct tool *tool, const char *atom, int error, hm_term r
     char *text = NULL;
     switch (error) {
     case HM_ENOPROC:
-        return give_up(EXIT_NOPROC, "no process named %s on %s", name, tool->target.text);
+        return tool_say(tool, EXIT_NOPROC, "no process named %s on %s", name, tool->target.text);
     case HM_ENOCONNECTION:
-        return give_up(EXIT_NO_CONNECTION, "the connection to %s was lost before the answer came",
+        return tool_say(tool, EXIT_NO_CONNECTION, "the connection to %s was lost before the answer came",
                        tool->target.text);
     case HM_ETIMEOUT:
-        return give_up(EXIT_TIMEOUT, "no answer from %s on %s within %llu ms", name, tool->target.text,
+        return tool_say(tool, EXIT_TIMEOUT, "no answer from %s on %s within %llu ms", name, tool->target.text,
                        (unsigned long long)tool->settings->timeout_ms);
     case HM_EEXIT:
         if (reply.size && hm_term_print(reply, syntax, 2000, &text) == 0)
-            give_up(EXIT_FAILED, "%s on %s ended before it answered: %s", name, tool->target.text, text);
+            tool_say(tool, EXIT_FAILED, "%s on %s ended before it answered: %s", name, tool->target.text, text);
         else
-            give_up(EXIT_FAILED, "%s on %s ended before it answered", name, tool->target.text);
+            tool_say(tool, EXIT_FAILED, "%s on %s ended before it answered", name, tool->target.text);
         free(text);
         return EXIT_FAILED;
     default:
-        return give_up(exit_code_of(error), "%s", hm_strerror(error));
+        return tool_say(tool, exit_code_of(error), "%s", hm_strerror(error));
     }
 }

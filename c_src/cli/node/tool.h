@@ -9,12 +9,15 @@
 #ifndef HM_CLI_NODE_TOOL_H
 #define HM_CLI_NODE_TOOL_H
 
+#include <stdio.h>
+
 #include <hermod/server.h>
 
 #include "cli/node/setup.h"
 #include "cli/program/command.h"
 
 struct event;
+struct spool;
 
 struct tool {
     const struct settings *settings;
@@ -24,7 +27,11 @@ struct tool {
     hm_process *self;
     struct node_argument target;
     const hm_node_name *peer;
-    struct event *deadline, *reader;
+    struct event *deadline, *reader, *suspend;
+    FILE *line; /* a command that streams prints here, and then calls tool_end_line or tool_print */
+    char *line_text;
+    size_t line_size;
+    struct spool *output, *errors; /* may be the same */
     int64_t begun_us, ends_us;
     const char *waiting_for; /* what --timeout is told about */
     void (*connected)(struct tool *tool);
@@ -49,8 +56,12 @@ void tool_finish(struct tool *tool, int code);
 /* From now on --timeout counts only when somebody gave it: what is waited for may take any time. */
 void tool_wait_as_long_as_it_takes(struct tool *tool);
 
-/* From now on the command ends when nobody can read its output any more, as `tail -f' does: what it would print next may never come. */
+/* From now on the command ends when nobody can read its output any more, as `tail -f' does: what it would print next may never come.
+ * Also calls tool_output_bound. */
 void tool_end_with_reader(struct tool *tool);
+
+/* From now on Ctrl-Z is refused with a message. For a command that a BEAM sends to unasked: the BEAM would suspend the senders. */
+void tool_refuse_to_stop(struct tool *tool);
 
 /* For those that need no peer (names): a node that is started, then `ready`. */
 int tool_run_alone(const struct settings *settings, const char *command, void (*ready)(struct tool *tool),
@@ -66,5 +77,19 @@ int64_t tool_now_us(void);
 /* The outcome of a call that did not go well: says it and gives the exit code. reply as given to
  * hm_call_done. */
 int tool_explain(const struct tool *tool, const char *name, int error, hm_term reply, enum hm_syntax syntax);
+
+/* ---- tool_output.c: output that never blocks ---- */
+
+/* Passes what was written to tool->line on to standard output. A failed write finishes the tool. */
+void tool_print(struct tool *tool);
+/* The same, with a newline. */
+void tool_end_line(struct tool *tool);
+/* As give_up, but it does not wait for the reader of standard error. */
+int tool_say(const struct tool *tool, int code, const char *format, ...) __attribute__((format(printf, 3, 4)));
+/* From now on lines are dropped when too many wait. Until then all are kept. */
+void tool_output_bound(struct tool *tool);
+/* For tool.c. Opening returns false when out of memory. Closing waits until everything is written, and returns the exit code. */
+bool tool_output_open(struct tool *tool);
+int tool_output_close(struct tool *tool, int code);
 
 #endif

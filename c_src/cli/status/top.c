@@ -66,11 +66,14 @@ static void print(struct top *top) {
         screen_size(&view.columns, &view.rows);
         view.rows -= view.rows > 1; /* the prompt comes below */
     }
+    FILE *out = top->screen ? stdout : top->tool->line;
     if (top->shown++)
-        putchar('\n');
-    int error = top_view_put(&view, stdout, &top->processes);
+        fputc('\n', out);
+    int error = top_view_put(&view, out, &top->processes);
     if (error)
         tool_finish(top->tool, give_up(exit_code_of(error), "%s", hm_strerror(error)));
+    else if (!top->screen)
+        tool_print(top->tool);
     else if (fflush(stdout) != 0)
         tool_finish(top->tool, EXIT_FAILED);
 }
@@ -219,6 +222,7 @@ static void start(struct tool *tool) {
     tool->leaving = on_leaving;
     tool->waiting_for = "answer";
     tool_wait_as_long_as_it_takes(tool);
+    tool_output_bound(tool);
     top->timer = evtimer_new(tool->base, on_timer, top);
     if (!top->timer)
         error = HM_ENOMEM;

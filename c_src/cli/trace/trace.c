@@ -18,12 +18,6 @@ static enum hm_syntax syntax_of(const struct settings *settings) {
     return settings->json ? HM_SYNTAX_JSON : settings->erlang ? HM_SYNTAX_ERLANG : HM_SYNTAX_ELIXIR;
 }
 
-/* A line that nobody can read ends the command: `hermod trace ... | head'. */
-static void end_line(struct tool *tool) {
-    if (putchar('\n') == EOF || fflush(stdout))
-        tool_finish(tool, EXIT_FAILED);
-}
-
 static void print_event(struct tool *tool, hm_term term) {
     struct hm_trace_event event;
     char *text;
@@ -31,16 +25,16 @@ static void print_event(struct tool *tool, hm_term term) {
         return;
     int error = hm_trace_print(&event, syntax_of(tool->settings), 0, &text);
     if (error) {
-        give_up(EXIT_FAILED, "an event cannot be printed: %s", hm_strerror(error));
+        tool_say(tool, EXIT_FAILED, "an event cannot be printed: %s", hm_strerror(error));
         return;
     }
     time_t seconds = (time_t)(event.time_us / 1000000);
     struct tm tm;
     if (!tool->settings->json && event.time_us && localtime_r(&seconds, &tm))
-        printf("%02d:%02d:%02d.%03d ", tm.tm_hour, tm.tm_min, tm.tm_sec, (int)(event.time_us % 1000000 / 1000));
-    fputs(text, stdout);
+        fprintf(tool->line, "%02d:%02d:%02d.%03d ", tm.tm_hour, tm.tm_min, tm.tm_sec, (int)(event.time_us % 1000000 / 1000));
+    fputs(text, tool->line);
     free(text);
-    end_line(tool);
+    tool_end_line(tool);
 }
 
 /* ---- a trace ---- */
@@ -50,7 +44,7 @@ static void say_end(struct tool *tool, hm_term why, uint64_t events) {
     size_t size;
     hm_get_text(why, name, sizeof name, &size);
     bool usual = strcmp(name, "limit") == 0 || strcmp(name, "stopped") == 0;
-    tool_finish(tool, give_up(usual ? EXIT_FINE : EXIT_FAILED, "the trace ends after %llu event%s: %s", (unsigned long long)events,
+    tool_finish(tool, tool_say(tool, usual ? EXIT_FINE : EXIT_FAILED, "the trace ends after %llu event%s: %s", (unsigned long long)events,
                               events == 1 ? "" : "s",
                               strcmp(name, "limit") == 0             ? "as many as --limit"
                               : strcmp(name, "rate") == 0            ? "more in one second than --rate"
@@ -65,7 +59,7 @@ static enum hm_verdict on_info(struct tool *tool, hm_term term) {
     if (tool->over)
         return HM_CONTINUE;
     if (hm_match(term, "{'DOWN', _, process, _, _}"))
-        tool_finish(tool, give_up(EXIT_NO_CONNECTION, "%s is gone, or its tracer ended", tool->target.text));
+        tool_finish(tool, tool_say(tool, EXIT_NO_CONNECTION, "%s is gone, or its tracer ended", tool->target.text));
     else if (hm_match(term, "{trace_end, _, ~t, ~u}", &why, &events))
         say_end(tool, why, events);
     else
@@ -80,29 +74,29 @@ static int refused(const struct tool *tool, hm_term reply) {
     char why[512];
     size_t size;
     if (hm_match(reply, "{error, {badarg, ~t}}", &text) && hm_get_text(text, why, sizeof why, &size))
-        return give_up(EXIT_USAGE, "%s", why);
+        return tool_say(tool, EXIT_USAGE, "%s", why);
     if (hm_match(reply, "{error, noproc}"))
-        return give_up(EXIT_NOPROC, "no process %s on %s", target, node);
+        return tool_say(tool, EXIT_NOPROC, "no process %s on %s", target, node);
     if (hm_match(reply, "{error, undef}"))
-        return give_up(EXIT_NOPROC, "%s is no function of %s that others can call, nor a message to a registered process", target, node);
+        return tool_say(tool, EXIT_NOPROC, "%s is no function of %s that others can call, nor a message to a registered process", target, node);
     if (hm_match(reply, "{error, noconnection}"))
-        return give_up(EXIT_NOPROC, "%s has no connection to %s", node, strncmp(target, "peer:", 5) ? target : target + 5);
+        return tool_say(tool, EXIT_NOPROC, "%s has no connection to %s", node, strncmp(target, "peer:", 5) ? target : target + 5);
     if (hm_match(reply, "{error, noent}"))
-        return give_up(EXIT_NOPROC, "no trace %s runs on %s", target, node);
+        return tool_say(tool, EXIT_NOPROC, "no trace %s runs on %s", target, node);
     if (hm_match(reply, "{error, system_limit}"))
-        return give_up(EXIT_FAILED, "%s takes no more traces (--max-traces there), or has no memory", node);
+        return tool_say(tool, EXIT_FAILED, "%s takes no more traces (--max-traces there), or has no memory", node);
     if (hm_match(reply, "{error, recording_full}"))
-        return give_up(EXIT_FAILED, "the recording on %s is full: see --forget, and --trace-memory there", node);
+        return tool_say(tool, EXIT_FAILED, "the recording on %s is full: see --forget, and --trace-memory there", node);
     if (hm_match(reply, "{error, not_allowed}"))
-        return give_up(EXIT_FAILED, "%s does not let this node trace (--allow-rpc, --deny-rpc there)", node);
-    return give_up(EXIT_FAILED, "%s gave an answer that this command does not know", node);
+        return tool_say(tool, EXIT_FAILED, "%s does not let this node trace (--allow-rpc, --deny-rpc there)", node);
+    return tool_say(tool, EXIT_FAILED, "%s gave an answer that this command does not know", node);
 }
 
 /* Why there is no answer. */
 static int explain(const struct tool *tool, int error, hm_term reply) {
     if (error != HM_ENOPROC)
         return tool_explain(tool, "tracer", error, reply, HM_SYNTAX_ELIXIR);
-    return give_up(EXIT_NOPROC, "%s has no tracer: it is no Hermod, or one that was started --without tracer; a BEAM has dbg, and "
+    return tool_say(tool, EXIT_NOPROC, "%s has no tracer: it is no Hermod, or one that was started --without tracer; a BEAM has dbg, and "
                    "`hermod trace --dbg HOST:PORT' prints what its trace port sends", tool->target.text);
 }
 
@@ -111,8 +105,8 @@ static void wait_for_events(struct tool *tool) {
     const struct trace_tool *trace = tool->arg;
     tool_wait_as_long_as_it_takes(tool);
     tool_end_with_reader(tool);
-    give_up(EXIT_FINE, "tracing %s on %s, at most %llu event%s", trace->target, tool->target.text,
-            (unsigned long long)tool->settings->trace_limit, tool->settings->trace_limit == 1 ? "" : "s");
+    tool_say(tool, EXIT_FINE, "tracing %s on %s, at most %llu event%s", trace->target, tool->target.text,
+             (unsigned long long)tool->settings->trace_limit, tool->settings->trace_limit == 1 ? "" : "s");
 }
 
 static enum hm_verdict on_started(hm_process *self, void *arg, int error, hm_term reply) {
@@ -125,7 +119,7 @@ static enum hm_verdict on_started(hm_process *self, void *arg, int error, hm_ter
     else if (!hm_match(reply, "{ok, ~u}", &id))
         tool_finish(tool, refused(tool, reply));
     else if ((error = hm_monitor(self, hm_to_name("tracer", tool->peer), NULL)))
-        tool_finish(tool, give_up(exit_code_of(error), "%s", hm_strerror(error)));
+        tool_finish(tool, tool_say(tool, exit_code_of(error), "%s", hm_strerror(error)));
     else
         wait_for_events(tool);
     return HM_CONTINUE;
@@ -139,7 +133,7 @@ static void print_info(struct tool *tool, hm_term info) {
     hm_term term, name = {0};
     if (tool->settings->json) {
         if (hm_term_print(info, HM_SYNTAX_JSON, 0, &text) == 0)
-            fputs(text, stdout);
+            fputs(text, tool->line);
     } else {
         if (hm_map_get_atom(info, "id", &term))
             hm_get_uint64(term, &id);
@@ -149,12 +143,12 @@ static void print_info(struct tool *tool, hm_term info) {
             hm_get_uint64(term, &events);
         if (hm_map_get_atom(info, "target", &name) && hm_term_print(name, HM_SYNTAX_ELIXIR, 400, &text) == 0 &&
             hm_map_get_atom(info, "owner", &term) && hm_term_print(term, syntax_of(tool->settings), 400, &owner) == 0)
-            printf("%llu %s %llu of %llu events, for %s", (unsigned long long)id, text, (unsigned long long)events,
+            fprintf(tool->line, "%llu %s %llu of %llu events, for %s", (unsigned long long)id, text, (unsigned long long)events,
                    (unsigned long long)limit, owner);
     }
     free(text);
     free(owner);
-    end_line(tool);
+    tool_end_line(tool);
 }
 
 static enum hm_verdict on_answer(hm_process *self, void *arg, int error, hm_term reply) {
@@ -218,7 +212,7 @@ static void start(struct tool *tool) {
                         is_question(tool->settings) ? on_answer : on_started, tool);
     hm_build_free(request);
     if (error)
-        tool_finish(tool, give_up(exit_code_of(error), "%s", hm_strerror(error)));
+        tool_finish(tool, tool_say(tool, exit_code_of(error), "%s", hm_strerror(error)));
 }
 
 /* ---- the command line ---- */
