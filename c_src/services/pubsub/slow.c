@@ -282,7 +282,8 @@ void slow_keep(struct slow *slow, struct reader *reader, enum slow_policy policy
     struct place *place = reader->place;
     if (!place->told) {
         place->told = true;
-        hm_log(slow->self, HM_LOG_WARN, "pubsub.slow", "node=%s does not read fast enough: subscribers there miss messages",
+        hm_log(slow->self, HM_LOG_WARN, "pubsub.slow",
+               "node=%s does not read fast enough: subscribers there miss messages (a higher --output-high takes larger bursts)",
                hm_node_name_text(place->node));
     }
     if (policy == SLOW_DISCONNECT && place->busy) {
