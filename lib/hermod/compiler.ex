@@ -5,17 +5,20 @@ defmodule Hermod.Compiler do
   # Each file has its object, so a change compiles what depends on it, on all cores. The manifest keeps the diagnostics of files that are not compiled
   # again, and which shared object was made of them: priv/ is shared by all environments of a project, and another one's may lie there.
 
+  alias Hermod.Compiler.Flags
   alias Mix.Task.Compiler.Diagnostic
 
   @manifest_version 1
 
-  @enforce_keys [:sources, :cflags, :ldflags, :include, :output, :directory, :force]
+  @enforce_keys [:sources, :cflags, :cxxflags, :ldflags, :packages, :include, :output, :directory, :force]
   defstruct @enforce_keys
 
   @type t :: %__MODULE__{
           sources: [Path.t()],
           cflags: [String.t()],
+          cxxflags: [String.t()],
           ldflags: [String.t()],
+          packages: [String.t()],
           include: Path.t(),
           output: Path.t(),
           directory: Path.t(),
@@ -77,14 +80,19 @@ defmodule Hermod.Compiler do
 
     own =
       ["-fPIC", "-O2", "-g", "-Wall", "-Wextra", "-Wno-missing-field-initializers", "-I", build.include] ++
-        if(cxx?, do: [], else: ["-Werror=implicit-function-declaration"]) ++ sanitizer_flags()
+        if(cxx?, do: ["-std=gnu++17"], else: ["-Werror=implicit-function-declaration"]) ++ sanitizer_flags()
+
+    given =
+      if cxx?,
+        do: variable("CXXFLAGS") ++ build.cflags ++ build.cxxflags,
+        else: variable("CFLAGS") ++ build.cflags
 
     %{
       source: source,
       object: object,
       dependencies: object <> ".d",
       compiler: if(cxx?, do: cxx(), else: cc()),
-      flags: own ++ variable(if cxx?, do: "CXXFLAGS", else: "CFLAGS") ++ build.cflags,
+      flags: Flags.for_language(own ++ build.packages ++ given, if(cxx?, do: :cxx, else: :c)),
       cxx?: cxx?
     }
   end
@@ -155,7 +163,7 @@ defmodule Hermod.Compiler do
     File.mkdir_p!(Path.dirname(build.output))
     new = build.output <> ".new"
     cxx? = Enum.any?(units, & &1.cxx?)
-    own = ["-shared" | sanitizer_flags()] ++ system_flags(:os.type(), cxx?)
+    own = ["-shared" | sanitizer_flags()] ++ system_flags(:os.type(), cxx? and build.ldflags == [])
     arguments = own ++ ["-o", new] ++ Enum.map(units, & &1.object) ++ variable("LDFLAGS") ++ build.ldflags
     {text, status} = command(if(cxx?, do: cxx(), else: cc()), arguments)
     {text, status} = if status == 0, do: check_symbols(new), else: {text, status}
@@ -245,7 +253,7 @@ defmodule Hermod.Compiler do
 
   defp cc, do: System.get_env("CC", "cc")
   defp cxx, do: System.get_env("CXX", "c++")
-  defp variable(name), do: OptionParser.split(System.get_env(name, ""))
+  defp variable(name), do: Flags.variable(name)
 
   @message ~r/^(.+?):(\d+):(?:(\d+):)? (?:(?:fatal )?(error|warning): )?(.*)$/
 

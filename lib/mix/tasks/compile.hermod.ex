@@ -30,9 +30,10 @@ defmodule Mix.Tasks.Compile.Hermod do
   use Mix.Task.Compiler
 
   alias Hermod.Compiler
+  alias Hermod.Compiler.{Flags, PkgConfig}
 
   @recursive true
-  @options [:cflags, :ldflags, :sources]
+  @options [:cflags, :cxxflags, :ldflags, :pkg_config, :sources]
 
   @impl true
   def run(arguments) do
@@ -51,11 +52,14 @@ defmodule Mix.Tasks.Compile.Hermod do
     config = Mix.Project.config()
     options = read_options(Keyword.get(config, :hermod, []))
     output = Compiler.output()
+    packages = PkgConfig.flags(options[:pkg_config])
 
     build = %Compiler{
       sources: Enum.flat_map(options[:sources], &Path.wildcard/1) |> Enum.uniq() |> Enum.sort(),
       cflags: options[:cflags],
-      ldflags: options[:ldflags],
+      cxxflags: options[:cxxflags],
+      packages: packages.cflags,
+      ldflags: options[:ldflags] ++ packages.ldflags,
       include: Path.join(Mix.Project.deps_paths()[:hermod] || File.cwd!(), "include"),
       output: output,
       directory: Path.join(Mix.Project.manifest_path(config), "hermod"),
@@ -89,13 +93,14 @@ defmodule Mix.Tasks.Compile.Hermod do
 
     [
       cflags: flags(given[:cflags]),
+      cxxflags: flags(given[:cxxflags]),
       ldflags: flags(given[:ldflags]),
+      pkg_config: List.wrap(given[:pkg_config]),
       sources: List.wrap(given[:sources] || "c_src/**/*.{c,cc,cpp,cxx}")
     ]
   end
 
-  defp flags(text) when is_binary(text), do: OptionParser.split(text)
-  defp flags(list), do: List.wrap(list)
+  defp flags(given), do: Flags.split(given)
 
   @impl true
   def manifests, do: [Compiler.manifest(Path.join(Mix.Project.manifest_path(), "hermod"))]
