@@ -175,7 +175,7 @@ restart(Name) ->
 %% For compilers: replaces the workers that have loaded this file. Returns when the new ones are ready, or have failed to start.
 -spec reload(file:filename_all()) -> ok.
 reload(File) ->
-    Same = filename:absname(hermod_system:os_text(File)),
+    Same = filename:absname(hermod_library:resolve(hermod_system:os_text(File))),
     lists:foreach(fun({Name, Files}) -> lists:member(Same, Files) andalso hermod_pool:restart(Name, infinity) end, hermod_pool:running()).
 
 %% What shells and Elixir print of a badarg from here (EEP 54).

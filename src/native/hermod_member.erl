@@ -99,6 +99,9 @@ stop(Watchdog) ->
 
 %% [{load, ["a.so", "b.so"]}, {hidden, true}] is --load=a.so --load=b.so --hidden=true
 argument({Key, [First | _] = Values}) when not is_integer(First) -> lists:append([argument({Key, Value}) || Value <- Values]);
+argument({load, Value}) when not is_atom(Value) ->
+    [File | Argument] = re:split(hermod_system:os_text(Value), "(?<=\\.so)(?=:)", [unicode, {parts, 2}, {return, list}]),
+    ["--load=" ++ hermod_library:resolve(File) ++ lists:append(Argument)];
 argument({Key, Value}) ->
     Name = [if C =:= $_ -> $-; true -> C end || C <- atom_to_list(Key)],
     ["--" ++ Name ++ "=" ++ hermod_system:os_text(if is_list(Value) -> Value; true -> text(Value) end)].

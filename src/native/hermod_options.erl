@@ -103,7 +103,7 @@ finish(#{servers := [_ | _], size := Size}) when Size > 1 ->
 finish(All = #{name := Name, module := Module, load := Load, otp_app := App, env := Env, args := Args, setup := Setup}) ->
     Files = case Load of
         undefined -> [library(App)];
-        _ -> [hermod_system:os_text(File) || File <- files(Load)]
+        _ -> [hermod_library:resolve(hermod_system:os_text(File)) || File <- files(Load)]
     end,
     (maps:remove(otp_app, All))#{
         module := if Module =/= undefined -> Module; is_atom(Name) -> Name; true -> native end,
@@ -113,16 +113,12 @@ finish(All = #{name := Name, module := Module, load := Load, otp_app := App, env
         args := [hermod_system:os_text(Arg) || Arg <- Args]
     }.
 
-%% What the compiler has made of c_src/. With HERMOD_SANITIZE it makes another file (see Mix.Tasks.Compile.Hermod), which lies beside it.
+%% The library that was built of an application's c_src/. It also works while Mix compiles the application's Elixir code.
 -spec library(App :: atom()) -> file:filename().
 library(App) ->
-    Directory = case code:priv_dir(App) of
+    case code:lib_dir(App) of
         {error, _} -> throw({no_application, App});
-        Priv -> Priv
-    end,
-    case os:getenv("HERMOD_SANITIZE", "") of
-        "" -> filename:join(Directory, "native.so");
-        Which -> filename:join(Directory, "native." ++ Which ++ ".so")
+        Directory -> hermod_library:of_application(Directory)
     end.
 
 %% A worker's options for `hermod start', and its environment.

@@ -201,16 +201,23 @@ static const char *find_load_argument(const char *given) {
     return first;
 }
 
-static int load_one(struct daemon *daemon, const char *given) {
+/* The file of FILE.so:ARGUMENT, to be freed, or NULL without memory. */
+static char *load_path(const char *given, const char **argument) {
     const char *end = find_load_argument(given);
     size_t size = end ? (size_t)(end - given) + 3 : strlen(given);
-    const char *argument = end ? end + 4 : "";
+    *argument = end ? end + 4 : "";
     char *path;
     /* Without a slash dlopen would look where the system's libraries are. */
-    if (asprintf(&path, "%s%.*s", memchr(given, '/', size) ? "" : "./", (int)size, given) < 0)
+    return asprintf(&path, "%s%.*s", memchr(given, '/', size) ? "" : "./", (int)size, given) < 0 ? NULL : path;
+}
+
+static int load_one(struct daemon *daemon, const char *given, int scope) {
+    const char *argument;
+    char *path = load_path(given, &argument);
+    if (!path)
         return give_up(EXIT_FAILED, "out of memory");
     int code = EXIT_FINE;
-    void *object = dlopen(path, RTLD_NOW | RTLD_LOCAL);
+    void *object = dlopen(path, RTLD_NOW | scope);
     void *symbol = object ? dlsym(object, "hermod_load") : NULL;
     int defined = object ? hm_export_definitions(daemon->node, argument) : 0;
     if (!object) {
@@ -231,6 +238,28 @@ static int load_one(struct daemon *daemon, const char *given) {
     }
     free(path);
     return code; /* never closed: handlers of its servers may run until the end */
+}
+
+/* A plugin that a library opens needs that library's symbols, so they are global. They become so only with the last file: otherwise a later
+ * file would call an earlier file's function in place of its own of the same name. */
+static int load_all(struct daemon *daemon) {
+    size_t count = daemon->settings->load.count;
+    for (size_t i = 0; i < count; i++) {
+        int code = load_one(daemon, daemon->settings->load.items[i], i + 1 == count ? RTLD_GLOBAL : RTLD_LOCAL);
+        if (code)
+            return code;
+    }
+    for (size_t i = 0; i + 1 < count; i++) {
+        const char *argument;
+        char *path = load_path(daemon->settings->load.items[i], &argument);
+        if (!path)
+            return give_up(EXIT_FAILED, "out of memory");
+        void *object = dlopen(path, RTLD_NOW | RTLD_GLOBAL);
+        free(path);
+        if (!object)
+            return give_up(EXIT_USAGE, "--load: %s", dlerror());
+    }
+    return EXIT_FINE;
 }
 
 static int open_trace_port(struct daemon *daemon) {
@@ -477,9 +506,8 @@ static int run_daemon(struct daemon *daemon) {
         return code;
     if ((code = start_services(daemon)) || (code = start_task_supervisors(daemon)))
         return code;
-    for (size_t i = 0; i < settings->load.count; i++)
-        if ((code = load_one(daemon, settings->load.items[i])))
-            return code;
+    if ((code = load_all(daemon)))
+        return code;
     idle_options_tell(daemon->node, settings);
     if ((code = read_connects(daemon, false)) || (code = open_trace_port(daemon)))
         return code;

@@ -2,28 +2,37 @@ defmodule Hermod.Compiler.PkgConfig do
   @moduledoc false
   # The option `pkg_config:`: asks pkg-config for the flags of installed libraries.
 
-  alias Hermod.Compiler.Flags
+  alias Hermod.Compiler
+  alias Hermod.Compiler.{Flags, Tool}
 
-  @spec flags([String.t()]) :: %{cflags: [String.t()], ldflags: [String.t()]}
-  def flags([]), do: %{cflags: [], ldflags: []}
+  @spec library([String.t()], Compiler.t()) :: Compiler.library()
+  def library([], _), do: %{cflags: [], ldflags: [], cxx?: false}
 
-  def flags(packages),
-    do: %{cflags: Flags.without_old_standards(ask("--cflags", packages)), ldflags: ask("--libs", packages)}
+  def library(packages, build) do
+    tool = Tool.find("PKG_CONFIG", "pkg-config", "install it, since mix.exs has pkg_config:")
+    cflags = ask(tool, "--cflags", packages, build)
+    %{cflags: Flags.without_old_standards(cflags), ldflags: ask(tool, "--libs", packages, build), cxx?: false}
+  end
 
-  defp ask(question, packages) do
-    [program | more] = Flags.split(System.get_env("PKG_CONFIG", "pkg-config"))
-
-    path =
-      System.find_executable(program) ||
-        Mix.raise("hermod: there is no #{program} on this machine: pkg_config: in mix.exs needs it")
-
-    case System.cmd(path, more ++ [question | packages]) do
+  defp ask(tool, question, packages, build) do
+    case Tool.run(tool ++ [question, "--silence-errors" | packages],
+           verbose: build.verbose,
+           stderr_to_stdout: false
+         ) do
       {text, 0} ->
         Flags.split(text)
 
       _ ->
+        problems =
+          for package <- packages,
+              {text, status} <- [Tool.run(tool ++ [question, "--print-errors", package])],
+              status != 0,
+              do: {package, text}
+
+        {missing, texts} = Enum.unzip(problems)
+
         Mix.raise(
-          "hermod: pkg-config does not find #{Enum.join(packages, ", ")}: install its development package, or set PKG_CONFIG_PATH"
+          "hermod: pkg-config does not find #{Enum.join(missing, ", ")}: install the development package, or set PKG_CONFIG_PATH\n#{texts}"
         )
     end
   end

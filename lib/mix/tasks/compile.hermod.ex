@@ -2,43 +2,59 @@ defmodule Mix.Tasks.Compile.Hermod do
   @shortdoc "Compiles the C and C++ files of c_src/"
 
   @moduledoc """
-  Compiles the C and C++ files of `c_src/` into `priv/native.so`, which `use Hermod` loads.
+  Compiles the C and C++ files of `c_src/` into the library that `use Hermod` loads.
 
       def project do
         [
           compilers: [:hermod] ++ Mix.compilers(),
-          hermod: [cflags: ["-O3"], ldflags: ["-lvips"]],
+          hermod: [pkg_config: ["vips"], cflags: ["-O3"]],
           ...
         ]
       end
 
-  Errors and warnings of the compiler are diagnostics of Mix, with file and line. Workers that run, as in
-  `iex -S mix`, finish their call and start again with the new code; after an error the old code goes on.
+  Each environment has its own library, `_build/ENV/lib/APP/ebin/native.so`. Errors and warnings are Mix
+  diagnostics. Running workers, as in `iex -S mix`, finish their call and restart with the new code. After an
+  error they keep the old code. `docs/building.md` is the guide.
 
   ## Options of `:hermod` in the project
 
-    * `:cflags` - for C and C++, after Hermod's own (`-O2 -g -Wall -Wextra`): a list, or a string as in a shell
-    * `:ldflags` - for the linker, libraries above all
-    * `:sources` - patterns for the files. `["c_src/**/*.{c,cc,cpp,cxx}"]`
+    * `:pkg_config` - installed libraries, by their pkg-config names
+    * `:cmake` - folders with CMake projects, whose static libraries are built and linked
+    * `:cflags` - flags for C and C++, after `-O2 -g -Wall -Wextra`: a list, or a string as in a shell
+    * `:cxxflags` - flags for C++ only, after `-std=gnu++17` and `:cflags`
+    * `:ldflags` - flags for the linker
+    * `:sources` - patterns for the files. Defaults to `["c_src/**/*.{c,cc,cpp,cxx}"]`
+
+  ## Command line options
+
+    * `--force` - builds everything again
+    * `--verbose` - prints each command
+    * `--warnings-as-errors` - fails if there are warnings
 
   ## Environment
 
-    * `CC`, `CXX`, `CFLAGS`, `CXXFLAGS`, `LDFLAGS` - as make has them
+    * `CC`, `CXX`, `CFLAGS`, `CXXFLAGS`, `LDFLAGS` - as for make
+    * `PKG_CONFIG`, `CMAKE` - other programs than `pkg-config` and `cmake`
     * `HERMOD_SANITIZE=address` - compiles with AddressSanitizer, into a file of its own that workers load
-      while the variable is set. What it finds is in the log: `HERMOD_SANITIZE=address mix test`
+      while the variable is set. Its findings are in the log: `HERMOD_SANITIZE=address mix test`
   """
   use Mix.Task.Compiler
 
   alias Hermod.Compiler
-  alias Hermod.Compiler.{Flags, PkgConfig}
+  alias Hermod.Compiler.{Manifest, Options, Output, Sanitizer}
 
   @recursive true
-  @options [:cflags, :cxxflags, :ldflags, :pkg_config, :sources]
 
   @impl true
   def run(arguments) do
+    # In an umbrella, recompile() enables only the compilers that the root project lists
+    Mix.Task.reenable("compile.hermod")
+
     if :hermod_system.is_supported() do
-      arguments |> compile() |> strict("--warnings-as-errors" in arguments)
+      options = Options.read(Keyword.get(Mix.Project.config(), :hermod, []))
+      Output.remove_from_priv(root())
+      result = if Options.sources(options) == [], do: no_sources(options), else: compile(options, arguments)
+      strict(result, "--warnings-as-errors" in arguments)
     else
       Mix.shell().info(
         "hermod: there is no program for this system, so C code is not compiled; calls answer {:error, :unsupported}"
@@ -48,66 +64,50 @@ defmodule Mix.Tasks.Compile.Hermod do
     end
   end
 
-  defp compile(arguments) do
-    config = Mix.Project.config()
-    options = read_options(Keyword.get(config, :hermod, []))
-    output = Compiler.output()
-    packages = PkgConfig.flags(options[:pkg_config])
+  defp compile(options, arguments) do
+    # Links priv/ into _build, where the loader looks for shared libraries. An earlier compiler may just have made that folder.
+    Mix.Project.build_structure()
+    Output.record_origin()
 
     build = %Compiler{
-      sources: Enum.flat_map(options[:sources], &Path.wildcard/1) |> Enum.uniq() |> Enum.sort(),
-      cflags: options[:cflags],
-      cxxflags: options[:cxxflags],
-      packages: packages.cflags,
-      ldflags: options[:ldflags] ++ packages.ldflags,
-      include: Path.join(Mix.Project.deps_paths()[:hermod] || File.cwd!(), "include"),
-      output: output,
-      directory: Path.join(Mix.Project.manifest_path(config), "hermod"),
-      force: "--force" in arguments
+      options: options,
+      include: Path.join(Mix.Project.deps_paths()[:hermod] || Application.app_dir(:hermod), "include"),
+      output: Output.path(),
+      directory: directory(),
+      database: if(dependency?(), do: nil, else: "compile_commands.json"),
+      force: "--force" in arguments,
+      verbose: "--verbose" in arguments
     }
 
-    with {:ok, diagnostics} <- Compiler.run(build) do
-      # Mix has linked priv into _build before there was one
-      Mix.Project.build_structure()
-      reload(Path.join(Mix.Project.app_path(config), output))
-      {:ok, diagnostics}
-    end
+    {status, diagnostics} = Compiler.run(build)
+    if status != :error, do: Output.reload(status == :ok)
+    {status, diagnostics}
   end
+
+  defp no_sources(options) do
+    Mix.shell().info(
+      "hermod: no C or C++ file matches #{Enum.join(options.sources, ", ")}; the option sources: names other files"
+    )
+
+    {if(Output.remove(), do: :ok, else: :noop), []}
+  end
+
+  defp dependency?, do: String.starts_with?(File.cwd!(), Mix.Project.deps_path() <> "/")
 
   defp strict({status, [_ | _] = diagnostics}, true) when status in [:ok, :noop], do: {:error, diagnostics}
   defp strict(result, _), do: result
 
-  # In a shell or a test of this VM, workers may run that have loaded the file.
-  defp reload(file) do
-    if Code.ensure_loaded?(:hermod_pool), do: :hermod.reload(file)
-  end
-
-  defp read_options(given) do
-    case Keyword.keys(given) -- @options do
-      [] ->
-        :ok
-
-      [unknown | _] ->
-        Mix.raise("hermod: in mix.exs: unknown option #{inspect(unknown)}; there are #{inspect(@options)}")
-    end
-
-    [
-      cflags: flags(given[:cflags]),
-      cxxflags: flags(given[:cxxflags]),
-      ldflags: flags(given[:ldflags]),
-      pkg_config: List.wrap(given[:pkg_config]),
-      sources: List.wrap(given[:sources] || "c_src/**/*.{c,cc,cpp,cxx}")
-    ]
-  end
-
-  defp flags(given), do: Flags.split(given)
+  defp root, do: Path.join(Mix.Project.manifest_path(), "hermod")
+  defp directory, do: Path.join(root(), Sanitizer.name() || "plain")
 
   @impl true
-  def manifests, do: [Compiler.manifest(Path.join(Mix.Project.manifest_path(), "hermod"))]
+  def manifests, do: [Manifest.path(directory())]
 
   @impl true
   def clean do
-    File.rm_rf!(Path.join(Mix.Project.manifest_path(), "hermod"))
-    Enum.each(Path.wildcard("priv/native{,.*}.so"), &File.rm!/1)
+    Output.remove_from_priv(root())
+    Output.remove()
+    File.rm_rf!(root())
+    :ok
   end
 end

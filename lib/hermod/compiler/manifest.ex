@@ -1,0 +1,27 @@
+defmodule Hermod.Compiler.Manifest do
+  @moduledoc false
+  # What a build remembers in its directory for the next one.
+
+  @version 2
+
+  @spec path(Path.t()) :: Path.t()
+  def path(directory), do: Path.join(directory, "manifest")
+
+  @doc "Returns the default if the manifest is missing, damaged or of another version."
+  @spec read(Path.t(), term(), pos_integer()) :: term()
+  def read(directory, default, version \\ @version) do
+    with {:ok, bytes} <- File.read(path(directory)), {^version, content} <- :erlang.binary_to_term(bytes) do
+      content
+    else
+      _ -> default
+    end
+  rescue
+    ArgumentError -> default
+  end
+
+  @spec write(Path.t(), term()) :: :ok
+  def write(directory, content) do
+    File.mkdir_p!(directory)
+    File.write!(path(directory), :erlang.term_to_binary({@version, content}))
+  end
+end

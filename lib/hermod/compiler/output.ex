@@ -1,0 +1,53 @@
+defmodule Hermod.Compiler.Output do
+  @moduledoc false
+  # Where the library of the current Mix project is: in the application's ebin/, where `:hermod_library` finds it.
+  #
+  # Mix links priv/ to the source tree, so all environments share that folder. ebin/ is the only other one that `mix release` copies.
+
+  alias Hermod.Compiler.Manifest
+
+  @spec path() :: Path.t()
+  def path, do: in_ebin(:hermod_library.name())
+
+  @doc "Records the project's folder, so that `load: \"priv/native.so\"` finds the library."
+  @spec record_origin() :: :ok
+  def record_origin do
+    file = in_ebin(:hermod_library.origin_name())
+    if File.read(file) == {:ok, File.cwd!()}, do: :ok, else: File.write!(file, File.cwd!())
+  end
+
+  @doc "Removes the libraries, also those of sanitizers. Returns whether there was one."
+  @spec remove() :: boolean()
+  def remove do
+    names = with {:ok, names} <- File.ls(in_ebin(".")), do: names, else: (_ -> [])
+    libraries = Enum.filter(names, &(&1 =~ ~r/^native(\.\w+)?\.so$/))
+    Enum.each([:hermod_library.origin_name() | libraries], &File.rm(in_ebin(&1)))
+    libraries != []
+  end
+
+  @doc "Removes the libraries that Hermod 0.2 wrote to priv/, by its manifest in this directory. A file that make wrote stays."
+  @spec remove_from_priv(Path.t()) :: :ok
+  def remove_from_priv(directory) do
+    for {file, {_, _, size, time, inode}} <- Manifest.read(directory, %{linked: %{}}, 1).linked,
+        match?({:ok, %{size: ^size, mtime: ^time, inode: ^inode}}, File.stat(file, time: :posix)),
+        do: File.rm(file)
+
+    File.rm(Manifest.path(directory))
+    :ok
+  end
+
+  @doc "Replaces this VM's workers if the library is new: this VM has just built it, or another one has since the last call."
+  @spec reload(boolean()) :: :ok
+  def reload(built?) do
+    key = {__MODULE__, path()}
+    now = with {:ok, stat} <- File.stat(path()), do: {stat.inode, stat.mtime, stat.size}
+
+    seen = :persistent_term.get(key, nil)
+    if seen != now, do: :persistent_term.put(key, now)
+    if built? or seen not in [nil, now], do: :hermod.reload(path())
+
+    :ok
+  end
+
+  defp in_ebin(name), do: Path.join(Mix.Project.compile_path(), name)
+end

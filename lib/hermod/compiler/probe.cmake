@@ -1,0 +1,65 @@
+# Hermod.Compiler.CMake has CMake include this file in a project. It adds the target hermod_probe, which uses all static and header-only libraries
+# of the project. Building that target builds them, and leaves in hermod/ what their user needs: includes, definitions, libraries and language.
+if(CMAKE_VERSION VERSION_LESS 3.19)
+    message(FATAL_ERROR "Hermod needs CMake 3.19 or later")
+endif()
+include_guard(GLOBAL)
+
+function(hermod_find_libraries directory result)
+    set(found "")
+    get_property(targets DIRECTORY "${directory}" PROPERTY BUILDSYSTEM_TARGETS)
+    foreach(target IN LISTS targets)
+        get_target_property(type ${target} TYPE)
+        get_target_property(excluded ${target} EXCLUDE_FROM_ALL)
+        if(type MATCHES "^(STATIC|INTERFACE)_LIBRARY$" AND NOT excluded)
+            list(APPEND found ${target})
+        endif()
+    endforeach()
+    get_property(children DIRECTORY "${directory}" PROPERTY SUBDIRECTORIES)
+    foreach(child IN LISTS children)
+        get_property(excluded DIRECTORY "${child}" PROPERTY EXCLUDE_FROM_ALL)
+        if(NOT excluded)
+            hermod_find_libraries("${child}" more)
+            list(APPEND found ${more})
+        endif()
+    endforeach()
+    set(${result} "${found}" PARENT_SCOPE)
+endfunction()
+
+function(hermod_add_probe)
+    hermod_find_libraries("${CMAKE_SOURCE_DIR}" libraries)
+    if(NOT libraries)
+        message(FATAL_ERROR "${CMAKE_SOURCE_DIR} defines no static library. Pass the option that turns one on: cmake: [{folder, [\"-DNAME=ON\"]}]")
+    endif()
+
+    set(out "${CMAKE_BINARY_DIR}/hermod")
+    if(CMAKE_CXX_COMPILER_LOADED)
+        set(language CXX)
+        set(source "${out}/probe.cpp")
+    else()
+        set(language C)
+        set(source "${out}/probe.c")
+    endif()
+    file(WRITE "${out}/language" "${language}")
+    file(WRITE "${source}" "extern int hermod_probe;\n")
+    add_library(hermod_probe MODULE EXCLUDE_FROM_ALL "${source}")
+    target_link_libraries(hermod_probe PRIVATE ${libraries})
+
+    # A library without public include folders is used with those that it is compiled with
+    foreach(library IN LISTS libraries)
+        get_target_property(public ${library} INTERFACE_INCLUDE_DIRECTORIES)
+        if(NOT public)
+            target_include_directories(hermod_probe PRIVATE "$<TARGET_PROPERTY:${library},INCLUDE_DIRECTORIES>")
+        endif()
+    endforeach()
+    file(GENERATE OUTPUT "${out}/includes" CONTENT "$<JOIN:$<TARGET_PROPERTY:hermod_probe,INCLUDE_DIRECTORIES>,\n>"
+         CONDITION "$<COMPILE_LANGUAGE:${language}>")
+    file(GENERATE OUTPUT "${out}/definitions" CONTENT "$<JOIN:$<TARGET_PROPERTY:hermod_probe,COMPILE_DEFINITIONS>,\n>"
+         CONDITION "$<COMPILE_LANGUAGE:${language}>")
+
+    # In place of the linker, a script records the libraries: in CMake's order, and with the system libraries that they need
+    file(WRITE "${out}/record" "printf '%s\\n' \"$@\" >hermod/libraries\n")
+    set(CMAKE_${language}_CREATE_SHARED_MODULE "sh hermod/record <LINK_LIBRARIES>" PARENT_SCOPE)
+endfunction()
+
+cmake_language(DEFER DIRECTORY "${CMAKE_SOURCE_DIR}" CALL hermod_add_probe)
