@@ -67,7 +67,7 @@ UNIT_ALL := $(patsubst %.c,$(B)/%,$(UNIT_SRCS))
 FUZZ_SRCS := $(wildcard test/fuzz/*_fuzz.c)
 FUZZ_NAMES := $(patsubst test/fuzz/%_fuzz.c,%,$(FUZZ_SRCS))
 EXAMPLES := $(patsubst examples/%/Makefile,%,$(wildcard examples/*/Makefile))
-HEADERS := $(wildcard include/hermod/*.h)
+HEADERS := $(wildcard include/hermod/*.h include/hermod/*.hpp)
 
 # `make unit T=etf/check` (one file), T=etf (one layer), or everything.
 UNIT := $(if $(T),$(filter $(foreach t,$(T),$(B)/test/unit/$t_test $(B)/test/unit/$t_oom_test $(B)/test/unit/$t/%),$(UNIT_ALL)),$(UNIT_ALL))

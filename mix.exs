@@ -4,7 +4,7 @@ defmodule Mix.Tasks.Compile.HermodProgram do
   use Mix.Task.Compiler
 
   @program "priv/hermod"
-  @sources ["Makefile", "c_src/**/*.{c,h,inc,html}", "include/**/*.h", "scripts/*"]
+  @sources ["Makefile", "c_src/**/*.{c,h,inc,html}", "include/**/*.{h,hpp}", "scripts/*"]
 
   @impl true
   def run(_args) do

@@ -1,14 +1,15 @@
 # Builds what the suites need into OUT (a directory of the caller's, outside of the tree):
 # ebin/ with every BEAM module, and for `hermod start --load' subject.so, the subject in C, and native.so, unruly.so and typed.so, the native code of applications.
-# Used by ./run.
+# cxx.so, native code in C++, takes longer and has a target of its own. Used by ./run.
 OUT ?= $(error say where to build: make OUT=dir)
 ROOT := $(abspath $(dir $(lastword $(MAKEFILE_LIST)))/..)
 HERE := $(ROOT)/erlang_test_nodes
 CC ?= gcc
 CFLAGS ?= -O2 -g
 
-.PHONY: beams subject
+.PHONY: beams subject cxx
 beams: $(OUT)/ebin/.erlang $(OUT)/ebin/.elixir $(OUT)/lib/hermod/ebin/.erlang
+cxx: $(OUT)/cxx.so
 subject: $(OUT)/subject.so $(OUT)/native.so $(OUT)/unruly.so $(OUT)/typed.so
 
 # Those that changed, or all when a header did.
@@ -45,3 +46,9 @@ $(OUT)/unruly.so: $(wildcard $(HERE)/c_src/unruly/*.[ch]) $(wildcard $(ROOT)/inc
 $(OUT)/typed.so: $(wildcard $(HERE)/c_src/typed/*.[ch]) $(wildcard $(ROOT)/include/hermod/*.h)
 	@mkdir -p $(OUT)
 	$(CC) -std=gnu11 $(CFLAGS) -Wall -Wextra -pedantic -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $(filter %.c,$^)
+
+# With the C++ runtime inside, since ./interop runs it where there may be none. Without optimization it compiles in a third of the time.
+$(OUT)/cxx.so: $(HERE)/c_src/cxx/cxx.cpp $(wildcard $(ROOT)/include/hermod/*.h*)
+	@mkdir -p $(OUT)
+	$(CXX) -std=c++17 -O0 -g1 -Wall -Wextra -pedantic -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $< \
+	    -ffunction-sections -fdata-sections -static-libstdc++ -static-libgcc -Wl,--exclude-libs,ALL -Wl,--gc-sections

@@ -102,6 +102,9 @@ HM_API bool hm_mismatch(const char *expected, hm_term term);
 HM_API bool hm_mismatch_in_field(const char *name);
 HM_API bool hm_mismatch_in_element(size_t index);
 HM_API bool hm_mismatch_in_entry(hm_term key);
+HM_API bool hm_mismatch_in_key(void);
+/* Forgets a mismatch, to try another type. Returns false if the call has failed in another way. */
+HM_API bool hm_forget_mismatch(void);
 /* Finds the terms of named fields in a struct or a keyword list, as the codec's kind and text say.
  * Only the names of its fields count. A field that is absent gets a term of size 0. */
 HM_API bool hm_find_fields(const struct hm_codec *codec, hm_term term, hm_term found[]);
@@ -235,9 +238,11 @@ HM_BUILT_IN(term, hm_term, HM_CODEC_TERM)
 #if defined(__cplusplus) && defined(__cpp_exceptions)
 #define HM_TRY try
 #define HM_CATCH catch (...) { hermod::fail_with_exception(); }
+#define HM_CATCH_OUTSIDE_OF_CALL catch (...) {}
 #else
 #define HM_TRY
 #define HM_CATCH
+#define HM_CATCH_OUTSIDE_OF_CALL
 #endif
 
 /* The prefix keeps a body named `open` or `step` apart from the C library. The unused first

@@ -40,7 +40,9 @@
  * function has returned. HM_BORROWED in its place is for objects that their parent frees. */
 #define HM_HANDLE(name, ctype, destroy)                                                   \
     typedef ctype *hm_ctype_##name;                                                       \
-    static void hm_destroy_##name(void *hm_object) { (void)destroy((ctype *)hm_object); } \
+    static void hm_destroy_##name(void *hm_object) {                                      \
+        HM_TRY { (void)destroy((ctype *)hm_object); } HM_CATCH_OUTSIDE_OF_CALL            \
+    }                                                                                     \
     __attribute__((unused)) static const struct hm_codec hm_codec_##name = {              \
         HM_CODEC_HANDLE, #name, sizeof(void *), 0, 0, #ctype, hm_destroy_##name, HM_SIGNATURE "HANDLE(" #name ", \"" #ctype "\")", 0, 0};
 #define HM_BORROWED(object) (object)
@@ -48,7 +50,9 @@
 /* Calls `cancel` when a call with such a handle, or with a handle made from it, is cancelled. It
  * runs on another thread while the function still runs, and may run more than once. */
 #define HM_CANCEL(name, cancel)                                                                 \
-    static void hm_cancel_##name(void *hm_object) { (void)cancel((hm_ctype_##name)hm_object); } \
+    static void hm_cancel_##name(void *hm_object) {                                             \
+        HM_TRY { (void)cancel((hm_ctype_##name)hm_object); } HM_CATCH_OUTSIDE_OF_CALL           \
+    }                                                                                           \
     HM_REGISTER(hm_cancel_##name, HM_DEFINES_CANCEL, #name, 0, 0, 0, &hm_codec_##name, hm_cancel_##name)
 
 /* ---- other types. Each defines `struct NAME` ---- */

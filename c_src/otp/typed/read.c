@@ -62,6 +62,21 @@ bool hm_mismatch_in_entry(hm_term key) {
     return false;
 }
 
+bool hm_mismatch_in_key(void) {
+    return prepend_to_path(" (a key)");
+}
+
+bool hm_forget_mismatch(void) {
+    struct typed_call *call = call_current(__func__);
+    if (call->failure != FAILURE_ARGUMENT)
+        return false;
+    free(call->text);
+    call->text = NULL;
+    call->path[0] = '\0';
+    call->failure = FAILURE_NONE;
+    return true;
+}
+
 /* ---- numbers ---- */
 
 static void store_integer(void *value, size_t size, uint64_t bits) {
@@ -184,7 +199,7 @@ static bool read_map(const struct hm_codec *codec, hm_term term, void *value) {
     for (; array.at && hm_map_next(&map, &key, &item); array.count++) {
         char *entry = array.at + array.count * codec->size;
         if (!read_field(&codec->fields[0], key, entry))
-            return prepend_to_path(" (a key)");
+            return hm_mismatch_in_key();
         if (!read_field(&codec->fields[1], item, entry))
             return hm_mismatch_in_entry(key);
     }

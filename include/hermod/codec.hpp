@@ -1,0 +1,531 @@
+/*
+ * How C++ types are read from terms and written as terms. Applications include
+ * <hermod/native.hpp>, and use only hermod::atom of this header.
+ *
+ * Each codec<T> has three functions:
+ *     name(text)            appends the type as signatures have it (<hermod/codec.h>).
+ *     read(in, term, value) returns false, and has noted why, if the term does not fit.
+ *     write(out, value)     may move from a value that is not const.
+ */
+#ifndef HERMOD_CODEC_HPP
+#define HERMOD_CODEC_HPP
+
+#include <array>
+#include <cstddef>
+#include <hermod/define.h>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <tuple>
+#include <type_traits>
+#include <unordered_map>
+#include <utility>
+#include <variant>
+#include <vector>
+
+/* The macros for types define hm_describe(hm_type_tag<T>). The tag is global so that
+ * argument-dependent lookup searches both the global namespace and that of T. */
+template <class T> struct hm_type_tag {};
+
+namespace hermod {
+
+/* An atom: hermod::atom("ok"). Its name is UTF-8, and has at most 255 characters. */
+struct atom {
+    std::string name;
+
+    atom() = default;
+    explicit atom(std::string_view text) : name(text) {}
+    friend bool operator==(const atom &a, const atom &b) { return a.name == b.name; }
+    friend bool operator!=(const atom &a, const atom &b) { return a.name != b.name; }
+    friend bool operator<(const atom &a, const atom &b) { return a.name < b.name; }
+    friend bool operator==(const atom &a, std::string_view text) { return a.name == text; }
+    friend bool operator!=(const atom &a, std::string_view text) { return a.name != text; }
+};
+
+} // namespace hermod
+
+template <> struct std::hash<hermod::atom> {
+    size_t operator()(const hermod::atom &atom) const { return hash<string>()(atom.name); }
+};
+
+namespace hermod::detail {
+
+/* ---- texts that the compiler puts together ---- */
+
+/* Only counts while `at` is null. */
+struct text_writer {
+    char *at = nullptr;
+    size_t size = 0;
+
+    constexpr text_writer &operator<<(char letter) {
+        if (at)
+            at[size] = letter;
+        size++;
+        return *this;
+    }
+    constexpr text_writer &operator<<(const char *text) {
+        while (*text)
+            *this << *text++;
+        return *this;
+    }
+    constexpr text_writer &operator<<(size_t number) {
+        if (number >= 10)
+            *this << number / 10;
+        return *this << static_cast<char>('0' + number % 10);
+    }
+};
+
+template <size_t Size> struct fixed_text { char at[Size + 1]; };
+
+constexpr size_t write_text(void (*write)(text_writer &), char *at) {
+    text_writer text{at, 0};
+    write(text);
+    return text.size;
+}
+
+template <size_t Size> constexpr fixed_text<Size> make_text(void (*write)(text_writer &)) {
+    fixed_text<Size> text{};
+    write_text(write, text.at);
+    return text;
+}
+
+/* Returns what Write appends. The text lies in the linked file in one piece, and ends with NUL. */
+template <void (*Write)(text_writer &)> const char *text_of() {
+    static constexpr auto text = make_text<write_text(Write, nullptr)>(Write);
+    return text.at;
+}
+
+/* ---- what all codecs share ---- */
+
+/* Only structs can be recursive, so their depth bounds the stack that a term needs. */
+constexpr size_t max_depth = 256;
+/* Smaller strings are cheaper to copy than to lend. */
+constexpr size_t lent_bytes = 64 * 1024;
+
+struct reader {
+    size_t depth = 0;
+    bool is_too_deep = false;
+};
+
+struct writer {
+    hm_build *build;
+    size_t depth;
+};
+
+template <class T> constexpr bool never = false;
+template <class T> using plain = std::remove_cv_t<std::remove_reference_t<T>>;
+
+template <class T, class = void> struct codec {
+    static_assert(never<T>, "Hermod does not know this type. Declare a class with HM_CLASS, and a "
+                            "struct with HM_STRUCT or HM_KEYWORDS");
+};
+
+template <class T> bool read_value(reader &in, hm_term term, T &value) {
+    return codec<T>::read(in, term, value);
+}
+
+template <class T> void write_value(writer &out, T &value) {
+    codec<plain<T>>::write(out, value);
+}
+
+/* Appends head(a, b ...). */
+template <class... T> constexpr void name_types(text_writer &text, const char *head) {
+    [[maybe_unused]] size_t count = 0;
+    text << head << '(';
+    ((text << (count++ ? ", " : ""), codec<plain<T>>::name(text)), ...);
+    text << ')';
+}
+
+/* Notes that the term is not "`before` `number` `after`". Returns false. */
+inline bool mismatch_of_size(const char *before, size_t number, const char *after, hm_term term) {
+    char expected[96] = "";
+    text_writer{expected, 0} << before << number << after;
+    return hm_mismatch(expected, term);
+}
+
+/* A builder fails long before it has UINT32_MAX terms. */
+inline uint32_t count_of(size_t size) {
+    return size < UINT32_MAX ? static_cast<uint32_t>(size) : UINT32_MAX;
+}
+
+/* ---- the types that the C runtime knows ---- */
+
+template <class T> constexpr const char *integer_name() {
+    constexpr const char *names[2][4] = {{"uint8", "uint16", "uint32", "uint64"},
+                                         {"int8", "int16", "int32", "int64"}};
+    size_t column = sizeof(T) == 8 ? 3 : sizeof(T) / 2;
+    return std::is_same_v<T, int> ? "int" : names[std::is_signed_v<T>][column];
+}
+
+template <class T, hm_codec_kind Kind> struct built_in {
+    static constexpr const char *type_name() {
+        switch (Kind) {
+        case HM_CODEC_BOOLEAN: return "boolean";
+        case HM_CODEC_FLOAT: return std::is_same_v<T, float> ? "float" : "double";
+        case HM_CODEC_STRING: return "string";
+        case HM_CODEC_ATOM: return "atom";
+        case HM_CODEC_BINARY: return "binary";
+        case HM_CODEC_PID: return "pid";
+        case HM_CODEC_TERM: return "term";
+        default: return integer_name<std::conditional_t<std::is_integral_v<T>, T, int>>();
+        }
+    }
+    static const hm_codec *of_c() {
+        static constexpr hm_codec c = {Kind, type_name(), sizeof(T), {}, 0, {}, {}, {}, {}, {}};
+        return &c;
+    }
+    static constexpr void name(text_writer &text) { text << type_name(); }
+    static bool read(reader &, hm_term term, T &value) { return hm_read(of_c(), term, &value); }
+    static void write(writer &out, T value) { hm_write(of_c(), out.build, &value); }
+};
+
+template <class T>
+struct codec<T, std::enable_if_t<std::is_integral_v<T> && sizeof(T) <= sizeof(int64_t)>>
+    : built_in<T, std::is_signed_v<T> ? HM_CODEC_SIGNED : HM_CODEC_UNSIGNED> {};
+template <> struct codec<bool> : built_in<bool, HM_CODEC_BOOLEAN> {};
+template <> struct codec<float> : built_in<float, HM_CODEC_FLOAT> {};
+template <> struct codec<double> : built_in<double, HM_CODEC_FLOAT> {};
+template <> struct codec<const char *> : built_in<const char *, HM_CODEC_STRING> {};
+template <> struct codec<hm_text> : built_in<hm_text, HM_CODEC_BINARY> {};
+template <> struct codec<hm_pid> : built_in<hm_pid, HM_CODEC_PID> {};
+template <> struct codec<hm_term> : built_in<hm_term, HM_CODEC_TERM> {};
+
+template <> struct codec<void> {
+    static constexpr void name(text_writer &text) { text << "void"; }
+};
+
+template <class T> struct nil_codec {
+    static constexpr void name(text_writer &text) { text << "nil"; }
+    static bool read(reader &, hm_term term, T &) {
+        return hm_is_atom(term, "nil") || hm_mismatch("nil", term);
+    }
+    static void write(writer &out, T) { hm_put_atom(out.build, "nil"); }
+};
+template <> struct codec<std::monostate> : nil_codec<std::monostate> {};
+template <> struct codec<std::nullptr_t> : nil_codec<std::nullptr_t> {};
+
+/* ---- text ---- */
+
+template <> struct codec<atom> {
+    static constexpr void name(text_writer &text) { text << "atom"; }
+    static bool read(reader &in, hm_term term, atom &value) {
+        const char *text = nullptr;
+        if (!built_in<const char *, HM_CODEC_ATOM>::read(in, term, text))
+            return false;
+        value.name = text;
+        return true;
+    }
+    static void write(writer &out, const atom &value) {
+        hm_put_atom_n(out.build, value.name.data(), value.name.size());
+    }
+};
+
+template <> struct codec<std::string_view> {
+    static constexpr void name(text_writer &text) { text << "binary"; }
+    template <class Text> static bool read(reader &in, hm_term term, Text &value) {
+        hm_text text{};
+        if (!codec<hm_text>::read(in, term, text))
+            return false;
+        value = std::string_view(text.at, text.size);
+        return true;
+    }
+    static void write(writer &out, std::string_view value) {
+        codec<hm_text>::write(out, {value.data(), value.size()});
+    }
+};
+
+template <> struct codec<std::string> : codec<std::string_view> {
+    using codec<std::string_view>::write;
+    static void release(void *lent) { delete static_cast<std::string *>(lent); }
+    static void write(writer &out, std::string &value) {
+        if (value.size() < lent_bytes)
+            return write(out, std::string_view(value));
+        auto *lent = new std::string(std::move(value));
+        hm_put_binary_lent(out.build, lent->data(), lent->size(), release, lent);
+    }
+};
+
+/* ---- lists and maps ---- */
+
+template <class T> struct list_codec {
+    static constexpr void name(text_writer &text) { name_types<T>(text, "list"); }
+
+    /* Gives each element to keep(index, element). */
+    template <class Keep> static bool read_each(reader &in, hm_term term, Keep keep) {
+        hm_list list;
+        hm_term item;
+        if (!hm_list_begin(term, &list))
+            return hm_mismatch("a list", term);
+        for (size_t i = 0; hm_list_next(&list, &item); i++) {
+            T element{};
+            if (!detail::read_value(in, item, element))
+                return hm_mismatch_in_element(i);
+            keep(i, element);
+        }
+        return hm_list_end(&list, nullptr) || hm_mismatch("a proper list", term);
+    }
+    template <class List> static void write(writer &out, List &list) {
+        hm_put_list(out.build, count_of(list.size()));
+        for (auto &&element : list)
+            codec<T>::write(out, element);
+        hm_put_nil(out.build);
+    }
+};
+
+template <class T, class Allocator> struct codec<std::vector<T, Allocator>> : list_codec<T> {
+    static bool read(reader &in, hm_term term, std::vector<T, Allocator> &list) {
+        list.clear();
+        auto keep = [&](size_t, T &element) { list.push_back(std::move(element)); };
+        return codec::read_each(in, term, keep);
+    }
+};
+
+template <class T, size_t Size> struct codec<std::array<T, Size>> : list_codec<T> {
+    static bool read(reader &in, hm_term term, std::array<T, Size> &list) {
+        if (hm_list_length(term) != static_cast<long>(Size))
+            return mismatch_of_size("a list of ", Size, " elements", term);
+        auto keep = [&](size_t i, T &element) { list[i] = std::move(element); };
+        return codec::read_each(in, term, keep);
+    }
+};
+
+template <class Key, class Value> struct map_codec {
+    static constexpr void name(text_writer &text) { name_types<Key, Value>(text, "map"); }
+    template <class Map> static bool read(reader &in, hm_term term, Map &map) {
+        hm_map entries;
+        hm_term key_term, value_term;
+        if (!hm_map_begin(term, &entries))
+            return hm_mismatch("a map", term);
+        map.clear();
+        while (hm_map_next(&entries, &key_term, &value_term)) {
+            Key key{};
+            if (!detail::read_value(in, key_term, key))
+                return hm_mismatch_in_key();
+            if (!detail::read_value(in, value_term, map[std::move(key)]))
+                return hm_mismatch_in_entry(key_term);
+        }
+        return true;
+    }
+    template <class Map> static void write(writer &out, Map &map) {
+        hm_put_map(out.build, count_of(map.size()));
+        for (auto &entry : map) {
+            detail::write_value(out, entry.first);
+            detail::write_value(out, entry.second);
+        }
+    }
+};
+
+template <class Key, class Value, class... Rest>
+struct codec<std::map<Key, Value, Rest...>> : map_codec<Key, Value> {};
+template <class Key, class Value, class... Rest>
+struct codec<std::unordered_map<Key, Value, Rest...>> : map_codec<Key, Value> {};
+
+/* ---- tuples, optionals and variants ---- */
+
+template <class... T> struct tuple_codec {
+    static constexpr void name(text_writer &text) { name_types<T...>(text, "tuple"); }
+    template <class Tuple> static bool read(reader &in, hm_term term, Tuple &tuple) {
+        hm_term items[sizeof...(T) + 1];
+        size_t i = 0;
+        if (!hm_tuple_elements(term, sizeof...(T), items))
+            return mismatch_of_size("a tuple of ", sizeof...(T), " elements", term);
+        auto read_all = [&](T &...each) {
+            return (detail::read_value(in, items[i++], each) && ...);
+        };
+        return std::apply(read_all, tuple) || hm_mismatch_in_element(i - 1);
+    }
+    /* What a tuple only refers to is not moved from. */
+    template <class Tuple> static void write(writer &out, Tuple &tuple) {
+        hm_put_tuple(out.build, sizeof...(T));
+        if constexpr ((std::is_reference_v<T> || ...))
+            std::apply([&](const auto &...each) { (detail::write_value(out, each), ...); }, tuple);
+        else
+            std::apply([&](auto &...each) { (detail::write_value(out, each), ...); }, tuple);
+    }
+};
+
+template <class... T> struct codec<std::tuple<T...>> : tuple_codec<T...> {};
+template <class A, class B> struct codec<std::pair<A, B>> : tuple_codec<A, B> {};
+
+template <class T> constexpr bool is_optional = false;
+template <class T> constexpr bool is_optional<std::optional<T>> = true;
+
+template <class T> struct codec<std::optional<T>> {
+    static constexpr void name(text_writer &text) { name_types<T>(text, "optional"); }
+    static bool read(reader &in, hm_term term, std::optional<T> &value) {
+        value.reset();
+        return hm_is_atom(term, "nil") || detail::read_value(in, term, value.emplace(T{}));
+    }
+    template <class Optional> static void write(writer &out, Optional &value) {
+        if (value)
+            detail::write_value(out, *value);
+        else
+            hm_put_atom(out.build, "nil");
+    }
+};
+
+template <class... T> struct codec<std::variant<T...>> {
+    static constexpr void name(text_writer &text) { name_types<T...>(text, "variant"); }
+    static constexpr void expected(text_writer &text) {
+        size_t count = 0;
+        ((text << (count++ ? " or " : ""), codec<T>::name(text)), ...);
+    }
+    /* The first alternative that fits counts. */
+    template <size_t Index = 0>
+    static bool read(reader &in, hm_term term, std::variant<T...> &value) {
+        if constexpr (Index == sizeof...(T))
+            return hm_mismatch(text_of<expected>(), term);
+        else
+            return detail::read_value(in, term, value.template emplace<Index>()) ||
+                   (!in.is_too_deep && hm_forget_mismatch() && read<Index + 1>(in, term, value));
+    }
+    template <class Variant> static void write(writer &out, Variant &value) {
+        std::visit([&](auto &held) { detail::write_value(out, held); }, value);
+    }
+};
+
+/* ---- HM_CLASS ---- */
+
+template <class T> using description = decltype(hm_describe(hm_type_tag<std::remove_const_t<T>>{}));
+
+template <class T> constexpr auto describe() {
+    return hm_describe(hm_type_tag<std::remove_const_t<T>>{});
+}
+
+template <class Deleter> struct class_description {
+    using deleter = Deleter;
+    const char *name;
+    const hm_codec *handle;
+};
+
+template <class T, class = void> constexpr bool is_handle = false;
+template <class T>
+constexpr bool is_handle<T, std::void_t<typename description<T>::deleter>> = true;
+
+/* The class itself, and what the codecs of its pointers refuse. */
+template <class T> struct handle_codec {
+    static_assert(is_handle<T>, "Hermod knows pointers only to the classes of HM_CLASS");
+    static constexpr void name(text_writer &text) { text << describe<T>().name; }
+    template <class Value> static bool read(reader &, hm_term, Value &) {
+        static_assert(never<Value>, "Take an object of HM_CLASS by reference or as a raw pointer");
+        return false;
+    }
+    template <class Value> static void write(writer &, Value &) {
+        static_assert(never<Value>, "Return an object of HM_CLASS as a new std::unique_ptr");
+    }
+};
+
+template <class T> struct codec<T, std::enable_if_t<is_handle<T>>> : handle_codec<T> {};
+
+template <class T> struct codec<T *> : handle_codec<T> {
+    static bool read(reader &, hm_term term, T *&value) {
+        void *object = nullptr;
+        bool fits = hm_read(describe<T>().handle, term, &object);
+        value = static_cast<T *>(object);
+        return fits;
+    }
+};
+
+template <class T, class Deleter> struct codec<std::unique_ptr<T, Deleter>> : handle_codec<T> {
+    static_assert(std::is_same_v<Deleter, typename description<T>::deleter>,
+                  "This std::unique_ptr has another deleter than its HM_CLASS");
+    using handle_codec<T>::write;
+    static void write(writer &out, std::unique_ptr<T, Deleter> &value) {
+        void *object = value.release();
+        hm_write(describe<T>().handle, out.build, &object);
+    }
+};
+
+/* ---- HM_STRUCT and HM_KEYWORDS ---- */
+
+template <class Owner, class T> struct member {
+    using type = std::remove_const_t<T>;
+    const char *name;
+    T Owner::*at;
+};
+template <class Owner, class T> member(const char *, T Owner::*) -> member<Owner, T>;
+
+template <class... Member> struct record_description {
+    hm_codec_kind kind;
+    const char *name, *module;
+    std::tuple<Member...> members;
+};
+
+template <class... Member>
+constexpr record_description<Member...> record(hm_codec_kind kind, const char *name,
+                                               const char *module, Member... members) {
+    return {kind, name, module, {members...}};
+}
+
+template <class T> using members_of = decltype(description<T>::members);
+
+template <class T, class Indexes> struct record_codec;
+
+template <class T, size_t... I> struct record_codec<T, std::index_sequence<I...>> {
+    static constexpr auto about = describe<T>();
+    static constexpr bool is_struct = about.kind == HM_CODEC_STRUCT;
+    template <size_t Index> static constexpr auto nth = std::get<Index>(about.members);
+    template <size_t Index>
+    using type = typename std::tuple_element_t<Index, members_of<T>>::type;
+
+    static constexpr void name(text_writer &text) { text << about.name; }
+    static constexpr void signature(text_writer &text) {
+        name(text << HM_SIGNATURE << (is_struct ? "STRUCT(" : "KEYWORDS("));
+        if constexpr (is_struct)
+            text << ", \"" << about.module << '"';
+        ((codec<type<I>>::name(text << ", ("), text << ", " << nth<I>.name << ')'), ...);
+        text << ')';
+    }
+
+    template <size_t Index> static bool read_member(reader &in, hm_term term, T &value) {
+        bool fits = term.size ? detail::read_value(in, term, value.*nth<Index>.at)
+                              : !is_struct || is_optional<type<Index>> ||
+                                    hm_mismatch(text_of<codec<type<Index>>::name>(), term);
+        return fits || hm_mismatch_in_field(nth<Index>.name);
+    }
+    static bool read(reader &in, hm_term term, T &value) {
+        static constexpr hm_field fields[] = {{nth<I>.name, nullptr, 0}...};
+        static constexpr hm_codec keys = {about.kind,   "", 0,  fields, sizeof...(I),
+                                          about.module, {}, {}, {},     {}};
+        hm_term found[sizeof...(I)];
+        if (in.depth == max_depth) {
+            in.is_too_deep = true;
+            return mismatch_of_size("at most ", max_depth, " nested structs", term);
+        }
+        in.depth++;
+        bool fits = hm_find_fields(&keys, term, found) &&
+                    (read_member<I>(in, found[I], value) && ...);
+        in.depth--;
+        return fits;
+    }
+
+    template <size_t Index, class Record> static void write_member(writer &out, Record &value) {
+        if (!is_struct)
+            hm_put_tuple(out.build, 2);
+        hm_put_atom(out.build, nth<Index>.name);
+        detail::write_value(out, value.*nth<Index>.at);
+    }
+    template <class Record> static void write(writer &out, Record &value) {
+        if (out.depth == max_depth)
+            return hm_fail("the result has more than %zu nested structs", max_depth);
+        if constexpr (is_struct)
+            hm_put_struct(out.build, about.module, sizeof...(I));
+        else
+            hm_put_list(out.build, sizeof...(I));
+        out.depth++;
+        (write_member<I>(out, value), ...);
+        out.depth--;
+        if (!is_struct)
+            hm_put_nil(out.build);
+    }
+};
+
+template <class T>
+struct codec<T, std::void_t<members_of<T>>>
+    : record_codec<T, std::make_index_sequence<std::tuple_size_v<members_of<T>>>> {};
+
+} // namespace hermod::detail
+
+#endif
