@@ -74,6 +74,9 @@ defmodule Hermod do
   @typedoc "An object in a worker. It is freed when no process holds the handle, or by `close/1`."
   @type handle :: :hermod.handle()
 
+  @typedoc "The last, optional argument of a generated function: its timeout, and another child to call."
+  @type call_option :: {:timeout, timeout()} | {:name, child()}
+
   @doc "A child of a supervisor. Raises `ArgumentError` for wrong options."
   @spec child_spec([:hermod.option()]) :: Supervisor.child_spec()
   defdelegate child_spec(options), to: :hermod
@@ -145,6 +148,7 @@ defmodule Hermod do
   defmacro __using__(options) do
     quote do
       @hermod Keyword.put_new(unquote(options), :name, __MODULE__)
+      @before_compile Hermod.Functions
 
       @doc false
       def child_spec(options),

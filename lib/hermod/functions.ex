@@ -1,0 +1,157 @@
+defmodule Hermod.Functions do
+  @moduledoc false
+  # Gives a module with `use Hermod` the typed functions of its native code, with their specs and types.
+
+  # What `use Hermod` or the compiler defines, and what `def` reads as something else
+  @reserved [child_spec: 1, start_link: 0, start_link: 1, call: 2, call: 3, call!: 2, call!: 3] ++
+              [module_info: 0, module_info: 1, __info__: 1, when: 2, unquote: 1, unquote_splicing: 1]
+
+  @doc "Changes exactly when the generated code has to. `source` has the options `:otp_app` and `:load`."
+  @spec fingerprint(keyword()) :: binary()
+  def fingerprint(source), do: source |> read() |> digest()
+
+  defmacro __before_compile__(env) do
+    source = env.module |> Module.get_attribute(:hermod) |> Keyword.take([:otp_app, :load])
+    result = read(source)
+
+    case result do
+      {:ok, api} -> [recompilation(env, source, digest(result)) | generate(api, env)]
+      {:error, message} -> refuse(env, message)
+    end
+  end
+
+  defp read(source), do: source |> files() |> :hermod_signature.read()
+
+  # Wrong options are reported when the child starts
+  defp files(source) do
+    case :hermod_options.read([name: __MODULE__] ++ source) do
+      {:ok, %{load: files}} -> files
+      {:error, _} -> []
+    end
+  end
+
+  defp digest(result), do: result |> :erlang.term_to_binary([:deterministic]) |> :erlang.md5()
+
+  @spec refuse(Macro.Env.t(), String.t()) :: no_return()
+  defp refuse(env, message),
+    do: raise(CompileError, file: env.file, line: env.line, description: "hermod: " <> message)
+
+  # Mix asks this before each compilation. @external_resource would compare times, in whole seconds.
+  defp recompilation(env, source, digest) do
+    changed = quote do: Hermod.Functions.fingerprint(unquote(Macro.escape(source))) != unquote(digest)
+
+    if Module.defines?(env.module, {:__mix_recompile__?, 0}) do
+      quote do
+        defoverridable __mix_recompile__?: 0
+        def __mix_recompile__?, do: unquote(changed) or super()
+      end
+    else
+      quote do
+        @doc false
+        def __mix_recompile__?, do: unquote(changed)
+      end
+    end
+  end
+
+  defp generate(api, env) do
+    for %{name: name, parameters: parameters} <- api.functions, {name, length(parameters)} in @reserved do
+      refuse(
+        env,
+        "a native function cannot be named #{name}/#{length(parameters)}, " <>
+          "which has another meaning in #{inspect(env.module)}: rename it"
+      )
+    end
+
+    own = Module.definitions_in(env.module) ++ Module.overridables_in(env.module)
+    imported = Enum.flat_map(env.functions ++ env.macros, &elem(&1, 1))
+    names = :hermod_api.type_names(api, &Module.defines_type?(env.module, {&1, 0}))
+
+    types =
+      for {name, meaning} <- Enum.sort(api.types) do
+        quote do: @type(unquote(names[name])() :: unquote(type(meaning, names)))
+      end
+
+    functions =
+      for {_, form, native} <- :hermod_api.functions(api, own, imported ++ @reserved),
+          do: function(form, native, returned(native, api, names), names)
+
+    types ++ functions
+  end
+
+  # ---- functions
+
+  defp function(form, %{name: name, parameters: parameters} = native, returned, names) do
+    labels = Enum.map(parameters, &elem(&1, 0))
+    variables = Enum.map(:hermod_api.variables(labels ++ ["call_options"]), &Macro.var(&1, __MODULE__))
+    {arguments, [options]} = Enum.split(variables, -1)
+    types = Enum.map(parameters, &type(elem(&1, 1), names))
+
+    {head, types, arguments, options} =
+      case form do
+        :plain -> {arguments, types, arguments, []}
+        :short -> {Enum.drop(arguments, -1), Enum.drop(types, -1), List.replace_at(arguments, -1, []), []}
+        :options -> {variables, types ++ [quote(do: [Hermod.call_option()])], arguments, options}
+      end
+
+    quote do
+      @doc unquote(doc(form, native))
+      @spec unquote(name)(unquote_splicing(Enum.zip_with(head, types, &{:"::", [], [&1, &2]}))) ::
+              unquote(returned)
+      def unquote(name)(unquote_splicing(head)) do
+        Hermod.Call.typed(
+          unquote(if native.kind == :stream, do: :stream, else: :call),
+          __MODULE__,
+          @hermod,
+          unquote(name),
+          unquote(arguments),
+          unquote(options),
+          unquote(Enum.map(labels, &String.to_atom/1))
+        )
+      end
+    end
+  end
+
+  defp doc(:plain, %{kind: :stream, name: name}),
+    do: "Returns a lazy stream of the items of the native function `#{name}`."
+
+  defp doc(:plain, %{name: name}), do: "Calls the native function `#{name}` in a worker."
+  defp doc(:short, native), do: "Like #{reference(native)}, with an empty keyword list."
+  defp doc(:options, native), do: "Like #{reference(native)}, with the options `:timeout` and `:name`."
+
+  defp reference(native), do: "`#{native.name}/#{length(native.parameters)}`"
+
+  # ---- types
+
+  defp returned(%{kind: :stream}, _, _), do: quote(do: Enumerable.t())
+  defp returned(%{kind: :ok, result: :void}, _, _), do: quote(do: :ok | {:error, String.t()})
+
+  defp returned(%{kind: :ok} = native, api, names),
+    do: quote(do: {:ok, unquote(type(:hermod_api.result(native, api), names))} | {:error, String.t()})
+
+  defp returned(native, api, names), do: type(:hermod_api.result(native, api), names)
+
+  defp type(:void, _), do: :ok
+  defp type(nil, _), do: nil
+  defp type(:string, _), do: quote(do: String.t())
+  defp type(built_in, _) when is_atom(built_in), do: {built_in, [], []}
+  defp type({:range, least, most}, _), do: {:.., [], [integer(least), most]}
+  defp type({:named, name}, names), do: {names[name], [], []}
+  defp type({:handle, _}, _), do: quote(do: Hermod.handle())
+  defp type({:list, element}, names), do: [type(element, names)]
+  defp type({:optional, value}, names), do: union([type(value, names), nil])
+  defp type({:variant, types}, names), do: union(Enum.map(types, &type(&1, names)))
+  defp type({:tuple, types}, names), do: {:{}, [], Enum.map(types, &type(&1, names))}
+  defp type({:map, key, value}, names), do: {:%{}, [], [{optional(type(key, names)), type(value, names)}]}
+  defp type({:keywords, pairs}, names), do: fields(pairs, names)
+
+  # Not %Module{}, which needs the module at compile time. Other keys are allowed.
+  defp type({:struct, module, pairs}, names) do
+    tag = if module == "", do: [], else: [__struct__: :hermod_api.struct_module(module)]
+    {:%{}, [], [{optional({:atom, [], []}), {:term, [], []}}] ++ tag ++ fields(pairs, names)}
+  end
+
+  defp fields(pairs, names), do: for({name, type} <- pairs, do: {String.to_atom(name), type(type, names)})
+  defp optional(key), do: {:optional, [], [key]}
+  defp union(types), do: types |> Enum.reverse() |> Enum.reduce(&{:|, [], [&1, &2]})
+  defp integer(number), do: if(number < 0, do: {:-, [], [-number]}, else: number)
+end

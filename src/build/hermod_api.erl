@@ -1,0 +1,81 @@
+%% @private
+%% What the generated Elixir and Erlang modules have in common: their functions, and the names of their types and variables.
+-module(hermod_api).
+-export([functions/3, result/2, type_names/2, variables/1, struct_module/1, snake_case/1]).
+-export_type([form/0]).
+
+%% How a generated function differs from the native one: not at all, by leaving out a last keyword list, or by one more argument with options.
+-type form() :: plain | short | options.
+
+%% Types of Elixir and of newer OTP releases.
+-define(BUILT_IN, [charlist, char_list, nonempty_charlist, keyword, struct, var, dynamic, record]).
+-define(RESERVED, [<<"do">>, <<"end">>, <<"fn">>, <<"nil">>, <<"true">>, <<"false">>, <<"when">>, <<"and">>, <<"or">>, <<"not">>, <<"in">>,
+                   <<"catch">>, <<"rescue">>, <<"after">>, <<"else">>]).
+
+%% The functions to generate. A native function that the module has itself (`Own') gets none, since they would bypass the module's.
+%% The forms `short' and `options' give way to every other function, and to those in `Avoided'.
+-spec functions(hermod_signature:api(), Own :: [{atom(), arity()}], Avoided :: [{atom(), arity()}]) ->
+    [{{atom(), arity()}, form(), hermod_signature:native_function()}].
+functions(#{functions := Functions, types := Types}, Own, Avoided) ->
+    Plain = [{Key, plain, F} || F = #{name := Name, parameters := Parameters} <- Functions, Key <- [{Name, length(Parameters)}], not lists:member(Key, Own)],
+    Short = [{{Name, Arity - 1}, short, F} || {{Name, Arity}, _, F} <- Plain, ends_with_keywords(F, Types)],
+    Options = [{{Name, Arity + 1}, options, F} || {{Name, Arity}, _, F} <- Plain],
+    lists:ukeysort(1, Plain ++ [Form || Form = {Key, _, _} <- Short ++ Options, not lists:member(Key, Own ++ Avoided)]).
+
+ends_with_keywords(#{parameters := Parameters}, Types) ->
+    case lists:reverse(Parameters) of
+        [{_, {named, Name}} | _] -> element(1, map_get(Name, Types)) =:= keywords;
+        _ -> false
+    end.
+
+%% The type of a function's value. A C function can return NULL for a string or a handle, which arrives as nil. A number is a float.
+-spec result(hermod_signature:native_function(), hermod_signature:api()) -> hermod_signature:type().
+result(#{source := _, result := Type}, _) -> with_floats(Type);
+result(#{result := string}, _) -> {optional, string};
+result(#{result := Type = {named, Name}}, #{types := Types}) when element(1, map_get(Name, Types)) =:= handle -> {optional, Type};
+result(#{result := Type}, _) -> with_floats(Type).
+
+with_floats(number) -> float;
+with_floats({Kind, Type}) when Kind =:= list; Kind =:= optional -> {Kind, with_floats(Type)};
+with_floats({Kind, Types}) when Kind =:= tuple; Kind =:= variant -> {Kind, lists:map(fun with_floats/1, Types)};
+with_floats({map, Key, Value}) -> {map, with_floats(Key), with_floats(Value)};
+with_floats(Type) -> Type.
+
+%% A name in snake case for each named type. One that is built in or taken gets the suffix _t.
+-spec type_names(hermod_signature:api(), IsTaken :: fun((atom()) -> boolean())) -> #{binary() => atom()}.
+type_names(#{types := Types}, IsTaken) ->
+    Names = lists:sort(maps:keys(Types)),
+    IsBad = fun(Word) ->
+        Atom = binary_to_atom(Word),
+        erl_internal:is_type(Atom, 0) orelse lists:member(Atom, ?BUILT_IN) orelse IsTaken(Atom)
+    end,
+    maps:from_list(lists:zip(Names, distinct(Names, <<"_t">>, IsBad))).
+
+%% Distinct names in snake case for the variables of these parameters.
+-spec variables([binary()]) -> [atom()].
+variables(Names) ->
+    distinct(Names, <<"_">>, fun(_) -> false end).
+
+distinct(Names, Suffix, IsBad) ->
+    Free = fun Free(Word, Used) ->
+        case lists:member(Word, Used) orelse IsBad(Word) of
+            true -> Free(<<Word/binary, Suffix/binary>>, Used);
+            false -> {binary_to_atom(Word), [Word | Used]}
+        end
+    end,
+    element(1, lists:mapfoldl(Free, ?RESERVED, lists:map(fun snake_case/1, Names))).
+
+%% The value of __struct__, as hm_put_struct writes it.
+-spec struct_module(binary()) -> module().
+struct_module(Module = <<"Elixir.", _/binary>>) -> binary_to_atom(Module);
+struct_module(Module = <<First, _/binary>>) when First >= $A, First =< $Z -> binary_to_atom(<<"Elixir.", Module/binary>>);
+struct_module(Module) -> binary_to_atom(Module).
+
+%% geo::HTTPPoint is geo_http_point. The result begins with a letter.
+-spec snake_case(binary()) -> binary().
+snake_case(Name) ->
+    Parted = re:replace(Name, "(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", "_", [global, {return, binary}]),
+    case string:lowercase(string:trim(re:replace(Parted, "[^A-Za-z0-9]+", "_", [global, {return, binary}]), both, "_")) of
+        Word = <<First, _/binary>> when First >= $a -> iolist_to_binary(Word);
+        Other -> iolist_to_binary(["value", Other])
+    end.

@@ -1,0 +1,156 @@
+%% @private
+%% Reads the signatures of typed functions from linked files. It only searches their bytes, so every file format is alike and no code runs.
+%%
+%% A signature follows HM_SIGNATURE (include/hermod/codec.h) and ends with a zero byte. Whitespace is free.
+%%
+%%     DEF(type, name, pair...)   DEF_OK(type, name, pair...)   STREAM(name, pair...)   SETUP(pair...)
+%%     EXPORT("file", line, type, name, parameter...)   EXPORT_OK("file", line, type, name, parameter...)
+%%     HANDLE(name, "C type")   LIST(name, type)   MAP(name, type, type)   OPTIONAL(name, type)
+%%     TUPLE(name, pair...)   STRUCT(name, "Module" or "", pair...)   KEYWORDS(name, pair...)
+%%
+%%     pair:      (type, name)
+%%     parameter: a pair, or (type)
+%%     type:      a built-in type, the name of a type, list(type), map(type, type), optional(type), tuple(type...) or variant(type...)
+-module(hermod_signature).
+-export([read/1, find/1, parse/1, check/1]).
+-export_type([api/0, native_function/0, type/0, meaning/0]).
+
+-define(MARK, <<"\177hermod1 ">>).
+
+%% A float of C is a `number', since an integer is converted.
+-type type() :: void | nil | boolean | integer | non_neg_integer | {range, integer(), integer()} | number | float | string | atom | binary | pid | term
+              | {named, binary()} | {list | optional, type()} | {map, type(), type()} | {tuple | variant, [type()]}.
+-type pair() :: {Name :: binary(), type()}.
+%% What the name of a type stands for.
+-type meaning() :: {handle, CType :: binary()} | {struct, Module :: binary(), [pair()]} | {keywords, [pair()]} | type().
+%% `source' is where a C++ function was exported. A parameter without a name has <<>>, until check/1 has named it.
+-type native_function() :: #{name := atom(), kind := value | ok | stream, result := type(), parameters := [pair()], source => {binary(), integer()}}.
+-type signature() :: {function, native_function()} | {type, binary(), meaning()} | setup.
+-type api() :: #{functions := [native_function()], types := #{binary() => meaning()}}.
+
+%% The functions and types of these files. A file that cannot be read has none.
+-spec read([file:filename_all()]) -> {ok, api()} | {error, binary()}.
+read(Files) ->
+    check([Text || File <- Files, {ok, Bytes} <- [file:read_file(File)], Text <- find(Bytes)]).
+
+%% The signatures in these bytes. A text that does not end with a parenthesis is a piece from which a C++ compiler has built one.
+-spec find(binary()) -> [binary()].
+find(Bytes) ->
+    lists:usort([Text || Rest <- tl(binary:split(Bytes, ?MARK, [global])), [Text, _] <- [binary:split(Rest, <<0>>)], Text =/= <<>>, binary:last(Text) =:= $)]).
+
+%% Parses signatures and checks that they fit together. The result does not depend on their order, or on lines in the sources.
+-spec check([binary()]) -> {ok, api()} | {error, binary()}.
+check(Texts) ->
+    try
+        Signatures = lists:ukeysort(1, [{parse(Text), Text} || Text <- Texts]),
+        Functions = unique([{{Name, length(Parameters)}, F, Text} || {{function, F = #{name := Name, parameters := Parameters}}, Text} <- Signatures]),
+        Types = unique([{Name, Meaning, Text} || {{type, Name, Meaning}, Text} <- Signatures]),
+        _ = [refuse("the type ~ts is not defined: ~ts", [Name, Text]) || {Signature, Text} <- Signatures, Name <- uses(Signature), not is_map_key(Name, Types)],
+        {ok, #{functions => [with_names(F) || {_, F} <- lists:sort(maps:to_list(Functions))], types => Types}}
+    catch
+        throw:{refused, Message} -> {error, Message}
+    end.
+
+unique(Definitions) ->
+    Add = fun({Key, Value, Text}, Seen) ->
+        case {Seen, Key} of
+            {#{Key := {_, Other}}, {Name, Arity}} -> refuse("the function ~ts/~b is defined twice: ~ts and ~ts", [Name, Arity, Other, Text]);
+            {#{Key := {_, Other}}, _} -> refuse("the type ~ts has two meanings: ~ts and ~ts", [Key, Other, Text]);
+            _ -> Seen#{Key => {Value, Text}}
+        end
+    end,
+    maps:map(fun(_, {Value, _}) -> Value end, lists:foldl(Add, #{}, Definitions)).
+
+%% The names of types anywhere in a signature.
+uses({named, Name}) -> [Name];
+uses(Tuple) when is_tuple(Tuple) -> uses(tuple_to_list(Tuple));
+uses(Map) when is_map(Map) -> uses(maps:values(Map));
+uses(List) when is_list(List) -> lists:flatmap(fun uses/1, List);
+uses(_) -> [].
+
+with_names(Function = #{source := {File, Line}, name := Name, parameters := Parameters}) ->
+    Function#{source := {<<>>, 0}, parameters := hermod_parameters:name(Parameters, atom_to_binary(Name), File, Line)};
+with_names(Function) ->
+    Function.
+
+-spec refuse(string(), [term()]) -> no_return().
+refuse(Format, Arguments) ->
+    throw({refused, unicode:characters_to_binary(io_lib:format(Format, Arguments))}).
+
+%% ---- one signature
+
+%% Throws {refused, Message} if the text is no signature.
+-spec parse(binary()) -> signature().
+parse(Text) ->
+    try
+        {{Kind, Items}, []} = item(tokens(Text)),
+        signature(Kind, Items)
+    catch
+        error:_ -> refuse("this signature cannot be read (was it compiled with another version of Hermod?): ~ts", [Text])
+    end.
+
+%% A word may have C++'s colons and template arguments. A quote ends a text only before a comma or a parenthesis.
+tokens(Text) ->
+    {match, Found} = re:run(Text, <<"\".*?\"(?=\\s*[,)])|[(),]|(?:[^(),\"<>]|(<(?:[^<>]|(?1))*>))+|.">>, [global, dotall, {capture, first, binary}]),
+    [Token || [Bytes] <- Found, Token <- [token(Bytes)], Token =/= <<>>].
+
+token(<<C>>) when C =:= $(; C =:= $); C =:= $, -> C;
+token(<<$", Rest/binary>>) -> {text, binary:part(Rest, 0, byte_size(Rest) - 1)};
+token(Word) -> binary:replace(Word, [<<" ">>, <<"\t">>, <<"\n">>, <<"\r">>], <<>>, [global]).
+
+%% An item is a word, {text, Text}, {Word, Items} for word(...), or Items for (...).
+item([Word, $( | Tokens]) when is_binary(Word) ->
+    {Items, Rest} = items(Tokens),
+    {{Word, Items}, Rest};
+item([$( | Tokens]) -> items(Tokens);
+item([Token | Rest]) when not is_integer(Token) -> {Token, Rest}.
+
+items([$) | Rest]) -> {[], Rest};
+items(Tokens) ->
+    case item(Tokens) of
+        {Item, [$) | Rest]} -> {[Item], Rest};
+        {Item, [$, | More]} ->
+            {Items, Rest} = items(More),
+            {[Item | Items], Rest}
+    end.
+
+signature(<<"DEF">>, [Result, Name | Pairs]) -> {function, function(value, Result, Name, Pairs)};
+signature(<<"DEF_OK">>, [Result, Name | Pairs]) -> {function, function(ok, Result, Name, Pairs)};
+signature(<<"STREAM">>, [Name | Pairs]) -> {function, function(stream, <<"term">>, Name, Pairs)};
+signature(<<"EXPORT">>, Items) -> export(value, Items);
+signature(<<"EXPORT_OK">>, Items) -> export(ok, Items);
+signature(<<"SETUP">>, _) -> setup;
+signature(Kind, [Name | Items]) when is_binary(Name) ->
+    type(Name) =:= {named, Name} orelse refuse("the type ~ts is built in, and cannot have another meaning", [Name]),
+    {type, Name, meaning(Kind, Items)}.
+
+export(Kind, [{text, File}, Line, Result, Name | Parameters]) ->
+    Pairs = [case Parameter of [Type] -> [Type, <<>>]; _ -> Parameter end || Parameter <- Parameters],
+    {function, (function(Kind, Result, Name, Pairs))#{source => {File, binary_to_integer(Line)}}}.
+
+function(Kind, Result, Name, Pairs) ->
+    #{name => binary_to_atom(Name), kind => Kind, result => type(Result), parameters => pairs(Pairs)}.
+
+meaning(<<"HANDLE">>, [{text, CType}]) -> {handle, CType};
+meaning(<<"LIST">>, [Element]) -> {list, type(Element)};
+meaning(<<"MAP">>, [Key, Value]) -> {map, type(Key), type(Value)};
+meaning(<<"OPTIONAL">>, [Value]) -> {optional, type(Value)};
+meaning(<<"TUPLE">>, Pairs) -> {tuple, [Type || {_, Type} <- pairs(Pairs)]};
+meaning(<<"STRUCT">>, [{text, Module} | Pairs]) -> {struct, Module, pairs(Pairs)};
+meaning(<<"KEYWORDS">>, Pairs) -> {keywords, pairs(Pairs)}.
+
+pairs(Pairs) -> lists:map(fun([Type, Name]) when is_binary(Name) -> {Name, type(Type)} end, Pairs).
+
+type({<<"list">>, [Element]}) -> {list, type(Element)};
+type({<<"map">>, [Key, Value]}) -> {map, type(Key), type(Value)};
+type({<<"optional">>, [Value]}) -> {optional, type(Value)};
+type({<<"tuple">>, Types}) -> {tuple, lists:map(fun type/1, Types)};
+type({<<"variant">>, Types = [_ | _]}) -> {variant, lists:map(fun type/1, Types)};
+type(Name) when is_binary(Name) -> maps:get(Name, built_in(), {named, Name}).
+
+built_in() ->
+    #{<<"void">> => void, <<"nil">> => nil, <<"boolean">> => boolean, <<"bool">> => boolean, <<"_Bool">> => boolean,
+      <<"int">> => integer, <<"int8">> => {range, -128, 127}, <<"int16">> => {range, -32768, 32767}, <<"int32">> => integer, <<"int64">> => integer,
+      <<"unsigned">> => non_neg_integer, <<"uint8">> => {range, 0, 255}, <<"uint16">> => {range, 0, 65535}, <<"uint32">> => non_neg_integer,
+      <<"uint64">> => non_neg_integer, <<"size">> => non_neg_integer, <<"float">> => number, <<"double">> => number,
+      <<"string">> => string, <<"atom">> => atom, <<"binary">> => binary, <<"pid">> => pid, <<"term">> => term}.
