@@ -1,0 +1,50 @@
+defmodule GunzipTest do
+  use ExUnit.Case
+  @moduletag :capture_log
+  @moduletag :tmp_dir
+
+  # Each test gets a new worker, with time enough for a busy machine.
+  # The file has 128 chunks, far more than a worker sends ahead.
+  setup %{tmp_dir: folder} do
+    Application.stop(:gunzip)
+    start_supervised!({Gunzip, timeout: 60_000, grace: 60_000, start_timeout: 60_000})
+    text = String.duplicate("a line of a log\n", 128 * 4096)
+    path = Path.join(folder, "log.gz")
+    File.write!(path, :zlib.gzip(text))
+    %{path: path, text: text}
+  end
+
+  test "the stream has the whole file", %{path: path, text: text} do
+    assert path |> Gunzip.gunzip() |> Enum.join() == text
+  end
+
+  test "stopping early keeps the worker", %{path: path} do
+    assert [_, _, _] = path |> Gunzip.gunzip() |> Enum.take(3)
+    os_pid = os_pid()
+    assert path |> Gunzip.gunzip() |> Enum.count() == 128
+    assert os_pid() == os_pid
+  end
+
+  test "a file that is truncated, no gzip file or missing fails", %{path: path} do
+    read = fn -> path |> Gunzip.gunzip() |> Stream.run() end
+    File.write!(path, binary_part(File.read!(path), 0, 5000))
+    assert_raise RuntimeError, "#{path}: unexpected end of file", read
+    File.write!(path, "plain text")
+    assert_raise RuntimeError, "#{path}: not in gzip format", read
+    File.rm!(path)
+    assert_raise RuntimeError, "#{path}: No such file or directory", read
+  end
+
+  test "a crash fails its stream, and the next one works", %{path: path} do
+    crashing =
+      path
+      |> Gunzip.gunzip()
+      |> Stream.with_index()
+      |> Stream.each(fn {_, n} -> n == 0 and System.cmd("kill", ["-SEGV", "#{os_pid()}"]) end)
+
+    assert %Hermod.Error{reason: {:signal, :sigsegv}} = catch_error(Stream.run(crashing))
+    assert path |> Gunzip.gunzip() |> Enum.count() == 128
+  end
+
+  defp os_pid, do: hd(Hermod.info(Gunzip).programs).os_pid
+end

@@ -1,0 +1,21 @@
+defmodule Sqlite.MixProject do
+  use Mix.Project
+
+  # Where to fetch Hermod from: here the clone that this example is in
+  @hermod System.get_env("HERMOD_GIT", Path.expand("../..", __DIR__))
+
+  def project do
+    [
+      app: :sqlite,
+      version: "0.1.0",
+      elixir: "~> 1.14",
+      compilers: [:hermod] ++ Mix.compilers(),
+      hermod: [pkg_config: ["sqlite3"]],
+      deps: [{:hermod, "~> 0.2", git: @hermod}]
+    ]
+  end
+
+  def application do
+    [extra_applications: [:logger], mod: {Sqlite.Application, []}]
+  end
+end
