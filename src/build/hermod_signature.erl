@@ -89,13 +89,13 @@ parse(Text) ->
         error:_ -> refuse("this signature cannot be read (was it compiled with another version of Hermod?): ~ts", [Text])
     end.
 
-%% A word may have C++'s colons and template arguments. A quote ends a text only before a comma or a parenthesis.
+%% A word may have C++'s colons and template arguments. In a text, a backslash escapes the next character.
 tokens(Text) ->
-    {match, Found} = re:run(Text, <<"\".*?\"(?=\\s*[,)])|[(),]|(?:[^(),\"<>]|(<(?:[^<>]|(?1))*>))+|.">>, [global, dotall, {capture, first, binary}]),
+    {match, Found} = re:run(Text, <<"\"(?:\\\\.|[^\"])*+\"|[(),]|(?:[^(),\"<>]|(<(?:[^<>]|(?1))*>))+|.">>, [global, dotall, {capture, first, binary}]),
     [Token || [Bytes] <- Found, Token <- [token(Bytes)], Token =/= <<>>].
 
 token(<<C>>) when C =:= $(; C =:= $); C =:= $, -> C;
-token(<<$", Rest/binary>>) -> {text, binary:part(Rest, 0, byte_size(Rest) - 1)};
+token(<<$", Rest/binary>>) -> {text, re:replace(binary:part(Rest, 0, byte_size(Rest) - 1), "\\\\(.)", "\\1", [global, {return, binary}])};
 token(Word) -> binary:replace(Word, [<<" ">>, <<"\t">>, <<"\n">>, <<"\r">>], <<>>, [global]).
 
 %% An item is a word, {text, Text}, {Word, Items} for word(...), or Items for (...).
@@ -121,8 +121,9 @@ signature(<<"EXPORT">>, Items) -> export(value, Items);
 signature(<<"EXPORT_OK">>, Items) -> export(ok, Items);
 signature(<<"SETUP">>, _) -> setup;
 signature(Kind, [Name | Items]) when is_binary(Name) ->
+    Meaning = meaning(Kind, Items),
     type(Name) =:= {named, Name} orelse refuse("the type ~ts is built in, and cannot have another meaning", [Name]),
-    {type, Name, meaning(Kind, Items)}.
+    {type, Name, Meaning}.
 
 export(Kind, [{text, File}, Line, Result, Name | Parameters]) ->
     Pairs = [case Parameter of [Type] -> [Type, <<>>]; _ -> Parameter end || Parameter <- Parameters],
