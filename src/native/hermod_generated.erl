@@ -1,0 +1,38 @@
+%% @private
+%% What the generated Erlang modules run (see hermod_erlang_module).
+-module(hermod_generated).
+-export([options/3, call/5, stream/5]).
+
+%% The options of a module's child: its name and application, then the configuration, then the given ones.
+-spec options(module(), App :: atom(), [hermod:option()]) -> [hermod:option()].
+options(Module, App, Given) ->
+    maps:to_list(maps:from_list([{name, Module}, {module, Module}, {otp_app, App}] ++ hermod_options:configured(App, Module) ++ Given)).
+
+-spec call(module(), App :: atom(), atom(), [term()], [{timeout | name, term()}]) -> term().
+call(Module, App, Function, Arguments, Options) ->
+    {Name, Timeout} = read(Module, App, Options),
+    value(hermod:call(Name, Function, Arguments, Timeout)).
+
+-spec stream(module(), App :: atom(), atom(), [term()], [{timeout | name, term()}]) -> hermod:stream().
+stream(Module, App, Function, Arguments, Options) ->
+    {Name, Timeout} = read(Module, App, Options),
+    value(hermod:stream(Name, Function, Arguments, Timeout)).
+
+read(Module, App, Options) ->
+    are_options(Options) orelse
+        erlang:error(badarg, [Module, App, Options], [{error_info, #{module => hermod, cause => #{3 => "not a list of {timeout, Ms} and {name, Child}"}}}]),
+    {proplists:get_value(name, Options, name(Module, App)), proplists:get_value(timeout, Options, default)}.
+
+are_options([{timeout, Ms} | Rest]) when Ms =:= infinity; is_integer(Ms), Ms >= 0 -> are_options(Rest);
+are_options([{name, _} | Rest]) -> are_options(Rest);
+are_options(Rest) -> Rest =:= [].
+
+%% The configuration is read only if no process has the module's name.
+name(Module, App) ->
+    case whereis(Module) of
+        undefined -> proplists:get_value(name, hermod_options:configured(App, Module), Module);
+        _ -> Module
+    end.
+
+value({ok, Value}) -> Value;
+value({error, Reason}) -> erlang:error({hermod, Reason}).
