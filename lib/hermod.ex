@@ -31,6 +31,12 @@ defmodule Hermod do
   works. A worker runs one call at a time. `docs/workers.md` says what is promised, and what happens
   at each limit.
 
+  ## Generated functions
+
+  Each typed function also takes a further, last argument with `:timeout` and `:name`, as in
+  `vowels(text, timeout: 100)`. A function that the module defines itself replaces the generated one, and
+  can wrap it with the private `call!(:vowels, [text])`. `mix hermod.gen` writes a first module.
+
   ## Options
 
   Of `use Hermod`, and of a child without a module: `{Hermod, name: MyApp.Native, otp_app: :my_app}`.

@@ -15,7 +15,8 @@ name(Parameters, Function, File, Line) ->
         {ok, Bytes} -> iolist_to_binary(lists:join($\n, lists:sublist(binary:split(Bytes, <<"\n">>, [global]), max(Line, 0))));
         _ -> <<>>
     end,
-    Known = [{case Given of <<>> -> Found; _ -> Given end, Type} || {{Given, Type}, Found} <- lists:zip(Parameters, find(Source, Function, length(Parameters)))],
+    InSource = find(Source, Function, length(Parameters)),
+    Known = [{case Given of <<>> -> Found; _ -> Given end, Type} || {{Given, Type}, Found} <- lists:zip(Parameters, InSource)],
     All = [case Name of <<>> -> type_word(Type); _ -> Name end || {Name, Type} <- Known],
     [case {Name, lists:member(Word, All -- [Word])} of
          {<<>>, true} -> {<<Word/binary, (integer_to_binary(Position))/binary>>, Type};
