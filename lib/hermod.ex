@@ -44,7 +44,7 @@ defmodule Hermod do
   Times are in milliseconds.
 
     * `:name` - the name of the child, as for a `GenServer`. Defaults to the module with `use Hermod`.
-    * `:otp_app` - the application whose `priv/native.so` is loaded.
+    * `:otp_app` - the application whose compiled library is loaded.
     * `:load` - another file to load, or several.
     * `:module` - the module under which the C functions appear in stack traces. Defaults to `:name`.
     * `:size` - the number of workers. Defaults to `1`, and has to be `1` with `:servers`.
