@@ -26,7 +26,7 @@ FLAGS = -fPIC -MMD -MP -I$(call quote,$(HERMOD)/include)
 # Programs have the names of Hermod, which a Mac's linker has to be told; elsewhere the C++ library goes with the code.
 # With -Bsymbolic the application's own step() is called, and not that of the C library. A Mac does that by itself.
 MAC := $(filter Darwin,$(shell uname))
-ELF := -Wl,-Bsymbolic $(if $(HAS_CXX),-static-libstdc++ -static-libgcc)
+ELF := -Wl,-Bsymbolic -Wl,-rpath,'$$ORIGIN' $(if $(HAS_CXX),-static-libstdc++ -static-libgcc)
 SHARED := -shared $(if $(MAC),-undefined dynamic_lookup,$(ELF))
 
 # The static archives that the flags name: as a file, or with -L and -l.

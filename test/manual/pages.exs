@@ -348,12 +348,13 @@ defmodule Player do
 
   defp project(state) do
     folder = Path.expand("my_app")
+    Enum.each([folder, "hermod"], &File.rm_rf!/1)
     {_, 0} = System.cmd("mix", ["new", "my_app", "--sup"])
     File.ln_s!(state.tree, "hermod")
 
     for {_, _, lines} <- state.blocks, path = Page.file(lines), do: folder |> Path.join(path) |> write(lines)
 
-    for [_, file, place, code] <- Regex.scan(~r/^\| `([^`]+)`, `(\w+)` \| `([^`]+)`/m, state.text),
+    for [_, file, place, code] <- Regex.scan(~r/^\| `(\S+\.exs?)`, `(\w+)` \| `([^`]+)`/m, state.text),
         do: add(Path.join(folder, file), place, code)
 
     folder
