@@ -40,13 +40,16 @@ ABI := 0
 
 # ---- what is there ----
 
-LAYERS := base etf dist node otp eval api services discovery http channels cli
+PROGRAM_LAYERS := base etf dist node otp eval api services discovery http channels cli
+# nif is a program of its own, hermod-nif.
+LAYERS := $(PROGRAM_LAYERS) nif
 LIB_LAYERS := base etf dist node otp eval api
 HAVE_LAYERS := $(foreach l,$(LAYERS),$(if $(wildcard c_src/$l/*.c c_src/$l/*/*.c),$l))
 
 # upto_X: the layers a file of layer X may call, itself included.
 seen :=
-$(foreach l,$(LAYERS),$(eval seen += $l)$(eval upto_$l := $(seen)))
+$(foreach l,$(PROGRAM_LAYERS),$(eval seen += $l)$(eval upto_$l := $(seen)))
+upto_nif := base etf nif
 
 # Which files of c_src/base/platform.h fit: what systems do differently is there and nowhere else. PORTABLE=1 takes the ways that every system has.
 SYSTEM := $(shell $(CC) -dumpmachine)
@@ -58,7 +61,8 @@ srcs_of = $(filter-out $(OTHER_PLATFORMS),$(wildcard c_src/$1/*.c c_src/$1/*/*.c
 objs_of = $(patsubst %.c,$(B)/%.o,$(call srcs_of,$1))
 archives_upto = $(foreach l,$(filter $(HAVE_LAYERS),$(upto_$1)),$(B)/lib$l.a)
 
-ALL_OBJS := $(foreach l,$(HAVE_LAYERS),$(call objs_of,$l))
+ALL_OBJS := $(foreach l,$(filter $(HAVE_LAYERS),$(PROGRAM_LAYERS)),$(call objs_of,$l))
+NIF_OBJS := $(call objs_of,nif)
 LIB_OBJS := $(foreach l,$(filter $(HAVE_LAYERS),$(LIB_LAYERS)),$(call objs_of,$l))
 SUPPORT_OBJS := $(patsubst %.c,$(B)/%.o,$(wildcard test/support/*.c))
 UNIT_SRCS := $(filter-out $(OTHER_PLATFORMS:c_src/%.c=test/unit/%_test.c), \
@@ -165,9 +169,10 @@ say = $(if $(V),,@printf '  %-8s %s\n' '$1' '$2')
 
 LIBS := $(B)/libhermod.a $(B)/libhermod.so
 PROGRAM := $(B)/hermod
+NIF_PROGRAM := $(B)/hermod-nif
 
 .PHONY: all
-all: $(if $(wildcard c_src/api/*.c),$(LIBS)) $(if $(wildcard c_src/cli/*.c),$(PROGRAM)) ## the program and the two libraries, in build/gcc (default)
+all: $(if $(wildcard c_src/api/*.c),$(LIBS)) $(if $(wildcard c_src/cli/*.c),$(PROGRAM)) $(NIF_PROGRAM) ## the programs and the two libraries, in build/gcc (default)
 
 .PHONY: layers
 layers: $(foreach l,$(HAVE_LAYERS),$(B)/lib$l.a) ## each layer's archive, which is all of the code but no program
@@ -202,6 +207,13 @@ $(foreach l,$(HAVE_LAYERS),$(eval $(call layer,$l)))
 $(PROGRAM): $(ALL_OBJS) $(B)/.allobjs $(B)/.ldflags scripts/hermod.dynlist scripts/hot.ld
 	$(call say,LINK,$@)
 	$(Q)$(CC) $(HM_LDFLAGS) $(EXE_EXPORT) $(EXE_ORDER) -o $@ $(ALL_OBJS) $(EI_LIB) $(EVENT_LIBS) $(CRYPTO_LIBS) -ldl
+
+# No shared library but the C library: its names would take the place of a NIF library's own. The linker drops the functions of base that need one.
+NIF_INPUTS = $(NIF_OBJS) $(B)/libetf.a $(B)/libbase.a
+NIF_LINK = $(CC) $(HM_LDFLAGS) -Wl,--gc-sections -Wl,--dynamic-list=scripts/nif.dynlist $(NIF_INPUTS) $(EI_LIB) -ldl
+$(NIF_PROGRAM): $(NIF_INPUTS) $(B)/.objs_nif $(B)/.ldflags scripts/nif.dynlist
+	$(call say,LINK,$@)
+	$(Q)$(NIF_LINK) -o $@
 
 # The library is one relocatable object, erl_interface's members included, in which everything but hm_* has become
 # local: a program may link libhermod.a next to its own list.o, its own ei and its own uthash tables.
@@ -441,13 +453,19 @@ PRIV_LIBS = $(call static,event_extra) -Wl,--whole-archive $(call static,event_c
 	$(foreach l,cares utf8proc md tommath,$(call static,$l))
 
 .PHONY: priv version objects prebuilt check-prebuilt
-priv: priv/hermod ## what an Erlang or Elixir application needs, in priv/: the program, with its libraries inside
+priv: priv/hermod priv/hermod-nif ## what an Erlang or Elixir application needs, in priv/: the programs, with their libraries inside
 
 priv/hermod: $(ALL_OBJS) $(B)/.allobjs $(B)/.ldflags scripts/priv.dynlist scripts/hot.ld
 	$(call say,LINK,$@)
 	$(Q)mkdir -p $(@D)
 	$(Q)$(CC) $(HM_LDFLAGS) -s -static-libgcc -Wl,--dynamic-list=scripts/priv.dynlist $(EXE_ORDER) -o $(B)/hermod.priv $(ALL_OBJS) $(EI_LIB) $(PRIV_LIBS) $(CRYPTO_LIBS)
 	$(Q)mv -f $(B)/hermod.priv $@
+
+priv/hermod-nif: $(NIF_INPUTS) $(B)/.objs_nif $(B)/.ldflags scripts/nif.dynlist
+	$(call say,LINK,$@)
+	$(Q)mkdir -p $(@D)
+	$(Q)$(NIF_LINK) -s -static-libgcc -o $(B)/hermod-nif.priv
+	$(Q)mv -f $(B)/hermod-nif.priv $@
 
 version:
 	@echo $(VERSION)
@@ -488,8 +506,8 @@ check-containers: ## build the image, and run it beside an iex
 bootstrap: ## install every package that building, testing and developing needs
 	@scripts/bootstrap dev
 
-clean: ## remove build/ and the program in priv/
-	rm -rf build _build priv/hermod priv/hermod.licenses
+clean: ## remove build/ and the programs in priv/
+	rm -rf build _build priv/hermod priv/hermod-nif priv/hermod.licenses
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { split($$1, t, ":"); printf "  %-15s %s\n", t[1], $$2 }' Makefile

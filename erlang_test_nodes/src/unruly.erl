@@ -13,6 +13,7 @@ load_application() ->
     ok = filelib:ensure_dir(filename:join([Own, "priv", "x"])),
     _ = file:make_symlink(Built, filename:join(Own, "ebin")),
     _ = file:make_symlink(target:hermod(), filename:join([Own, "priv", "hermod"])),
+    _ = file:make_symlink(target:hermod() ++ "-nif", filename:join([Own, "priv", "hermod-nif"])),
     true = code:add_patha(filename:join(Own, "ebin")),
     ok.
 

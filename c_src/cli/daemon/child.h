@@ -22,7 +22,7 @@ int child_settings(struct settings *settings, char *why, size_t capacity);
  * end of the input does one after the other. A decimal number and `c` cancel that call of a worker, and with `d` they ask for items of its
  * stream (node/worker.h).
  *
- * A crash writes a backtrace (child_fall.h) to standard error, or with --watched to the watchdog (cli/watchdog/watchdog.h). Processes that this one starts
+ * A crash writes a backtrace (base/child_fall.h) to standard error, or with --watched to the watchdog (cli/watchdog/watchdog.h). Processes that this one starts
  * have default signal handlers. For the main thread, before any other is started. Returns an exit code, after a message.
  */
 int child_begin(const struct settings *settings);

@@ -18,8 +18,7 @@
 #ifndef HM_CLI_WATCHDOG_WATCHDOG_H
 #define HM_CLI_WATCHDOG_WATCHDOG_H
 
-#define WATCHDOG_READY "hermod: ready"
-#define WATCHDOG_CRASH "hermod: crash"
+#include "base/child_life.h"
 
 /* The arguments behind --watchdog. Returns the watchdog's own exit code when the worker has ended and the VM has closed the port. */
 int watchdog_run(int count, char **arguments);

@@ -1,7 +1,7 @@
 /*
  * One line for each frame, the innermost first. On a stack that was written over the search for them falls itself: then what it has found by then is told.
  */
-#include "cli/daemon/child_fall.h"
+#include "base/child_fall.h"
 
 #include <dlfcn.h>
 #include <pthread.h>
@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -21,6 +22,8 @@ static const int fatal[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP, S
 
 static int report_fd;
 static const char *report_heading;
+static pthread_key_t thread_stack;
+static bool has_thread_stacks;
 
 /* What is known of the fall. A program falls once. */
 static atomic_uintptr_t thread; /* 0: nobody has fallen */
@@ -107,12 +110,26 @@ void child_fall_forget(void) {
     }
 }
 
+static void free_thread_stack(void *stack) {
+    sigaltstack(&(stack_t){.ss_flags = SS_DISABLE, .ss_size = STACK_BYTES}, NULL); /* macOS checks the size */
+    free(stack);
+}
+
+void child_fall_watch_thread(void) {
+    void *stack = has_thread_stacks ? malloc(STACK_BYTES) : NULL;
+    if (stack && pthread_setspecific(thread_stack, stack) == 0)
+        sigaltstack(&(stack_t){.ss_sp = stack, .ss_size = STACK_BYTES}, NULL);
+    else
+        free(stack);
+}
+
 void child_fall_watch(int fd, const char *heading) {
     static char stack[STACK_BYTES];
     if (dlsym(RTLD_DEFAULT, "__asan_init"))
         return;
     report_fd = fd;
     report_heading = heading;
+    has_thread_stacks = pthread_key_create(&thread_stack, free_thread_stack) == 0;
     platform_backtrace_load();
     sigaltstack(&(stack_t){.ss_sp = stack, .ss_size = sizeof stack}, NULL);
     struct sigaction action = {.sa_sigaction = on_fall, .sa_flags = SA_SIGINFO | SA_ONSTACK | SA_NODEFER};

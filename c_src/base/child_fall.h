@@ -1,8 +1,8 @@
 /*
- * cli/daemon/child_fall: where the program was when a signal ended it.
+ * base/child_fall: where the program was when a signal ended it.
  */
-#ifndef HM_CLI_DAEMON_CHILD_FALL_H
-#define HM_CLI_DAEMON_CHILD_FALL_H
+#ifndef HM_BASE_CHILD_FALL_H
+#define HM_BASE_CHILD_FALL_H
 
 /*
  * Installs handlers for the signals of a crash, and a stack for them on this thread. Leaves them alone where AddressSanitizer reports more.
@@ -10,6 +10,8 @@
  * ends the program. Borrows the heading for ever.
  */
 void child_fall_watch(int fd, const char *heading);
+/* Gives this thread a stack for the handlers, too, until it exits. Without one, a stack overflow has no backtrace. */
+void child_fall_watch_thread(void);
 /* Removes the handlers, in a forked copy of the program. Async-signal-safe. */
 void child_fall_forget(void);
 

@@ -1,0 +1,119 @@
+#include "base/child_life.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/child_fall.h"
+#include "base/platform.h"
+
+/* ---- the parent ---- */
+
+static int parent_fd;
+
+int child_life_next_order(void) {
+    for (;;) {
+        struct pollfd input = {.fd = parent_fd, .events = POLLIN};
+        unsigned char byte;
+        poll(&input, 1, -1);
+        ssize_t got = read(parent_fd, &byte, 1);
+        if (got >= 0 || (errno != EINTR && errno != EAGAIN))
+            return got > 0 ? byte : CHILD_PARENT_GONE;
+    }
+}
+
+/* Programs that a server starts, and code that reads standard input, get none of the parent's orders. */
+static int take_input(void) {
+    int taken = fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+    int nothing = open("/dev/null", O_RDONLY | O_CLOEXEC);
+    if (taken >= 0 && nothing >= 0)
+        dup2(nothing, STDIN_FILENO);
+    if (nothing >= 0)
+        close(nothing);
+    return taken >= 0 ? taken : STDIN_FILENO;
+}
+
+/* ---- signals ---- */
+
+static void on_ignored_signal(int number) {
+    (void)number;
+}
+
+/* With a handler, since exec resets handlers and keeps SIG_IGN. SIGINT is Ctrl-C in the terminal of the parent. */
+static void ignore_signals(void) {
+    static const int numbers[] = {SIGINT, SIGPIPE, SIGXFSZ};
+    struct sigaction action = {.sa_handler = on_ignored_signal, .sa_flags = SA_RESTART};
+    sigemptyset(&action.sa_mask);
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
+        sigaction(numbers[i], &action, NULL);
+}
+
+/* In a copy that native code has forked, libevent's handler would stop the node instead of the copy. */
+static void restore_signals(void) {
+    static const int numbers[] = {SIGINT, SIGPIPE, SIGXFSZ, SIGTERM, SIGHUP};
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
+        signal(numbers[i], SIG_DFL);
+    child_fall_forget();
+}
+
+/* A signal that is sent to the copy right after fork waits until it has its default handlers. */
+static _Thread_local sigset_t mask_before_fork;
+
+static void before_fork(void) {
+    sigset_t all;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &mask_before_fork);
+}
+
+static void after_fork(void) {
+    pthread_sigmask(SIG_SETMASK, &mask_before_fork, NULL);
+}
+
+static void after_fork_in_copy(void) {
+    restore_signals();
+    after_fork();
+}
+
+/* ---- the start ---- */
+
+int child_life_begin(bool is_watched, void *(*obey)(void *unused)) {
+    sigset_t all, none;
+    pthread_t thread;
+    sigfillset(&all);
+    sigemptyset(&none);
+    setvbuf(stdout, NULL, _IOLBF, 0); /* or the last words before a crash are lost */
+    signal(SIGTERM, SIG_DFL);         /* whatever the parent does with it */
+    ignore_signals();
+    parent_fd = take_input();
+    pthread_sigmask(SIG_SETMASK, &all, NULL);
+    int error = pthread_create(&thread, NULL, obey, NULL);
+    pthread_sigmask(SIG_SETMASK, &none, NULL);
+    if (error)
+        return error;
+    pthread_detach(thread);
+    pthread_atfork(before_fork, after_fork, after_fork_in_copy);
+    platform_end_first(); /* and the parent starts another one */
+    if (is_watched)
+        child_fall_watch(parent_fd, "\n" WATCHDOG_CRASH "\n");
+    else
+        child_fall_watch(STDERR_FILENO, "");
+    return 0;
+}
+
+void child_life_wipe_cookie(void) {
+    char *variable = getenv("HERMOD_COOKIE");
+    if (variable) /* /proc/PID/environ shows these bytes also after unsetenv */
+        platform_wipe(variable, strlen(variable));
+    unsetenv("HERMOD_COOKIE");
+}
+
+void child_life_report_ready(void) {
+    static const char line[] = "\n" WATCHDOG_READY "\n";
+    (void)!write(parent_fd, line, sizeof line - 1);
+}

@@ -1,0 +1,28 @@
+/*
+ * base/child_life: what a program does that belongs to its parent: `hermod start --child`, and hermod-nif.
+ *
+ * It owns standard input, the signal handlers and the crash report of the process. Only a program's main function starts it.
+ */
+#ifndef HM_BASE_CHILD_LIFE_H
+#define HM_BASE_CHILD_LIFE_H
+
+#include <stdbool.h>
+
+/* The lines that a worker writes to its watchdog (cli/watchdog/watchdog.h). */
+#define WATCHDOG_READY "hermod: ready"
+#define WATCHDOG_CRASH "hermod: crash"
+
+enum { CHILD_PARENT_GONE = -1 };
+
+/*
+ * Takes standard input for the parent's orders, and runs `obey` on a thread that blocks all signals. Ignores SIGINT, SIGPIPE and SIGXFSZ. A crash writes a
+ * backtrace to the watchdog, or else to standard error. For the main thread, before any other is started. Returns 0, or the error of pthread_create.
+ */
+int child_life_begin(bool is_watched, void *(*obey)(void *unused));
+/* Waits for the next byte from the parent. CHILD_PARENT_GONE at the end of the input. */
+int child_life_next_order(void);
+/* Overwrites $HERMOD_COOKIE, and removes it from the environment. */
+void child_life_wipe_cookie(void);
+void child_life_report_ready(void);
+
+#endif
