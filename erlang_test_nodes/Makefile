@@ -1,5 +1,6 @@
 # Builds what the suites need into OUT (a directory of the caller's, outside of the tree):
 # ebin/ with every BEAM module, and for `hermod start --load' subject.so, the subject in C, and native.so, unruly.so and typed.so, the native code of applications.
+# probe_nif.so is an ordinary NIF library, and the refused_*.so cannot be loaded.
 # cxx.so, native code in C++, takes longer and has a target of its own. Used by ./run.
 OUT ?= $(error say where to build: make OUT=dir)
 ROOT := $(abspath $(dir $(lastword $(MAKEFILE_LIST)))/..)
@@ -10,7 +11,7 @@ CFLAGS ?= -O2 -g
 .PHONY: beams subject cxx
 beams: $(OUT)/ebin/.erlang $(OUT)/ebin/.elixir $(OUT)/lib/hermod/ebin/.erlang
 cxx: $(OUT)/cxx.so
-subject: $(OUT)/subject.so $(OUT)/native.so $(OUT)/unruly.so $(OUT)/typed.so
+subject: $(OUT)/subject.so $(OUT)/native.so $(OUT)/unruly.so $(OUT)/typed.so $(OUT)/probe_nif.so $(OUT)/refused_version.so $(OUT)/refused_symbol.so
 
 # Those that changed, or all when a header did.
 $(OUT)/ebin/.erlang: $(wildcard $(HERE)/src/*.erl $(HERE)/src/*.hrl $(HERE)/ct/*.erl $(ROOT)/src/native/*.hrl)
@@ -46,6 +47,18 @@ $(OUT)/unruly.so: $(wildcard $(HERE)/c_src/unruly/*.[ch]) $(wildcard $(ROOT)/inc
 $(OUT)/typed.so: $(wildcard $(HERE)/c_src/typed/*.[ch]) $(wildcard $(ROOT)/include/hermod/*.h)
 	@mkdir -p $(OUT)
 	$(CC) -std=gnu11 $(CFLAGS) -Wall -Wextra -pedantic -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $(filter %.c,$^)
+
+NIF_CFLAGS = -std=gnu11 $(CFLAGS) -Wall -Wextra -Werror -fPIC -shared -isystem $(ERL_INCLUDE)
+ERL_INCLUDE = $(or $(wildcard $(dir $(realpath $(shell command -v erl)))../usr/include), \
+	$(shell erl -noinput -eval 'io:put_chars(code:root_dir()), halt().')/usr/include)
+
+$(OUT)/probe_nif.so: $(HERE)/c_src/nif/probe_nif.c
+	@mkdir -p $(OUT)
+	$(CC) $(NIF_CFLAGS) -o $@ $<
+
+$(OUT)/refused_%.so: $(HERE)/c_src/nif/refused.c
+	@mkdir -p $(OUT)
+	$(CC) $(NIF_CFLAGS) $(if $(filter symbol,$*),-DLACKS_SYMBOL) -o $@ $<
 
 # With the C++ runtime inside, since ./interop runs it where there may be none. Without optimization it compiles in a third of the time.
 $(OUT)/cxx.so: $(HERE)/c_src/cxx/cxx.cpp $(wildcard $(ROOT)/include/hermod/*.h*)

@@ -98,6 +98,10 @@ void platform_backtrace_write(void *const *frames, int count, int fd);
 void *platform_library(const char *name, const char *version);
 /* The one that has the functions of <math.h>. */
 void *platform_math_library(void);
+/* Makes the names of what a BEAM links visible to libraries that are loaded later: the math library, zlib and the C++ library, where they are installed. */
+void platform_load_vm_libraries(void);
+/* Whether the shared library in this file leaves the name to the dynamic linker. Only for a file that dlopen has accepted. */
+bool platform_library_imports(const char *path, const char *name);
 
 /* As it was called; the whole path when that had a slash, since it means something else in another directory. Lends buffer. */
 const char *platform_program(char *buffer, size_t capacity);

@@ -1,12 +1,15 @@
 #include <crt_externs.h>
 #include <dlfcn.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <mach-o/dyld.h>
 #include <mach/mach.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/ucontext.h>
+#include <unistd.h>
 
 #include "base/platform.h"
 
@@ -28,6 +31,28 @@ void *platform_library(const char *name, const char *version) {
 
 void *platform_math_library(void) {
     return dlopen("/usr/lib/libSystem.B.dylib", RTLD_NOW | RTLD_LOCAL);
+}
+
+void platform_load_vm_libraries(void) {
+    dlopen("/usr/lib/libz.dylib", RTLD_NOW | RTLD_GLOBAL);
+    dlopen("/usr/lib/libc++.dylib", RTLD_NOW | RTLD_GLOBAL);
+}
+
+/* Only the table of symbols has the name with an underscore. */
+bool platform_library_imports(const char *path, const char *name) {
+    char symbol[128];
+    struct stat file;
+    snprintf(symbol, sizeof symbol, "_%s", name);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    void *bytes = fstat(fd, &file) == 0 ? mmap(NULL, (size_t)file.st_size, PROT_READ, MAP_PRIVATE, fd, 0) : MAP_FAILED;
+    close(fd);
+    if (bytes == MAP_FAILED)
+        return false;
+    bool found = memmem(bytes, (size_t)file.st_size, symbol, strlen(symbol) + 1) != NULL;
+    munmap(bytes, (size_t)file.st_size);
+    return found;
 }
 
 /* ---- this program ---- */

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <langinfo.h>
 #include <limits.h>
+#include <link.h>
 #include <locale.h>
 #include <signal.h>
 #include <stdio.h>
@@ -27,6 +28,43 @@ void *platform_library(const char *name, const char *version) {
 void *platform_math_library(void) {
     void *library = platform_library("m", "6");
     return library ? library : dlopen(NULL, RTLD_NOW | RTLD_LOCAL);
+}
+
+void platform_load_vm_libraries(void) {
+    static const char *const files[] = {"libm.so.6", "libz.so.1", "libstdc++.so.6"};
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++)
+        dlopen(files[i], RTLD_NOW | RTLD_GLOBAL);
+}
+
+static bool read_at(int fd, void *to, size_t size, uint64_t offset) {
+    return pread(fd, to, size, (off_t)offset) == (ssize_t)size;
+}
+
+static bool symbols_import(int fd, const ElfW(Shdr) *symbols, const ElfW(Shdr) *strings, const char *name) {
+    char text[128];
+    size_t size = strlen(name) + 1;
+    ElfW(Sym) *table = size <= sizeof text ? malloc(symbols->sh_size) : NULL;
+    size_t count = table && read_at(fd, table, symbols->sh_size, symbols->sh_offset) ? symbols->sh_size / sizeof *table : 0;
+    bool found = false;
+    for (size_t i = 0; i < count && !found; i++)
+        found = table[i].st_shndx == SHN_UNDEF && read_at(fd, text, size, strings->sh_offset + table[i].st_name) && memcmp(text, name, size) == 0;
+    free(table);
+    return found;
+}
+
+bool platform_library_imports(const char *path, const char *name) {
+    ElfW(Ehdr) file;
+    ElfW(Shdr) section, strings;
+    bool found = false;
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    size_t count = read_at(fd, &file, sizeof file, 0) ? file.e_shnum : 0;
+    for (size_t i = 0; i < count && read_at(fd, &section, sizeof section, file.e_shoff + i * sizeof section); i++)
+        if (section.sh_type == SHT_DYNSYM && read_at(fd, &strings, sizeof strings, file.e_shoff + section.sh_link * sizeof strings))
+            found = symbols_import(fd, &section, &strings, name);
+    close(fd);
+    return found;
 }
 
 /* ---- this program ---- */

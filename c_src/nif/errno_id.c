@@ -1,0 +1,49 @@
+/*
+ * nif/errno_id: the name of an errno value, as in Erlang's atoms. It is of erl_driver.h, but NIF libraries use it, too.
+ */
+#include <errno.h>
+
+#include "nif/abi.h"
+
+NIF_API char *erl_errno_id(int error);
+
+/* Where two names have one value, the first counts. */
+static const struct {
+    int error;
+    const char *name;
+} names[] = {
+    {E2BIG, "e2big"}, {EACCES, "eacces"}, {EADDRINUSE, "eaddrinuse"}, {EADDRNOTAVAIL, "eaddrnotavail"}, {EAFNOSUPPORT, "eafnosupport"},
+    {EAGAIN, "eagain"}, {EALREADY, "ealready"}, {EBADF, "ebadf"}, {EBADMSG, "ebadmsg"}, {EBUSY, "ebusy"}, {ECANCELED, "ecanceled"},
+    {ECHILD, "echild"}, {ECONNABORTED, "econnaborted"}, {ECONNREFUSED, "econnrefused"}, {ECONNRESET, "econnreset"}, {EDEADLK, "edeadlk"},
+    {EDESTADDRREQ, "edestaddrreq"}, {EDOM, "edom"}, {EDQUOT, "edquot"}, {EEXIST, "eexist"}, {EFAULT, "efault"}, {EFBIG, "efbig"},
+    {EHOSTDOWN, "ehostdown"}, {EHOSTUNREACH, "ehostunreach"}, {EIDRM, "eidrm"}, {EILSEQ, "eilseq"}, {EINPROGRESS, "einprogress"}, {EINTR, "eintr"},
+    {EINVAL, "einval"}, {EIO, "eio"}, {EISCONN, "eisconn"}, {EISDIR, "eisdir"}, {ELOOP, "eloop"}, {EMFILE, "emfile"}, {EMLINK, "emlink"},
+    {EMSGSIZE, "emsgsize"}, {EMULTIHOP, "emultihop"}, {ENAMETOOLONG, "enametoolong"}, {ENETDOWN, "enetdown"}, {ENETRESET, "enetreset"},
+    {ENETUNREACH, "enetunreach"}, {ENFILE, "enfile"}, {ENOBUFS, "enobufs"}, {ENODATA, "enodata"}, {ENODEV, "enodev"}, {ENOENT, "enoent"},
+    {ENOEXEC, "enoexec"}, {ENOLCK, "enolck"}, {ENOLINK, "enolink"}, {ENOMEM, "enomem"}, {ENOMSG, "enomsg"}, {ENOPROTOOPT, "enoprotoopt"},
+    {ENOSPC, "enospc"}, {ENOSR, "enosr"}, {ENOSTR, "enostr"}, {ENOSYS, "enosys"}, {ENOTBLK, "enotblk"}, {ENOTCONN, "enotconn"}, {ENOTDIR, "enotdir"},
+    {ENOTEMPTY, "enotempty"}, {ENOTSOCK, "enotsock"}, {ENOTSUP, "enotsup"}, {ENOTTY, "enotty"}, {ENXIO, "enxio"}, {EOPNOTSUPP, "eopnotsupp"},
+    {EOVERFLOW, "eoverflow"}, {EPERM, "eperm"}, {EPFNOSUPPORT, "epfnosupport"}, {EPIPE, "epipe"}, {EPROTO, "eproto"},
+    {EPROTONOSUPPORT, "eprotonosupport"}, {EPROTOTYPE, "eprototype"}, {ERANGE, "erange"}, {EREMOTE, "eremote"}, {EROFS, "erofs"},
+    {ESHUTDOWN, "eshutdown"}, {ESOCKTNOSUPPORT, "esocktnosupport"}, {ESPIPE, "espipe"}, {ESRCH, "esrch"}, {ESTALE, "estale"}, {ETIME, "etime"},
+    {ETIMEDOUT, "etimedout"}, {ETOOMANYREFS, "etoomanyrefs"}, {ETXTBSY, "etxtbsy"}, {EUSERS, "eusers"}, {EXDEV, "exdev"},
+#ifdef EBADFD
+    {EBADFD, "ebadfd"},
+#endif
+#ifdef ENONET
+    {ENONET, "enonet"},
+#endif
+#ifdef EREMOTEIO
+    {EREMOTEIO, "eremoteio"},
+#endif
+#ifdef EUCLEAN
+    {EUCLEAN, "euclean"},
+#endif
+};
+
+char *erl_errno_id(int error) {
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        if (names[i].error == error)
+            return (char *)names[i].name;
+    return (char *)"unknown";
+}

@@ -1,0 +1,163 @@
+#include "nif/jobs.h"
+
+#include <string.h>
+
+#include "base/child_fall.h"
+#include "nif/abi.h"
+#include "nif/fatal.h"
+
+/* A scheduler has 1 MiB, and a thread of glibc usually 8. Pages that are not touched cost nothing. */
+enum { STACK_BYTES = 8 << 20 };
+
+struct lane {
+    struct job *first, *last;
+    unsigned queued, running, limit;
+};
+
+static struct {
+    pthread_mutex_t lock;
+    pthread_cond_t has_work, drained;
+    struct lane lanes[JOB_KINDS];
+    unsigned spare; /* threads that neither read nor run a job */
+    bool has_reader, is_draining;
+    struct job *(*read_job)(void);
+} pool = {.lock = PTHREAD_MUTEX_INITIALIZER, .has_work = PTHREAD_COND_INITIALIZER, .drained = PTHREAD_COND_INITIALIZER, .lanes[JOB_NORMAL].limit = 1};
+
+static _Thread_local int thread_type = ERL_NIF_THR_UNDEFINED;
+
+int enif_thread_type(void) {
+    return thread_type;
+}
+
+int jobs_create_thread(pthread_t *thread, size_t stack_bytes, void *(*run)(void *), void *argument) {
+    pthread_attr_t attributes;
+    int error = pthread_attr_init(&attributes);
+    if (error)
+        return error;
+    error = pthread_attr_setstacksize(&attributes, (stack_bytes / STACK_BYTES + 1) * STACK_BYTES);
+    if (!error)
+        error = pthread_create(thread, &attributes, run, argument);
+    pthread_attr_destroy(&attributes);
+    return error;
+}
+
+/* ---- with the lock ---- */
+
+static void lane_add(struct job *job) {
+    struct lane *lane = &pool.lanes[job->kind];
+    job->next = NULL;
+    if (lane->first)
+        lane->last->next = job;
+    else
+        lane->first = job;
+    lane->last = job;
+    lane->queued++;
+}
+
+static unsigned lane_startable(const struct lane *lane) {
+    unsigned unused = lane->limit > lane->running && !pool.is_draining ? lane->limit - lane->running : 0;
+    return lane->queued < unused ? lane->queued : unused;
+}
+
+static struct job *pool_take(void) {
+    for (struct lane *lane = pool.lanes; lane < pool.lanes + JOB_KINDS; lane++) {
+        if (lane_startable(lane)) {
+            struct job *job = lane->first;
+            lane->first = job->next;
+            lane->queued--;
+            lane->running++;
+            return job;
+        }
+    }
+    return NULL;
+}
+
+static void *pool_thread(void *unused);
+
+/* Finds a thread for each job that may start, and one that reads. Releases the lock. */
+static void pool_staff_and_unlock(void) {
+    unsigned wanted = !pool.has_reader;
+    for (int kind = 0; kind < JOB_KINDS; kind++)
+        wanted += lane_startable(&pool.lanes[kind]);
+    unsigned missing = wanted > pool.spare ? wanted - pool.spare : 0;
+    pool.spare += missing;
+    pthread_mutex_unlock(&pool.lock);
+    for (unsigned i = missing; i < wanted; i++)
+        pthread_cond_signal(&pool.has_work);
+    for (unsigned i = 0; i < missing; i++) {
+        pthread_t thread;
+        int error = jobs_create_thread(&thread, 0, pool_thread, NULL);
+        if (error)
+            nif_fatal("cannot start a thread: %s", strerror(error));
+    }
+}
+
+static void pool_run(struct job *job) {
+    enum job_kind kind = job->kind;
+    pool.spare--;
+    pool_staff_and_unlock();
+    thread_type = ERL_NIF_THR_NORMAL_SCHEDULER + (int)kind;
+    bool goes_on = job->run(job);
+    pthread_mutex_lock(&pool.lock);
+    pool.spare++;
+    pool.lanes[kind].running--;
+    if (goes_on)
+        lane_add(job);
+    if (pool.is_draining)
+        pthread_cond_broadcast(&pool.drained);
+}
+
+static void pool_read(void) {
+    pool.spare--;
+    pool.has_reader = true;
+    pthread_mutex_unlock(&pool.lock);
+    struct job *job = pool.read_job();
+    pthread_mutex_lock(&pool.lock);
+    pool.has_reader = false;
+    pool.spare++;
+    lane_add(job);
+}
+
+static void *pool_thread(void *unused) {
+    child_fall_watch_thread();
+    pthread_mutex_lock(&pool.lock);
+    for (;;) {
+        struct job *job = pool_take();
+        if (job)
+            pool_run(job);
+        else if (!pool.has_reader)
+            pool_read();
+        else
+            pthread_cond_wait(&pool.has_work, &pool.lock);
+    }
+    return unused;
+}
+
+/* ---- for others ---- */
+
+void jobs_start(struct job *(*read_job)(void)) {
+    pthread_mutex_lock(&pool.lock);
+    pool.read_job = read_job;
+    pool_staff_and_unlock();
+}
+
+void jobs_set_limit(enum job_kind kind, unsigned limit) {
+    pthread_mutex_lock(&pool.lock);
+    pool.lanes[kind].limit = limit ? limit : 1;
+    pool_staff_and_unlock();
+}
+
+void jobs_add(struct job *job) {
+    pthread_mutex_lock(&pool.lock);
+    lane_add(job);
+    pool_staff_and_unlock();
+}
+
+void jobs_drain(void) {
+    pthread_mutex_lock(&pool.lock);
+    pool.is_draining = true;
+    for (int kind = 0; kind < JOB_KINDS; kind++)
+        while (pool.lanes[kind].running)
+            pthread_cond_wait(&pool.drained, &pool.lock);
+    pthread_mutex_unlock(&pool.lock);
+}

@@ -1,0 +1,167 @@
+#include "nif/monitors.h"
+
+#include <stdlib.h>
+#include <utlist.h>
+
+#include "nif/questions.h"
+
+struct monitor {
+    uint64_t id;
+    struct resource *resource;
+    ErlNifPid pid;
+    struct monitor *prev, *next; /* of the same resource */
+    UT_hash_handle hh;
+};
+
+static struct {
+    pthread_mutex_t lock;
+    struct monitor *by_id;
+    uint64_t last_id;
+} monitors = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+/* Big-endian, so that memcmp orders monitors by age. */
+static ErlNifMonitor monitor_value(uint64_t id) {
+    ErlNifMonitor value = {{0}};
+    set_be64(value.data, id);
+    return value;
+}
+
+/* With the lock. Frees the monitor. */
+static void monitor_remove(struct monitor *monitor) {
+    HASH_DELETE(hh, monitors.by_id, monitor);
+    DL_DELETE(monitor->resource->monitors, monitor);
+    free(monitor);
+}
+
+/* With the lock. */
+static struct monitor *monitor_find(uint64_t id) {
+    struct monitor *monitor;
+    HASH_FIND(hh, monitors.by_id, &id, sizeof id, monitor);
+    return monitor;
+}
+
+/* false: the resource has no such monitor. */
+static bool monitor_cancel(const struct resource *resource, uint64_t id) {
+    pthread_mutex_lock(&monitors.lock);
+    struct monitor *monitor = monitor_find(id);
+    bool is_active = monitor && monitor->resource == resource;
+    if (is_active)
+        monitor_remove(monitor);
+    pthread_mutex_unlock(&monitors.lock);
+    return is_active;
+}
+
+static void monitor_cancel_in_vm(uint64_t id) {
+    ErlNifEnv env = {0};
+    question_tell("demonitor", enif_make_uint64(&env, id));
+    enif_clear_env(&env);
+}
+
+/* Returns the id, or 0 for a resource that is being destroyed. */
+static uint64_t monitor_add(struct resource *resource, ErlNifPid pid) {
+    uint64_t id = 0;
+    pthread_mutex_lock(&monitors.lock);
+    if (!resource->refuses_monitors) {
+        struct monitor *monitor = nif_allocate(sizeof *monitor);
+        id = ++monitors.last_id;
+        *monitor = (struct monitor){.id = id, .resource = resource, .pid = pid};
+        HASH_ADD(hh, monitors.by_id, id, sizeof id, monitor);
+        DL_APPEND(resource->monitors, monitor);
+    }
+    pthread_mutex_unlock(&monitors.lock);
+    return id;
+}
+
+int enif_monitor_process(ErlNifEnv *caller, void *object, const ErlNifPid *pid, ErlNifMonitor *value) {
+    struct resource *resource = resource_of(object);
+    (void)caller;
+    if (!resource->type->callbacks.down)
+        return -1;
+    uint64_t id = enif_is_pid_undefined(pid) ? 0 : monitor_add(resource, *pid);
+    if (!id)
+        return 1;
+    if (value) /* now, since `down` may run before the answer is here */
+        *value = monitor_value(id);
+    ErlNifEnv env = {0};
+    bool is_alive = question_confirm_pair("monitor", pid->pid, enif_make_uint64(&env, id));
+    enif_clear_env(&env);
+    if (!is_alive)
+        monitor_cancel(resource, id);
+    return !is_alive;
+}
+
+int enif_demonitor_process(ErlNifEnv *caller, void *object, const ErlNifMonitor *value) {
+    uint64_t id = get_be64(value->data);
+    (void)caller;
+    if (!monitor_cancel(resource_of(object), id))
+        return 1;
+    monitor_cancel_in_vm(id);
+    return 0;
+}
+
+int enif_compare_monitors(const ErlNifMonitor *a, const ErlNifMonitor *b) {
+    return memcmp(a->data, b->data, sizeof a->data);
+}
+
+/* The VM forgets the reference of a monitor that has ended. */
+ERL_NIF_TERM enif_make_monitor_term(ErlNifEnv *env, const ErlNifMonitor *value) {
+    ERL_NIF_TERM term = question_ask(env, "monitor_term", enif_make_uint64(env, get_be64(value->data)));
+    return enif_is_ref(env, term) ? term : enif_make_ref(env);
+}
+
+void monitors_remove_all(struct resource *resource) {
+    for (;;) {
+        pthread_mutex_lock(&monitors.lock);
+        resource->refuses_monitors = true;
+        uint64_t id = resource->monitors ? resource->monitors->id : 0;
+        pthread_mutex_unlock(&monitors.lock);
+        if (!id)
+            return;
+        if (monitor_cancel(resource, id))
+            monitor_cancel_in_vm(id);
+    }
+}
+
+/* ---- down ---- */
+
+struct down_job {
+    struct job job;
+    uint64_t id;
+};
+
+/* false: its last reference is gone, and its destructor is about to run. */
+static bool hold_if_used(struct resource *resource) {
+    size_t count = resource->counted.count;
+    while (count && !atomic_compare_exchange_weak(&resource->counted.count, &count, count + 1))
+        continue;
+    return count != 0;
+}
+
+static bool down_run(struct job *job) {
+    uint64_t id = ((struct down_job *)job)->id;
+    struct resource *resource = NULL;
+    ErlNifPid pid;
+    free(job);
+    pthread_mutex_lock(&monitors.lock);
+    struct monitor *monitor = monitor_find(id);
+    if (monitor) {
+        resource = hold_if_used(monitor->resource) ? monitor->resource : NULL;
+        pid = monitor->pid;
+        monitor_remove(monitor);
+    }
+    pthread_mutex_unlock(&monitors.lock);
+    if (resource) {
+        ErlNifEnv env = {0};
+        ErlNifMonitor value = monitor_value(id);
+        resource->type->callbacks.down(&env, resource->object, &pid, &value);
+        enif_clear_env(&env);
+        counted_release(&resource->counted);
+    }
+    return false;
+}
+
+struct job *monitors_new_down_job(uint64_t id) {
+    struct down_job *down = nif_allocate(sizeof *down);
+    *down = (struct down_job){{.run = down_run, .kind = JOB_NORMAL}, id};
+    return &down->job;
+}

@@ -1,0 +1,146 @@
+/*
+ * nif/printf: printf with %T for a term. The VM prints the term, and the C library every other conversion.
+ */
+#include <stdlib.h>
+
+#include "nif/questions.h"
+
+/* One conversion, with numbers in place of its stars. */
+struct conversion {
+    char text[64]; /* % and the flags, width and precision */
+    size_t size;
+    char length[3], letter;
+};
+
+/* Returns the rest of the format. The letter is 0 for a conversion that is cut off or too long. */
+static const char *conversion_parse(struct conversion *conversion, const char *format, va_list *arguments) {
+    enum { RESERVED_BYTES = 16 }; /* for a number, a length and the letter */
+    *conversion = (struct conversion){.text = "%", .size = 1};
+    for (; *format && strchr("-+ #'0123456789.*", *format); format++) {
+        if (conversion->size + RESERVED_BYTES > sizeof conversion->text)
+            return format;
+        int number = *format == '*' ? va_arg(*arguments, int) : 0;
+        if (*format != '*')
+            conversion->text[conversion->size++] = *format;
+        else if (number < 0 && format[-1] == '.')
+            conversion->size--; /* a negative precision is none */
+        else
+            conversion->size += (size_t)snprintf(conversion->text + conversion->size, RESERVED_BYTES, "%d", number);
+    }
+    for (int i = 0; i < 2 && *format && strchr("hlLzjt", *format); i++)
+        conversion->length[i] = *format++;
+    conversion->letter = *format;
+    return *format ? format + 1 : format;
+}
+
+static const char *conversion_format(struct conversion *conversion, const char *length, char letter) {
+    snprintf(conversion->text + conversion->size, sizeof conversion->text - conversion->size, "%s%c", length, letter);
+    return conversion->text;
+}
+
+static void print_term(FILE *out, struct conversion *conversion, ERL_NIF_TERM term) {
+    ErlNifEnv env = {0};
+    ErlNifBinary printed;
+    if (term != TERM_NONE && enif_inspect_binary(&env, question_ask(&env, "print", term), &printed)) {
+        char *text = env_allocate(&env, printed.size + 1);
+        memcpy(text, printed.data, printed.size);
+        text[printed.size] = '\0';
+        fprintf(out, conversion_format(conversion, "", 's'), text);
+    }
+    enif_clear_env(&env);
+}
+
+/* NOLINTBEGIN(bugprone-branch-clone): the branches differ in the type that va_arg takes */
+static void print_integer(FILE *out, struct conversion *conversion, va_list *arguments) {
+    const char *length = conversion->length;
+    if (strcmp(length, "ll") == 0 || *length == 'L' || *length == 'j')
+        fprintf(out, conversion_format(conversion, "ll", conversion->letter), va_arg(*arguments, long long));
+    else if (*length && *length != 'h')
+        fprintf(out, conversion_format(conversion, "l", conversion->letter), va_arg(*arguments, long));
+    else
+        fprintf(out, conversion_format(conversion, length, conversion->letter), va_arg(*arguments, int));
+}
+
+/* false: it is unknown, and so is the type of its argument. */
+static bool print_conversion(FILE *out, struct conversion *conversion, va_list *arguments) {
+    char letter = conversion->letter;
+    if (!letter || !strchr("%TspcdiouxXaAeEfFgG", letter))
+        return false;
+    if (letter == '%')
+        fputc('%', out);
+    else if (letter == 'T')
+        print_term(out, conversion, va_arg(*arguments, ERL_NIF_TERM));
+    else if (letter == 's' || letter == 'p')
+        fprintf(out, conversion_format(conversion, "", letter), va_arg(*arguments, void *));
+    else if (strchr("cdiouxX", letter))
+        print_integer(out, conversion, arguments);
+    else if (*conversion->length == 'L')
+        fprintf(out, conversion_format(conversion, "L", letter), va_arg(*arguments, long double));
+    else
+        fprintf(out, conversion_format(conversion, "", letter), va_arg(*arguments, double));
+    return true;
+}
+/* NOLINTEND(bugprone-branch-clone) */
+
+/* The caller frees the text. NULL for a bad format, and without memory. */
+static char *text_new(size_t *size, const char *format, va_list given) {
+    char *text = NULL;
+    FILE *out = open_memstream(&text, size);
+    if (!out)
+        return NULL;
+    bool is_valid = true;
+    va_list arguments;
+    va_copy(arguments, given);
+    while (is_valid && *format) {
+        struct conversion conversion;
+        format += fwrite(format, 1, strcspn(format, "%"), out);
+        if (*format == '%') {
+            format = conversion_parse(&conversion, format + 1, &arguments);
+            is_valid = print_conversion(out, &conversion, &arguments);
+        } else {
+            is_valid = !*format;
+        }
+    }
+    va_end(arguments);
+    if (fclose(out) == 0 && is_valid)
+        return text;
+    free(text);
+    return NULL;
+}
+
+int enif_vfprintf(FILE *file, const char *format, va_list arguments) {
+    size_t size;
+    char *text = text_new(&size, format, arguments);
+    int result = text && fwrite(text, 1, size, file) == size ? (int)size : -1;
+    free(text);
+    return result;
+}
+
+int enif_vsnprintf(char *buffer, size_t capacity, const char *format, va_list arguments) {
+    size_t size = 0;
+    char *text = text_new(&size, format, arguments);
+    int result = text ? (int)size : -1;
+    if (capacity) {
+        size_t kept = !text ? 0 : size < capacity ? size : capacity - 1;
+        memcpy(buffer, text ? text : "", kept);
+        buffer[kept] = '\0';
+    }
+    free(text);
+    return result;
+}
+
+int enif_fprintf(FILE *file, const char *format, ...) {
+    va_list arguments;
+    va_start(arguments, format);
+    int result = enif_vfprintf(file, format, arguments);
+    va_end(arguments);
+    return result;
+}
+
+int enif_snprintf(char *buffer, size_t capacity, const char *format, ...) {
+    va_list arguments;
+    va_start(arguments, format);
+    int result = enif_vsnprintf(buffer, capacity, format, arguments);
+    va_end(arguments);
+    return result;
+}

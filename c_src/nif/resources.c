@@ -1,0 +1,177 @@
+#include "nif/resources.h"
+
+#include <stdlib.h>
+
+#include "nif/fatal.h"
+#include "nif/library.h"
+#include "nif/monitors.h"
+
+static struct {
+    pthread_mutex_t lock;
+    ErlNifResourceType *types;
+    struct resource *exported;
+    _Atomic uint64_t last_number;
+} resources = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+/* ---- types ---- */
+
+static ErlNifResourceType *type_open(ErlNifEnv *env, const char *name, ErlNifResourceTypeInit callbacks, ErlNifResourceFlags flags,
+                                     ErlNifResourceFlags *tried) {
+    ERL_NIF_TERM atom = enif_make_atom(env, name);
+    pthread_mutex_lock(&resources.lock);
+    ErlNifResourceType *type = resources.types;
+    while (type && type->name != atom)
+        type = type->next;
+    ErlNifResourceFlags operation = flags & (type ? ERL_NIF_RT_TAKEOVER : ERL_NIF_RT_CREATE);
+    if (operation == ERL_NIF_RT_CREATE) {
+        type = nif_allocate(sizeof *type);
+        *type = (ErlNifResourceType){.name = atom, .next = resources.types};
+        resources.types = type;
+    }
+    if (operation && type)
+        type->callbacks = callbacks;
+    pthread_mutex_unlock(&resources.lock);
+    if (tried)
+        *tried = operation ? operation : flags;
+    return operation ? type : NULL;
+}
+
+ErlNifResourceType *enif_open_resource_type(ErlNifEnv *env, const char *module, const char *name, ErlNifResourceDtor *dtor, ErlNifResourceFlags flags,
+                                            ErlNifResourceFlags *tried) {
+    (void)module;
+    return type_open(env, name, (ErlNifResourceTypeInit){.dtor = dtor}, flags, tried);
+}
+
+/* The struct of an older library ends after `down`. */
+ErlNifResourceType *enif_open_resource_type_x(ErlNifEnv *env, const char *name, const ErlNifResourceTypeInit *init, ErlNifResourceFlags flags,
+                                              ErlNifResourceFlags *tried) {
+    return type_open(env, name, (ErlNifResourceTypeInit){.dtor = init->dtor, .stop = init->stop, .down = init->down}, flags, tried);
+}
+
+ErlNifResourceType *enif_init_resource_type(ErlNifEnv *env, const char *name, const ErlNifResourceTypeInit *init, ErlNifResourceFlags flags,
+                                            ErlNifResourceFlags *tried) {
+    ErlNifResourceTypeInit callbacks = {
+        .dtor = init->members >= 1 ? init->dtor : NULL,
+        .stop = init->members >= 2 ? init->stop : NULL,
+        .down = init->members >= 3 ? init->down : NULL,
+        .dyncall = init->members >= 4 ? init->dyncall : NULL,
+    };
+    return type_open(env, name, callbacks, flags, tried);
+}
+
+/* ---- the end of a resource ---- */
+
+static void resource_free(struct counted *counted) {
+    free(counted);
+}
+
+static bool resource_destruct(struct job *job) {
+    struct resource *resource = (struct resource *)((char *)job - offsetof(struct resource, destruction));
+    ErlNifEnv env = {0};
+    monitors_remove_all(resource);
+    counted_init(&resource->counted, resource_free); /* a destructor may make a term of its resource */
+    if (resource->type->callbacks.dtor)
+        resource->type->callbacks.dtor(&env, resource->object);
+    enif_clear_env(&env);
+    counted_release(&resource->counted);
+    return false;
+}
+
+static void resource_on_unused(struct counted *counted) {
+    struct resource *resource = (struct resource *)counted;
+    if (!resource->type->callbacks.dtor && !resource->type->callbacks.down) {
+        free(resource);
+        return;
+    }
+    resource->destruction = (struct job){.run = resource_destruct, .kind = JOB_NORMAL};
+    jobs_add(&resource->destruction);
+}
+
+/* ---- for the library ---- */
+
+void *enif_alloc_resource(ErlNifResourceType *type, size_t size) {
+    if (size > SIZE_MAX - sizeof(struct resource))
+        nif_fatal("out of memory for a resource of %zu bytes", size);
+    struct resource *resource = nif_allocate(sizeof *resource + size);
+    *resource = (struct resource){.type = type, .size = size, .number = ++resources.last_number};
+    counted_init(&resource->counted, resource_on_unused);
+    return resource->object;
+}
+
+void enif_keep_resource(void *object) {
+    counted_hold(&resource_of(object)->counted);
+}
+
+void enif_release_resource(void *object) {
+    counted_release(&resource_of(object)->counted);
+}
+
+size_t enif_sizeof_resource(void *object) {
+    return resource_of(object)->size;
+}
+
+ERL_NIF_TERM enif_make_resource(ErlNifEnv *env, void *object) {
+    struct resource *resource = resource_of(object);
+    return term_make_resource(env, &resource->counted, resource->number);
+}
+
+ERL_NIF_TERM enif_make_resource_binary(ErlNifEnv *env, void *object, const void *data, size_t size) {
+    return term_make_resource_binary(env, &resource_of(object)->counted, data, size);
+}
+
+int enif_get_resource(ErlNifEnv *env, ERL_NIF_TERM term, ErlNifResourceType *type, void **object) {
+    struct resource *resource = (struct resource *)term_resource(term);
+    (void)env;
+    if (!resource || resource->type != type)
+        return 0;
+    *object = resource->object;
+    return 1;
+}
+
+int enif_dynamic_resource_call(ErlNifEnv *env, ERL_NIF_TERM module, ERL_NIF_TERM name, ERL_NIF_TERM term, void *call_data) {
+    struct resource *resource = (struct resource *)term_resource(term);
+    if (!resource || module != library_module() || name != resource->type->name || !resource->type->callbacks.dyncall)
+        return 1;
+    resource->type->callbacks.dyncall(env, resource->object, call_data);
+    return 0;
+}
+
+/* ---- exports ---- */
+
+uint64_t resource_export(struct counted *counted) {
+    struct resource *resource = (struct resource *)counted;
+    pthread_mutex_lock(&resources.lock);
+    if (resource->exports++ == 0) {
+        counted_hold(counted);
+        HASH_ADD(hh, resources.exported, number, sizeof resource->number, resource);
+    }
+    pthread_mutex_unlock(&resources.lock);
+    return resource->number;
+}
+
+static struct resource *exported_find(uint64_t number) {
+    struct resource *resource;
+    HASH_FIND(hh, resources.exported, &number, sizeof number, resource);
+    return resource;
+}
+
+struct counted *resource_hold_exported(uint64_t number) {
+    pthread_mutex_lock(&resources.lock);
+    struct resource *resource = exported_find(number);
+    struct counted *counted = resource ? counted_hold(&resource->counted) : NULL;
+    pthread_mutex_unlock(&resources.lock);
+    return counted;
+}
+
+void resource_return_exports(uint64_t number, uint64_t exports) {
+    pthread_mutex_lock(&resources.lock);
+    struct resource *resource = exported_find(number);
+    bool was_last = resource && resource->exports <= exports;
+    if (resource)
+        resource->exports = was_last ? 0 : resource->exports - exports;
+    if (was_last)
+        HASH_DELETE(hh, resources.exported, resource);
+    pthread_mutex_unlock(&resources.lock);
+    if (was_last)
+        counted_release(&resource->counted);
+}

@@ -1,0 +1,44 @@
+/*
+ * nif/resources: resource types, resources, and the numbers by which the VM knows them.
+ *
+ * The VM holds one reference to a resource while its count of exports is not 0. A destructor runs as a job of its own, as it does in the VM. So a library
+ * may release a resource while it holds a lock that the destructor takes, and the reader never runs the library's code. Any thread.
+ */
+#ifndef HM_NIF_RESOURCES_H
+#define HM_NIF_RESOURCES_H
+
+#include <uthash.h>
+
+#include "nif/jobs.h"
+#include "nif/terms/terms.h"
+
+struct enif_resource_type_t {
+    ErlNifResourceTypeInit callbacks;
+    ERL_NIF_TERM name;
+    ErlNifResourceType *next;
+};
+
+struct resource {
+    struct counted counted;
+    ErlNifResourceType *type;
+    size_t size;
+    uint64_t number, exports;
+    UT_hash_handle hh;
+    struct job destruction;
+    /* These belong to nif/monitors. */
+    struct monitor *monitors;
+    bool refuses_monitors;
+    _Alignas(16) unsigned char object[];
+};
+
+static inline struct resource *resource_of(void *object) {
+    return (struct resource *)((char *)object - offsetof(struct resource, object));
+}
+
+/* Counts one export, and returns the number. */
+uint64_t resource_export(struct counted *counted);
+/* With a new reference. NULL: the VM has no such handle. */
+struct counted *resource_hold_exported(uint64_t number);
+void resource_return_exports(uint64_t number, uint64_t exports);
+
+#endif

@@ -1,0 +1,222 @@
+%% An unchanged NIF library (c_src/nif) in a worker. The shared cases also run with the library in the VM, which proves them.
+-module(worker_nif_SUITE).
+-include("conformance.hrl").
+-compile([export_all, nowarn_export_all]).
+
+-define(INFO, 42).
+
+all() ->
+    case target:kind() of
+        hermod -> [load_errors_say_why, only_the_cookie_opens_the_socket, {group, worker}, {group, vm}];
+        beam -> []
+    end.
+
+groups() ->
+    Shared = [terms_come_back, the_vm_answers, terms_are_printed, the_external_format, an_unused_resource_is_destroyed, a_kept_resource_lives,
+              a_thread_sends, monitors, select, scheduled_steps, calls_run_at_the_same_time],
+    [{worker, [], Shared ++ [the_vm_has_not_mapped_it, a_crash_costs_the_handles, the_worker_ends_with_its_pool]}, {vm, [], Shared}].
+
+init_per_suite(Config) ->
+    unruly:load_application(),
+    Config.
+end_per_suite(_) -> ok.
+
+init_per_group(Where, Config) ->
+    load_module(Where),
+    ok = probe_nif:load(library("probe_nif"), ?INFO),
+    Config.
+end_per_group(_, _) -> ok.
+
+library(Name) -> filename:join(filename:dirname(unruly:library()), Name).
+
+load_module(Where) ->
+    {probe_nif, Original, File} = code:get_object_code(probe_nif),
+    {ok, Beam} = case Where of
+        worker -> hermod_nif_patch:patch(Original, probe, [{start_timeout, ?PATIENCE}]);
+        vm -> {ok, Original}
+    end,
+    _ = code:purge(probe_nif),
+    {module, probe_nif} = code:load_binary(probe_nif, File, Beam).
+
+next() -> receive Message -> Message after ?PATIENCE -> error(no_message) end.
+
+%% Runs the function in a process whose heap holds no handle afterwards.
+elsewhere(Function) ->
+    {_, Monitor} = spawn_monitor(fun() -> exit({result, Function()}) end),
+    receive {'DOWN', Monitor, _, _, Reason} -> {result, Result} = Reason, Result end.
+
+dead_pid() -> elsewhere(fun self/0).
+
+%% Of a box that this process has made and no longer uses.
+await_destroyed(Number) ->
+    erlang:garbage_collect(),
+    receive {destroyed, Number, HasSize} -> ?assert(HasSize) after ?PATIENCE -> error({not_destroyed, Number}) end.
+
+%% ---- in both places
+
+terms_come_back(_) ->
+    Terms = [1 bsl 100, -0.5, 'λ', "text", [a | b], #{{} => <<1:3>>}, make_ref(), self(), fun lists:sort/1, rand:bytes(3 bsl 20),
+             [rand:bytes(5000) || _ <- lists:seq(1, 1500)]],
+    [?assert(Term =:= probe_nif:echo(Term)) || Term <- Terms].
+
+the_vm_answers(_) ->
+    true = os:putenv("PROBE_NIF", "set"),
+    {Before, Unique} = {erlang:monotonic_time(millisecond), erlang:unique_integer([positive, monotonic])},
+    Facts = #{ref := Ref, unique := Later, monotonic := Time} = probe_nif:facts({a, "b"}, 8.0),
+    ?assertEqual(#{info => ?INFO, self => self(), alive => true, init => whereis(init), known_atom => true, unknown_atom => false, getenv => "set",
+                   phash2 => erlang:phash2({a, "b"}), rounded => -2, otp => erlang:system_info(otp_release), errno => enoent, root => 2.0},
+                 maps:without([ref, unique, monotonic], Facts)),
+    ?assertEqual(node(), node(Ref)),
+    ?assert(Later > Unique),
+    ?assert(abs(Time - Before) < ?PATIENCE).
+
+terms_are_printed(_) ->
+    ?assertEqual("{a,[1.000000e+01],\"b\"}| -7|a|0.50|2147483648|%", probe_nif:print({a, [10.0], "b"})),
+    ?assertEqual([$" | lists:duplicate(62, $x)], probe_nif:print(lists:duplicate(100, $x))).
+
+the_external_format(_) ->
+    Box = probe_nif:box(1),
+    Term = {Box, lists:duplicate(100, gen_server), self()},
+    ?assertEqual(Term, binary_to_term(probe_nif:encode(Term))),
+    [?assertEqual({Term, byte_size(Bytes)}, probe_nif:decode_safely(<<Bytes/binary, "more">>))
+     || Bytes <- [term_to_binary(Term), term_to_binary(Term, [compressed])]],
+    [?assertEqual(false, probe_nif:decode_safely(Bytes)) || Bytes <- [<<>>, <<131, 104, 2>>, <<131, 80, 9:32, "garbage">>, <<131, 119, 9, "not known">>]],
+    ?assertEqual(1, probe_nif:number(Box)).
+
+an_unused_resource_is_destroyed(_) ->
+    Used = probe_nif:box(1),
+    ?assert(is_reference(Used)),
+    ?assertEqual([Used, Used], probe_nif:echo([Used, Used])),
+    ?assertEqual(2, probe_nif:number(probe_nif:echo(probe_nif:box(2)))),
+    await_destroyed(2),
+    ?assertEqual(1, probe_nif:number(Used)),
+    ?assertError(badarg, probe_nif:number(make_ref())).
+
+%% The second box shows that the VM has given the first one back.
+a_kept_resource_lives(_) ->
+    ok = probe_nif:keep(probe_nif:box(1)),
+    2 = probe_nif:number(probe_nif:box(2)),
+    await_destroyed(2),
+    ?assertEqual(1, elsewhere(fun() -> probe_nif:number(probe_nif:kept()) end)),
+    receive {destroyed, 1, _} -> error(destroyed_while_kept) after 0 -> ok end,
+    ok = probe_nif:release(),
+    await_destroyed(1).
+
+a_thread_sends(_) ->
+    Content = {probe_nif:box(1), rand:bytes(300000)},
+    ?assertEqual(20, probe_nif:send_from_thread(self(), 20, Content)),
+    [?assert({I, Content} =:= next()) || I <- lists:seq(1, 20)],
+    ?assertEqual(0, probe_nif:send_from_thread(dead_pid(), 2, hello)).
+
+monitors(_) ->
+    Box = probe_nif:box(1),
+    [First, Second] = [spawn(fun() -> receive stop -> ok end end) || _ <- [1, 2]],
+    ?assertNot(probe_nif:watch(Box, dead_pid())),
+    ?assert(probe_nif:watch(Box, First)),
+    ?assert(probe_nif:unwatch(Box)),
+    ?assertNot(probe_nif:unwatch(Box)),
+    Monitor = monitor(process, First),
+    First ! stop,
+    ?assertMatch({'DOWN', Monitor, _, _, _}, next()),
+    ?assert(probe_nif:watch(Box, Second)),
+    Second ! stop,
+    ?assertEqual({down, 1, {Second, true}}, next()),
+    ?assertNot(probe_nif:unwatch(Box)),
+    ?assert(probe_nif:watch(probe_nif:box(2), self())),
+    await_destroyed(2).
+
+select(_) ->
+    select_with(probe_nif:box(1)),
+    await_destroyed(1).
+
+select_with(Box) ->
+    false = probe_nif:select(Box, read, make_ref()),
+    ?assert(probe_nif:select(Box, cancel, undefined)),
+    Ref = make_ref(),
+    false = probe_nif:select(Box, read, Ref),
+    true = probe_nif:write(Box),
+    ?assertEqual({select, Box, Ref, ready_input}, next()),
+    ?assertNot(probe_nif:select(Box, cancel, undefined)),
+    false = probe_nif:select(Box, custom, {own, "message"}),
+    ?assertEqual({own, "message"}, next()),
+    false = probe_nif:select(Box, stop, undefined),
+    ?assertEqual({stopped, 1, true}, next()).
+
+scheduled_steps(_) ->
+    ?assertEqual([3, 1, 3, 2, 1], probe_nif:steps([1, 2, 0, 2], [])),
+    ?assertEqual(10001, length(probe_nif:steps(lists:duplicate(10000, 0), []))),
+    ?assertError({own, reason}, probe_nif:steps([1, {own, reason}], [])).
+
+%% More callers than dirty I/O schedulers: the others wait for their turn, and a normal call overtakes them.
+calls_run_at_the_same_time(_) ->
+    {Test, Limit} = {self(), erlang:system_info(dirty_io_schedulers)},
+    Callers = [spawn_link(fun() -> Test ! {self(), probe_nif:wait_at_gate(Test)} end) || _ <- lists:seq(1, Limit + 5)],
+    [?assertEqual(inside, next()) || _ <- lists:seq(1, Limit)],
+    ok = probe_nif:open_gate(),
+    [receive {Caller, Most} -> ?assertEqual(Limit, Most) after ?PATIENCE -> error(no_result) end || Caller <- Callers].
+
+%% ---- only in a worker
+
+the_vm_has_not_mapped_it(_) ->
+    Maps = fun(OsPid) -> string:find(element(2, {ok, _} = file:read_file("/proc/" ++ OsPid ++ "/maps")), "probe_nif.so") end,
+    ?assertEqual(nomatch, Maps(os:getpid())),
+    ?assertNotEqual(nomatch, Maps(integer_to_list(probe_nif:os_pid()))),
+    ?assertNot(probe_nif:has_cookie()).
+
+%% A stack overflow has a backtrace only if the thread has a stack for the handler.
+a_crash_costs_the_handles(_) ->
+    ok = logger:add_handler(unruly, unruly, #{config => self()}),
+    {Box, OsPid} = {probe_nif:box(1), probe_nif:os_pid()},
+    ?assertNotEqual(no_failure, failure(fun probe_nif:overflow/0)),
+    unruly:logged(case unruly:is_sanitized() of true -> "stack-overflow"; false -> "probe_overflow|probe_nif\\.so" end),
+    ok = logger:remove_handler(unruly),
+    ?assertNotEqual(OsPid, probe_nif:os_pid()),
+    ?assertEqual(2, probe_nif:number(probe_nif:box(2))),
+    ?assertEqual(stale_handle, failure(fun() -> probe_nif:number(Box) end)).
+
+failure(Function) ->
+    try Function() of
+        _ -> no_failure
+    catch
+        error:{hermod, Reason} -> Reason;
+        error:#{reason := Reason} -> Reason
+    end.
+
+the_worker_ends_with_its_pool(_) ->
+    OsPid = probe_nif:os_pid(),
+    exit(whereis(hermod_nif:process_name(probe_nif)), kill),
+    await_end(OsPid, ?PATIENCE div 10).
+
+await_end(OsPid, 0) -> error({still_runs, OsPid});
+await_end(OsPid, Tries) -> unruly:runs(OsPid) andalso timer:sleep(10) =:= ok andalso await_end(OsPid, Tries - 1).
+
+load_errors_say_why(_) ->
+    load_module(worker),
+    [begin
+         {error, {Reason, Text}} = probe_nif:load(library(Name), Info),
+         ?assertEqual({Expected, true}, {Reason, string:find(Text, Part) =/= nomatch orelse Text})
+     end || {Name, Info, Expected, Part} <- [{"absent", ?INFO, load_failed, "absent.so"},
+                                             {"refused_symbol", ?INFO, load_failed, "enif_of_the_future"},
+                                             {"refused_version", ?INFO, bad_lib, "2.99"},
+                                             {"probe_nif", wrong, load, "(3)"},
+                                             {"probe_nif", crash, load, "ended"}]],
+    ?assertError(not_loaded, probe_nif:echo(1)).
+
+%% Neither a silent peer nor a wrong cookie keeps the VM out. Without a connection the worker exits.
+only_the_cookie_opens_the_socket(_) ->
+    Name = "hermod-nif-test-" ++ integer_to_list(rand:uniform(1 bsl 60)),
+    Port = open_port({spawn_executable, target:hermod() ++ "-nif"}, [exit_status, {args, ["--listen", "unix:@" ++ Name]}, {env, [{"HERMOD_COOKIE", "right"}]}]),
+    [Silent, Wrong, Right] = [connect(Name, ?PATIENCE div 10) || _ <- [1, 2, 3]],
+    ok = gen_tcp:send(Wrong, "wrong"),
+    ?assertEqual({error, closed}, gen_tcp:recv(Wrong, 0, ?PATIENCE)),
+    ok = gen_tcp:send(Right, "right"),
+    ?assertEqual({ok, "ok"}, gen_tcp:recv(Right, 0, ?PATIENCE)),
+    ?assertEqual({error, closed}, gen_tcp:recv(Silent, 0, ?PATIENCE)),
+    ok = gen_tcp:close(Right),
+    ?assertEqual({Port, {exit_status, 0}}, next()).
+
+connect(Name, Tries) ->
+    case gen_tcp:connect({local, [0 | Name]}, 0, [{packet, 2}, {active, false}]) of
+        {ok, Socket} -> Socket;
+        {error, econnrefused} when Tries > 0 -> timer:sleep(10), connect(Name, Tries - 1)
+    end.

@@ -1,0 +1,71 @@
+%% The module of c_src/nif/probe_nif.c, as a package would have it.
+-module(probe_nif).
+-export([load/2]).
+-export([box/1, number/1, keep/1, kept/0, release/0, watch/2, unwatch/1, select/3, write/1, send_from_thread/3, steps/2, wait_at_gate/1, open_gate/0,
+         echo/1, facts/2, print/1, encode/1, decode_safely/1, os_pid/0, has_cookie/0, overflow/0]).
+
+-spec load(file:filename(), term()) -> ok | {error, {atom(), string()}}.
+load(Path, Info) -> erlang:load_nif(Path, Info).
+
+-spec box(term()) -> term().
+box(_) -> erlang:nif_error(not_loaded).
+
+-spec number(term()) -> term().
+number(_) -> erlang:nif_error(not_loaded).
+
+-spec keep(term()) -> term().
+keep(_) -> erlang:nif_error(not_loaded).
+
+-spec kept() -> term().
+kept() -> erlang:nif_error(not_loaded).
+
+-spec release() -> term().
+release() -> erlang:nif_error(not_loaded).
+
+-spec watch(term(), term()) -> term().
+watch(_, _) -> erlang:nif_error(not_loaded).
+
+-spec unwatch(term()) -> term().
+unwatch(_) -> erlang:nif_error(not_loaded).
+
+-spec select(term(), term(), term()) -> term().
+select(_, _, _) -> erlang:nif_error(not_loaded).
+
+-spec write(term()) -> term().
+write(_) -> erlang:nif_error(not_loaded).
+
+-spec send_from_thread(term(), term(), term()) -> term().
+send_from_thread(_, _, _) -> erlang:nif_error(not_loaded).
+
+-spec steps(term(), term()) -> term().
+steps(_, _) -> erlang:nif_error(not_loaded).
+
+-spec wait_at_gate(term()) -> term().
+wait_at_gate(_) -> erlang:nif_error(not_loaded).
+
+-spec open_gate() -> term().
+open_gate() -> erlang:nif_error(not_loaded).
+
+-spec echo(term()) -> term().
+echo(_) -> erlang:nif_error(not_loaded).
+
+-spec facts(term(), term()) -> term().
+facts(_, _) -> erlang:nif_error(not_loaded).
+
+-spec print(term()) -> term().
+print(_) -> erlang:nif_error(not_loaded).
+
+-spec encode(term()) -> term().
+encode(_) -> erlang:nif_error(not_loaded).
+
+-spec decode_safely(term()) -> term().
+decode_safely(_) -> erlang:nif_error(not_loaded).
+
+-spec os_pid() -> term().
+os_pid() -> erlang:nif_error(not_loaded).
+
+-spec has_cookie() -> term().
+has_cookie() -> erlang:nif_error(not_loaded).
+
+-spec overflow() -> term().
+overflow() -> erlang:nif_error(not_loaded).
