@@ -108,6 +108,8 @@ struct counted *term_resource(ERL_NIF_TERM term);
 /* The node and creation of this pid are the VM's from now on. Only terms that are decoded afterwards are local, so decode the first frame twice. Call it
  * before other threads use terms. false: it is no pid. */
 bool terms_set_local_node(ERL_NIF_TERM pid);
+/* Before OTP 27, 0.0 and -0.0 are identical. Call it before other threads use terms. */
+void terms_set_otp_release(int release);
 
 /* ---- the external format ---- */
 
