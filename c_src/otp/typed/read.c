@@ -6,7 +6,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "etf/build.h"
+#include "etf/ids.h"
+#include "node/node.h"
 #include "otp/typed/call.h"
 
 enum { PRINTED_BYTES = 200, KEY_BYTES = 40, MAX_FIELDS = 32, EXPECTED_BYTES = 512 };
@@ -314,7 +315,7 @@ bool hm_read(const struct hm_codec *codec, hm_term term, void *value) {
     case HM_CODEC_STRING: return read_string(codec, term, value);
     case HM_CODEC_ATOM: return read_atom(codec, term, value);
     case HM_CODEC_BINARY: return read_binary(codec, term, value);
-    case HM_CODEC_PID: return hm_get_pid(call_current(__func__)->typed->node, term, value) || hm_mismatch(codec->name, term);
+    case HM_CODEC_PID: return pid_decode(call_current(__func__)->typed->node->names, term, value) || hm_mismatch(codec->name, term);
     case HM_CODEC_TERM: *(hm_term *)value = term; return true;
     case HM_CODEC_HANDLE: return read_handle(codec, term, value);
     case HM_CODEC_LIST: return read_list(codec, term, value);
