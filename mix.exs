@@ -60,7 +60,7 @@ defmodule Hermod.MixProject do
     ]
   end
 
-  def application, do: [extra_applications: [:logger, :crypto]]
+  def application, do: [extra_applications: [:logger, :crypto], mod: {:hermod_app, []}]
 
   defp package do
     [

@@ -53,6 +53,8 @@
   | closed         % a handle among the arguments was closed
   | stale_handle   % the worker of such a handle has ended
   | different_workers % the handles among the arguments belong to more than one worker
+  | handle_with_size % a NIF library with the option size has returned a resource
+  | load_failed    % a new worker could not load its NIF library
   | stopped        % the child was stopped
   | not_started    % there is no child of this name
   | unsupported.   % Hermod has no program for this operating system

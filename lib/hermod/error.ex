@@ -35,6 +35,11 @@ defmodule Hermod.Error do
       "these handles belong to different workers; make one of them in a call that takes the other, " <>
         "or run this child with size: 1 (after a crash, one of them may be stale)"
 
+  defp explain(:handle_with_size),
+    do:
+      "the result has a resource, which only its own worker could use; remove the option size of this library"
+
+  defp explain(:load_failed), do: "a new worker could not load the library; the log says why"
   defp explain(:stopped), do: "the child was stopped during the call"
   defp explain(:not_started), do: "it is not started: is it in the children of a supervisor?"
   defp explain(:unsupported), do: "Hermod has no program for this operating system"

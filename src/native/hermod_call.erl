@@ -5,7 +5,7 @@
 %% the connection starts it, or the caller gives up first. That is why `busy' always means that the function did not run.
 -module(hermod_call).
 -export([run/4, submit/5, await/2, give_up/1, result/4]).
--export([start/1, is_waiting/1, answer/2]).
+-export([start/1, is_waiting/1, has_started/1, answer/2]).
 -export_type([call/0, answer/0]).
 
 -include("hermod_call.hrl").
@@ -145,6 +145,10 @@ start(#call{progress = Progress}) ->
 is_waiting(#call{progress = Progress}) ->
     atomics:get(Progress, ?STATUS) =:= ?WAITING.
 
+-spec has_started(call()) -> boolean().
+has_started(#call{progress = Progress}) ->
+    atomics:get(Progress, ?STATUS) =:= ?STARTED.
+
 %% Only the first answer arrives, and none after the timeout.
 -spec answer(call(), answer()) -> ok.
 answer(#call{alias = Alias}, Answer) ->
@@ -157,6 +161,8 @@ answer(#call{alias = Alias}, Answer) ->
 -spec result(answer(), module(), atom(), [term()]) -> {ok, term()} | {error, hermod:reason()}.
 result({done, {_, return, Value}}, _, _, _) ->
     {ok, Value};
+result({done, {_, raise, Reason}}, Module, Function, Arguments) -> % of a NIF
+    erlang:raise(error, Reason, [{Module, Function, Arguments, []} | hermod_failure:callers()]);
 result({done, {_, error, hermod_closed, _}}, _, _, _) ->
     {error, closed};
 result({done, {_, error, Reason, Stack}}, Module, Function, Arguments) ->

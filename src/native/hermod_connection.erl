@@ -16,8 +16,9 @@
 -include("hermod_dist.hrl").
 
 -type pool_event() ::
-    {finished, HasProxies :: boolean(), Handles :: non_neg_integer()} % the call has its answer
-  | declined                             % the call was not started
+    {finished, Id :: pos_integer(), HasProxies :: boolean(), Handles :: non_neg_integer()} % the call has its answer
+  | {loaded, module(), [{atom(), arity()}]} % the NIFs of the library
+  | {declined, Id :: pos_integer()}      % the call was not started
   | outdated.                            % the VM has another name, so the worker needs to be replaced
 -type worker_event() :: connected | {server, atom(), pid()} | alive | closed | {broken, Why :: term()}.
 
@@ -32,7 +33,9 @@
     link :: hermod_link:link() | undefined,
     signals :: hermod_signals:signals() | undefined,
     handles :: hermod_handles:table(),
-    call = setup :: #call{} | setup | undefined,
+    questions :: hermod_nif_questions:questions() | undefined, % of a worker with a NIF library
+    is_set_up = false :: boolean(),
+    calls = #{} :: #{pos_integer() => #call{}}, % that run; only a NIF library has several
     is_pinged = false :: boolean(),
     account :: hermod_credit:account(),
     credit = 0 :: non_neg_integer(),            % up to which byte the worker was invited to send
@@ -80,12 +83,15 @@ finish(Connection, Reason) -> gen_server:cast(Connection, {finish, Reason}).
 init({Context = #{guard := Guard, credit := Credit, child_number := Child, worker_number := Number}, Worker, OsPid, Address, Cookie}) ->
     process_flag(trap_exit, true),
     {ok, #state{context = Context, worker = Worker, os_pid = OsPid, guard = Guard, account = hermod_credit:open(Credit),
-                handles = hermod_handles:new(Child, Number)},
+                handles = hermod_handles:new(Child, Number), questions = questions(Context)},
      {continue, {connect, Address, Cookie}}}.
+
+questions(#{options := #{nif := undefined}}) -> undefined;
+questions(#{options := Options}) -> hermod_nif_questions:new(Options).
 
 -spec handle_continue({connect, string(), string()}, #state{}) -> {noreply, #state{}}.
 handle_continue({connect, Address, Cookie}, State = #state{context = #{options := Options = #{servers := Servers}}, guard = Guard}) ->
-    Connected = hermod_link:connect(Address, Cookie, Guard),
+    Connected = hermod_link:connect(if State#state.questions =:= undefined -> node; true -> nif end, Address, Cookie, Guard),
     hermod_system:forget_address(Address),
     case Connected of
         {ok, Link, Guard1} ->
@@ -135,6 +141,9 @@ handle_info({look_at_receivers, Ms}, State) ->
 handle_info({hermod_handles, Sweep}, State = #state{handles = Handles}) ->
     {Dead, Handles1} = hermod_handles:sweep(Sweep, Handles),
     {noreply, release(Dead, State#state{handles = Handles1})};
+handle_info({{hermod_nif_questions, Monitor}, _, process, _, _}, State = #state{questions = Questions}) when Questions =/= undefined ->
+    {IsAwaited, Questions1} = hermod_nif_questions:went_down(Monitor, Questions),
+    {noreply, send([hermod_nif_frames:down(Monitor) || IsAwaited], State#state{questions = Questions1})};
 handle_info(Message, State = #state{signals = Signals}) ->
     {noreply, apply_effects(State#state{signals = hermod_signals:info(Message, Signals)})}.
 
@@ -163,17 +172,27 @@ warn(Format, Arguments, #state{context = #{output := Output}, os_pid = OsPid}) -
 
 %% ---- the set-up, and handles
 
+start_setup(#{nif := #{info := Info}, load := [File]}, State) ->
+    send(hermod_nif_frames:load(File, Info), State);
 start_setup(#{setup := Options}, State) ->
     Syntax = case code:is_loaded('Elixir.Kernel') of false -> erlang; _ -> elixir end,
     send(hermod_link:call_frame(?SETUP_ID, self(), group_leader(), term_to_binary([0, hermod_typed, setup, [Options, Syntax]])), State).
 
-end_setup({ok, {_, return, ok}}, State) ->
-    tell_worker(connected, State),
-    State#state{call = undefined};
+end_setup({ok, {_, return, ok}}, State = #state{questions = undefined}) ->
+    set_up(State);
+end_setup({ok, {_, return, {ok, Module, Functions}}}, State) when is_atom(Module), length(Functions) >= 0 ->
+    tell_pool({loaded, Module, [Function || Function = {Name, Arity} <- Functions, is_atom(Name), is_integer(Arity)]}, State),
+    set_up(State);
+end_setup({ok, {_, return, {error, {Reason, Text}}}}, State) when Reason =:= load; Reason =:= load_failed; Reason =:= bad_lib ->
+    break({load_nif, Reason, hermod_guard:printable(try list_to_binary(Text) catch error:_ -> iolist_to_binary(io_lib:write(Text, 100)) end)}, State);
 end_setup({ok, {_, return, {error, Text}}}, State) when is_binary(Text) ->
     break({setup, hermod_guard:printable(Text)}, State);
 end_setup(_, State) ->
     break(protocol_error, State).
+
+set_up(State) ->
+    tell_worker(connected, State),
+    State#state{is_set_up = true}.
 
 with_handles(Signal = #signal{has_handles = true, payload = {ok, Term}}, State = #state{handles = Handles}) ->
     {Local, Handles1} = hermod_handles:from_wire(Term, Handles),
@@ -183,33 +202,59 @@ with_handles(Signal, State) ->
 
 release([], State) ->
     State;
-release(Dead, State) ->
-    send(hermod_link:cast_frame(hermod_typed, release, [<< <<Number:64, Exports:64>> || {Number, Exports} <- Dead >>]), State).
+release(Dead, State = #state{questions = Questions}) ->
+    Numbers = << <<Number:64, Exports:64>> || {Number, Exports} <- Dead >>,
+    send(if Questions =:= undefined -> hermod_link:cast_frame(hermod_typed, release, [Numbers]); true -> hermod_nif_frames:release(Numbers) end, State).
+
+%% After Node.start/2 the worker has the VM's pids and references in their old form.
+outdate(State = #state{handles = Handles}) ->
+    Count = hermod_handles:count(Handles),
+    _ = Count > 0 andalso warn("the VM has a new name, so the worker is replaced and its ~b handles become stale", [Count], State),
+    tell_pool(outdated, State).
+
+%% ---- questions of a NIF library
+
+answer_question(Id, _, _, State = #state{home = Home}) when Home =/= node() ->
+    outdate(State),
+    send(hermod_nif_frames:answer(Id, false), State);
+answer_question(Id, {ok, Question}, Size, State = #state{questions = Questions, context = #{child_number := Child}}) ->
+    {Answer, Questions1} = hermod_nif_questions:answer(Question, Size, Questions),
+    Wire = case Question of {echo, _} -> element(1, hermod_handles:to_wire(Answer, Child)); _ -> Answer end,
+    send(hermod_nif_frames:answer(Id, Wire), State#state{questions = Questions1});
+answer_question(Id, {refused, Excess, _}, _, State) ->
+    warn("a message or question of the library was refused: ~ts", [hermod_guard:explain(Excess)], State),
+    send(hermod_nif_frames:answer(Id, false), State).
 
 %% ---- calls
 
-start_call(_, State = #state{home = Home}) when Home =/= node() ->
-    tell_pool(outdated, State),
-    tell_pool(declined, State),
+start_call(#call{id = Id}, State = #state{home = Home}) when Home =/= node() ->
+    outdate(State),
+    tell_pool({declined, Id}, State),
     State;
-start_call(Call = #call{id = Id, caller = Caller, leader = Leader, request = Request}, State = #state{signals = Signals}) ->
+start_call(Call = #call{id = Id, request = Request}, State = #state{signals = Signals, calls = Calls}) ->
     Arguments = case Request of
         {encoded, Encoded} -> Encoded;
         {term, Term} -> hermod_signals:encode(Term, Signals)
     end,
     case hermod_call:start(Call) of
         true ->
-            send(hermod_link:call_frame(Id, Caller, Leader, Arguments), State#state{call = Call#call{request = {encoded, []}}});
+            send(call_frame(Call, Arguments, State), State#state{calls = Calls#{Id => Call#call{request = {encoded, []}}}});
         false ->
-            tell_pool(declined, State),
+            tell_pool({declined, Id}, State),
             State
     end.
 
+call_frame(#call{id = Id, caller = Caller, leader = Leader}, Arguments, #state{questions = undefined}) -> hermod_link:call_frame(Id, Caller, Leader, Arguments);
+call_frame(#call{id = Id, caller = Caller}, Arguments, _) -> hermod_nif_frames:call(Id, Caller, Arguments).
+
 %% The pool hears first, so that the worker is free when the caller calls again.
-answer(Answer, State = #state{call = Call, signals = Signals, handles = Handles}) ->
-    tell_pool({finished, hermod_signals:has_proxies(Signals), hermod_handles:count(Handles)}, State),
-    hermod_call:answer(Call, Answer),
-    State#state{call = undefined}.
+answer(Id, Answer, State = #state{calls = Calls, signals = Signals, handles = Handles}) ->
+    tell_pool({finished, Id, hermod_signals:has_proxies(Signals), hermod_handles:count(Handles)}, State),
+    hermod_call:answer(map_get(Id, Calls), Answer),
+    State#state{calls = maps:remove(Id, Calls)}.
+
+stream(#state{calls = Calls}) ->
+    [Call || Call = #call{kind = stream} <- maps:values(Calls)].
 
 %% ---- reading
 
@@ -233,27 +278,37 @@ admit(Signal = #signal{size = Size}, State = #state{account = Account}) ->
             wait_for_receivers(State#state{account = Account1, held = Signal, was_held = true})
     end.
 
-receivers(#signal{control = ?ITEM}, #state{call = #call{kind = stream, caller = Caller}}) -> [Caller];
+receivers(#signal{control = ?ITEM}, State) -> [Caller || #call{caller = Caller} <- stream(State)];
+receivers(#signal{control = {question, _}, payload = Payload}, _) -> hermod_nif_questions:receivers(Payload);
 receivers(Signal, #state{signals = Signals}) -> hermod_signals:receivers(Signal, Signals).
 
-handle(#signal{control = {result, ?SETUP_ID}, payload = Payload}, State = #state{call = setup}) ->
+handle(#signal{control = {result, ?SETUP_ID}, payload = Payload}, State = #state{is_set_up = false}) ->
     end_setup(Payload, State);
-handle(Signal = #signal{control = ?ITEM}, State = #state{call = Call = #call{kind = stream}, worker = Worker, signals = Signals}) ->
-    {Payload, Signals1} = hermod_signals:localize(Signal, Signals),
-    hermod_call:answer(Call, case Payload of {ok, Item} -> {item, Worker, Item}; {refused, Excess, _} -> {too_much, Excess} end),
-    State#state{signals = Signals1};
-handle(Signal = #signal{control = {result, Id}}, State = #state{call = #call{id = Id, function = Function}, signals = Signals}) ->
+handle(#signal{control = {result, Id}, has_handles = true}, State = #state{calls = Calls, context = #{options := #{nif := #{}, is_concurrent := false}}})
+        when is_map_key(Id, Calls) ->
+    answer(Id, {error, handle_with_size}, State);
+handle(Signal = #signal{control = {result, Id}}, State = #state{calls = Calls, signals = Signals, questions = Questions}) when is_map_key(Id, Calls) ->
     case hermod_signals:localize(Signal, Signals) of
         {{ok, Outcome}, Signals1} ->
-            answer({done, Outcome}, State#state{signals = Signals1});
+            answer(Id, {done, Outcome}, State#state{signals = Signals1});
         {{refused, Excess, _}, _} ->
-            warn("the result of ~ts was refused: ~ts", [Function, hermod_guard:explain(Excess)], State),
+            warn("the result of ~ts was refused: ~ts", [(map_get(Id, Calls))#call.function, hermod_guard:explain(Excess)], State),
             WasRead = element(1, Signal#signal.payload) =:= ok,
-            answer({too_much, Excess}, send([hermod_link:cast_frame(hermod_typed, refused, []) || not WasRead], State))
+            answer(Id, {too_much, Excess}, send([hermod_link:cast_frame(hermod_typed, refused, []) || not WasRead, Questions =:= undefined], State))
     end;
-handle(#signal{control = {call_refused, Id, Reason}}, State = #state{call = #call{id = Id}}) ->
-    answer({refused, Reason}, State);
-handle(#signal{control = Control}, State) when element(1, Control) =:= result; element(1, Control) =:= call_refused ->
+handle(#signal{control = {call_refused, Id, Reason}}, State = #state{calls = Calls}) when is_map_key(Id, Calls) ->
+    answer(Id, {refused, Reason}, State);
+handle(#signal{control = {question, Id}, payload = Payload, size = Size}, State = #state{questions = Questions, unchecked = Unchecked})
+        when Questions =/= undefined ->
+    check_reading(answer_question(Id, Payload, Size, State#state{unchecked = Unchecked + ?SIGNAL_WEIGHT + Size}));
+handle(_, State = #state{questions = Questions}) when Questions =/= undefined -> % hermod-nif sends nothing else
+    break(protocol_error, State);
+handle(Signal = #signal{control = ?ITEM}, State = #state{worker = Worker, signals = Signals}) ->
+    {Payload, Signals1} = hermod_signals:localize(Signal, Signals),
+    Answer = case Payload of {ok, Item} -> {item, Worker, Item}; {refused, Excess, _} -> {too_much, Excess} end,
+    lists:foreach(fun(Call) -> hermod_call:answer(Call, Answer) end, stream(State)),
+    State#state{signals = Signals1};
+handle(#signal{control = Control}, State) when element(1, Control) =:= result; element(1, Control) =:= call_refused; element(1, Control) =:= question ->
     break(protocol_error, State);
 handle(#signal{control = {send, Self}, payload = {ok, {ping, _}}}, State) when Self =:= self() ->
     tell_worker(alive, State),
@@ -273,6 +328,8 @@ check_reading(State = #state{context = #{options := #{max_unread := Max}}, link 
 
 %% ---- flow control
 
+give_credit(State = #state{questions = Questions}) when Questions =/= undefined -> % its threads wait for the answers to their sends
+    State;
 give_credit(State = #state{context = #{options := #{max_unread := Max}}, link = Link, credit = Credit, account = Account}) ->
     Window = min(?CREDIT_BYTES, Max div 4),
     Received = hermod_link:received(Link),

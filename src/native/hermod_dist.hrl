@@ -19,6 +19,8 @@
 -define(ALIAS_SEND, 33).
 -define(UNLINK_ID, 35).
 -define(UNLINK_ID_ACK, 36).
+-define(NIF_RESULT, 100).        % these two are ours: c_src/nif/README.md
+-define(NIF_QUESTION, 101).
 -define(SPAWN_REPLY_MONITOR, 2). % a flag of SPAWN_REPLY
 
 %% Tags of the external term format: erl_ext_dist

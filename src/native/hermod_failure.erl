@@ -55,7 +55,7 @@ blame_arguments(Module, Function, Arguments) ->
 -spec callers() -> erlang:stacktrace().
 callers() ->
     {current_stacktrace, Stack} = process_info(self(), current_stacktrace),
-    Own = [?MODULE, hermod_call, hermod_stream, hermod, hermod_generated, hermod_telemetry, 'Elixir.Hermod', 'Elixir.Hermod.Call'],
+    Own = [?MODULE, hermod_nif, hermod_call, hermod_stream, hermod, hermod_generated, hermod_telemetry, 'Elixir.Hermod', 'Elixir.Hermod.Call'],
     [Frame || Frame = {Module, _, _, _} <- Stack, not lists:member(Module, Own)].
 
 -spec format_error(term(), erlang:stacktrace()) -> #{pos_integer() | general | reason => unicode:chardata()}.

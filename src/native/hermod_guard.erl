@@ -26,6 +26,7 @@
 -type control() ::
     {result, CallId :: non_neg_integer()}
   | {call_refused, CallId :: non_neg_integer(), Reason :: atom()}
+  | {question, Id :: non_neg_integer()}
   | {send, To :: pid() | atom() | reference()}
   | {exit, To :: pid()}
   | {link, From :: pid(), To :: pid()}
@@ -150,6 +151,8 @@ control(<<?PASS_THROUGH, Terms/binary>> = Frame, Guard = #guard{peer = Peer}) ->
 control(_, _) ->
     malformed.
 
+operation({?NIF_RESULT, Id}, _, _) when is_integer(Id), Id >= 0 -> {{result, Id}, payload};
+operation({?NIF_QUESTION, Id}, _, _) when is_integer(Id), Id >= 0, Id < 1 bsl 64 -> {{question, Id}, payload};
 operation({?SEND, _, To}, _, _) when is_pid(To) -> {{send, To}, payload};
 operation({?SEND_SENDER, _, To}, _, _) when is_pid(To) -> {{send, To}, payload};
 operation({?REG_SEND, _, _, Name}, _, _) when is_atom(Name) -> {{send, Name}, payload};

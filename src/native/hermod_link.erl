@@ -5,7 +5,7 @@
 %% Neither the atom cache nor fragments are offered, so a frame is a control message and at most one payload. The socket is read in chunks, and only as long
 %% as its owner asks for the next signal. A worker that sends faster finds its socket full.
 -module(hermod_link).
--export([connect/3, received/1, add/2, next/2, send/2, unsent/1, frame/1, frame/2, call_frame/4, cast_frame/3, credit_frame/1]).
+-export([connect/4, received/1, add/2, next/2, send/2, unsent/1, frame/1, frame/2, call_frame/4, cast_frame/3, credit_frame/1, with_length/1]).
 -export_type([link/0]).
 
 -include("hermod_dist.hrl").
@@ -56,14 +56,14 @@
 -define(UNSENT_BYTES, 16#7fffffff).
 
 %% Connects to the worker at this address (hermod_system:new_address/0), under the name that the VM has now.
--spec connect(string(), string(), hermod_guard:guard()) -> {ok, link(), hermod_guard:guard()} | {error, term()}.
-connect(Address, Cookie, Guard) ->
+-spec connect(node | nif, string(), string(), hermod_guard:guard()) -> {ok, link(), hermod_guard:guard()} | {error, term()}.
+connect(Kind, Address, Cookie, Guard) ->
     %% With linger, closing does not wait for a worker that no longer reads
     Options = [{inet_backend, inet}, binary, {active, false}, {packet, 2}, {linger, {true, 0}}, {high_watermark, ?UNSENT_BYTES}],
     case gen_tcp:connect(hermod_system:socket_address(Address), 0, Options, ?HANDSHAKE_MS) of
         {ok, Socket} ->
             try
-                {ok, Guard1} = hermod_guard:connected(shake_hands(Socket, Cookie), Guard),
+                {ok, Guard1} = hermod_guard:connected(shake_hands(Kind, Socket, Cookie), Guard),
                 ok = inet:setopts(Socket, [{packet, raw}, {buffer, ?CHUNK_BYTES}]),
                 {ok, #link{socket = Socket}, Guard1}
             catch
@@ -75,8 +75,12 @@ connect(Address, Cookie, Guard) ->
             Error
     end.
 
-%% erl_dist_protocol, "Distribution Handshake". Returns the worker's node name.
-shake_hands(Socket, Cookie) ->
+%% erl_dist_protocol, "Distribution Handshake". Returns the worker's node name. hermod-nif is no node, and only checks the cookie.
+shake_hands(nif, Socket, Cookie) ->
+    ok = gen_tcp:send(Socket, Cookie),
+    {ok, <<"ok">>} = gen_tcp:recv(Socket, 0, ?HANDSHAKE_MS),
+    <<"native@localhost">>;
+shake_hands(node, Socket, Cookie) ->
     Name = atom_to_binary(node(), latin1),
     ok = gen_tcp:send(Socket, <<$N, ?FLAGS:64, (erlang:system_info(creation)):32, (byte_size(Name)):16, Name/binary>>),
     {ok, <<"sok">>} = gen_tcp:recv(Socket, 0, ?HANDSHAKE_MS),
@@ -215,5 +219,6 @@ cast_frame(Module, Function, Arguments) ->
 credit_frame(Offset) ->
     with_length(<<?CREDIT, Offset:64>>).
 
+-spec with_length(iodata()) -> iodata().
 with_length(Body) ->
     [<<(iolist_size(Body)):32>>, Body].

@@ -41,7 +41,7 @@ init(Options) ->
     MaxLines = hermod_options:default(max_lines),
     {_, Output} = hermod_output:start_link(binary_to_atom(text(name(Options))), loaded(Options), MaxLines),
     Arguments = lists:append([argument(Option) || Option <- Options]),
-    case hermod_watchdog:open(Arguments, cookie(), group, MaxLines, Output) of
+    case hermod_watchdog:open(hermod_watchdog:node_command(Arguments), cookie(), group, MaxLines, Output) of
         {ok, Watchdog} -> await_start(Watchdog, Output);
         {error, Reason} -> fail({cannot_start, Reason}, [], Output)
     end.

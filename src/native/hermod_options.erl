@@ -1,11 +1,12 @@
 %% @private
 %% The options of a child, and the command that they stand for.
 -module(hermod_options).
--export([read/1, configured/2, warn_of_config/1, default/1, library/1, command/1, explain/1]).
+-export([read/1, read_nif/1, configured/2, warn_of_config/1, default/1, library/1, command/1, explain/1]).
 -export_type([options/0]).
 
 -type options() :: #{
     name := hermod:name(), setup := [{atom(), term()}], timeout := timeout(),
+    nif := undefined | #{info := term()}, is_concurrent := boolean(),
     module := atom(), load := [file:filename()], size := pos_integer(), servers := [atom()],
     max_memory := pos_integer() | infinity, max_silence := pos_integer(), start_timeout := pos_integer(), shutdown := non_neg_integer(),
     grace := non_neg_integer(), max_result := pos_integer() | undefined, max_unread := pos_integer(), max_atoms := non_neg_integer(),
@@ -18,6 +19,7 @@
     max_silence => 10000, start_timeout => 5000, shutdown => 5000, grace => 1000, max_result => undefined, max_unread => 128 bsl 20,
     max_atoms => 100000, max_processes => 10000, max_lines => 250, setup => [], timeout => 5000, env => [], args => []
 }).
+-define(NIF_KEYS, [size, timeout, start_timeout, max_memory, max_result, max_unread, max_atoms, max_processes, max_lines, env]).
 -define(MIN_BYTES, 1024).       % of max_result and max_unread: the answers to the VM's own questions have to fit
 -define(MAX_MS, 16#ffffffff).   % of a timer
 
@@ -31,6 +33,20 @@ read(Given) ->
         All = maps:merge(maps:merge(?DEFAULTS, Config), Map),
         maps:foreach(fun(Key, Value) -> is_good(Key, Value) orelse throw({wrong, Key, Value}) end, All),
         {ok, finish(All)}
+    catch
+        throw:Problem -> {error, Problem}
+    end.
+
+%% The same for a NIF library. Without `size' it has one worker, which runs any number of calls at a time. Its functions can't be cancelled.
+-spec read_nif([{atom(), term()}]) -> {ok, options()} | {error, term()}.
+read_nif(Given) ->
+    try to_map(Given) of
+        Map ->
+            case {maps:keys(Map) -- ?NIF_KEYS, read(maps:merge(#{name => nif, load => "nif", timeout => infinity, grace => 0}, Map))} of
+                {[], {ok, Options}} -> {ok, Options#{is_concurrent := not is_map_key(size, Map)}};
+                {[], Error} -> Error;
+                {[Key | _], _} -> {error, {not_for_nifs, Key}}
+            end
     catch
         throw:Problem -> {error, Problem}
     end.
@@ -108,6 +124,8 @@ finish(All = #{name := Name, module := Module, load := Load, otp_app := App, env
     (maps:remove(otp_app, All))#{
         module := if Module =/= undefined -> Module; is_atom(Name) -> Name; true -> native end,
         setup := if is_map(Setup) -> maps:to_list(Setup); true -> Setup end,
+        nif => undefined,
+        is_concurrent => false,
         load := Files,
         env := [{hermod_system:os_text(N), case V of false -> false; _ -> hermod_system:os_text(V) end} || {N, V} <- Env],
         args := [hermod_system:os_text(Arg) || Arg <- Args]
@@ -121,12 +139,14 @@ library(App) ->
         Directory -> hermod_library:of_application(Directory)
     end.
 
-%% A worker's options for `hermod start', and its environment.
+%% A worker's program with its arguments, and its environment.
 -spec command(options()) -> {[string()], [{string(), string() | false}]}.
+command(#{nif := #{}, env := Env}) ->
+    {[hermod_system:nif_program()], Env};
 command(#{module := Module, load := Files, env := Env, args := Args}) ->
     Load = lists:append([["--load", File ++ ":" ++ atom_to_list(Module)] || File <- Files]),
     %% What the node tells of itself is of no interest to an application
-    {["--child", "--log-level", "warn"] ++ Load ++ Args, sanitizer() ++ Env}.
+    {hermod_watchdog:node_command(["--child", "--log-level", "warn"] ++ Load ++ Args), sanitizer() ++ Env}.
 
 %% The sanitizer's library has to be the worker's first one. It reports crashes, so the worker leaves the signals to it. Without the legend, which
 %% fills the last lines of a report; without the search for leaks at the end, which finds those of whoever was told to end at once.
@@ -147,6 +167,8 @@ explain({unknown, Key}) ->
         true -> ["unknown option ", Given, ", did you mean ", Nearest, "?"];
         false -> ["unknown option ", Given, "; there are ", lists:join(", ", known())]
     end;
+explain({not_for_nifs, Key}) ->
+    io_lib:format("~tp is no option of a NIF library; there are ~ts", [Key, lists:join(", ", lists:map(fun atom_to_list/1, ?NIF_KEYS))]);
 explain({wrong, name, undefined}) -> "the option name is missing";
 explain({wrong, Key, Value}) -> io_lib:format("~ts cannot be ~tp: it is ~ts", [Key, Value, allowed(Key)]);
 explain({no_options, Given}) -> io_lib:format("not a list of options: ~tp", [Given]);

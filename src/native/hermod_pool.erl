@@ -8,11 +8,13 @@
 %%
 %% A call with handles goes to the worker that has them, and waits in that worker's own queue. Other calls go to any worker.
 %%
+%% The worker of a NIF library without `size' is concurrent: it gets every call at once, and stays idle meanwhile.
+%%
 %% The pool registers the names of the servers, so that they pass from one worker to the next in one place.
 -module(hermod_pool).
 -behaviour(gen_server).
 
--export([start_link/1, find/1, running/0, info/1, restart/2]).
+-export([start_link/1, start/2, loaded/1, find/1, running/0, info/1, restart/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export_type([context/0, child/0]).
 
@@ -39,6 +41,7 @@
     is_outdated = false :: boolean(),         % it stops after its call
     calls = 0 :: non_neg_integer(),
     running :: hermod_queue:entry() | undefined,
+    concurrent = #{} :: #{pos_integer() => hermod_queue:entry()}, % the calls of a concurrent worker, instead
     since_us = 0 :: integer(),                % when it got that call
     cancelled :: timeout | caller | undefined
 }).
@@ -51,6 +54,7 @@
     stuck = [] :: [pid()],                    % workers that get a standby as soon as a call waits
     queue :: hermod_queue:queue(),
     bad_starts = #{} :: #{Slot :: pos_integer() => [Ms :: integer()]},
+    loaded :: {ok, module(), [{atom(), arity()}]} | undefined,
     restarting = [] :: [gen_server:from()]
 }).
 
@@ -64,14 +68,27 @@
 start_link(Options = #{name := Name}) ->
     gen_server:start_link(if is_atom(Name) -> {local, Name}; true -> Name end, ?MODULE, Options, [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
 
+%% For a NIF library, whose pool belongs to no application.
+-spec start(Registered :: atom(), hermod_options:options()) -> {ok, pid()} | {error, term()}.
+start(Registered, Options) ->
+    gen_server:start({local, Registered}, ?MODULE, Options, [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
+
+%% The module and the functions of the NIF library.
+-spec loaded(pid()) -> {ok, module(), [{atom(), arity()}]}.
+loaded(Pool) ->
+    gen_server:call(Pool, loaded, infinity).
+
 -spec find(hermod:child()) -> child() | undefined.
 find(Name) ->
     persistent_term:get({?MODULE, where(Name)}, undefined).
 
-where(Name) when is_atom(Name) -> whereis(Name);
+where(Name) when is_atom(Name) -> whereis(process(Name));
 where({global, Name}) -> global:whereis_name(Name);
 where({via, Module, Name}) -> Module:whereis_name(Name);
 where(Pid) when is_pid(Pid) -> Pid.
+
+process(Name) when is_atom(Name) -> hermod_nif:process_name(Name);
+process(Name) -> Name.
 
 %% All children of this VM, with the files that they have loaded.
 -spec running() -> [{pid(), [file:filename()]}].
@@ -85,18 +102,19 @@ publish(Child) ->
 
 -spec info(hermod:child()) -> hermod:info().
 info(Name) ->
-    gen_server:call(Name, info).
+    gen_server:call(process(Name), info).
 
 %% Replaces all workers. Waits at most that long for the new ones.
 -spec restart(hermod:child(), timeout()) -> ok.
 restart(Name, Timeout) ->
-    try gen_server:call(Name, restart, Timeout) catch exit:_ -> ok end.
+    try gen_server:call(process(Name), restart, Timeout) catch exit:_ -> ok end.
 
 %% ---- the process
 
 -spec init(hermod_options:options()) -> {ok, #state{}} | {stop, term()}.
 init(Options = #{name := Name, size := Size, load := Files, max_lines := MaxLines, max_unread := MaxUnread}) ->
     process_flag(trap_exit, true),
+    _ = map_get(nif, Options) =/= undefined andalso group_leader(whereis(init), self()), % or it would end with the application that loaded the module
     hermod_system:load_modules(),
     HasTelemetry = hermod_telemetry:is_wanted(),
     {OutputPid, Output} = hermod_output:start_link(Name, Files, MaxLines),
@@ -118,9 +136,9 @@ await_workers(State = #state{idle = Idle, context = #{options := #{size := Size}
     {ok, State};
 await_workers(State = #state{workers = Workers}) ->
     receive
-        {hermod_worker, Pid, Event} when Event =/= outdated ->
+        {Source, Pid, Event} when Source =:= hermod_worker, Event =/= outdated; Source =:= hermod_connection, element(1, Event) =:= loaded ->
             await_workers(on_worker(Event, Pid, map_get(Pid, Workers), State));
-        {'EXIT', Pid, {shutdown, #{why := {setup, _} = Why}}} ->
+        {'EXIT', Pid, {shutdown, #{why := Why}}} when element(1, Why) =:= setup; element(1, Why) =:= load_nif ->
             {failed, Why, State#state{workers = maps:remove(Pid, Workers)}};
         {'EXIT', Pid, {shutdown, #{why := Why, status := Status, last_lines := Lines}}} ->
             {failed, {program, if Why =:= undefined -> Status; true -> Why end, Lines}, State#state{workers = maps:remove(Pid, Workers)}};
@@ -131,6 +149,8 @@ await_workers(State = #state{workers = Workers}) ->
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}} | {noreply, #state{}}.
 handle_call(info, _, State) ->
     {reply, #{waiting => lists:sum([hermod_queue:size(Queue) || Queue <- queues(State)]), programs => [describe(Slot, State) || Slot <- slots(State)]}, State};
+handle_call(loaded, _, State = #state{loaded = Loaded}) ->
+    {reply, Loaded, State};
 handle_call(restart, From, State = #state{restarting = Restarting}) ->
     {noreply, restart_all(State#state{restarting = [From | Restarting]})};
 handle_call(_, _, State) -> % a child is easily taken for one of its servers
@@ -167,7 +187,7 @@ handle_info(_, State) ->
 -spec terminate(term(), #state{}) -> ok.
 terminate(_, State = #state{context = #{output := Output, credit := Credit}, workers = Workers}) ->
     persistent_term:erase({?MODULE, self()}),
-    Entries = lists:flatmap(fun hermod_queue:to_list/1, queues(State)) ++ [Entry || #worker{running = Entry = {_, _}} <- maps:values(Workers)],
+    Entries = lists:flatmap(fun hermod_queue:to_list/1, queues(State)) ++ lists:flatmap(fun running/1, maps:values(Workers)),
     lists:foreach(fun({Call, _}) -> hermod_call:answer(Call, {error, stopped}) end, Entries),
     maps:foreach(fun shut_down/2, Workers),
     maps:foreach(fun(Pid, Worker) -> receive {'EXIT', Pid, _} -> unregister_servers(Worker) end end, Workers),
@@ -183,6 +203,9 @@ shut_down(Pid, #worker{running = Running}) ->
 
 slots(#state{context = #{options := #{size := Size}}}) -> lists:seq(1, Size).
 
+running(#worker{running = undefined, concurrent = Concurrent}) -> maps:values(Concurrent);
+running(#worker{running = Entry}) -> [Entry].
+
 queues(#state{queue = Queue, workers = Workers}) -> [Queue | [Own || #worker{queue = Own} <- maps:values(Workers)]].
 
 %% The worker that has one of these roles in the slot.
@@ -195,14 +218,14 @@ holder(Slot, Roles, #state{workers = Workers}) ->
 store(Pid, Worker, State = #state{workers = Workers}) -> State#state{workers = Workers#{Pid => Worker}}.
 
 describe(Slot, State = #state{workers = Workers}) ->
-    #worker{os_pid = OsPid, calls = Calls, status = Status, running = Running} =
+    Worker = #worker{os_pid = OsPid, calls = Calls, status = Status} =
         maps:get(holder(Slot, [current], State), Workers, #worker{slot = Slot, role = current}),
-    #{os_pid => OsPid, calls => Calls, ready => Status =:= ready, busy => Running =/= undefined}.
+    #{os_pid => OsPid, calls => Calls, ready => Status =:= ready, busy => running(Worker) =/= []}.
 
 %% ---- calls
 
 accept(Call = #call{worker = Number}, State = #state{workers = Workers}) when is_integer(Number) ->
-    case [Found || Found = {_, #worker{number = N, status = ready}} <- maps:to_list(Workers), N =:= Number] of
+    case [Found || Found = {_, #worker{number = N, status = ready, role = current, is_outdated = false}} <- maps:to_list(Workers), N =:= Number] of
         [{Pid, Worker}] -> accept_at(Call, Pid, Worker, State);
         [] -> refuse(Call, stale_handle, State)
     end;
@@ -241,6 +264,11 @@ fail({Call, Monitor}, Reason) ->
     erlang:demonitor(Monitor),
     hermod_call:answer(Call, {error, Reason}).
 
+run(Entry = {Call = #call{id = Id}, Monitor}, Pid, Worker = #worker{connection = Connection, concurrent = Concurrent, calls = Calls},
+    State = #state{context = #{options := #{is_concurrent := true}}}) ->
+    erlang:demonitor(Monitor), % as with a dirty NIF, the call goes on without its caller
+    hermod_connection:call(Connection, Call),
+    free(Pid, Worker#worker{concurrent = Concurrent#{Id => Entry}, calls = Calls + 1}, State);
 run(Entry = {Call, _}, Pid, Worker = #worker{connection = Connection}, State) ->
     hermod_connection:call(Connection, Call),
     store(Pid, Worker#worker{running = Entry, since_us = erlang:monotonic_time(microsecond)}, State).
@@ -317,6 +345,15 @@ cancel(Id, Why, State = #state{queue = Queue, workers = Workers}) ->
 
 cancel_at(Id, Why, Pid, Worker = #worker{running = {#call{id = Id}, _}, cancelled = undefined}, State) ->
     cancel_running(Pid, Worker#worker{cancelled = Why}, State);
+cancel_at(Id, timeout, Pid, Worker = #worker{concurrent = Concurrent}, State) when is_map_key(Id, Concurrent) ->
+    {Call = #call{function = Function}, _} = map_get(Id, Concurrent),
+    case hermod_call:has_started(Call) of
+        true ->
+            hermod_worker:cancel(Pid, Id, Function),
+            kill(Pid, timeout, Worker, State);
+        false ->
+            State
+    end;
 cancel_at(Id, _, Pid, Worker = #worker{queue = Queue}, State) ->
     case hermod_queue:remove(Id, Queue) of
         {{_, Monitor}, Queue1} ->
@@ -361,12 +398,18 @@ recover(Pid, #worker{slot = Slot, role = Role}, State = #state{stuck = Stuck}) -
 
 %% ---- workers
 
-on_worker({finished, HasProxies, Handles}, Pid, Worker = #worker{running = {_, Monitor}, calls = Calls}, State) ->
+on_worker({finished, Id, _, _}, Pid, Worker = #worker{concurrent = Concurrent}, State) when is_map_key(Id, Concurrent) ->
+    end_concurrent(Id, Pid, Worker, State);
+on_worker({declined, Id}, Pid, Worker = #worker{concurrent = Concurrent}, State) when is_map_key(Id, Concurrent) ->
+    take_back(Worker#worker{running = map_get(Id, Concurrent)}, end_concurrent(Id, Pid, Worker, State));
+on_worker({loaded, Module, Functions}, _, _, State) ->
+    State#state{loaded = {ok, Module, Functions}};
+on_worker({finished, _, HasProxies, Handles}, Pid, Worker = #worker{running = {_, Monitor}, calls = Calls}, State) ->
     erlang:demonitor(Monitor),
     {Worker1, State1} = note_duration(Worker, State),
     free(Pid, Worker1#worker{running = undefined, cancelled = undefined, calls = Calls + 1, has_state = HasProxies orelse Handles > 0, handles = Handles},
          recover(Pid, Worker, State1));
-on_worker(declined, Pid, Worker = #worker{running = {_, _}}, State) ->
+on_worker({declined, _}, Pid, Worker = #worker{running = {_, _}}, State) ->
     free(Pid, Worker#worker{running = undefined, cancelled = undefined}, take_back(Worker, recover(Pid, Worker, State)));
 on_worker({stuck, Id}, Pid, #worker{running = {#call{id = Id}, _}, status = ready, has_state = false}, State = #state{stuck = Stuck}) ->
     start_standbys(State#state{stuck = [Pid | Stuck]});
@@ -392,6 +435,12 @@ on_worker(outdated, Pid, Worker, State) ->
     store(Pid, Worker#worker{is_outdated = true}, State);
 on_worker(_, _, _, State) -> % about a call that is over
     State.
+
+end_concurrent(Id, Pid, Worker = #worker{concurrent = Concurrent}, State) ->
+    case Worker#worker{concurrent = maps:remove(Id, Concurrent)} of
+        Left = #worker{is_outdated = true} -> free(Pid, Left, State);
+        Left -> store(Pid, Left, State)
+    end.
 
 start_worker(Slot, Role, State = #state{context = Context}) ->
     Number = erlang:unique_integer([positive]),
@@ -435,6 +484,8 @@ retire(Pid, State = #state{workers = Workers}) ->
         Retired -> store(Pid, Retired, State)
     end.
 
+stop(Pid, Worker = #worker{concurrent = Concurrent}, State = #state{idle = Idle}) when map_size(Concurrent) > 0 ->
+    store(Pid, Worker#worker{is_outdated = true}, State#state{idle = lists:delete(Pid, Idle)});
 stop(Pid, Worker, State) ->
     hermod_worker:stop(Pid, replaced),
     stopping(Pid, Worker, State).
@@ -456,14 +507,21 @@ on_exit(Pid, Reason, State = #state{workers = Workers, idle = Idle, stuck = Stuc
     end,
     unregister_servers(lose_handles(Worker)),
     State1 = State#state{workers = Workers1, idle = lists:delete(Pid, Idle), stuck = lists:delete(Pid, Stuck)},
-    replace(Worker, Why, end_call(Worker, error_reason(Why, Status), State1)).
+    Error = error_reason(Why, Status),
+    State2 = lists:foldl(fun(Entry, S) -> end_call(Worker#worker{running = Entry}, Error, S) end, State1, running(Worker)),
+    replace(Worker, Why, after_failed_start(Worker, State2)).
+
+%% The calls of a NIF library have no timeout, so they would wait for ever for a worker that cannot start.
+after_failed_start(#worker{role = current, status = starting}, State = #state{context = #{options := #{nif := #{}, size := Size}}, queue = Queue}) ->
+    lists:foreach(fun(Entry) -> fail(Entry, load_failed) end, hermod_queue:to_list(Queue)),
+    State#state{queue = hermod_queue:new(Size)};
+after_failed_start(_, State) ->
+    State.
 
 error_reason(Why, _) when Why =:= disconnected; Why =:= protocol_error -> Why;
 error_reason(not_reading, _) -> protocol_error;
 error_reason(_, Status) -> Status.
 
-end_call(#worker{running = undefined}, _, State) ->
-    State;
 end_call(Worker = #worker{running = Entry = {Call, _}}, Reason, State) ->
     case hermod_call:is_waiting(Call) of
         true -> take_back(Worker, State);

@@ -1,11 +1,31 @@
 %% @private
 %% What operating systems do differently for workers.
 -module(hermod_system).
--export([is_supported/0, program/0, new_address/0, socket_address/1, forget_address/1, resident_bytes/1, os_text/1, file_bytes/1, load_modules/0]).
+-export([is_supported/0, program/0, nif_program/0, new_secret/0, new_address/0, socket_address/1, forget_address/1, resident_bytes/1]).
+-export([os_text/1, file_bytes/1, load_modules/0]).
 
 -spec program() -> file:filename().
 program() ->
     filename:join(code:priv_dir(hermod), "hermod").
+
+-spec nif_program() -> file:filename().
+nif_program() ->
+    filename:join(code:priv_dir(hermod), "hermod-nif").
+
+%% 128 random bits in hexadecimal. crypto is a NIF library itself, and may still wait to be loaded while a release boots.
+-spec new_secret() -> string().
+new_secret() ->
+    Bytes = case erlang:module_loaded(crypto) orelse code:get_mode() =:= interactive of
+        true -> crypto:strong_rand_bytes(16);
+        false -> system_random(16)
+    end,
+    binary_to_list(binary:encode_hex(Bytes)).
+
+system_random(Size) ->
+    {ok, File} = file:open("/dev/urandom", [read, raw, binary]),
+    {ok, <<Bytes:Size/binary>>} = file:read(File, Size),
+    ok = file:close(File),
+    Bytes.
 
 %% Linux without a program is a mistake, and told as one. Elsewhere there may be none: scripts/get-program has said so.
 -spec is_supported() -> boolean().
@@ -16,7 +36,7 @@ is_supported() ->
 %% in the folder that only this user can read.
 -spec new_address() -> string().
 new_address() ->
-    Name = "hermod-" ++ binary_to_list(binary:encode_hex(crypto:strong_rand_bytes(16))),
+    Name = "hermod-" ++ new_secret(),
     case os:type() of
         {unix, linux} -> "@" ++ Name;
         _ -> filename:join(os:getenv("TMPDIR", "/tmp"), Name)

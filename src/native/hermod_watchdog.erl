@@ -3,7 +3,7 @@
 %%
 %% The owner of the port has to trap exits. When the owner exits, the watchdog stops the program. Output goes straight on to hermod_output.
 -module(hermod_watchdog).
--export([open/5, read/2, stop/1, kill/1, cancel/2, demand/2, close/1, os_pid/1, last_lines/1, log_crash/2]).
+-export([node_command/1, open/5, read/2, stop/1, kill/1, cancel/2, demand/2, close/1, os_pid/1, last_lines/1, log_crash/2]).
 -export_type([watchdog/0, status/0, event/0]).
 
 -record(watchdog, {
@@ -24,12 +24,17 @@
 -define(SIGNALS, [sighup, sigint, sigquit, sigill, sigtrap, sigabrt, sigbus, sigfpe, sigkill, sigusr1, sigsegv, sigusr2, sigpipe, sigalrm, sigterm,
                   sigxcpu, sigxfsz, sigprof, sigio, sigsys, sigvtalrm, sigpwr, sigstkflt, sigemt]).
 
-%% Starts `hermod start' with these options. With the scope `all', descendants that leave the program's process group end with it, too.
+%% The command that starts a node with these options of `hermod start'.
+-spec node_command([string()]) -> [string()].
+node_command(Options) ->
+    [hermod_system:program(), "start", "--watched" | Options].
+
+%% Starts a program with its arguments. With the scope `all', descendants that leave the program's process group end with it, too.
 %% Fails when the VM has no file descriptor or port to spare.
 -spec open([string()], [{string(), string() | false}], all | group, MaxLines :: pos_integer(), hermod_output:output()) -> {ok, watchdog()} | {error, term()}.
 open(Arguments, Environment, Scope, MaxLines, Output) ->
     Program = hermod_system:program(),
-    Command = ["--watchdog", integer_to_list(MaxLines), atom_to_list(Scope), Program, "start", "--watched" | Arguments],
+    Command = ["--watchdog", integer_to_list(MaxLines), atom_to_list(Scope) | Arguments],
     try open_port({spawn_executable, Program}, [binary, exit_status, stderr_to_stdout, {line, ?LINE_BYTES}, {args, Command}, {env, Environment}]) of
         Port -> {ok, #watchdog{port = Port, output = Output}}
     catch

@@ -24,7 +24,8 @@
 
 %% Why the VM has ended a worker; `undefined' if it ended by itself.
 -type why() :: undefined | stopped | replaced | timeout | caller | silence | start_timeout | disconnected | protocol_error | not_reading
-             | {no_server, [atom()]} | {name_taken, atom()} | {no_connection, term()} | {cannot_start, term()} | {setup, binary()}.
+             | {no_server, [atom()]} | {name_taken, atom()} | {no_connection, term()} | {cannot_start, term()} | {setup, binary()}
+             | {load_nif, Reason :: atom(), Text :: binary()}.
 -type ending() :: #{why := why(), status := hermod_watchdog:status(), last_lines := [binary()]}.
 
 -type state() :: starting | connecting | running | stopping | draining.
@@ -79,7 +80,7 @@ init(Context) ->
 
 -spec handle_event(gen_statem:event_type(), term(), state(), #data{}) -> gen_statem:event_handler_result(state(), #data{}).
 handle_event(internal, launch, starting, Data = #data{context = #{options := Options, output := Output}}) ->
-    Cookie = binary_to_list(binary:encode_hex(crypto:strong_rand_bytes(16))),
+    Cookie = hermod_system:new_secret(),
     Address = hermod_system:new_address(),
     {Arguments, Environment} = hermod_options:command(Options),
     Listen = ["--listen", "unix:" ++ Address],
@@ -177,6 +178,10 @@ on_watchdog({ended, Status}, _, Data) ->
 on_watchdog(_, _, Data) ->
     {keep_state, Data}.
 
+%% A NIF library may be loaded before the application telemetry runs, which would log a warning.
+is_booting(Data = #data{context = #{is_first_start := IsFirst}}) ->
+    IsFirst andalso option(nif, Data) =/= undefined andalso whereis(telemetry_handler_table) =:= undefined.
+
 missing_servers(Data = #data{servers = Servers}) ->
     [Name || Name <- option(servers, Data), not is_map_key(Name, Servers)].
 
@@ -184,7 +189,7 @@ check_ready(Data = #data{connection = Connection, servers = Servers}) ->
     case missing_servers(Data) of
         [] ->
             tell_pool({ready, Connection, Servers}, Data),
-            hermod_telemetry:worker_started(option(name, Data), os_pid(Data)),
+            _ = is_booting(Data) orelse hermod_telemetry:worker_started(option(name, Data), os_pid(Data)),
             Checks = [{{timeout, memory}, ?MEMORY_MS, memory} || option(max_memory, Data) =/= infinity]
                 ++ [{{timeout, ping}, ping_ms(Data), ping} || map_size(Servers) > 0],
             {next_state, running, Data#data{was_ready = true}, [{{timeout, start}, cancel} | Checks]};
@@ -259,6 +264,7 @@ explain(start_timeout) -> "it was not ready within start_timeout, which includes
 explain(disconnected) -> "its connection to the VM was closed";
 explain(protocol_error) -> "it sent malformed data; does the native code write to a file descriptor that is not its own?";
 explain(not_reading) -> "it went on sending and did not read, while max_unread bytes piled up for it";
+explain({load_nif, _, Text}) -> ["its library cannot be loaded: ", Text];
 explain({setup, Text}) -> ["its set-up has failed: ", Text];
 explain({no_server, Names}) -> io_lib:format("it has not registered the servers ~tp", [Names]);
 explain({name_taken, Name}) -> io_lib:format("another process has the name of its server ~tp", [Name]);

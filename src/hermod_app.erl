@@ -1,0 +1,19 @@
+%% @private
+%% The application has no processes of its own. Its start is the first moment at which a release has read runtime.exs.
+-module(hermod_app).
+-behaviour(application).
+-behaviour(supervisor).
+-export([start/2, stop/1, init/1]).
+
+-spec start(application:start_type(), term()) -> {ok, pid()} | {error, term()}.
+start(_, _) ->
+    case hermod_nif:reconfigure() of
+        ok -> {ok, _} = supervisor:start_link(?MODULE, []);
+        Error -> Error
+    end.
+
+-spec stop(term()) -> ok.
+stop(_) -> ok.
+
+-spec init([]) -> {ok, {supervisor:sup_flags(), []}}.
+init([]) -> {ok, {#{}, []}}.

@@ -1,0 +1,135 @@
+%% @private
+%% NIF libraries in workers: what a patched module calls (hermod_nif_patch).
+%%
+%% Each library has a pool like that of any child, with hermod-nif as its program. load_nif/3 starts the pool, because a release runs the on_load functions
+%% of its modules before any application. So the pool has no supervisor, and a call starts it again if it was killed.
+-module(hermod_nif).
+-export([load_nif/3, call/2, key/3, process_name/1, reconfigure/0]).
+-export_type([place/0, listing/0]).
+
+%% What a NIF's key has in persistent_term.
+-type place() :: {module(), Function :: atom()}.
+%% The module, the application that has listed it, and its options there.
+-type listing() :: {module(), App :: atom(), [{atom(), term()}]}.
+
+-record(library, {
+    listing :: listing(),
+    file :: file:filename(),
+    info :: term(),
+    given :: [{atom(), term()}],        % the options, with those of the configuration
+    functions :: [{atom(), arity()}]
+}).
+
+%% The key under which a patched function looks for its place.
+-spec key(module(), atom(), arity()) -> atom().
+key(Module, Function, Arity) ->
+    binary_to_atom(<<(atom_to_binary(Module))/binary, $:, (atom_to_binary(Function))/binary, $/, (integer_to_binary(Arity))/binary>>).
+
+%% The registered name of a child. That of a NIF module is not the module's name, which the package may use itself.
+-spec process_name(atom()) -> atom().
+process_name(Name) ->
+    persistent_term:get({?MODULE, name, Name}, Name).
+
+%% ---- loading
+
+%% Takes the place of erlang:load_nif/2. A module that is loaded again gets a new worker.
+-spec load_nif(file:filename_all(), term(), listing()) -> ok | {error, {load_failed | bad_lib | load, string()}}.
+load_nif(Path, Info, Listing = {Module, _, _}) ->
+    File = filename:absname(hermod_system:os_text(Path) ++ ".so"),
+    persistent_term:put({?MODULE, name, Module}, binary_to_atom(<<"hermod_nif ", (atom_to_binary(Module))/binary>>)),
+    unload(Module),
+    load(#library{listing = Listing, file = File, info = Info, given = given(Listing), functions = []}).
+
+given({Module, App, Options}) ->
+    maps:to_list(maps:from_list(Options ++ hermod_options:configured(App, Module))).
+
+load(Library = #library{listing = {Module, _, _}}) ->
+    case start(Library) of
+        {ok, Module, Functions} ->
+            case Functions -- own_functions(Module, Functions) of
+                [] ->
+                    persistent_term:put({?MODULE, Module}, Library#library{functions = Functions}),
+                    lists:foreach(fun({Function, Arity}) -> persistent_term:put(key(Module, Function, Arity), {Module, Function}) end, Functions);
+                [{Function, Arity} | _] ->
+                    stop(Module),
+                    failure(bad_lib, "Function not found ~tp:~tp/~b", [Module, Function, Arity])
+            end;
+        {ok, Other, _} ->
+            stop(Module),
+            failure(bad_lib, "Library module name ~tp does not match calling module ~tp", [Other, Module]);
+        {error, _} = Error ->
+            Error
+    end.
+
+%% The VM does not tell the functions of a module while its on_load runs.
+own_functions(Module, Assumed) ->
+    case erlang:module_loaded(Module) of
+        true -> erlang:get_module_info(Module, functions);
+        false -> Assumed
+    end.
+
+start(#library{listing = {Module, _, _}, file = File, info = Info, given = Given}) ->
+    Program = hermod_system:nif_program(),
+    case {filelib:is_regular(Program), hermod_options:read_nif(Given)} of
+        {false, _} ->
+            failure(load_failed, "Hermod has no program for NIF libraries on this system: ~ts is missing", [Program]);
+        {_, {error, Problem}} ->
+            failure(load_failed, "the options of ~ts: ~ts", [hermod_output:label(Module), hermod_options:explain(Problem)]);
+        {true, {ok, Options}} ->
+            started(hermod_pool:start(process_name(Module), Options#{name := Module, module := Module, load := [File], nif := #{info => Info}}))
+    end.
+
+started({ok, Pool}) -> hermod_pool:loaded(Pool);
+started({error, {already_started, Pool}}) -> hermod_pool:loaded(Pool);
+started({error, {load_nif, Reason, Text}}) -> failure(Reason, "~ts", [Text]);
+started({error, {program, Why, Lines}}) -> failure(load, "the worker ended while it loaded the library: ~0tp~ts", [Why, [["\n", Line] || Line <- Lines]]);
+started({error, Reason}) -> failure(load_failed, "the worker cannot be started: ~0tp", [Reason]).
+
+failure(Reason, Format, Arguments) ->
+    {error, {Reason, unicode:characters_to_list(io_lib:format(Format, Arguments))}}.
+
+unload(Module) ->
+    _ = [persistent_term:erase(key(Module, Function, Arity))
+         || #library{functions = Functions} <- [persistent_term:get({?MODULE, Module}, undefined)], {Function, Arity} <- Functions],
+    persistent_term:erase({?MODULE, Module}),
+    stop(Module).
+
+stop(Module) ->
+    try gen_server:stop(process_name(Module)) catch exit:_ -> ok end.
+
+%% Starts the libraries again whose configuration has changed. A release reads runtime.exs after its modules were loaded.
+-spec reconfigure() -> ok | {error, term()}.
+reconfigure() ->
+    Changed = [Library#library{given = Given} || {{?MODULE, _}, Library = #library{listing = Listing}} <- persistent_term:get(),
+                                                 Given <- [given(Listing)], Given =/= Library#library.given],
+    hd([Error || Library = #library{listing = {Module, _, _}} <- Changed, ok <- [stop(Module)], {error, _} = Error <- [load(Library)]] ++ [ok]).
+
+%% ---- calls
+
+%% Returns or raises what the NIF does.
+-spec call(place(), [term()]) -> term().
+call({Module, Function}, Arguments) ->
+    case hermod:call(Module, Function, Arguments) of
+        {ok, Value} -> Value;
+        {error, not_started} -> call_after_start(Module, Function, Arguments);
+        {error, Reason} -> raise(Reason, Module, Function, Arguments)
+    end.
+
+call_after_start(Module, Function, Arguments) ->
+    _ = [start(Library) || Library = #library{} <- [persistent_term:get({?MODULE, Module}, undefined)]],
+    case hermod:call(Module, Function, Arguments) of
+        {ok, Value} -> Value;
+        {error, Reason} -> raise(Reason, Module, Function, Arguments)
+    end.
+
+%% A library with handles has one worker, so handles of two mean that one is stale.
+-spec raise(hermod:reason(), module(), atom(), [term()]) -> no_return().
+raise(different_workers, Module, Function, Arguments) ->
+    raise(stale_handle, Module, Function, Arguments);
+raise(Reason, Module, Function, Arguments) ->
+    Arity = length(Arguments),
+    Exception = case code:ensure_loaded('Elixir.Hermod.Error') of
+        {module, Struct} -> #{'__struct__' => Struct, '__exception__' => true, name => Module, function => Function, arity => Arity, reason => Reason};
+        {error, _} -> {hermod, Reason}
+    end,
+    erlang:raise(error, Exception, [{Module, Function, Arity, []} | hermod_failure:callers()]).
