@@ -124,7 +124,8 @@ defmodule Hermod do
   Destroys the object of a handle, after the objects that were made from it.
 
   Later calls with these handles raise `Hermod.Error` with the reason `:closed`. Closing a handle
-  that is closed or stale does nothing. The function waits for the handle's worker as a call does.
+  that is closed or stale does nothing. If the handle's worker is still busy after the timeout,
+  the function returns, and the worker destroys the object before it runs any later call.
   """
   @spec close(handle(), timeout() | :default) :: :ok
   def close(handle, timeout \\ :default) do

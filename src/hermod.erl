@@ -146,7 +146,8 @@ close_stream(Stream) ->
 close(Handle) ->
     close(Handle, default).
 
-%% Destroys the object of a handle, after the objects that were made from it. It waits for its worker as a call does. A handle that is closed or stale is ok.
+%% Destroys the object of a handle, after the objects that were made from it. A handle that is closed or stale is ok.
+%% If the worker is still busy after the timeout, the function returns, and the worker destroys the object before it runs any later call.
 -spec close(handle(), timeout() | default) -> ok | {error, reason()}.
 close(Handle, Timeout) when ?IS_TIMEOUT(Timeout) ->
     Name = case hermod_handles:child_of(Handle) of
@@ -155,7 +156,7 @@ close(Handle, Timeout) when ?IS_TIMEOUT(Timeout) ->
     end,
     Result = case hermod_pool:find(Name) of
         undefined -> {error, not_started};
-        Child -> element(1, hermod_call:run(Child#{module := hermod_typed}, close, [Handle], timeout(Timeout, Child)))
+        Child -> hermod_call:insist(Child#{module := hermod_typed}, close, [Handle], timeout(Timeout, Child))
     end,
     case Result of
         {error, Reason} when Reason =/= stale_handle, Reason =/= not_started, Reason =/= stopped -> Result;

@@ -9,7 +9,8 @@ all() ->
         hermod -> [values_come_back, integers_have_their_ranges, mismatches_say_where, results, failures, a_crash_names_the_function,
                    setup_runs_in_each_worker, a_failed_setup_fails_the_start, options_come_from_the_configuration, children_have_any_name,
                    handles_reach_their_worker, handles_are_freed_with_their_holders, old_handles_are_freed, parents_outlive_children,
-                   close_takes_children_first, an_object_has_one_handle, handles_have_types, lost_results_leak_nothing, long_chains_need_no_stack,
+                   close_takes_children_first, close_outlasts_a_busy_worker, an_object_has_one_handle, handles_have_types,
+                   lost_results_leak_nothing, long_chains_need_no_stack,
                    stale_handles_mean_nothing, waiting_calls_go_stale, handles_of_two_workers, cancel_keeps_the_worker, a_named_vm_keeps_nothing_silently,
                    streams_end, streams_wait_for_their_consumer, streams_take_constant_memory, streams_in_trouble, streams_of_handles,
                    typed_functions_of_a_node];
@@ -172,7 +173,10 @@ handles_reach_their_worker(_) ->
     Boxes = [{N, value(new, [N])} || N <- lists:seq(1, 8)],
     ?assertEqual(4, length(lists:usort([value(worker, [Box]) || {_, Box} <- Boxes]))),
     Callers = [spawn_monitor(fun() -> [N = value(value, [value(child, [Box, N])]) || _ <- lists:seq(1, 50)] end) || {N, Box} <- Boxes, _ <- [1, 2]],
-    [?EXPECT({'DOWN', Ref, _, _, Reason}, ?assertEqual(normal, Reason)) || {_, Ref} <- Callers].
+    [?EXPECT({'DOWN', Ref, _, _, Reason}, ?assertEqual(normal, Reason)) || {_, Ref} <- Callers],
+    {error, _} = call(crash, [8]),
+    target:wait(fun() -> lists:all(fun(#{ready := IsReady}) -> IsReady end, map_get(programs, hermod:info(unruly))) end),
+    ?assertEqual(4, length(lists:usort([value(worker, [value(new, [N])]) || N <- lists:seq(1, 4)]))).
 
 handles_are_freed_with_their_holders(_) ->
     start(),
@@ -215,6 +219,16 @@ close_takes_children_first(_) ->
     ?assertError(badarg, hermod:close(make_ref())),
     ?assertError(badarg, hermod:close(atomics:new(4, []))).
 
+close_outlasts_a_busy_worker(_) ->
+    start(),
+    Self = self(),
+    Box = value(new, [1]),
+    Caller = spawn(fun() -> call(wait, [Box, Self]) end),
+    ?EXPECT(waiting),
+    ok = elsewhere(fun() -> hermod:close(Box, 10) end),
+    exit(Caller, kill),
+    ?assertEqual({{error, closed}, [1]}, {call(value, [Box]), value(freed, [])}).
+
 an_object_has_one_handle(_) ->
     start(),
     elsewhere(fun() ->
@@ -230,9 +244,13 @@ an_object_has_one_handle(_) ->
 
 handles_have_types(_) ->
     start(),
+    {ok, Other} = hermod:start_link([{name, other}, {load, library()}, {start_timeout, ?PATIENCE}]),
+    [{1, Text}] = problem(fun() -> hermod:call(other, value, [value(new, [1])], ?PATIENCE) end),
+    ?assertMatch({match, _}, re:run(Text, ", which is a handle of the child unruly$")),
+    ok = gen_server:stop(Other),
     Label = value(label, [value(new, [1])]),
     ?assertEqual([{1, <<"box: expected box, got a handle of type label">>}], problem(fun() -> call(value, [Label]) end)),
-    [?assertMatch([{1, <<"box: expected box, got ", _/binary>>}], problem(fun() -> call(value, [Other]) end)) || Other <- [1, make_ref(), atomics:new(4, [])]].
+    [?assertMatch([{1, <<"box: expected box, got ", _/binary>>}], problem(fun() -> call(value, [Wrong]) end)) || Wrong <- [1, make_ref(), atomics:new(4, [])]].
 
 lost_results_leak_nothing(_) ->
     start([{max_result, 10000}]),

@@ -250,9 +250,13 @@ HM_BUILT_IN(term, hm_term, HM_CODEC_TERM)
 #define HM_BODY(type, id, ...) \
     static hm_ctype_##type HM_PASTE(hm_def_, id)(__attribute__((unused)) int hm_unused HM_EACH(HM_PARAMETER, __VA_ARGS__))
 
+/* The linker names both files that define one function. */
+#define HM_ONLY_ONCE(symbol) __attribute__((visibility("hidden"))) extern char symbol; char symbol = 0;
+
 /* The variable arguments are the name and the pairs. */
 #define HM_DEFINE(kind, type, name, signature, ...) HM_DEFINE_(kind, type, HM_HEAD(__VA_ARGS__), name, signature, __VA_ARGS__)
 #define HM_DEFINE_(kind, type, id, name, signature, ...)                                                   \
+    HM_ONLY_ONCE(HM_PASTE(HM_PASTE(hm_defined_, id), HM_PASTE(_, HM_ITEMS(__VA_ARGS__))))                  \
     HM_BODY(type, id, __VA_ARGS__);                                                                        \
     static void HM_PASTE(hm_run_, id)(void) {                                                              \
         HM_EACH(HM_MEMBER, __VA_ARGS__)                                                                    \

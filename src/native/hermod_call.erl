@@ -4,7 +4,7 @@
 %% The caller keeps its own time, so its timeout holds whatever the pool does. Whether the call has started is decided once, by a compare-and-swap: either
 %% the connection starts it, or the caller gives up first. That is why `busy' always means that the function did not run.
 -module(hermod_call).
--export([run/4, submit/5, await/2, give_up/1, result/4]).
+-export([run/4, insist/4, submit/5, await/2, give_up/1, result/4]).
 -export([start/1, is_waiting/1, answer/2]).
 -export_type([call/0, answer/0]).
 
@@ -46,6 +46,20 @@ run(Child = #{module := Module}, Function, Arguments, Timeout) ->
             {result(Answer, Module, Function, Arguments), started_at(Progress)}; % the handles among the arguments had to live until now
         Error ->
             {Error, undefined}
+    end.
+
+%% A call that runs in its turn whatever its caller does. Waits at most that long for the answer, and returns `later' then.
+-spec insist(hermod_pool:child(), atom(), [term()], timeout()) -> {ok, term()} | {error, hermod:reason()} | later.
+insist(Child = #{module := Module, pool := Pool}, Function, Arguments, Timeout) ->
+    {ok, Call} = prepare(Child, Function, Arguments, infinity, call),
+    Alias = erlang:monitor(process, Pool, [{alias, reply_demonitor}]),
+    Pool ! {call, Call#call{alias = Alias, caller = Pool}},
+    receive
+        {Alias, Answer} -> result(Answer, Module, Function, Arguments);
+        {'DOWN', Alias, _, _, Reason} -> pool_down(Reason)
+    after time_left(deadline(Timeout)) ->
+        erlang:demonitor(Alias, [flush]),
+        receive {Alias, _} -> later after 0 -> later end
     end.
 
 %% Gives a call to the pool, and returns without waiting. Its alias takes answers until the caller removes that monitor.

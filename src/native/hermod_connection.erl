@@ -16,7 +16,7 @@
 -include("hermod_dist.hrl").
 
 -type pool_event() ::
-    {finished, HasProxies :: boolean(), Handles :: non_neg_integer()} % the call has its answer
+    {finished, HasProxies :: boolean(), {Handles :: non_neg_integer(), Made :: non_neg_integer()}} % the call has its answer
   | declined                             % the call was not started
   | outdated.                            % the VM has another name, so the worker needs to be replaced
 -type worker_event() :: connected | {server, atom(), pid()} | alive | closed | {broken, Why :: term()}.
@@ -207,7 +207,7 @@ start_call(Call = #call{id = Id, caller = Caller, leader = Leader, request = Req
 
 %% The pool hears first, so that the worker is free when the caller calls again.
 answer(Answer, State = #state{call = Call, signals = Signals, handles = Handles}) ->
-    tell_pool({finished, hermod_signals:has_proxies(Signals), hermod_handles:count(Handles)}, State),
+    tell_pool({finished, hermod_signals:has_proxies(Signals), {hermod_handles:count(Handles), hermod_handles:made(Handles)}}, State),
     hermod_call:answer(Call, Answer),
     State#state{call = undefined}.
 

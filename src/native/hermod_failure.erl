@@ -11,7 +11,7 @@ raise({bad_result, Problem} = Reason, [_], Module, Function, Arguments) when is_
     blame_result(Reason, hermod_guard:printable(Problem), Module, Function, Arguments);
 raise({hermod_badarg, Position, Name, Path, Text}, _, Module, Function, Arguments) when is_integer(Position), is_binary(Name), is_binary(Path),
                                                                                         is_binary(Text) ->
-    Problem = text(<<Path/binary, ": ", Text/binary>>),
+    Problem = iolist_to_binary([text(<<Path/binary, ": ", Text/binary>>), other_child(Position, Text, Arguments)]),
     Cause = case Name of <<>> -> string:trim(Problem, leading, ": "); _ -> <<(text(Name))/binary, Problem/binary>> end,
     explained(badarg, #{cause => #{Position => Cause}, argument => {Position, text(Name), Problem}}, Module, Function, Arguments);
 raise({hermod_badarg, Text}, _, Module, Function, Arguments) when is_binary(Text) ->
@@ -23,6 +23,15 @@ raise(Reason, Stack, _, _, _) when length(Stack) >= 0 ->
     erlang:error(Reason);
 raise(Reason, _, _, _, _) ->
     erlang:error(Reason).
+
+%% A worker sees the handle of another child as an ordinary reference.
+other_child(Position, Text, Arguments) when Position >= 1, Position =< length(Arguments) ->
+    case {hermod_handles:child_of(lists:nth(Position, Arguments)), binary:match(Text, <<"got a handle">>)} of
+        {{ok, Child}, nomatch} -> [", which is a handle of the child ", hermod_output:label(Child)];
+        _ -> []
+    end;
+other_child(_, _, _) ->
+    [].
 
 text(Bytes) ->
     case unicode:characters_to_binary(Bytes) of

@@ -9,7 +9,7 @@
 %% seldom. There is no timer without handles.
 -module(hermod_handles).
 -export([child_number/1, child_of/1, to_wire/2]).
--export([new/2, count/1, from_wire/2, sweep/2]).
+-export([new/2, count/1, made/1, from_wire/2, sweep/2]).
 -export_type([table/0, sweep/0]).
 
 -include("hermod_dist.hrl").
@@ -18,6 +18,7 @@
     child :: pos_integer(),
     worker :: pos_integer(),
     entries :: ets:table() | undefined,   % {Number, weak(), Exports}; made with the first handle
+    made = 0 :: non_neg_integer(),
     newest = [] :: [pos_integer()],       % the numbers that no sweep has been started for
     is_sweeping_all = false :: boolean()
 }).
@@ -90,6 +91,10 @@ new(Child, Worker) ->
 count(#table{entries = undefined}) -> 0;
 count(#table{entries = Entries}) -> ets:info(Entries, size).
 
+%% How many handles the worker has ever had.
+-spec made(table()) -> non_neg_integer().
+made(#table{made = Made}) -> Made.
+
 %% Replaces the wire forms in a term from the worker by handles. An object that still has a handle gets the same one.
 -spec from_wire(term(), table()) -> {term(), table()}.
 from_wire(Term, Table = #table{entries = undefined}) ->
@@ -123,9 +128,9 @@ make(Number, #table{child = Child, worker = Worker}) ->
     atomics:put(Handle, ?NUMBER, Number),
     Handle.
 
-note_newest(Number, Table = #table{newest = Newest}) ->
+note_newest(Number, Table = #table{newest = Newest, made = Made}) ->
     _ = Newest =:= [] andalso later(?FIRST_MS, newest),
-    Table#table{newest = [Number | Newest]}.
+    Table#table{newest = [Number | Newest], made = Made + 1}.
 
 %% ---- weak references
 

@@ -35,6 +35,8 @@
     servers = #{} :: #{atom() => pid()},
     has_state = false :: boolean(),           % that the VM knows of: servers, other processes with a proxy, or handles
     handles = 0 :: non_neg_integer(),         % after its last call
+    made = 0 :: non_neg_integer(),            % handles, ever
+    last_maker = 0 :: non_neg_integer(),      % the id of its last call that could have run anywhere, and made a handle
     queue = hermod_queue:new(1) :: hermod_queue:queue(), % the calls with its handles
     is_outdated = false :: boolean(),         % it stops after its call
     calls = 0 :: non_neg_integer(),
@@ -226,11 +228,13 @@ refuse(Call, Reason, State) ->
     hermod_call:answer(Call, {error, Reason}),
     State.
 
-%% The worker that ran last has warm caches. But handles are spread, or all their calls would wait for one worker.
-run_anywhere(Entry, State = #state{idle = Idle = [Last | _], workers = Workers}) ->
-    Pid = case Workers of
-        #{Last := #worker{handles = 0}} -> Last;
-        #{} -> element(2, lists:min([{(map_get(P, Workers))#worker.handles, P} || P <- Idle]))
+%% The worker that ran last has warm caches. But workers take turns at making handles, or all their calls would wait for one. A stream holds up the calls
+%% with its worker's handles, so it gets the worker with the fewest.
+run_anywhere(Entry = {#call{kind = Kind}, _}, State = #state{idle = Idle = [Last | _], workers = Workers}) ->
+    Field = case Kind of stream -> #worker.handles; call -> #worker.last_maker end,
+    Pid = case element(Field, map_get(Last, Workers)) of
+        0 -> Last;
+        _ -> element(2, lists:min([{element(Field, map_get(P, Workers)), P} || P <- Idle]))
     end,
     run(Entry, Pid, map_get(Pid, Workers), State#state{idle = lists:delete(Pid, Idle)}).
 
@@ -283,6 +287,11 @@ note_duration_in(Queue, #worker{running = {#call{function = Function}, _}, since
     {Hopeless, Queue1} = hermod_queue:finished(Function, erlang:monotonic_time(microsecond) - Since, Queue),
     lists:foreach(fun(Entry) -> fail(Entry, busy) end, Hopeless),
     Queue1.
+
+note_made(Made, Worker = #worker{made = Before, running = {#call{id = Id, worker = any}, _}}) when Made > Before ->
+    Worker#worker{made = Made, last_maker = Id};
+note_made(Made, Worker) ->
+    Worker#worker{made = Made}.
 
 %% The worker takes no more calls.
 lose_handles(Worker = #worker{queue = Queue}) ->
@@ -361,9 +370,9 @@ recover(Pid, #worker{slot = Slot, role = Role}, State = #state{stuck = Stuck}) -
 
 %% ---- workers
 
-on_worker({finished, HasProxies, Handles}, Pid, Worker = #worker{running = {_, Monitor}, calls = Calls}, State) ->
+on_worker({finished, HasProxies, {Handles, Made}}, Pid, Worker = #worker{running = {_, Monitor}, calls = Calls}, State) ->
     erlang:demonitor(Monitor),
-    {Worker1, State1} = note_duration(Worker, State),
+    {Worker1, State1} = note_duration(note_made(Made, Worker), State),
     free(Pid, Worker1#worker{running = undefined, cancelled = undefined, calls = Calls + 1, has_state = HasProxies orelse Handles > 0, handles = Handles},
          recover(Pid, Worker, State1));
 on_worker(declined, Pid, Worker = #worker{running = {_, _}}, State) ->
