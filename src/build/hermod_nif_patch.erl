@@ -1,0 +1,167 @@
+%% @private
+%% Changes a compiled module so that its NIF library runs in a worker. It needs neither the source, debug info nor the library.
+%%
+%% 1. Each call of erlang:load_nif(Path, Info) becomes hermod_nif:load_nif(Path, Info, {Module, App, Options}).
+%% 2. Each function that may be a NIF gets a prologue. With -nifs these are the declared functions, otherwise all.
+%%
+%%        case persistent_term:get('M:F/A', []) of
+%%            Place when is_tuple(Place) -> hermod_nif:call(Place, Arguments);
+%%            _ -> the original body
+%%        end
+%%
+%% So local calls, private NIFs and fallbacks written in Erlang behave as they do with erlang:load_nif/2.
+%% The original file is kept in a chunk of the patched one. Stripping a release removes that chunk.
+-module(hermod_nif_patch).
+-export([patch/3, original/1, loads_nif/1, is_patched/1]).
+
+-import(hermod_nif_format, [instruction/2]).
+
+-define(ORIGINAL, "Hmod").
+-define(PUT_LIST, 69). % the highest opcode that the patch adds
+
+%% The indexes that the new instructions refer to.
+-record(refs, {loads :: [non_neg_integer()], settings :: non_neg_integer(), call :: non_neg_integer(), get :: non_neg_integer()}).
+
+%% Beam may be compressed, or patched already. The same arguments give the same bytes.
+-spec patch(Beam :: binary(), App :: atom(), Options :: list()) -> {ok, binary()} | {error, unicode:chardata()}.
+patch(Beam, App, Options) ->
+    try
+        {ok, rewrite(original(Beam), App, Options)}
+    catch
+        throw:Reason -> {error, explain(Reason)};
+        error:_ -> {error, explain(unknown_format)}
+    end.
+
+%% The file as it was before patch/3. Any other file is returned as it is.
+-spec original(Beam :: binary()) -> binary().
+original(Beam) ->
+    case beam_lib:chunks(Beam, [?ORIGINAL]) of
+        {ok, {_, [{_, Original}]}} -> Original;
+        {error, beam_lib, _} -> Beam
+    end.
+
+%% Also true for a patched file.
+-spec loads_nif(Beam :: binary()) -> boolean().
+loads_nif(Beam) -> imports(Beam, {erlang, load_nif, 2}) orelse is_patched(Beam).
+
+-spec is_patched(Beam :: binary()) -> boolean().
+is_patched(Beam) -> imports(Beam, {hermod_nif, load_nif, 3}).
+
+imports(Beam, Function) ->
+    case binary:match(Beam, <<"load_nif">>) =:= nomatch andalso is_uncompressed(Beam) of
+        true -> false; % the common case, without creating the file's atoms
+        false ->
+            case beam_lib:chunks(Beam, [imports]) of
+                {ok, {_, [{imports, Imports}]}} -> lists:member(Function, Imports);
+                {error, beam_lib, _} -> false
+            end
+    end.
+
+is_uncompressed(<<"FOR1", _/binary>>) -> true;
+is_uncompressed(_) -> false.
+
+explain(no_nif) -> "it does not call erlang:load_nif/2";
+explain(stripped) -> "it was patched and then stripped; compile it again";
+explain(load_nif_fun) -> "it uses erlang:load_nif/2 as a fun, and only direct calls can be redirected";
+explain(unknown_format) -> "it is not a BEAM file in a format that this version of Hermod knows";
+explain({unknown_instruction, Opcode}) -> io_lib:format("it has an instruction (opcode ~b) that this version of Hermod or of Erlang/OTP does not know", [Opcode]);
+explain({long_name, Function, Arity}) -> io_lib:format("the name of its function ~tw/~b is too long", [Function, Arity]).
+
+%% ---- the chunks
+
+rewrite(Beam, App, Options) ->
+    {ok, Module, Chunks} = beam_lib:all_chunks(Beam),
+    Old = #{"AtU8" := AtomChunk, "ImpT" := <<ImportCount:32, ImportRows/binary>>, "Code" := CodeChunk} = maps:from_list(Chunks),
+    <<16:32, 0:32, MaxOpcode:32, LabelCount:32, FunctionCount:32, Code/binary>> = CodeChunk,
+    Atoms = list_to_tuple(hermod_nif_format:atoms(AtomChunk)),
+    Literals = case Old of #{"LitT" := LiteralChunk} -> hermod_nif_format:literals(LiteralChunk); #{} -> [] end,
+    Imports = lists:enumerate(0, [{M, F, A} || <<M:32, F:32, A:32>> <= ImportRows]),
+    Loads = [Index || {Index, {M, F, 2}} <- Imports, element(M, Atoms) =:= erlang, element(F, Atoms) =:= load_nif],
+    is_patched(Beam) andalso throw(stripped),
+    lists:any(fun has_load_nif_fun/1, Literals) andalso throw(load_nif_fun),
+    Loads =:= [] andalso throw(no_nif),
+
+    Names = [hermod_nif, call, persistent_term, get],
+    [HermodNif, Call, PersistentTerm, Get] = lists:seq(tuple_size(Atoms) + 1, tuple_size(Atoms) + length(Names)),
+    Redirected = [case lists:member(Index, Loads) of true -> {HermodNif, F, 3}; false -> Import end || {Index, Import = {_, F, _}} <- Imports],
+    Refs = #refs{loads = Loads, settings = length(Literals), call = ImportCount, get = ImportCount + 1},
+
+    Functions = functions(hermod_nif_format:instructions(Code)),
+    Nifs = possible_nifs(Functions, Atoms),
+    %% Each prologue needs a new atom and a new label
+    Prologues = maps:from_list([{Nif, prologue(Arity, Get + 1 + N, LabelCount + N, Refs)} || {N, Nif = {_, Arity}} <- lists:enumerate(0, Nifs)]),
+    Header = <<16:32, 0:32, (max(MaxOpcode, ?PUT_LIST)):32, (LabelCount + length(Nifs)):32, FunctionCount:32>>,
+    New = #{"AtU8" => hermod_nif_format:add_atoms(AtomChunk, Names ++ [key(Module, element(F, Atoms), Arity) || {F, Arity} <- Nifs]),
+            "ImpT" => import_chunk(Redirected ++ [{HermodNif, Call, 2}, {PersistentTerm, Get, 2}]),
+            "Code" => iolist_to_binary([Header | [function(Function, Prologues, Refs) || Function <- Functions]]),
+            "LitT" => hermod_nif_format:literal_chunk(Literals ++ [term_to_binary({Module, App, Options}, [deterministic, {minor_version, 2}])]),
+            ?ORIGINAL => Beam},
+    Ids = [Id || {Id, _} <- Chunks],
+    {ok, Patched} = beam_lib:build_module([{Id, map_get(Id, maps:merge(Old, New))} || Id <- Ids ++ (maps:keys(New) -- Ids)]),
+    Patched.
+
+import_chunk(Imports) -> <<(length(Imports)):32, <<<<M:32, F:32, A:32>> || {M, F, A} <- Imports>>/binary>>.
+
+%% The fun can be anywhere inside a literal. Encoding the literal again gives its atoms the form that the pattern has.
+has_load_nif_fun(Literal) ->
+    <<131, Pattern/binary>> = term_to_binary(fun erlang:load_nif/2),
+    binary:match(Literal, <<"load_nif">>) =/= nomatch andalso binary:match(term_to_binary(binary_to_term(Literal)), Pattern) =/= nomatch.
+
+key(Module, Function, Arity) ->
+    Length = iolist_size([atom_to_binary(Module), $:, atom_to_binary(Function), $/, integer_to_binary(Arity)]),
+    Length > 255 andalso throw({long_name, Function, Arity}),
+    hermod_nif:key(Module, Function, Arity).
+
+%% ---- the code
+
+%% Splits the code at each func_info. The first part is only the label and the line before the first function.
+functions([First | Instructions]) ->
+    {Body, Rest} = lists:splitwith(fun({Name, _, _}) -> Name =/= func_info end, Instructions),
+    [[First | Body] | functions(Rest)];
+functions([]) ->
+    [].
+
+%% As {Index of the name, Arity}. nif_start marks a function of -nifs, and need not be its first instruction.
+possible_nifs(Functions, Atoms) ->
+    case [{F, Arity} || [{func_info, [_, F, Arity], _} | Body] <- Functions, lists:keymember(nif_start, 1, Body)] of
+        [] -> [{F, Arity} || [{func_info, [_, F, Arity], _} | Body] <- Functions, not lists:keymember(on_load, 1, Body), not is_generated(element(F, Atoms))];
+        Declared -> Declared
+    end.
+
+%% The compiler names funs and comprehensions like '-f/1-fun-0-'.
+is_generated(module_info) -> true;
+is_generated(Name) -> re:run(atom_to_binary(Name), "^-.*/[0-9]+-.*-$") =/= nomatch.
+
+function([{func_info, [_, F, Arity], Info} | Instructions], Prologues, Refs) ->
+    [{label, _, Entry} | Body] = Instructions,
+    [Info, Entry, maps:get({F, Arity}, Prologues, []) | body(Body, Refs)];
+function(Start, _, Refs) ->
+    body(Start, Refs).
+
+body(Instructions, Refs) -> [redirect(Instruction, Refs) || Instruction = {Name, _, _} <- Instructions, Name =/= nif_start].
+
+%% No register but the arguments is live at a call, so x2 is free. The third operand of call_ext_last is the size of the stack frame.
+redirect({Name, [2, Import | Frame], Bytes}, #refs{loads = Loads, settings = Settings})
+  when Name =:= call_ext; Name =:= call_ext_last; Name =:= call_ext_only ->
+    case lists:member(Import, Loads) of
+        true -> [instruction(move, [{literal, Settings}, {x, 2}]), instruction(Name, [{u, Number} || Number <- [3, Import | Frame]])];
+        false -> Bytes
+    end;
+redirect({_, _, Bytes}, _) ->
+    Bytes.
+
+prologue(Arity, Key, Original, #refs{call = Call, get = Get}) ->
+    Arguments = lists:seq(0, Arity - 1),
+    [instruction(allocate, [{u, Arity}, {u, Arity}]),
+     [instruction(move, [{x, N}, {y, N}]) || N <- Arguments],
+     instruction(move, [{atom, Key}, {x, 0}]),
+     instruction(move, [nil, {x, 1}]),
+     instruction(call_ext, [{u, 2}, {u, Get}]),
+     instruction(is_tuple, [{label, Original}, {x, 0}]),
+     instruction(test_heap, [{u, 2 * Arity}, {u, 1}]),
+     instruction(move, [nil, {x, 1}]),
+     [instruction(put_list, [{y, N}, {x, 1}, {x, 1}]) || N <- lists:reverse(Arguments)],
+     instruction(call_ext_last, [{u, 2}, {u, Call}, {u, Arity}]),
+     instruction(label, [{u, Original}]),
+     [instruction(move, [{y, N}, {x, N}]) || N <- Arguments],
+     instruction(deallocate, [{u, Arity}])].
