@@ -10,6 +10,7 @@ defmodule Hermod.Compiler.Options do
     ldflags: [],
     pkg_config: [],
     cmake: [],
+    nifs: [],
     sources: "c_src/**/*.{c,cc,cpp,cxx}"
   ]
 
@@ -19,6 +20,7 @@ defmodule Hermod.Compiler.Options do
           ldflags: [String.t()],
           pkg_config: [String.t()],
           cmake: [{folder :: Path.t(), arguments :: [String.t()]}],
+          nifs: [{module_or_application :: atom(), keyword()}],
           sources: [pattern :: String.t()]
         }
 
@@ -41,6 +43,14 @@ defmodule Hermod.Compiler.Options do
   defp option(key, list) when key in [:cflags, :cxxflags, :ldflags], do: Flags.split(strings(key, list))
   defp option(key, value) when key in [:pkg_config, :sources], do: strings(key, value)
   defp option(:cmake, value), do: Enum.map(List.wrap(value), &cmake_project/1)
+
+  defp option(:nifs, value) do
+    case :hermod_nif_build.read(List.wrap(value)) do
+      {:ok, entries} -> entries
+      {:bad_entry, item} -> refuse(:nifs, item, "a module, an application, or one of them with options")
+      {:bad_options, name, problem} -> Mix.raise("hermod: in mix.exs: nifs: #{inspect(name)}: #{problem}")
+    end
+  end
 
   defp cmake_project(folder) when is_binary(folder), do: {folder, []}
   defp cmake_project({folder, arguments}) when is_binary(folder), do: {folder, Flags.split(arguments)}

@@ -24,6 +24,8 @@ defmodule Mix.Tasks.Compile.Hermod do
     * `:cxxflags` - flags for C++ only, after `-std=gnu++17` and `:cflags`
     * `:ldflags` - flags for the linker
     * `:sources` - patterns for the files. Defaults to `["c_src/**/*.{c,cc,cpp,cxx}"]`
+    * `:nifs` - modules or applications whose NIF libraries run in workers instead of the VM, each alone or as
+      `{name, options}`. `mix hermod.nifs` lists the candidates, and `docs/nifs.md` is the guide
 
   ## Command line options
 
@@ -41,7 +43,7 @@ defmodule Mix.Tasks.Compile.Hermod do
   use Mix.Task.Compiler
 
   alias Hermod.Compiler
-  alias Hermod.Compiler.{Manifest, Options, Output, Sanitizer}
+  alias Hermod.Compiler.{Manifest, Nifs, Options, Output, Sanitizer}
 
   @recursive true
 
@@ -53,12 +55,16 @@ defmodule Mix.Tasks.Compile.Hermod do
     if :hermod_system.is_supported() do
       options = Options.read(Keyword.get(Mix.Project.config(), :hermod, []))
       Output.remove_from_priv(root())
+      Nifs.patch(options.nifs)
       result = if Options.sources(options) == [], do: no_sources(options), else: compile(options, arguments)
       strict(result, "--warnings-as-errors" in arguments)
     else
       Mix.shell().info(
         "hermod: there is no program for this system, so C code is not compiled; calls answer {:error, :unsupported}"
       )
+
+      if Mix.Project.config()[:hermod][:nifs] not in [nil, []],
+        do: Mix.shell().info("hermod: the libraries of nifs: run inside the VM on this system")
 
       :noop
     end
@@ -85,9 +91,11 @@ defmodule Mix.Tasks.Compile.Hermod do
   end
 
   defp no_sources(options) do
-    Mix.shell().info(
-      "hermod: no C or C++ file matches #{Enum.join(options.sources, ", ")}; the option sources: names other files"
-    )
+    if options.nifs == [] do
+      Mix.shell().info(
+        "hermod: no C or C++ file matches #{Enum.join(options.sources, ", ")}; the option sources: names other files"
+      )
+    end
 
     {if(Output.remove(), do: :ok, else: :noop), []}
   end
@@ -107,6 +115,7 @@ defmodule Mix.Tasks.Compile.Hermod do
   def clean do
     Output.remove_from_priv(root())
     Output.remove()
+    Nifs.restore()
     File.rm_rf!(root())
     :ok
   end

@@ -1,0 +1,83 @@
+defmodule Hermod.Compiler.Nifs do
+  @moduledoc false
+  # Applies `nifs:` of the current Mix project to the build directory and to this VM. `:hermod_nif_build` changes the files.
+
+  @type entry :: {module_or_application :: atom(), keyword()}
+
+  @doc """
+  Patches the listed modules that exist, so that the project's compilation already uses them. Patches again after
+  the last compiler, when the project's own modules exist too. Only then is a missing module an error.
+  """
+  @spec patch([entry()]) :: :ok
+  def patch([]), do: restore()
+
+  def patch(entries) do
+    update(entries)
+
+    Mix.Task.Compiler.after_compiler(List.last(Mix.Project.config()[:compilers] || Mix.compilers()), fn
+      {:error, _} = failure -> failure
+      result -> with [] <- update(entries), do: result, else: (problems -> refuse(problems))
+    end)
+  end
+
+  @doc "Restores the modules that only this project has listed."
+  @spec restore() :: :ok
+  def restore, do: with([] <- update([]), do: :ok, else: (problems -> refuse(problems)))
+
+  @doc "The modules that load a NIF, by application."
+  @spec candidates() :: [{atom(), [module()]}]
+  def candidates, do: :hermod_nif_build.candidates(project())
+
+  @doc "Whether the module's file in the build directory is patched."
+  @spec patched?(atom(), module()) :: boolean()
+  def patched?(app, module) do
+    Path.join([Mix.Project.build_path(), folder(app), "ebin", "#{module}.beam"])
+    |> File.read!()
+    |> :hermod_nif_patch.is_patched()
+  end
+
+  defp update(entries) do
+    project = project()
+    {listed, not_found} = :hermod_nif_build.resolve(entries, project)
+    {files, failed} = :hermod_nif_build.update(listed, project)
+    Enum.each(files, &unload_if_stale/1)
+    not_found ++ failed
+  end
+
+  # Compiling a module can load it, and with it the real library. The next call loads the file.
+  defp unload_if_stale({module, file}) do
+    if :erlang.module_loaded(module) and
+         :beam_lib.md5(File.read!(file)) != {:ok, {module, module.module_info(:md5)}} do
+      :code.purge(module)
+      :code.delete(module)
+      :code.purge(module)
+    end
+  end
+
+  defp project do
+    app = Mix.Project.config()[:app]
+    apps = Enum.uniq(List.wrap(app) ++ Mix.Project.deps_apps())
+
+    %{
+      app: app,
+      # The options of the user's project override those of a dependency
+      rank: if(String.starts_with?(File.cwd!(), Mix.Project.deps_path() <> "/"), do: 1, else: 0),
+      build: Mix.Project.build_path(),
+      apps: for(app <- apps, do: {app, folder(app)})
+    }
+  end
+
+  defp folder(app), do: "lib/#{app}"
+
+  @spec refuse([{atom(), IO.chardata()}]) :: no_return()
+  defp refuse(problems) do
+    lines = for {name, problem} <- problems, do: "hermod: in mix.exs: nifs: #{inspect(name)} #{problem}\n"
+
+    Mix.raise(
+      case Enum.flat_map(candidates(), &elem(&1, 1)) do
+        [] -> "#{lines}No module of this project or its dependencies loads a NIF"
+        modules -> "#{lines}These modules load a NIF: #{Enum.map_join(modules, ", ", &inspect/1)}"
+      end
+    )
+  end
+end

@@ -1,0 +1,40 @@
+defmodule Mix.Tasks.Hermod.Nifs do
+  @shortdoc "Lists the modules that load a NIF"
+
+  @moduledoc """
+  Lists the modules of the project and its dependencies that load a NIF, and where each library runs.
+
+      $ mix hermod.nifs
+      :exqlite
+        Exqlite.Sqlite3NIF (in a worker)
+      :vix
+        Vix.Nif (in the VM)
+
+  Add a module or its application to `hermod: [nifs: [...]]` in `mix.exs` to run its library in a worker.
+  `docs/nifs.md` is the guide.
+
+  The task compiles the project first, unless you pass `--no-compile`.
+  """
+  use Mix.Task
+
+  alias Hermod.Compiler.Nifs
+
+  @impl true
+  def run(arguments) do
+    Mix.Task.run("compile", arguments)
+
+    case Nifs.candidates() do
+      [] -> Mix.shell().info("No module of this project or its dependencies loads a NIF")
+      candidates -> Enum.each(candidates, &print/1)
+    end
+  end
+
+  defp print({app, modules}) do
+    Mix.shell().info(inspect(app))
+
+    for module <- modules do
+      place = if Nifs.patched?(app, module), do: "in a worker", else: "in the VM"
+      Mix.shell().info("  #{inspect(module)} (#{place})")
+    end
+  end
+end

@@ -1,0 +1,194 @@
+%% @private
+%% Keeps the modules of a build directory patched as the `nifs' lists of its applications say. Mix and rebar3 both use it.
+%%
+%% Several applications can share a build directory, so one file there records the list of each. A module is restored when no list has it any more.
+%% Nothing outside the build directory is written, whatever links lead there.
+-module(hermod_nif_build).
+-export([read/1, candidates/1, resolve/2, update/2]).
+-export_type([project/0, listed/0]).
+
+-include_lib("kernel/include/file.hrl").
+
+-define(RECORD, ".hermod-nifs").
+
+%% `apps' are the project's application and its dependencies. Their folders are relative to `build'.
+%% If two lists have the same module, the options of the lower `rank' apply.
+-type project() :: #{app := atom(), rank := non_neg_integer(), build := file:filename_all(), apps := [{atom(), Folder :: file:filename_all()}]}.
+-type listed() :: {module(), Folder :: file:filename_all(), Options :: list()}.
+
+%% Checks a `nifs' list, and gives each entry its options.
+-spec read([term()]) -> {ok, [{Name :: atom(), Options :: list()}]} | {bad_entry, term()} | {bad_options, Name :: atom(), unicode:chardata()}.
+read(Entries) -> read(Entries, []).
+
+read([], Checked) ->
+    {ok, lists:reverse(Checked)};
+read([Name | Rest], Checked) when is_atom(Name) ->
+    read([{Name, []} | Rest], Checked);
+read([Entry = {Name, Options} | Rest], Checked) when is_atom(Name), is_list(Options) ->
+    case hermod_options:read_nif(Options) of
+        {ok, _} -> read(Rest, [Entry | Checked]);
+        {error, Problem} -> {bad_options, Name, hermod_options:explain(Problem)}
+    end;
+read([Other | _], _) ->
+    {bad_entry, Other}.
+
+%% The modules that load a NIF, for each application that has any.
+-spec candidates(project()) -> [{App :: atom(), [module()]}].
+candidates(#{build := Build, apps := Apps}) ->
+    [{App, Modules} || {App, Folder} <- lists:sort(Apps), Modules = [_ | _] <- [nif_modules(Build, Folder)]].
+
+nif_modules(Build, Folder) ->
+    Names = case file:list_dir(filename:join([Build, Folder, "ebin"])) of {ok, Found} -> Found; {error, _} -> [] end,
+    lists:sort([list_to_atom(filename:rootname(Name))
+                || Name <- Names, filename:extension(Name) =:= ".beam", loads_nif(filename:join([Build, Folder, "ebin", Name]))]).
+
+loads_nif(File) ->
+    case file:read_file(File) of
+        {ok, Beam} -> hermod_nif_patch:loads_nif(Beam);
+        {error, _} -> false
+    end.
+
+beam_file(Build, Folder, Module) -> filename:join([Build, Folder, "ebin", atom_to_list(Module) ++ ".beam"]).
+
+%% ---- from names to modules
+
+%% A name is an application if there is one, otherwise a module. A module's own entry overrides its application's.
+-spec resolve([{Name :: atom(), Options :: list()}], project()) -> {[listed()], Problems :: [{Name :: atom(), unicode:chardata()}]}.
+resolve(Entries, Project = #{apps := Apps}) ->
+    {OfApps, OfModules} = lists:partition(fun({Name, _}) -> lists:keymember(Name, 1, Apps) end, Entries),
+    Results = [{Name, Options, find(Name, Project)} || {Name, Options} <- OfModules ++ OfApps],
+    {lists:ukeysort(1, [{Module, Folder, Options} || {_, Options, {ok, Folder, Modules}} <- Results, Module <- Modules]),
+     [{Name, Problem} || {Name, _, {error, Problem}} <- Results]}.
+
+find(Name, #{build := Build, apps := Apps}) ->
+    case {lists:keyfind(Name, 1, Apps), [Folder || {_, Folder} <- Apps, filelib:is_regular(beam_file(Build, Folder, Name))]} of
+        {{_, Folder}, _} ->
+            case nif_modules(Build, Folder) of
+                [] -> {error, "has no module that loads a NIF"};
+                Modules -> {ok, Folder, Modules}
+            end;
+        {false, [Folder | _]} ->
+            case loads_nif(beam_file(Build, Folder, Name)) of
+                true -> {ok, Folder, [Name]};
+                false -> {error, "does not call erlang:load_nif/2 directly"}
+            end;
+        {false, []} ->
+            case is_installed(Name) of
+                true -> {error, "is part of Erlang/OTP or of an installed library, and Hermod changes only the build directory"};
+                false -> {error, "is not a module or an application of this project or its dependencies"}
+            end
+    end.
+
+is_installed(Name) ->
+    lists:member(Name, erlang:pre_loaded()) orelse
+        [] =/= lists:append([filelib:wildcard("*/ebin/" ++ atom_to_list(Name) ++ Extension, code:lib_dir()) || Extension <- [".beam", ".app"]]).
+
+%% ---- the files
+
+%% Replaces the project's list, then patches and restores files. Returns the files that are patched now or were before, and the modules that failed.
+-spec update([listed()], project()) -> {[{module(), file:filename_all()}], Problems :: [{module(), unicode:chardata()}]}.
+update(Listed, #{app := App, rank := Rank, build := Build}) ->
+    Before = read_record(Build),
+    Others = [List || List = {_, Other, _} <- Before, Other =/= App, is_present(Build, Other)],
+    Lists = lists:sort([{Rank, App, Listed} || Listed =/= []] ++ Others),
+    Wanted = wanted(Lists),
+    %% In this order, the record has each module for as long as its file may be patched
+    Restored = [{Module, Folder, set(Build, Folder, Module, original)} || {Key = {Module, Folder}, _} <- wanted(Before), not lists:keymember(Key, 1, Wanted)],
+    Lists =:= Before orelse write_record(Build, Lists),
+    All = Restored ++ [{Module, Folder, set(Build, Folder, Module, Settings)} || {{Module, Folder}, Settings} <- Wanted],
+    {[{Module, beam_file(Build, Folder, Module)} || {Module, Folder, ok} <- All], [{Module, Problem} || {Module, _, {error, Problem}} <- All]}.
+
+wanted(Lists) -> lists:ukeysort(1, [{{Module, Folder}, {App, Options}} || {_, App, Listed} <- Lists, {Module, Folder, Options} <- Listed]).
+
+is_present(_, undefined) -> true;
+is_present(Build, App) -> filelib:wildcard("*/" ++ atom_to_list(App), unicode:characters_to_list(Build)) =/= [].
+
+read_record(Build) ->
+    case file:read_file(filename:join(Build, ?RECORD)) of
+        {ok, Bytes} -> try binary_to_term(Bytes) catch error:badarg -> [] end;
+        {error, _} -> []
+    end.
+
+write_record(Build, Lists) -> ok = file:write_file(filename:join(Build, ?RECORD), term_to_binary(Lists)).
+
+%% A missing file is no problem here: its application is not compiled yet, or no longer has the module.
+set(Build, Folder, Module, Settings) ->
+    File = beam_file(Build, Folder, Module),
+    case file:read_file(File) of
+        {ok, Beam} ->
+            case content(Beam, Settings) of
+                {ok, Beam} -> ok;
+                {ok, New} -> replace(Build, Folder, File, New);
+                {error, Text} -> {error, ["cannot be patched: ", Text]}
+            end;
+        {error, enoent} -> missing;
+        {error, Reason} -> file_problem(File, Reason)
+    end.
+
+content(Beam, original) ->
+    {ok, hermod_nif_patch:original(Beam)};
+content(Beam, {App, Options}) ->
+    case hermod_nif_patch:loads_nif(Beam) of
+        true -> hermod_nif_patch:patch(Beam, App, Options);
+        false -> {ok, Beam} % another application's list is out of date
+    end.
+
+replace(Build, Folder, File, Beam) ->
+    try
+        refuse_link_out(Build, filename:join(Build, Folder)),
+        unlink_folder(filename:dirname(File)),
+        Temporary = filename:join(filename:dirname(File), ".hermod-patched"),
+        checked(file:write_file(Temporary, Beam), Temporary),
+        copy_time(File, Temporary),
+        checked(file:rename(Temporary, File), File)
+    catch
+        throw:Problem -> Problem
+    end.
+
+%% rebar3 links the dependencies of a profile to those of the default profile, which is beside it.
+refuse_link_out(Build, Folder) ->
+    case file:read_link(Folder) of
+        {ok, Target} ->
+            lists:prefix(parts(filename:dirname(Build)), parts(filename:absname(Target, filename:dirname(Folder)))) orelse
+                throw({error, ["cannot be patched: ", Folder, " is a link that leads out of the build directory"]}),
+            ok;
+        {error, _} -> ok
+    end.
+
+parts(Path) ->
+    Step = fun("..", [_ | Parents]) -> Parents; (Part, Parents) -> [Part | Parents] end,
+    lists:reverse(lists:foldl(Step, [], filename:split(unicode:characters_to_list(filename:absname(Path))))).
+
+%% Mix links the ebin/ of make and rebar3 dependencies to their sources. It keeps a copy up to date as well, as it does where there are no links.
+unlink_folder(Folder) ->
+    case file:read_link(Folder) of
+        {ok, _} ->
+            Copy = filename:join(filename:dirname(Folder), ".hermod-ebin"),
+            _ = file:del_dir_r(Copy),
+            copy(Folder, Copy),
+            checked(file:delete(Folder), Folder),
+            checked(file:rename(Copy, Folder), Folder);
+        {error, _} -> ok
+    end.
+
+copy(From, To) ->
+    case file:list_dir_all(From) of
+        {ok, Names} ->
+            checked(file:make_dir(To), To),
+            lists:foreach(fun(Name) -> copy(filename:join(From, Name), filename:join(To, Name)) end, Names);
+        {error, _} ->
+            checked(file:copy(From, To), From),
+            copy_time(From, To)
+    end.
+
+%% Build tools compare the times of files to decide what to compile or to copy again.
+copy_time(From, To) ->
+    case file:read_file_info(From, [{time, posix}]) of
+        {ok, #file_info{mtime = Time}} -> checked(file:write_file_info(To, #file_info{atime = Time, mtime = Time}, [{time, posix}]), To);
+        Error -> checked(Error, From)
+    end.
+
+checked({error, Reason}, File) -> throw(file_problem(File, Reason));
+checked(_, _) -> ok.
+
+file_problem(File, Reason) -> {error, ["cannot be updated: ", File, ": ", file:format_error(Reason)]}.

@@ -1,0 +1,63 @@
+%% @private
+%% The post hook that applies `{hermod, [{nifs, [...]}]}' of rebar.config. rebar3 runs it in the folder of that file, and sets the variables that it reads.
+-module(hermod_nif_rebar3).
+-export([main/0]).
+
+%% For `erl -s'.
+-spec main() -> no_return().
+main() ->
+    case run(os:getenv("REBAR_DEPS_DIR"), file:consult("rebar.config")) of
+        [] -> halt(0);
+        Lines ->
+            lists:foreach(fun(Line) -> io:format(standard_error, "hermod: ~ts~n", [Line]) end, Lines),
+            halt(1)
+    end.
+
+run(false, _) ->
+    ["REBAR_DEPS_DIR is not set: run this as a post hook of rebar3"];
+run(_, {error, Reason}) ->
+    [["rebar.config: ", file:format_error(Reason)]];
+run(Dependencies, {ok, Config}) ->
+    case proplists:get_value(hermod, Config, []) of
+        [] -> patch({ok, []}, project(Dependencies));
+        [{nifs, Entries}] when is_list(Entries) -> patch(hermod_nif_build:read(Entries), project(Dependencies));
+        Other -> [io_lib:format("in rebar.config: expected {hermod, [{nifs, List}]}, got ~tp", [{hermod, Other}])]
+    end.
+
+patch({bad_entry, Entry}, _) ->
+    [io_lib:format("in rebar.config: nifs: expected a module, an application, or one of them with options, got ~tp", [Entry])];
+patch({bad_options, Name, Problem}, _) ->
+    [io_lib:format("in rebar.config: nifs: ~tw: ~ts", [Name, Problem])];
+patch({ok, Entries}, Project) ->
+    case hermod_system:is_supported() of
+        true ->
+            {Listed, NotFound} = hermod_nif_build:resolve(Entries, Project),
+            {_, Failed} = hermod_nif_build:update(Listed, Project),
+            explain(NotFound ++ Failed, Project);
+        false ->
+            io:format("hermod: the libraries of nifs run inside the VM on this system~n"),
+            []
+    end.
+
+explain([], _) ->
+    [];
+explain(Problems, Project) ->
+    Candidates = case [io_lib:write_atom(Module) || {_, Modules} <- hermod_nif_build:candidates(Project), Module <- Modules] of
+        [] -> "no module of this project or its dependencies loads a NIF";
+        Names -> ["these modules load a NIF: " | lists:join(", ", Names)]
+    end,
+    [io_lib:format("in rebar.config: nifs: ~tw ~ts", [Name, Problem]) || {Name, Problem} <- Problems] ++ [Candidates].
+
+%% A checkout overrides the dependency of the same name.
+project(Dependencies) ->
+    Build = filename:dirname(Dependencies),
+    Folders = filelib:wildcard("checkouts/*", Build) ++ filelib:wildcard(filename:basename(Dependencies) ++ "/*", Build),
+    App = case filelib:wildcard("src/*.app.src") of
+        [File] -> list_to_atom(filename:basename(File, ".app.src"));
+        _ -> undefined
+    end,
+    {ok, Here} = file:get_cwd(),
+    #{app => App,
+      rank => case lists:member("_build", filename:split(Here)) of true -> 1; false -> 0 end,
+      build => Build,
+      apps => lists:ukeysort(1, [{list_to_atom(filename:basename(Folder)), Folder} || Folder <- Folders])}.
