@@ -1,7 +1,7 @@
 %% @private
 %% Changes a compiled module so that its NIF library runs in a worker. It needs neither the source, debug info nor the library.
 %%
-%% 1. Each call of erlang:load_nif(Path, Info) becomes hermod_nif:load_nif(Path, Info, {Module, App, Options}).
+%% 1. Each call of erlang:load_nif(Path, Info) becomes hermod_nif:load_nif(Path, Info, {Module, App, Options}), through a new local function.
 %% 2. Each function that may be a NIF gets a prologue. With -nifs these are the declared functions, otherwise all.
 %%
 %%        case persistent_term:get('M:F/A', []) of
@@ -19,8 +19,18 @@
 -define(ORIGINAL, "Hmod").
 -define(PUT_LIST, 69). % the highest opcode that the patch adds
 
+-define(LOADER, '-hermod_load_nif/2-').
+-define(LOADER_LABELS, 3).
+-define(IMPORTS, [{hermod_nif, call, 2}, {persistent_term, get, 2}, {code, which, 1}, {code, add_pathz, 1}, {filename, dirname, 1}, {filename, join, 2}]).
+
 %% The indexes that the new instructions refer to.
--record(refs, {loads :: [non_neg_integer()], settings :: non_neg_integer(), call :: non_neg_integer(), get :: non_neg_integer()}).
+-record(refs, {
+    atoms :: #{atom() => pos_integer()},
+    imports :: #{mfa() => non_neg_integer()},
+    loads :: [non_neg_integer()],   % the imports that were erlang:load_nif/2
+    literal :: non_neg_integer(),   % the first new one
+    label :: pos_integer()          % the first new one, which begins the loader
+}).
 
 %% Beam may be compressed, or patched already. The same arguments give the same bytes.
 -spec patch(Beam :: binary(), App :: atom(), Options :: list()) -> {ok, binary()} | {error, unicode:chardata()}.
@@ -81,26 +91,33 @@ rewrite(Beam, App, Options) ->
     lists:any(fun has_load_nif_fun/1, Literals) andalso throw(load_nif_fun),
     Loads =:= [] andalso throw(no_nif),
 
-    Names = [hermod_nif, call, persistent_term, get],
-    [HermodNif, Call, PersistentTerm, Get] = lists:seq(tuple_size(Atoms) + 1, tuple_size(Atoms) + length(Names)),
-    Redirected = [case lists:member(Index, Loads) of true -> {HermodNif, F, 3}; false -> Import end || {Index, Import = {_, F, _}} <- Imports],
-    Refs = #refs{loads = Loads, settings = length(Literals), call = ImportCount, get = ImportCount + 1},
-
     Functions = functions(hermod_nif_format:instructions(Code)),
-    Nifs = possible_nifs(Functions, Atoms),
-    %% Each prologue needs a new atom and a new label
-    Prologues = maps:from_list([{Nif, prologue(Arity, Get + 1 + N, LabelCount + N, Refs)} || {N, Nif = {_, Arity}} <- lists:enumerate(0, Nifs)]),
-    Header = <<16:32, 0:32, (max(MaxOpcode, ?PUT_LIST)):32, (LabelCount + length(Nifs)):32, FunctionCount:32>>,
-    New = #{"AtU8" => hermod_nif_format:add_atoms(AtomChunk, Names ++ [key(Module, element(F, Atoms), Arity) || {F, Arity} <- Nifs]),
-            "ImpT" => import_chunk(Redirected ++ [{HermodNif, Call, 2}, {PersistentTerm, Get, 2}]),
-            "Code" => iolist_to_binary([Header | [function(Function, Prologues, Refs) || Function <- Functions]]),
-            "LitT" => hermod_nif_format:literal_chunk(Literals ++ [term_to_binary({Module, App, Options}, [deterministic, {minor_version, 2}])]),
-            ?ORIGINAL => Beam},
-    Ids = [Id || {Id, _} <- Chunks],
-    {ok, Patched} = beam_lib:build_module([{Id, map_get(Id, maps:merge(Old, New))} || Id <- Ids ++ (maps:keys(New) -- Ids)]),
-    Patched.
+    Nifs = [{Nif, key(Module, element(F, Atoms), Arity)} || Nif = {F, Arity} <- possible_nifs(Functions, Atoms)],
+    Names = lists:usort([?LOADER, non_existing, load_nif] ++ [Name || {M, F, _} <- ?IMPORTS, Name <- [M, F]] ++ [Key || {_, Key} <- Nifs]),
+    Refs = #refs{atoms = indexes(Names, tuple_size(Atoms) + 1), imports = indexes(?IMPORTS, ImportCount), loads = Loads, literal = length(Literals),
+                 label = LabelCount},
+    Prologues = maps:from_list([{Nif, prologue(Arity, Key, Label, Refs)}
+                                || {Label, {Nif = {_, Arity}, Key}} <- lists:enumerate(LabelCount + ?LOADER_LABELS, Nifs)]),
+    Header = <<16:32, 0:32, (max(MaxOpcode, ?PUT_LIST)):32, (LabelCount + ?LOADER_LABELS + length(Nifs)):32, (FunctionCount + 1):32>>,
+    NewLiterals = [term_to_binary(Term, [deterministic, {minor_version, 2}]) || Term <- [{Module, App, Options}, "../../hermod/ebin"]],
+    build(Chunks, #{"AtU8" => hermod_nif_format:add_atoms(AtomChunk, Names),
+                    "ImpT" => import_chunk(Imports, Refs),
+                    "Code" => iolist_to_binary([Header | [function(Function, Prologues, Refs) || Function <- Functions]]),
+                    "LitT" => hermod_nif_format:literal_chunk(Literals ++ NewLiterals),
+                    ?ORIGINAL => Beam}).
 
-import_chunk(Imports) -> <<(length(Imports)):32, <<<<M:32, F:32, A:32>> || {M, F, A} <- Imports>>/binary>>.
+indexes(Items, First) -> maps:from_list([{Item, Index} || {Index, Item} <- lists:enumerate(First, Items)]).
+
+build(Chunks, New) ->
+    Added = maps:without([Id || {Id, _} <- Chunks], New),
+    {ok, Beam} = beam_lib:build_module([{Id, maps:get(Id, New, Chunk)} || {Id, Chunk} <- Chunks] ++ lists:sort(maps:to_list(Added))),
+    Beam.
+
+import_chunk(Imports, #refs{atoms = Atoms, loads = Loads}) ->
+    Row = fun({M, F, A}) -> {map_get(M, Atoms), map_get(F, Atoms), A} end,
+    Rows = [case lists:member(Index, Loads) of true -> Row({hermod_nif, load_nif, 3}); false -> Import end || {Index, Import} <- Imports]
+        ++ lists:map(Row, ?IMPORTS),
+    <<(length(Rows)):32, <<<<M:32, F:32, A:32>> || {M, F, A} <- Rows>>/binary>>.
 
 %% The fun can be anywhere inside a literal. Encoding the literal again gives its atoms the form that the pattern has.
 has_load_nif_fun(Literal) ->
@@ -140,23 +157,51 @@ function(Start, _, Refs) ->
 
 body(Instructions, Refs) -> [redirect(Instruction, Refs) || Instruction = {Name, _, _} <- Instructions, Name =/= nif_start].
 
-%% No register but the arguments is live at a call, so x2 is free. The third operand of call_ext_last is the size of the stack frame.
-redirect({Name, [2, Import | Frame], Bytes}, #refs{loads = Loads, settings = Settings})
-  when Name =:= call_ext; Name =:= call_ext_last; Name =:= call_ext_only ->
+%% The third operand of call_ext_last is the size of the stack frame.
+redirect({Name, [2, Import | Frame], Bytes}, #refs{loads = Loads, label = Loader}) when Name =:= call_ext; Name =:= call_ext_last; Name =:= call_ext_only ->
+    Local = map_get(Name, #{call_ext => call, call_ext_last => call_last, call_ext_only => call_only}),
     case lists:member(Import, Loads) of
-        true -> [instruction(move, [{literal, Settings}, {x, 2}]), instruction(Name, [{u, Number} || Number <- [3, Import | Frame]])];
+        true -> instruction(Local, [{u, 2}, {label, Loader + 1} | [{u, Size} || Size <- Frame]]);
         false -> Bytes
     end;
+redirect({int_code_end, _, Bytes}, Refs) ->
+    [loader(Refs), Bytes];
 redirect({_, _, Bytes}, _) ->
     Bytes.
 
-prologue(Arity, Key, Original, #refs{call = Call, get = Get}) ->
+%% When Mix compiles a dependency that calls the patched module, Hermod is in the build directory but not yet in the code path.
+%%
+%%     Loader(Path, Info) ->
+%%         code:which(hermod_nif) =:= non_existing andalso code:add_pathz(filename:join(filename:dirname(code:which(?MODULE)), "../../hermod/ebin")),
+%%         hermod_nif:load_nif(Path, Info, {Module, App, Options}).
+loader(Refs = #refs{loads = [LoadNif | _], literal = Listing, label = First}) ->
+    Module = {atom, 1},
+    [instruction(label, [{u, First}]),
+     instruction(func_info, [Module, atom(?LOADER, Refs), {u, 2}]),
+     instruction(label, [{u, First + 1}]),
+     instruction(allocate, [{u, 2}, {u, 2}]),
+     [instruction(move, [{x, N}, {y, N}]) || N <- [0, 1]],
+     instruction(move, [atom(hermod_nif, Refs), {x, 0}]),
+     call({code, which, 1}, Refs),
+     instruction(is_eq_exact, [{label, First + 2}, {x, 0}, atom(non_existing, Refs)]),
+     instruction(move, [Module, {x, 0}]),
+     call({code, which, 1}, Refs),
+     call({filename, dirname, 1}, Refs),
+     instruction(move, [{literal, Listing + 1}, {x, 1}]),
+     call({filename, join, 2}, Refs),
+     call({code, add_pathz, 1}, Refs),
+     instruction(label, [{u, First + 2}]),
+     [instruction(move, [{y, N}, {x, N}]) || N <- [0, 1]],
+     instruction(move, [{literal, Listing}, {x, 2}]),
+     instruction(call_ext_last, [{u, 3}, {u, LoadNif}, {u, 2}])].
+
+prologue(Arity, Key, Original, Refs = #refs{imports = #{{hermod_nif, call, 2} := Call}}) ->
     Arguments = lists:seq(0, Arity - 1),
     [instruction(allocate, [{u, Arity}, {u, Arity}]),
      [instruction(move, [{x, N}, {y, N}]) || N <- Arguments],
-     instruction(move, [{atom, Key}, {x, 0}]),
+     instruction(move, [atom(Key, Refs), {x, 0}]),
      instruction(move, [nil, {x, 1}]),
-     instruction(call_ext, [{u, 2}, {u, Get}]),
+     call({persistent_term, get, 2}, Refs),
      instruction(is_tuple, [{label, Original}, {x, 0}]),
      instruction(test_heap, [{u, 2 * Arity}, {u, 1}]),
      instruction(move, [nil, {x, 1}]),
@@ -165,3 +210,7 @@ prologue(Arity, Key, Original, #refs{call = Call, get = Get}) ->
      instruction(label, [{u, Original}]),
      [instruction(move, [{y, N}, {x, N}]) || N <- Arguments],
      instruction(deallocate, [{u, Arity}])].
+
+atom(Name, #refs{atoms = Atoms}) -> {atom, map_get(Name, Atoms)}.
+
+call(Function = {_, _, Arity}, #refs{imports = Imports}) -> instruction(call_ext, [{u, Arity}, {u, map_get(Function, Imports)}]).
