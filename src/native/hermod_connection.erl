@@ -16,7 +16,7 @@
 -include("hermod_dist.hrl").
 
 -type pool_event() ::
-    {finished, Id :: pos_integer(), HasProxies :: boolean(), Handles :: non_neg_integer()} % the call has its answer
+    {finished, Id :: pos_integer(), HasProxies :: boolean(), {Handles :: non_neg_integer(), Made :: non_neg_integer()}} % the call has its answer
   | {loaded, module(), [{atom(), arity()}]} % the NIFs of the library
   | {declined, Id :: pos_integer()}      % the call was not started
   | outdated.                            % the VM has another name, so the worker needs to be replaced
@@ -249,7 +249,7 @@ call_frame(#call{id = Id, caller = Caller}, Arguments, _) -> hermod_nif_frames:c
 
 %% The pool hears first, so that the worker is free when the caller calls again.
 answer(Id, Answer, State = #state{calls = Calls, signals = Signals, handles = Handles}) ->
-    tell_pool({finished, Id, hermod_signals:has_proxies(Signals), hermod_handles:count(Handles)}, State),
+    tell_pool({finished, Id, hermod_signals:has_proxies(Signals), {hermod_handles:count(Handles), hermod_handles:made(Handles)}}, State),
     hermod_call:answer(map_get(Id, Calls), Answer),
     State#state{calls = maps:remove(Id, Calls)}.
 
