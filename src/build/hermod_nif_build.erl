@@ -185,7 +185,7 @@ copy(From, To) ->
 copy_time(From, To) ->
     case file:read_file_info(From, [{time, posix}]) of
         {ok, #file_info{mtime = Time}} -> checked(file:write_file_info(To, #file_info{atime = Time, mtime = Time}, [{time, posix}]), To);
-        Error -> checked(Error, From)
+        {error, Reason} -> throw(file_problem(From, Reason))
     end.
 
 checked({error, Reason}, File) -> throw(file_problem(File, Reason));
