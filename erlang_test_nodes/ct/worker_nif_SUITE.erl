@@ -13,8 +13,9 @@ all() ->
 
 groups() ->
     Shared = [terms_come_back, the_vm_answers, terms_are_printed, the_external_format, an_unused_resource_is_destroyed, a_kept_resource_lives,
-              a_thread_sends, monitors, select, scheduled_steps, calls_run_at_the_same_time],
-    [{worker, [], Shared ++ [the_vm_has_not_mapped_it, a_crash_costs_the_handles, the_worker_ends_with_its_pool]}, {vm, [], Shared}].
+              a_thread_sends, monitors, select, select_errors, scheduled_steps, calls_run_at_the_same_time],
+    [{worker, [], Shared ++ [compressed_terms_are_decoded, the_vm_has_not_mapped_it, a_crash_costs_the_handles, the_worker_ends_with_its_pool]},
+     {vm, [], Shared}].
 
 init_per_suite(Config) ->
     unruly:load_application(),
@@ -78,10 +79,13 @@ the_external_format(_) ->
     Box = probe_nif:box(1),
     Term = {Box, lists:duplicate(100, gen_server), self()},
     ?assertEqual(Term, binary_to_term(probe_nif:encode(Term))),
-    [?assertEqual({Term, byte_size(Bytes)}, probe_nif:decode_safely(<<Bytes/binary, "more">>))
-     || Bytes <- [term_to_binary(Term), term_to_binary(Term, [compressed])]],
+    decodes(Term, []),
     [?assertEqual(false, probe_nif:decode_safely(Bytes)) || Bytes <- [<<>>, <<131, 104, 2>>, <<131, 80, 9:32, "garbage">>, <<131, 119, 9, "not known">>]],
     ?assertEqual(1, probe_nif:number(Box)).
+
+decodes(Term, Options) ->
+    Bytes = term_to_binary(Term, Options),
+    ?assertEqual({Term, byte_size(Bytes)}, probe_nif:decode_safely(<<Bytes/binary, "more">>)).
 
 an_unused_resource_is_destroyed(_) ->
     Used = probe_nif:box(1),
@@ -129,6 +133,15 @@ select(_) ->
     select_with(probe_nif:box(1)),
     await_destroyed(1).
 
+%% A pipe without a reader has an error.
+select_errors(_) ->
+    {Box, Ref} = {probe_nif:box(1), make_ref()},
+    false = probe_nif:select(Box, write, Ref),
+    ?assertEqual({select, Box, Ref, ready_output}, next()),
+    false = probe_nif:select(Box, error, broken),
+    false = probe_nif:select(Box, close_reader, undefined),
+    ?assertEqual(broken, next()).
+
 select_with(Box) ->
     false = probe_nif:select(Box, read, make_ref()),
     ?assert(probe_nif:select(Box, cancel, undefined)),
@@ -156,6 +169,9 @@ calls_run_at_the_same_time(_) ->
     [receive {Caller, Most} -> ?assertEqual(Limit, Most) after ?PATIENCE -> error(no_result) end || Caller <- Callers].
 
 %% ---- only in a worker
+
+%% The enif_binary_to_term of OTP 25 refuses them.
+compressed_terms_are_decoded(_) -> decodes(lists:duplicate(100, gen_server), [compressed]).
 
 the_vm_has_not_mapped_it(_) ->
     Maps = fun(OsPid) -> string:find(element(2, {ok, _} = file:read_file("/proc/" ++ OsPid ++ "/maps")), "probe_nif.so") end,

@@ -130,6 +130,12 @@ NIF(box_select) {
         result = enif_select(env, box->pipe[0], ERL_NIF_SELECT_READ, box, NULL, argv[2]);
     else if (is(env, argv[1], "custom"))
         result = enif_select_read(env, box->pipe[0], box, &box->listener, argv[2], NULL);
+    else if (is(env, argv[1], "write"))
+        result = enif_select(env, box->pipe[1], ERL_NIF_SELECT_WRITE, box, NULL, argv[2]);
+    else if (is(env, argv[1], "error"))
+        result = enif_select_error(env, box->pipe[1], box, NULL, argv[2], NULL);
+    else if (is(env, argv[1], "close_reader"))
+        result = dup2(STDERR_FILENO, box->pipe[0]) < 0 ? -1 : 0; /* the destructor closes this number */
     else if (is(env, argv[1], "cancel"))
         result = enif_select(env, box->pipe[0], ERL_NIF_SELECT_READ | ERL_NIF_SELECT_CANCEL, box, NULL, argv[2]);
     else if (is(env, argv[1], "stop"))
