@@ -75,7 +75,7 @@ static void size_later(struct steps *terms, ERL_NIF_TERM term) {
         steps_push(terms, (struct step){.term = term});
 }
 
-/* The words on the VM's heap. They are exact for numbers, lists, tuples, small binaries and small maps, and close for the rest. */
+/* The words on the VM's heap. They are an estimate for funs, identifiers, large maps and integers of 60 bits. */
 static size_t size_shallow(struct steps *terms, ERL_NIF_TERM term) {
     enum { LARGE_BINARY_WORDS = 8, IDENTIFIER_WORDS = 3, MAP_HEAD_WORDS = 3 };
     if (tag_of(term) == TAG_CELL) {

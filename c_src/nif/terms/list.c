@@ -141,7 +141,7 @@ int enif_get_string(ErlNifEnv *env, ERL_NIF_TERM list, char *buf, unsigned len, 
         unsigned size = string_encode_head(list, encoding, bytes);
         if (size == 0 || size >= len - used) {
             buf[used] = '\0';
-            return size == 0 ? 0 : (int)-len;
+            return size == 0 ? 0 : -(int)used - 1;
         }
         for (unsigned i = 0; i < size; i++)
             buf[used++] = bytes[i];
