@@ -16,7 +16,8 @@
 #define DECODE(...) decode_whole((const uint8_t[]){131, __VA_ARGS__}, sizeof((const uint8_t[]){131, __VA_ARGS__}))
 #define NODE(name) 119, 3, name, '@', 'h'
 #define WORD(n) 0, 0, 0, n
-#define HANDLE(exports, number) 90, 0, 3, 119, 13, 'h', 'a', 'n', 'd', 'l', 'e', '@', 'h', 'e', 'r', 'm', 'o', 'd', WORD(1), WORD(exports), WORD(0), WORD(number)
+#define HANDLE_NODE 119, 13, 'h', 'a', 'n', 'd', 'l', 'e', '@', 'h', 'e', 'r', 'm', 'o', 'd'
+#define HANDLE(exports, number) 90, 0, 3, HANDLE_NODE, WORD(1), WORD(exports), WORD(0), WORD(number)
 
 static ErlNifEnv env[1], other[1];
 static struct term_decoder decoder;
