@@ -313,7 +313,7 @@ a_socket_file_is_removed(_) ->
     Port = open_port({spawn_executable, target:hermod()}, [{args, ["start", "--child", "--listen", "unix:" ++ File]}, {env, [{"HERMOD_COOKIE", "secret"}]}, {line, 999}]),
     ?EXPECT({Port, {data, {eol, "native@localhost is ready" ++ _}}}),
     {ok, Options} = hermod_options:read([{name, unruly}, {load, unruly:library()}]),
-    {ok, _, Guard} = hermod_link:connect(File, "secret", hermod_guard:new(Options)),
+    {ok, _, Guard} = hermod_link:connect(node, File, "secret", hermod_guard:new(Options)),
     'native@localhost' = hermod_guard:peer(Guard),
     {ok, _} = file:read_file_info(File),
     ok = hermod_system:forget_address(File),
