@@ -65,3 +65,8 @@ $(OUT)/cxx.so: $(HERE)/c_src/cxx/cxx.cpp $(wildcard $(ROOT)/include/hermod/*.h*)
 	@mkdir -p $(OUT)
 	$(CXX) -std=c++17 -O0 -g1 -Wall -Wextra -pedantic -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $< \
 	    -ffunction-sections -fdata-sections -static-libstdc++ -static-libgcc -Wl,--exclude-libs,ALL -Wl,--gc-sections
+
+subject: $(OUT)/terms_nif.so
+$(OUT)/terms_nif.so: $(HERE)/c_src/nif_terms/terms_nif.c
+	@mkdir -p $(OUT)
+	$(CC) $(NIF_CFLAGS) -o $@ $<
