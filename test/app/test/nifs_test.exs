@@ -1,0 +1,294 @@
+defmodule MyApp.NifsTest do
+  # `nifs:` of mix.exs, with NIF libraries of our own. Each command runs in a new VM, which must not map a listed library.
+  use ExUnit.Case
+  import MyApp.Project
+
+  @moduletag :build
+  @moduletag timeout: 300_000
+
+  # place.(module, library) tells where a library runs
+  @helpers """
+  mapped? = fn library -> File.read!("/proc/self/maps") =~ "/\#{library}.so" end
+  vm = String.to_integer(System.pid())
+  place = fn module, library ->
+    case {module.os_pid(), mapped?.(library)} do
+      {^vm, true} -> :vm
+      {pid, false} when pid != vm -> :worker
+    end
+  end
+  """
+
+  setup do
+    Mix.shell(Mix.Shell.Process)
+    on_exit(fn -> Mix.shell(Mix.Shell.Quiet) end)
+  end
+
+  defp library(file, module) do
+    write("#{file}.c", """
+    #include <erl_nif.h>
+    #include <stdlib.h>
+    #include <unistd.h>
+    static ERL_NIF_TERM os_pid(ErlNifEnv *env, int count, const ERL_NIF_TERM terms[]) { return enif_make_int(env, getpid()); }
+    static ERL_NIF_TERM crash(ErlNifEnv *env, int count, const ERL_NIF_TERM terms[]) { abort(); }
+    static ErlNifFunc functions[] = {{"os_pid", 0, os_pid}, {"crash", 0, crash}};
+    ERL_NIF_INIT(#{module}, functions, NULL, NULL, NULL, NULL)
+    """)
+
+    sh("cc -shared -fPIC -I'#{:code.root_dir()}/usr/include' -o #{file}.so #{file}.c")
+  end
+
+  # The module calls its own NIF while it is compiled, as vix does
+  defp elixir_nif(folder, app, module) do
+    library("#{folder}/priv/#{app}", module)
+
+    write("#{folder}/lib/nif.ex", """
+    defmodule #{inspect(module)} do
+      @on_load :load
+      def load, do: :erlang.load_nif(Path.join(:code.priv_dir(#{inspect(app)}), "#{app}") |> to_charlist(), 0)
+      def os_pid, do: :erlang.nif_error(:not_loaded)
+      def crash, do: :erlang.nif_error(:not_loaded)
+    end
+
+    defmodule #{inspect(module)}.Plain do
+      true = is_integer(#{inspect(module)}.os_pid())
+    end
+    """)
+  end
+
+  defp mix_dependency(folder) do
+    write("#{folder}/mix.exs", mix_file(:tiny, app: :tiny, build_path: "../../_build"))
+    elixir_nif(folder, :tiny, Tiny.Nif)
+  end
+
+  # Mix links its ebin/ into the build directory
+  defp make_dependency do
+    library("vendor/made/priv/made", :made)
+    write("vendor/made/Makefile", "ebin/made.beam: made.erl\n\terlc -o ebin made.erl\n")
+    write("vendor/made/ebin/made.app", ~s({application, made, [{vsn, "1"}, {modules, [made]}]}.))
+    write_made(1)
+  end
+
+  defp write_made(version) do
+    write("vendor/made/made.erl", """
+    -module(made).
+    -export([os_pid/0, crash/0, version/0]).
+    -nifs([os_pid/0, crash/0]).
+    -on_load(load/0).
+    load() -> erlang:load_nif(filename:join(code:priv_dir(made), "made"), 0).
+    os_pid() -> erlang:nif_error(not_loaded).
+    crash() -> erlang:nif_error(not_loaded).
+    version() -> #{version}.
+    """)
+  end
+
+  defp project(file \\ "mix.exs", app, nifs, config) do
+    config = [app: app, compilers: [:hermod] ++ Mix.compilers(), hermod: [nifs: nifs]] ++ config
+    write(file, mix_file(app, config))
+  end
+
+  # Another VM, which finds the compiled Hermod of this one
+  defp with_hermod(command),
+    do: sh("unset MIX_DEPS_PATH; export ERL_FLAGS='-pa #{Application.app_dir(:hermod, "ebin")}'; #{command}")
+
+  defp run(script, command \\ "mix run") do
+    write("script.exs", @helpers <> script)
+    with_hermod("#{command} script.exs")
+  end
+
+  defp beam(app, module), do: File.read!("_build/test/lib/#{app}/ebin/#{module}.beam")
+
+  test "listed modules run in workers, also after a recompilation, until they leave the list" do
+    with_project(fn app ->
+      mix_dependency("vendor/tiny")
+      make_dependency()
+      elixir_nif(".", app, Own.Nif)
+      config = [deps: [{:tiny, path: "vendor/tiny"}, {:made, path: "vendor/made"}]]
+      project(app, [:tiny, {:made, size: 2}, Own.Nif], config)
+
+      # The VM that compiled the modules has loaded the real libraries
+      in_workers = """
+      [:worker, :worker, :worker] = [place.(Tiny.Nif, :tiny), place.(:made, :made), place.(Own.Nif, :#{app})]
+      """
+
+      output =
+        run("""
+        #{in_workers}
+        %Hermod.Error{name: Tiny.Nif} = try do Tiny.Nif.crash() rescue error -> error end
+        :worker = place.(Tiny.Nif, :tiny)
+        [_, _] = Hermod.info(:made).programs
+        """)
+
+      refute output =~ "no C or C++ file"
+      refute :hermod_nif_patch.is_patched(File.read!("vendor/made/ebin/made.beam"))
+
+      for file <- ["vendor/tiny/lib/nif.ex", "lib/nif.ex"], do: File.write!(file, "# new\n", [:append])
+      write_made(2)
+      File.touch!("vendor/made/made.erl", System.os_time(:second) + 2)
+      run(in_workers <> "2 = :made.version()")
+
+      project(app, [Own.Nif], config)
+
+      output =
+        run("""
+        [:vm, :vm, :worker] = [place.(Tiny.Nif, :tiny), place.(:made, :made), place.(Own.Nif, :#{app})]
+        Mix.shell(Mix.Shell.IO)
+        Mix.Task.run("hermod.nifs")
+        """)
+
+      assert output =~
+               ":made\n  :made (in the VM)\n:#{app}\n  Own.Nif (in a worker)\n:tiny\n  Tiny.Nif (in the VM)\n"
+
+      # A dependency that calls a patched module is compiled before Hermod is in the code path
+      sh("ln -s '#{Application.app_dir(:hermod)}' _build/test/lib/hermod")
+      write("script.exs", @helpers <> ":worker = place.(Own.Nif, :#{app})")
+      sh("elixir -pa _build/test/lib/#{app}/ebin script.exs")
+
+      assert beam(:made, :made) == File.read!("vendor/made/ebin/made.beam")
+    end)
+  end
+
+  test "a stripped release loads the library in a worker while it boots" do
+    with_project(fn app ->
+      mix_dependency("vendor/tiny")
+
+      project(app, [Tiny.Nif],
+        deps: [{:tiny, path: "vendor/tiny"}],
+        releases: [shop: [include_erts: false, applications: [hermod: :permanent]]]
+      )
+
+      write("config/runtime.exs", "import Config\nconfig #{inspect(app)}, Tiny.Nif, size: 2")
+
+      write("lib/shop.ex", """
+      defmodule Shop do
+        def show do
+          #{@helpers}
+          IO.inspect({:code.get_mode(), place.(Tiny.Nif, :tiny), length(Hermod.info(Tiny.Nif).programs)})
+          System.halt()
+        end
+      end
+      """)
+
+      write("rel/vm.args.eex", "-s Elixir.Shop show")
+      with_hermod("mix release --path moved")
+      sh("rm -r vendor _build")
+      assert sh("RELEASE_DISTRIBUTION=none moved/bin/shop start") == "{:embedded, :worker, 2}\n"
+    end)
+  end
+
+  test "in an umbrella, a module stays patched while any application lists it" do
+    with_project(fn _ ->
+      write("mix.exs", mix_file(:all, apps_path: "apps"))
+      mix_dependency("apps/tiny")
+      config = [build_path: "../../_build", deps: [{:tiny, in_umbrella: true}]]
+
+      for {first, second, place} <- [{[], [:tiny], :worker}, {[Tiny.Nif], [], :worker}, {[], [], :vm}] do
+        project("apps/first/mix.exs", :first, first, config)
+        project("apps/second/mix.exs", :second, second, config)
+        run("#{inspect(place)} = place.(Tiny.Nif, :tiny)")
+      end
+    end)
+  end
+
+  test "a wrong entry fails the compilation, which names the candidates" do
+    with_project(fn app ->
+      mix_dependency("vendor/tiny")
+      project(app, [Tiny.Nfi, Tiny.Nif.Plain, :crypto, :zlib, app], deps: [{:tiny, path: "vendor/tiny"}])
+      output = with_hermod("! mix compile")
+      assert output =~ "nifs: Tiny.Nfi is not a module or an application of this project or its dependencies"
+      assert output =~ "nifs: Tiny.Nif.Plain does not call erlang:load_nif/2"
+      assert output =~ "nifs: :crypto is part of Erlang/OTP"
+      assert output =~ "nifs: :zlib is part of Erlang/OTP"
+      assert output =~ "nifs: :#{app} has no module that loads a NIF"
+      assert output =~ "These modules load a NIF: Tiny.Nif\n"
+    end)
+
+    for {nifs, message} <- [
+          {["Tiny"], ~r/nifs: expected a module/},
+          {[tiny: [size: 0]], ~r/nifs: :tiny: size cannot/}
+        ] do
+      with_project([hermod: [nifs: nifs]], fn _ -> assert_raise Mix.Error, message, &compile/0 end)
+    end
+  end
+
+  test "rebar3's post hook patches, restores and refuses" do
+    with_project(fn _ ->
+      make_dependency()
+      sh("rm mix.exs; mkdir -p _checkouts/made/src; mv vendor/made/priv _checkouts/made")
+
+      sh(
+        "mv vendor/made/made.erl _checkouts/made/src; mv vendor/made/ebin/made.app _checkouts/made/src/made.app.src"
+      )
+
+      write("src/shop.app.src", ~s({application, shop, [{vsn, "1"}]}.))
+
+      rebar3 = fn nifs, command ->
+        write("rebar.config", """
+        {deps, [made]}.
+        {hermod, [{nifs, #{nifs}}]}.
+        {post_hooks, [{compile, "erl -noinput -pa \\"$REBAR_DEPS_DIR/hermod/ebin\\" -s hermod_nif_rebar3 main"}]}.
+        """)
+
+        sh(
+          "mkdir -p _build/default/lib; ln -sfn '#{Application.app_dir(:hermod)}' _build/default/lib/hermod; #{command}"
+        )
+      end
+
+      elixir = "elixir -pa _build/default/checkouts/made/ebin"
+      rebar3.("[{made, [{timeout, 60000}]}]", "rebar3 compile")
+      run(":worker = place.(:made, :made)", elixir)
+      assert rebar3.("[mad]", "! rebar3 compile") =~ "these modules load a NIF: made\n"
+      run(":vm = place.(:made, :made)", elixir)
+    end)
+  end
+
+  describe "the patch" do
+    defp compiled(source, options \\ []) do
+      file = Path.join(System.tmp_dir!(), "hermod patch #{System.pid()}/patched.erl")
+      write(file, "-module(patched). -compile([export_all, nowarn_export_all]). #{source}")
+      {:ok, :patched, beam} = :compile.file(to_charlist(file), [:binary | options])
+      File.rm_rf!(Path.dirname(file))
+      beam
+    end
+
+    defp refusal(beam),
+      do: with({:error, text} <- :hermod_nif_patch.patch(beam, :app, []), do: to_string(text))
+
+    test "redirects each kind of call, leaves other code as it is, and can be undone" do
+      for load <- [
+            "erlang:load_nif(P, 0)",
+            "{error, _} = erlang:load_nif(P, 0)",
+            "erlang:load_nif(P, length(bytes(<<>>)))"
+          ],
+          options <- [[], [:compressed, :no_line_info]] do
+        beam =
+          compiled(
+            "load(P) -> #{load}. bytes(<<A, R/binary>>) -> [A * 1.5 | bytes(R)]; bytes(_) -> [].",
+            options
+          )
+
+        {:ok, patched} = :hermod_nif_patch.patch(beam, :app, size: 0)
+        assert :hermod_nif_patch.patch(patched, :app, size: 0) == {:ok, patched}
+        assert :hermod_nif_patch.original(patched) == beam
+
+        :code.purge(:patched)
+        {:module, module} = :code.load_binary(:patched, ~c"patched", patched)
+        assert module.bytes(<<2, 4>>) == [3.0, 6.0]
+        assert {:error, {:load_failed, text}} = module.load(~c"nowhere")
+        assert to_string(text) =~ "size cannot be 0"
+      end
+    end
+
+    test "refuses what it does not know" do
+      beam = compiled("load() -> erlang:load_nif(\"a\", 0).")
+      {:ok, _, chunks} = :beam_lib.all_chunks(beam)
+      {_, <<header::binary-size(20), code::binary>>} = List.keyfind(chunks, ~c"Code", 0)
+      with_code = &elem(:beam_lib.build_module(List.keystore(chunks, ~c"Code", 0, {~c"Code", &1})), 1)
+
+      assert refusal(with_code.(header <> <<250>> <> code)) =~ "opcode 250"
+      assert refusal(with_code.(header <> binary_part(code, 0, 9))) =~ "not a BEAM file in a format"
+      assert refusal("text") =~ "not a BEAM file in a format"
+      assert refusal(compiled("load() -> [fun erlang:load_nif/2].")) =~ "as a fun"
+      assert refusal(compiled("load() -> ok.")) =~ "does not call erlang:load_nif/2"
+    end
+  end
+end
