@@ -10,6 +10,7 @@
 -include_lib("kernel/include/file.hrl").
 
 -define(RECORD, ".hermod-nifs").
+-define(COPY, ".hermod-ebin").
 
 %% `apps' are the project's application and its dependencies. Their folders are relative to `build'.
 %% If two lists have the same module, the options of the lower `rank' apply.
@@ -136,7 +137,7 @@ content(Beam, {App, Options}) ->
 replace(Build, Folder, File, Beam) ->
     try
         refuse_link_out(Build, filename:join(Build, Folder)),
-        unlink_folder(filename:dirname(File)),
+        link_to_copy(filename:dirname(File)),
         Temporary = filename:join(filename:dirname(File), ".hermod-patched"),
         checked(file:write_file(Temporary, Beam), Temporary),
         copy_time(File, Temporary),
@@ -159,16 +160,17 @@ parts(Path) ->
     Step = fun("..", [_ | Parents]) -> Parents; (Part, Parents) -> [Part | Parents] end,
     lists:reverse(lists:foldl(Step, [], filename:split(unicode:characters_to_list(filename:absname(Path))))).
 
-%% Mix links the ebin/ of make and rebar3 dependencies to their sources. It keeps a copy up to date as well, as it does where there are no links.
-unlink_folder(Folder) ->
+%% Mix links the ebin/ of make and rebar3 dependencies to their sources. The link is pointed at a copy, and Mix resets it when it compiles the dependency.
+%% A real folder would not do: Mix would copy old files into it, and rebar3 would take them for up to date.
+link_to_copy(Folder) ->
     case file:read_link(Folder) of
-        {ok, _} ->
-            Copy = filename:join(filename:dirname(Folder), ".hermod-ebin"),
+        {ok, Target} when Target =/= ?COPY ->
+            Copy = filename:join(filename:dirname(Folder), ?COPY),
             _ = file:del_dir_r(Copy),
             copy(Folder, Copy),
             checked(file:delete(Folder), Folder),
-            checked(file:rename(Copy, Folder), Folder);
-        {error, _} -> ok
+            checked(file:make_symlink(?COPY, Folder), Folder);
+        _ -> ok
     end.
 
 copy(From, To) ->

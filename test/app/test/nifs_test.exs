@@ -210,6 +210,28 @@ defmodule MyApp.NifsTest do
     end
   end
 
+  test "a rebar3 dependency with an ebin/ of its own is compiled again when it changes" do
+    with_project(fn app ->
+      make_dependency()
+      sh("cd vendor/made; rm Makefile; touch rebar.config; mkdir src; mv ebin/made.app src/made.app.src")
+      project(app, [:made], deps: [{:made, path: "vendor/made"}])
+
+      for version <- 1..2 do
+        write_made(version)
+        sh("mv vendor/made/made.erl vendor/made/src")
+
+        run(
+          ":worker = place.(:made, :made); #{version} = :made.version()",
+          "MIX_REBAR3=$(command -v rebar3) mix run"
+        )
+
+        # rebar3 compares whole seconds
+        for file <- Path.wildcard("vendor/made/ebin/*"),
+            do: File.touch!(file, 1_000_000_000)
+      end
+    end)
+  end
+
   test "rebar3's post hook patches, restores and refuses" do
     with_project(fn _ ->
       make_dependency()
