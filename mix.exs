@@ -34,7 +34,7 @@ defmodule Mix.Tasks.Compile.HermodProgram do
   end
 
   @impl true
-  def clean, do: File.rm(@program)
+  def clean, do: Enum.each([@program, "priv/hermod-nif"], &File.rm/1)
 end
 
 defmodule Hermod.MixProject do

@@ -156,6 +156,7 @@ struct job *library_new_load_job(struct link_frame *frame) {
                text_of(env, elements[LOAD_ERTS_VERSION], vm.erts_version, sizeof vm.erts_version);
     if (!is_valid)
         nif_fatal("the load frame is malformed");
+    terms_set_otp_release((int)strtol(vm.otp_release, NULL, 10));
     nif_clock_set(monotonic_ns, offset_ns);
     load->info = elements[LOAD_INFO];
     env->caller = elements[LOAD_SELF];
