@@ -340,9 +340,9 @@ callers_that_die(C) ->
              Owner = spawn(fun() -> spawn_request(N, callable, wait, [Me], [link, monitor]), exit(over) end),
              ok = given:gone(Owner)
          end || _ <- lists:seq(1, 20)],
-        Pids = [?EXPECT({waiting, P}, P) || _ <- lists:seq(1, 20)],
-        [ok = given:gone(P) || P <- Pids],
-        alive = rpc:call(N, callable, echo, [alive])
+        %% The exit signal may end a process before it has run. One that survives runs, and reports.
+        [alive = rpc:call(N, callable, echo, [alive]) || _ <- [1, 2]],
+        [ok = given:gone(P) || {waiting, P} <- given:mailbox()]
     end).
 
 leaders(C) ->
