@@ -8,7 +8,7 @@
 all() ->
     case target:kind() of
         hermod -> [load_errors_say_why, on_load_checks_the_functions, refused_resources_are_given_back, only_the_cookie_opens_the_socket,
-                   {group, worker}, {group, vm}];
+                   a_call_follows_the_destructors, a_blocked_destructor_does_not_block_calls, {group, worker}, {group, vm}];
         beam -> []
     end.
 
@@ -259,6 +259,38 @@ refused_resources_are_given_back(_) ->
          await_destroyed(-Count)
      end || Count <- [100, 1000]],
     ?assertEqual(0, probe_nif:number(Used)).
+
+%% Calls through shared memory bypass the process that looks for unused handles.
+a_call_follows_the_destructors(_) ->
+    load_with(worker, [{transport, socket}]),
+    ok = probe_nif:load(library("probe_nif"), ?INFO),
+    Old = probe_nif:box(0),
+    [begin
+         Number = probe_nif:number(probe_nif:box(Number)),
+         erlang:garbage_collect(),
+         ?assertEqual(Number, probe_nif:last_destroyed()),
+         ok = probe_nif:keep(probe_nif:box(-Number)),
+         erlang:garbage_collect(),
+         ok = probe_nif:release(),
+         ?assertEqual(-Number, probe_nif:last_destroyed())
+     end || Number <- lists:seq(1, 100)],
+    ?assertEqual(0, probe_nif:number(Old)).
+
+%% With one scheduler, a blocked destructor stops the VM, too.
+a_blocked_destructor_does_not_block_calls(_) ->
+    case erlang:system_info(schedulers) of
+        1 ->
+            {skip, "needs two schedulers"};
+        _ ->
+            load_with(worker, [{transport, socket}]),
+            ok = probe_nif:load(library("probe_nif"), ?INFO),
+            ok = probe_nif:block_destructors(true),
+            _ = probe_nif:box(1),
+            erlang:garbage_collect(),
+            [?assertEqual(0, probe_nif:last_destroyed()) || _ <- lists:seq(1, 1000)],
+            ok = probe_nif:block_destructors(false),
+            await_destroyed(1)
+    end.
 
 %% The library has echo/1 and added/1. Each version of the module is loaded while the one before is current.
 on_load_checks_the_functions(_) ->

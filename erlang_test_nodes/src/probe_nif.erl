@@ -2,7 +2,8 @@
 -module(probe_nif).
 -export([load/2]).
 -export([box/1, number/1, keep/1, kept/0, release/0, watch/2, unwatch/1, select/3, write/1, send_from_thread/3, steps/2, wait_at_gate/1, open_gate/0,
-         echo/1, facts/2, time_ns/0, many_keys/0, print/1, encode/1, encode_new_box/2, return_box/0, decode_safely/1, os_pid/0, has_cookie/0, overflow/0]).
+         echo/1, facts/2, time_ns/0, many_keys/0, print/1, encode/1, encode_new_box/2, return_box/0, decode_safely/1, os_pid/0, has_cookie/0, overflow/0,
+         last_destroyed/0, block_destructors/1]).
 
 -spec load(file:filename(), term()) -> ok | {error, {atom(), string()}}.
 load(Path, Info) -> erlang:load_nif(Path, Info).
@@ -21,6 +22,12 @@ kept() -> erlang:nif_error(not_loaded).
 
 -spec release() -> term().
 release() -> erlang:nif_error(not_loaded).
+
+-spec last_destroyed() -> term().
+last_destroyed() -> erlang:nif_error(not_loaded).
+
+-spec block_destructors(term()) -> term().
+block_destructors(_) -> erlang:nif_error(not_loaded).
 
 -spec watch(term(), term()) -> term().
 watch(_, _) -> erlang:nif_error(not_loaded).

@@ -363,11 +363,20 @@ start_call(Call = #call{id = Id, request = Request, gives = Keys}, State = #stat
     case hermod_call:start(Call) of
         true ->
             _ = Keys =/= [] andalso hermod_given:add(Keys, State#state.given),
-            send_call(call_frame(protocol(State), Call, Arguments), hermod_call:without_request(Call), State);
+            send_call(call_frame(protocol(State), Call, Arguments), hermod_call:without_request(Call), release_latest(State));
         false ->
             tell_pool({declined, Id}, State),
             State
     end.
+
+%% Code that was written for the VM expects the destructor of a collected resource to run before its next call.
+release_latest(State = #state{questions = Questions, calls = Calls, handles = Handles}) when Questions =/= undefined, map_size(Calls) =:= 0 ->
+    case hermod_handles:sweep_latest(Handles) of
+        [] -> State;
+        Dead -> release(Dead, State#state{is_socket_next = true})
+    end;
+release_latest(State) ->
+    State.
 
 send_call(Frame, Call = #call{id = Id, kind = Kind}, State = #state{calls = Calls, channel = Channel, is_socket_next = IsSocketNext}) ->
     State1 = State#state{calls = Calls#{Id => Call}, is_socket_next = false},

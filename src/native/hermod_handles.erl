@@ -6,10 +6,11 @@
 %%
 %% The connection of a worker has a table of its handles. The table keeps only the words of each reference. Decoding them gives a working handle while any
 %% process holds it, and a dead one afterwards. A sweep finds the dead ones, and the connection tells the worker. Young handles are swept soon, and old ones
-%% seldom. When a caller exits, the handles that it got last are swept at once. There is no timer without handles.
+%% seldom. When a caller exits, the handles that it got last are swept at once. There is no timer without handles. Before a call of a NIF
+%% library, the connection also sweeps the latest handles.
 -module(hermod_handles).
 -export([child_number/1, child_of/1, to_wire/2]).
--export([new/2, count/1, made/1, from_wire/2, watch/2, holder_exited/2, sweep_soon/2, sweep/2]).
+-export([new/2, count/1, made/1, from_wire/2, watch/2, holder_exited/2, sweep_soon/2, sweep/2, sweep_latest/1]).
 -export_type([table/0, sweep/0]).
 
 -include("hermod_dist.hrl").
@@ -43,6 +44,7 @@
 -define(OLD_PER_MS, 20).  % with more handles than that in OLD_MS, the pause grows. So sweeps take a few percent of a core at most
 -define(CHUNK, 500).      % handles that a sweep looks at before the owner does other work
 -define(PER_HOLDER, 32).
+-define(LATEST, 8).       % handles that sweep_latest/1 looks at. Each one costs every call some tenths of a microsecond
 -define(WEAK_BYTES, 12).
 
 %% ---- for callers
@@ -199,6 +201,21 @@ sweep({all, After}, Table = #table{entries = Entries}) ->
             {element(1, look(Chunk, Entries)), Table}
     end.
 
+%% Like sweep/2, for the handles whose objects were made last. It is quick enough to run before each call.
+-spec sweep_latest(table()) -> [{Number :: pos_integer(), Exports :: non_neg_integer()}].
+sweep_latest(#table{entries = undefined}) ->
+    [];
+sweep_latest(#table{entries = Entries}) ->
+    case ets:select_reverse(Entries, [{'_', [], ['$_']}], ?LATEST) of
+        '$end_of_table' ->
+            [];
+        {Latest, _} ->
+            garbage_collect(self(), [{type, minor}]),
+            {Dead, _} = partition(Latest, Entries),
+            garbage_collect(self(), [{type, minor}]),
+            Dead
+    end.
+
 start_young([]) ->
     ok;
 start_young(Numbers) ->
@@ -222,13 +239,16 @@ next_entries(After, Left, Entries, Found) ->
         _ -> Found
     end.
 
-%% A fold, because each exception inside a list comprehension would walk its whole stack.
 look(Chunk, Entries) ->
-    Result = lists:foldl(fun({Number, Weak, Exports}, {Dead, Alive}) ->
+    Result = partition(Chunk, Entries),
+    garbage_collect(),
+    Result.
+
+%% Deletes the dead entries. A fold, because each exception inside a list comprehension would walk its whole stack.
+partition(Chunk, Entries) ->
+    lists:foldl(fun({Number, Weak, Exports}, {Dead, Alive}) ->
         case strong(Weak) of
             dead -> ets:delete(Entries, Number), {[{Number, Exports} | Dead], Alive};
             _ -> {Dead, [Number | Alive]}
         end
-    end, {[], []}, Chunk),
-    garbage_collect(),
-    Result.
+    end, {[], []}, Chunk).

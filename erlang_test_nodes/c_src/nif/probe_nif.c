@@ -36,6 +36,7 @@ struct box {
 static ErlNifResourceType *box_type;
 static ErlNifMutex *lock;
 static ErlNifCond *changed;
+static int last_destroyed, blocks_destructors;
 
 static void box_tell(ErlNifEnv *caller, struct box *box, const char *what, ERL_NIF_TERM detail) {
     ErlNifEnv *env = enif_alloc_env();
@@ -46,6 +47,9 @@ static void box_tell(ErlNifEnv *caller, struct box *box, const char *what, ERL_N
 static void box_on_destroy(ErlNifEnv *env, void *object) {
     struct box *box = object;
     enif_mutex_lock(lock); /* release/0 holds it */
+    while (blocks_destructors)
+        enif_cond_wait(changed, lock);
+    last_destroyed = box->number;
     enif_mutex_unlock(lock);
     close(box->pipe[0]);
     close(box->pipe[1]);
@@ -106,6 +110,21 @@ NIF(box_kept) {
 NIF(box_release) {
     enif_mutex_lock(lock);
     enif_release_resource(kept_box);
+    enif_mutex_unlock(lock);
+    return atom(env, "ok");
+}
+
+NIF(box_last_destroyed) {
+    enif_mutex_lock(lock);
+    int number = last_destroyed;
+    enif_mutex_unlock(lock);
+    return enif_make_int(env, number);
+}
+
+NIF(box_block_destructors) {
+    enif_mutex_lock(lock);
+    blocks_destructors = is(env, argv[0], "true");
+    enif_cond_broadcast(changed);
     enif_mutex_unlock(lock);
     return atom(env, "ok");
 }
@@ -375,6 +394,8 @@ static ErlNifFunc functions[] = {
     {"keep", 1, box_keep, 0},
     {"kept", 0, box_kept, 0},
     {"release", 0, box_release, 0},
+    {"last_destroyed", 0, box_last_destroyed, 0},
+    {"block_destructors", 1, box_block_destructors, 0},
     {"watch", 2, box_monitor, 0},
     {"unwatch", 1, box_demonitor, 0},
     {"select", 3, box_select, 0},
