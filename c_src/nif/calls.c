@@ -2,10 +2,10 @@
 
 #include <stdlib.h>
 
+#include "nif/cleanup.h"
 #include "nif/clock.h"
 #include "nif/fatal.h"
 #include "nif/library.h"
-#include "nif/resources.h"
 
 enum { NAME_MAX_BYTES = 255, FULL_TIMESLICE = 100 };
 
@@ -25,9 +25,11 @@ static bool call_finish(struct call *call, ERL_NIF_TERM value) {
         enif_make_badarg(env);
     bool raises = env->exception != TERM_NONE;
     ERL_NIF_TERM how = enif_make_atom(env, raises ? "raise" : "return");
+    uint64_t round = cleanup_begin(); /* the env may hold the last reference to a resource */
     calls_running--;
     link_answer(call->id, enif_make_tuple(env, 3, enif_make_int(env, 0), how, raises ? env->exception : value), call->is_shared);
     enif_clear_env(env);
+    cleanup_end(round);
     free(call);
     return false;
 }
@@ -48,13 +50,12 @@ static bool call_step(struct job *job) {
 /*
  * Runs as a normal job, which cannot start while the library is being loaded.
  *
- * In the VM, a scheduler runs a destructor before its next process, so a call can reuse a name or lock that the destructor frees. Beside other calls a
- * call does not wait: the destructor may need a lock of a long call, which this call is meant to interrupt.
+ * Only a call that runs alone waits for destructors. Otherwise a destructor may need the lock of a long call, which this call is meant to interrupt.
  */
 static bool call_begin(struct job *job) {
     struct call *call = (struct call *)job;
     if (calls_running++ == 0)
-        resources_await_destructors();
+        cleanup_await();
     const ErlNifFunc *function = library_find(call->name, (unsigned)call->env.scheduled.argc);
     if (!function)
         return call_finish(call, enif_raise_exception(&call->env, enif_make_atom(&call->env, "undef")));

@@ -152,13 +152,6 @@ void jobs_set_limit(enum job_kind kind, unsigned limit) {
     pool_staff_and_unlock();
 }
 
-unsigned jobs_limit(enum job_kind kind) {
-    pthread_mutex_lock(&pool.lock);
-    unsigned limit = pool.lanes[kind].limit;
-    pthread_mutex_unlock(&pool.lock);
-    return limit;
-}
-
 void jobs_add(struct job *job) {
     pthread_mutex_lock(&pool.lock);
     lane_add(job);

@@ -23,7 +23,6 @@ struct job {
 /* `read_job` blocks until the VM has sent a job, and must never wait for another job. At first one normal job runs at a time, and no dirty one. */
 void jobs_start(struct job *(*read_job)(void));
 void jobs_set_limit(enum job_kind kind, unsigned limit);
-unsigned jobs_limit(enum job_kind kind);
 /* Borrows the job until it is done. Any thread. */
 void jobs_add(struct job *job);
 /* The same, but this thread runs the job as long as it need not wait for its turn. */

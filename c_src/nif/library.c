@@ -118,8 +118,10 @@ static bool load_run(struct job *job) {
     ErlNifEnv *env = &load->env;
     ERL_NIF_TERM result = library_load(env, load->path, load->info);
     link_write(LINK_RESULT, 0, enif_make_tuple(env, 3, enif_make_int(env, 0), enif_make_atom(env, "return"), result));
-    for (int kind = 0; kind < JOB_KINDS; kind++)
-        jobs_set_limit(kind, vm.schedulers[kind]);
+    /* A destructor must be able to run while a call waits for it. */
+    jobs_set_limit(JOB_NORMAL, vm.schedulers[JOB_NORMAL] > 2 ? vm.schedulers[JOB_NORMAL] : 2);
+    jobs_set_limit(JOB_DIRTY_CPU, vm.schedulers[JOB_DIRTY_CPU]);
+    jobs_set_limit(JOB_DIRTY_IO, vm.schedulers[JOB_DIRTY_IO]);
     enif_clear_env(env);
     free(load);
     return false;

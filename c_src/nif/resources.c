@@ -1,8 +1,8 @@
 #include "nif/resources.h"
 
 #include <stdlib.h>
-#include <time.h>
 
+#include "nif/cleanup.h"
 #include "nif/fatal.h"
 #include "nif/library.h"
 #include "nif/monitors.h"
@@ -13,16 +13,6 @@ static struct {
     struct resource *exported;
     _Atomic uint64_t last_number;
 } resources = {.lock = PTHREAD_MUTEX_INITIALIZER};
-
-/* A destructor may block until a later call releases a lock, so the wait for it has a limit. */
-enum { DESTRUCTOR_WAIT_SECONDS = 1 };
-
-static struct {
-    pthread_mutex_t lock;
-    pthread_cond_t are_done;
-    uint64_t round; /* a new one begins when a wait has timed out */
-    size_t pending; /* of this round */
-} destructors = {.lock = PTHREAD_MUTEX_INITIALIZER, .are_done = PTHREAD_COND_INITIALIZER};
 
 /* ---- types ---- */
 
@@ -84,10 +74,7 @@ static bool resource_destruct(struct job *job) {
     if (resource->type->callbacks.dtor)
         resource->type->callbacks.dtor(&env, resource->object);
     enif_clear_env(&env);
-    pthread_mutex_lock(&destructors.lock);
-    if (resource->destruction_round == destructors.round && --destructors.pending == 0)
-        pthread_cond_signal(&destructors.are_done);
-    pthread_mutex_unlock(&destructors.lock);
+    cleanup_end(resource->cleanup_round);
     counted_release(&resource->counted);
     return false;
 }
@@ -99,26 +86,8 @@ static void resource_on_unused(struct counted *counted) {
         return;
     }
     resource->destruction = (struct job){.run = resource_destruct, .kind = JOB_NORMAL};
-    pthread_mutex_lock(&destructors.lock);
-    resource->destruction_round = destructors.round;
-    destructors.pending++;
-    pthread_mutex_unlock(&destructors.lock);
+    resource->cleanup_round = cleanup_begin();
     jobs_add(&resource->destruction);
-}
-
-/* If only one normal job runs at a time, the earlier destructors have run, and later ones cannot start. */
-void resources_await_destructors(void) {
-    pthread_mutex_lock(&destructors.lock);
-    if (destructors.pending && jobs_limit(JOB_NORMAL) > 1) {
-        struct timespec deadline = {0};
-        clock_gettime(CLOCK_REALTIME, &deadline);
-        deadline.tv_sec += DESTRUCTOR_WAIT_SECONDS;
-        while (destructors.pending && pthread_cond_timedwait(&destructors.are_done, &destructors.lock, &deadline) == 0)
-            continue;
-        destructors.round += destructors.pending > 0;
-        destructors.pending = 0;
-    }
-    pthread_mutex_unlock(&destructors.lock);
 }
 
 /* ---- for the library ---- */

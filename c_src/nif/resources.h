@@ -25,7 +25,7 @@ struct resource {
     uint64_t number, exports;
     UT_hash_handle hh;
     struct job destruction;
-    uint64_t destruction_round;
+    uint64_t cleanup_round;
     /* These belong to nif/monitors. */
     struct monitor *monitors;
     bool refuses_monitors;
@@ -41,9 +41,5 @@ uint64_t resource_export(struct counted *counted);
 /* With a new reference. NULL: the VM has no such handle. */
 struct counted *resource_hold_exported(uint64_t number);
 void resource_return_exports(uint64_t number, uint64_t exports);
-
-/* For a normal job, and only one at a time. Waits at most a second for the destructors that are queued or running. Nobody waits again for those that
- * took longer. */
-void resources_await_destructors(void);
 
 #endif

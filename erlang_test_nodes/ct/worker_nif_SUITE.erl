@@ -276,21 +276,15 @@ a_call_follows_the_destructors(_) ->
      end || Number <- lists:seq(1, 100)],
     ?assertEqual(0, probe_nif:number(Old)).
 
-%% With one scheduler, a blocked destructor stops the VM, too.
 a_blocked_destructor_does_not_block_calls(_) ->
-    case erlang:system_info(schedulers) of
-        1 ->
-            {skip, "needs two schedulers"};
-        _ ->
-            load_with(worker, [{transport, socket}]),
-            ok = probe_nif:load(library("probe_nif"), ?INFO),
-            ok = probe_nif:block_destructors(true),
-            _ = probe_nif:box(1),
-            erlang:garbage_collect(),
-            [?assertEqual(0, probe_nif:last_destroyed()) || _ <- lists:seq(1, 1000)],
-            ok = probe_nif:block_destructors(false),
-            await_destroyed(1)
-    end.
+    load_with(worker, [{transport, socket}]),
+    ok = probe_nif:load(library("probe_nif"), ?INFO),
+    ok = probe_nif:block_destructors(true),
+    _ = probe_nif:box(1),
+    erlang:garbage_collect(),
+    [?assertEqual(0, probe_nif:last_destroyed()) || _ <- lists:seq(1, 1000)],
+    ok = probe_nif:block_destructors(false),
+    await_destroyed(1).
 
 %% The library has echo/1 and added/1. Each version of the module is loaded while the one before is current.
 on_load_checks_the_functions(_) ->

@@ -1,0 +1,44 @@
+#include "nif/cleanup.h"
+
+#include <pthread.h>
+#include <stddef.h>
+#include <time.h>
+
+/* A destructor may block until a later call releases a lock, so the wait has a limit. */
+enum { WAIT_SECONDS = 1 };
+
+static struct {
+    pthread_mutex_t lock;
+    pthread_cond_t are_done;
+    uint64_t round; /* a new one begins when a wait has timed out */
+    size_t pending; /* of this round */
+} cleanups = {.lock = PTHREAD_MUTEX_INITIALIZER, .are_done = PTHREAD_COND_INITIALIZER};
+
+uint64_t cleanup_begin(void) {
+    pthread_mutex_lock(&cleanups.lock);
+    uint64_t round = cleanups.round;
+    cleanups.pending++;
+    pthread_mutex_unlock(&cleanups.lock);
+    return round;
+}
+
+void cleanup_end(uint64_t round) {
+    pthread_mutex_lock(&cleanups.lock);
+    if (round == cleanups.round && --cleanups.pending == 0)
+        pthread_cond_signal(&cleanups.are_done);
+    pthread_mutex_unlock(&cleanups.lock);
+}
+
+void cleanup_await(void) {
+    pthread_mutex_lock(&cleanups.lock);
+    if (cleanups.pending) {
+        struct timespec deadline = {0};
+        clock_gettime(CLOCK_REALTIME, &deadline);
+        deadline.tv_sec += WAIT_SECONDS;
+        while (cleanups.pending && pthread_cond_timedwait(&cleanups.are_done, &cleanups.lock, &deadline) == 0)
+            continue;
+        cleanups.round += cleanups.pending > 0;
+        cleanups.pending = 0;
+    }
+    pthread_mutex_unlock(&cleanups.lock);
+}
