@@ -128,7 +128,7 @@ call(Name, Function, Arguments) ->
 %% The timeout is in milliseconds, and includes the wait for a free worker. The call is cancelled when it times out, or when the calling process exits.
 -spec call(child(), atom(), [term()], timeout() | default) -> {ok, term()} | {error, reason()}.
 call(Name, Function, Arguments, Timeout) when is_atom(Function), is_list(Arguments), ?IS_TIMEOUT(Timeout) ->
-    case hermod_pool:find(Name) of
+    case hermod_children:find(Name) of
         Child = #{telemetry := false} ->
             element(1, hermod_call:run(Child, Function, Arguments, timeout(Timeout, Child)));
         Child = #{name := Registered} ->
@@ -152,7 +152,7 @@ stream(Name, Function, Arguments) ->
 %% The stream occupies a worker until {@link next/1} returns something other than an item, you call {@link close_stream/1}, or the calling process exits.
 -spec stream(child(), atom(), [term()], timeout() | default) -> {ok, stream()} | {error, reason()}.
 stream(Name, Function, Arguments, Timeout) when is_atom(Function), is_list(Arguments), ?IS_TIMEOUT(Timeout) ->
-    case hermod_pool:find(Name) of
+    case hermod_children:find(Name) of
         undefined -> no_child();
         Child -> hermod_stream:open(Child, Function, Arguments, timeout(Timeout, Child))
     end.
@@ -182,7 +182,7 @@ close(Handle, Timeout) when ?IS_TIMEOUT(Timeout) ->
         {ok, Found} -> Found;
         error -> erlang:error(badarg, [Handle, Timeout], [{error_info, #{cause => #{1 => "not a handle"}}}])
     end,
-    Result = case hermod_pool:find(Name) of
+    Result = case hermod_children:find(Name) of
         undefined -> {error, not_started};
         Child -> hermod_call:insist(Child#{module := hermod_typed}, close, [Handle], timeout(Timeout, Child))
     end,
@@ -208,7 +208,7 @@ restart(Name) ->
 -spec reload(file:filename_all()) -> ok.
 reload(File) ->
     Same = filename:absname(hermod_library:resolve(hermod_system:os_text(File))),
-    lists:foreach(fun({Name, Files}) -> lists:member(Same, Files) andalso hermod_pool:restart(Name, infinity) end, hermod_pool:running()).
+    lists:foreach(fun({Name, Files}) -> lists:member(Same, Files) andalso hermod_pool:restart(Name, infinity) end, hermod_children:running()).
 
 %% @private
 %% Explains a badarg from this module to the shell and to Elixir (EEP 54).

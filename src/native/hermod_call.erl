@@ -30,7 +30,7 @@
 -define(MAX_REQUEST_BYTES, 16#7fff0000). % of a frame in a socket of the VM
 
 %% Returns the result, and when a worker started the call, in native units. Raises what the function raises.
--spec run(hermod_pool:child(), atom(), [term()], timeout()) -> {{ok, term()} | {error, hermod:reason()}, integer() | undefined}.
+-spec run(hermod_children:child(), atom(), [term()], timeout()) -> {{ok, term()} | {error, hermod:reason()}, integer() | undefined}.
 run(Child = #{module := Module}, Function, Arguments, Timeout) ->
     case prepare(Child, Function, Arguments, Timeout, call) of
         {ok, Call} ->
@@ -83,7 +83,7 @@ send_to_pool(Prepared = #call{pool = Pool}, Alias) ->
     Call.
 
 %% A call that runs in its turn whatever its caller does. Waits at most that long for the answer, and returns `later' then.
--spec insist(hermod_pool:child(), atom(), [term()], timeout()) -> {ok, term()} | {error, hermod:reason()} | later.
+-spec insist(hermod_children:child(), atom(), [term()], timeout()) -> {ok, term()} | {error, hermod:reason()} | later.
 insist(Child = #{module := Module, pool := Pool}, Function, Arguments, Timeout) ->
     {ok, Call} = prepare(Child, Function, Arguments, infinity, call),
     Alias = erlang:monitor(process, Pool, [{alias, reply_demonitor}]),
@@ -97,7 +97,7 @@ insist(Child = #{module := Module, pool := Pool}, Function, Arguments, Timeout) 
     end.
 
 %% Gives a call to the pool, and returns without waiting. Its alias takes answers until the caller removes that monitor.
--spec submit(hermod_pool:child(), atom(), [term()], timeout(), call | stream) -> {ok, call()} | {error, hermod:reason()}.
+-spec submit(hermod_children:child(), atom(), [term()], timeout(), call | stream) -> {ok, call()} | {error, hermod:reason()}.
 submit(Child, Function, Arguments, Timeout, Kind) ->
     case prepare(Child, Function, Arguments, Timeout, Kind) of
         {ok, Prepared = #call{pool = Pool}} ->

@@ -15,5 +15,8 @@
     deadline :: infinity | integer()        % monotonic time in ms
 }).
 
+%% The id of the call that sets a worker up
+-define(SETUP_ID, 0).
+
 %% The items of a stream that its consumer asks for at a time (c_src/node/worker.h)
 -define(DEMAND, 8).

@@ -8,7 +8,7 @@
 -module(hermod_connection).
 -behaviour(gen_server).
 
--export([start_link/4, call/2, call_frame/3, decode/3, refuse/3, abandon/2, ping/1, finish/2]).
+-export([start_link/4, call/2, decode/3, refuse/3, abandon/2, ping/1, finish/2]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export_type([pool_event/0, worker_event/0]).
 
@@ -28,6 +28,7 @@
     context :: hermod_pool:context(),
     worker :: pid(),
     os_pid :: non_neg_integer(),
+    protocol :: hermod_protocol:protocol(),
     home = node() :: node(),
     status = open :: open | closed | broken,
     finish :: {Reason :: term()} | undefined,   % the OS process has ended
@@ -41,32 +42,18 @@
     adopted = 0 :: non_neg_integer(),           % calls that their callers have handed over
     is_socket_next = false :: boolean(),
     is_set_up = false :: boolean(),
-    was_refused = false :: boolean(),           % the last payload, not counting `exports'
     calls = #{} :: #{pos_integer() => #call{}}, % that run; only a NIF library has several
-    encoded = #{} :: #{pos_integer() => #{reference() => []}}, % by call: the handles that the library has encoded while it runs
     is_pinged = false :: boolean(),
-    account :: hermod_credit:account(),
-    credit = 0 :: non_neg_integer(),            % up to which byte the worker was invited to send
+    flow :: hermod_flow:flow(),
     held :: #signal{} | undefined,
-    was_held = false :: boolean(),              % since the last ping
-    waited_ms :: non_neg_integer() | undefined, % for receivers, while a timer runs for the next look at them
-    sent = 0 :: non_neg_integer(),              % bytes
-    unchecked = 0 :: non_neg_integer(),         % weight of the signals since the last check that the worker reads
-    taken = 0 :: integer(),                     % bytes that it had read by then
-    unsent = 0 :: non_neg_integer()             % bytes that waited for it when it was last seen to read
+    was_held = false :: boolean()               % since the last ping
 }).
 
 -define(HEAP_WORDS, 8000).        % or every few calls would cost a garbage collection
 -define(COLLECT_BYTES, (1 bsl 20)). % the garbage of a larger payload is not left until the next call
--define(CREDIT_BYTES, (1 bsl 20)).
--define(MAX_POLL_MS, 50).
--define(WARN_MS, 1000).
 -define(ABANDON_MS, 100).
 -define(LAST_FRAMES_MS, 100).
--define(SIGNAL_WEIGHT, 1024).     % beside the bytes of its payload
--define(WEIGHT_PER_CHECK, (8 bsl 20)).
 -define(MERGED_BYTES, 65536).
--define(SETUP_ID, 0).
 -define(ITEM, {send, ?ITEM_RECEIVER}).
 
 %% The caller is the worker's process.
@@ -109,24 +96,22 @@ finish(Connection, Reason) -> gen_server:cast(Connection, {finish, Reason}).
 %% ---- the process
 
 -spec init({hermod_pool:context(), pid(), non_neg_integer(), string(), string()}) -> {ok, #state{}, {continue, term()}}.
-init({Context = #{guard := Guard, credit := Credit, child_number := Child, worker_number := Number}, Worker, OsPid, Address, Cookie}) ->
+init({Context = #{options := Options, guard := Guard, credit := Credit, child_number := Child, worker_number := Number}, Worker, OsPid, Address, Cookie}) ->
     process_flag(trap_exit, true),
-    {ok, #state{context = Context, worker = Worker, os_pid = OsPid, guard = Guard, account = hermod_credit:open(Credit),
-                handles = hermod_handles:new(Child, Number), questions = questions(Context), given = given(Context)},
+    Protocol = hermod_protocol:of_options(Options),
+    {ok, #state{context = Context, worker = Worker, os_pid = OsPid, protocol = Protocol, guard = Guard, handles = hermod_handles:new(Child, Number),
+                flow = hermod_flow:new(Credit, map_get(max_unread, Options)), questions = questions(Protocol, Options), given = given(Context)},
      {continue, {connect, Address, Cookie}}}.
 
-questions(#{options := #{nif := undefined}}) -> undefined;
-questions(#{options := Options}) -> hermod_nif_questions:new(Options).
-
-protocol(#state{questions = undefined}) -> node;
-protocol(_) -> nif.
+questions(node, _) -> undefined;
+questions(nif, Options) -> hermod_nif_questions:new(Options).
 
 given(#{options := #{sandbox := false}}) -> undefined;
 given(_) -> hermod_given:new().
 
 -spec handle_continue({connect, string(), string()}, #state{}) -> {noreply, #state{}}.
 handle_continue({connect, Address, Cookie}, State = #state{context = #{options := Options = #{servers := Servers}}, guard = Guard}) ->
-    Connected = hermod_link:connect(protocol(State), Address, Cookie, Guard),
+    Connected = hermod_link:connect(State#state.protocol, Address, Cookie, Guard),
     hermod_system:forget_address(Address),
     case Connected of
         {ok, Link, Guard1} ->
@@ -174,11 +159,11 @@ handle_info({tcp, _, Data}, State = #state{link = Link}) ->
 handle_info({hermod_shm, Call, Outcome}, State) ->
     next(adopt(Call, Outcome, State));
 handle_info({tcp_closed, _}, State) ->
-    close_channel(State),
+    hermod_shm:close(State#state.channel),
     tell_worker(closed, State),
     next(State#state{status = closed});
-handle_info({look_at_receivers, Ms}, State) ->
-    next(look_at_receivers(Ms, State));
+handle_info({hermod_flow, Ms}, State) ->
+    next(poll_receivers(Ms, State));
 handle_info({hermod_handles, Sweep}, State = #state{handles = Handles}) ->
     {Dead, Handles1} = hermod_handles:sweep(Sweep, Handles),
     {noreply, release(Dead, State#state{handles = Handles1})};
@@ -194,9 +179,9 @@ handle_info(Message, State = #state{signals = Signals}) ->
 -spec terminate(term(), #state{}) -> ok.
 terminate(_, #state{signals = undefined}) ->
     ok;
-terminate(_, #state{signals = Signals, account = Account}) ->
+terminate(_, #state{signals = Signals, flow = Flow}) ->
     hermod_signals:close(Signals),
-    hermod_credit:close(Account).
+    hermod_flow:close(Flow).
 
 next(State = #state{finish = {Reason}, status = Status, held = Held}) when Status =:= broken; Status =:= closed, Held =:= undefined ->
     {stop, Reason, State};
@@ -205,7 +190,7 @@ next(State) ->
 
 %% Nothing more of the worker reaches the VM.
 break(Why, State) ->
-    close_channel(State),
+    hermod_shm:close(State#state.channel),
     tell_worker({broken, Why}, State),
     State#state{status = broken}.
 
@@ -234,16 +219,13 @@ confirm_channel(State = #state{context = #{channel := undefined}}) ->
 confirm_channel(State = #state{context = #{channel := Channel, output := Output}, guard = Guard, given = Given}) ->
     case hermod_shm:confirm(Channel, atom_to_binary(hermod_guard:peer(Guard))) of
         true ->
-            tell_pool({shared, Channel, hermod_direct:route(Channel, protocol(State), Given)}, State),
+            tell_pool({shared, Channel, hermod_direct:route(Channel, State#state.protocol, Given)}, State),
             State#state{channel = Channel};
         false ->
             hermod_output:without_shared_memory(Output, "the worker cannot open the VM's memory in /proc"),
             hermod_shm:close(Channel),
             State
     end.
-
-close_channel(#state{channel = undefined}) -> ok;
-close_channel(#state{channel = Channel}) -> hermod_shm:close(Channel).
 
 %% A frame on the socket may be about a call whose caller is just handing it over.
 adopt_all(State = #state{channel = undefined}) -> State;
@@ -269,25 +251,17 @@ take_outcome(_, _, State) ->
 
 %% ---- the set-up, and handles
 
-start_setup(#{nif := #{info := Info}, load := [File]}, State) ->
-    give([self(), Info], State),
-    send(hermod_nif_frames:load(File, Info), State);
-start_setup(#{setup := Options}, State) ->
-    give(Options, State),
-    Syntax = case code:is_loaded('Elixir.Kernel') of false -> erlang; _ -> elixir end,
-    send(hermod_link:call_frame(?SETUP_ID, self(), group_leader(), term_to_binary([0, hermod_typed, setup, [Options, Syntax]])), State).
+start_setup(Options, State) ->
+    {Frame, Given} = hermod_protocol:setup_frame(Options),
+    give(Given, State),
+    send(Frame, State).
 
-end_setup({ok, {_, return, ok}}, State = #state{questions = undefined}) ->
-    set_up(State);
-end_setup({ok, {_, return, {ok, Module, Functions}}}, State) when is_atom(Module), length(Functions) >= 0 ->
-    tell_pool({loaded, Module, [Function || Function = {Name, Arity} <- Functions, is_atom(Name), is_integer(Arity)]}, State),
-    set_up(State);
-end_setup({ok, {_, return, {error, {Reason, Text}}}}, State) when Reason =:= load; Reason =:= load_failed; Reason =:= bad_lib ->
-    break({load_nif, Reason, hermod_guard:printable(try list_to_binary(Text) catch error:_ -> iolist_to_binary(io_lib:write(Text, 100)) end)}, State);
-end_setup({ok, {_, return, {error, Text}}}, State) when is_binary(Text) ->
-    break({setup, hermod_guard:printable(Text)}, State);
-end_setup(_, State) ->
-    break(protocol_error, State).
+end_setup(Payload, State = #state{protocol = Protocol}) ->
+    case hermod_protocol:setup_result(Protocol, Payload) of
+        ok -> set_up(State);
+        {loaded, _, _} = Loaded -> tell_pool(Loaded, State), set_up(State);
+        {error, Why} -> break(Why, State)
+    end.
 
 set_up(State) ->
     tell_worker(connected, State),
@@ -306,21 +280,20 @@ watch_caller(_, _, State) ->
 
 release([], State) ->
     State;
-release(Dead, State = #state{questions = Questions}) ->
-    Numbers = << <<Number:64, Exports:64>> || {Number, Exports} <- Dead >>,
-    send(if Questions =:= undefined -> hermod_link:cast_frame(hermod_typed, release, [Numbers]); true -> hermod_nif_frames:release(Numbers) end, State).
+release(Dead, State = #state{protocol = Protocol}) ->
+    send(hermod_protocol:release_frame(Protocol, Dead), State).
 
 %% After Node.start/2 the worker has the VM's pids and references in their old form.
 outdate(State = #state{handles = Handles}) ->
-    close_channel(State),
+    hermod_shm:close(State#state.channel),
     Count = hermod_handles:count(Handles),
     _ = Count > 0 andalso warn("the VM has a new name, so the worker is replaced and its ~b handles become stale", [Count], State),
     tell_pool(outdated, State).
 
 %% ---- questions of a NIF library
 
-answer_question(0, {ok, {exports, Numbers}}, _, State = #state{was_refused = WasRefused}) when is_binary(Numbers) ->
-    release([{Number, 1} || WasRefused, <<Number:64>> <= Numbers], State);
+answer_question(0, {ok, {exports, Numbers}}, _, State = #state{questions = Questions}) when is_binary(Numbers) ->
+    release(hermod_nif_questions:refused_exports(Numbers, Questions), State);
 answer_question(Id, _, _, State = #state{home = Home}) when Home =/= node() ->
     outdate(State),
     send(hermod_nif_frames:answer(Id, false), State);
@@ -333,17 +306,21 @@ answer_question(Id, {refused, Excess, _}, _, State) ->
     warn("a message or question of the library was refused: ~ts", [hermod_guard:explain(Excess)], State),
     send(hermod_nif_frames:answer(Id, false), State).
 
-%% The bytes of enif_term_to_binary stand for a handle only while somebody holds it. A call that encodes a new resource and then returns it has to return
-%% that same handle. A question does not tell its call, so all running calls hold the handle.
-hold_encoded(#signal{has_handles = true, payload = {ok, {term_to_binary, Term}}}, State = #state{calls = Calls, encoded = Encoded}) ->
-    {_, Handles} = hermod_terms:mapfold_references(fun(Reference, Found) -> {Reference, Found#{Reference => []}} end, #{}, Term),
-    State#state{encoded = maps:map(fun(Id, _) -> maps:merge(maps:get(Id, Encoded, #{}), Handles) end, Calls)};
+note_for_questions(_, State = #state{protocol = node}) ->
+    State;
+note_for_questions(#signal{control = Control, payload = Payload}, State = #state{questions = Questions}) ->
+    State#state{questions = hermod_nif_questions:note_frame(Control, Payload, Questions)}.
+
+hold_encoded(#signal{has_handles = true, payload = {ok, {term_to_binary, Term}}}, State = #state{calls = Calls, questions = Questions}) ->
+    State#state{questions = hermod_nif_questions:hold_encoded(Term, maps:keys(Calls), Questions)};
 hold_encoded(_, State) ->
     State.
 
-drop_encoded(Id, State = #state{encoded = Encoded, handles = Handles}) ->
-    case maps:take(Id, Encoded) of
-        {Held, Rest} -> State#state{encoded = Rest, handles = hermod_handles:sweep_soon(maps:keys(Held), Handles)};
+drop_encoded(_, State = #state{protocol = node}) ->
+    State;
+drop_encoded(Id, State = #state{questions = Questions, handles = Handles}) ->
+    case hermod_nif_questions:take_encoded(Id, Questions) of
+        {Held, Questions1} -> State#state{questions = Questions1, handles = hermod_handles:sweep_soon(Held, Handles)};
         error -> State
     end.
 
@@ -363,14 +340,15 @@ start_call(Call = #call{id = Id, request = Request, gives = Keys}, State = #stat
     case hermod_call:start(Call) of
         true ->
             _ = Keys =/= [] andalso hermod_given:add(Keys, State#state.given),
-            send_call(call_frame(protocol(State), Call, Arguments), hermod_call:without_request(Call), release_latest(State));
+            Frame = hermod_protocol:call_frame(State#state.protocol, Call, Arguments),
+            send_call(Frame, hermod_call:without_request(Call), release_latest(State));
         false ->
             tell_pool({declined, Id}, State),
             State
     end.
 
 %% Code that was written for the VM expects the destructor of a collected resource to run before its next call.
-release_latest(State = #state{questions = Questions, calls = Calls, handles = Handles}) when Questions =/= undefined, map_size(Calls) =:= 0 ->
+release_latest(State = #state{protocol = nif, calls = Calls, handles = Handles}) when map_size(Calls) =:= 0 ->
     case hermod_handles:sweep_latest(Handles) of
         [] -> State;
         Dead -> release(Dead, State#state{is_socket_next = true})
@@ -384,10 +362,6 @@ send_call(Frame, Call = #call{id = Id, kind = Kind}, State = #state{calls = Call
         Unused when Unused =:= false; Unused =:= busy -> send(Frame, State1);
         Outcome -> take_outcome(Outcome, Id, State1)
     end.
-
--spec call_frame(node | nif, hermod_call:call(), Arguments :: iodata()) -> iodata().
-call_frame(node, #call{id = Id, caller = Caller, leader = Leader}, Arguments) -> hermod_link:call_frame(Id, Caller, Leader, Arguments);
-call_frame(nif, #call{id = Id, caller = Caller}, Arguments) -> hermod_nif_frames:call(Id, Caller, Arguments).
 
 %% The worker destroys the objects of the last result that it has sent, so no call may overtake this frame.
 take_back_result(State) ->
@@ -420,19 +394,14 @@ read(State = #state{held = undefined, link = Link, guard = Guard}) ->
 read(State) ->
     apply_effects(State).
 
-admit(Signal = #signal{size = Size}, State = #state{account = Account}) ->
-    case hermod_credit:spend(receivers(Signal, State), Size, Account) of
-        {ok, Account1} ->
-            {Local, State1} = with_handles(Signal, State#state{account = Account1, held = undefined}),
-            handle(Local, note_refusal(Signal, State1));
-        {wait, Account1} ->
-            wait_for_receivers(State#state{account = Account1, held = Signal, was_held = true})
+admit(Signal = #signal{size = Size}, State = #state{flow = Flow}) ->
+    case hermod_flow:admit(receivers(Signal, State), Size, Flow) of
+        {ok, Flow1} ->
+            {Local, State1} = with_handles(Signal, State#state{flow = Flow1, held = undefined}),
+            handle(Local, note_for_questions(Signal, State1));
+        {wait, Flow1} ->
+            State#state{flow = Flow1, held = Signal, was_held = true}
     end.
-
-note_refusal(#signal{control = {question, 0}, payload = {ok, {exports, _}}}, State) -> State;
-note_refusal(#signal{payload = {refused, _, _}}, State) -> State#state{was_refused = true};
-note_refusal(_, State = #state{was_refused = true}) -> State#state{was_refused = false};
-note_refusal(_, State) -> State.
 
 receivers(#signal{control = ?ITEM}, State) -> [Caller || #call{caller = Caller} <- stream(State)];
 receivers(#signal{control = {question, _}, payload = Payload}, _) -> hermod_nif_questions:receivers(Payload);
@@ -443,7 +412,7 @@ handle(#signal{control = {result, ?SETUP_ID}, payload = Payload}, State = #state
 handle(#signal{control = {result, Id}, has_handles = true}, State = #state{calls = Calls, context = #{options := #{nif := #{}, is_concurrent := false}}})
         when is_map_key(Id, Calls) ->
     answer(Id, {error, handle_with_size}, State);
-handle(Signal = #signal{control = {result, Id}}, State = #state{calls = Calls, signals = Signals, questions = Questions}) when is_map_key(Id, Calls) ->
+handle(Signal = #signal{control = {result, Id}}, State = #state{calls = Calls, signals = Signals, protocol = Protocol}) when is_map_key(Id, Calls) ->
     case hermod_signals:localize(Signal, Signals) of
         {{ok, Outcome}, Signals1} ->
             answer(Id, {done, Outcome}, watch_caller(Signal, map_get(Id, Calls), State#state{signals = Signals1}));
@@ -452,7 +421,7 @@ handle(Signal = #signal{control = {result, Id}}, State = #state{calls = Calls, s
         {{refused, Excess, _}, _} ->
             warn_of_result((map_get(Id, Calls))#call.function, Excess, State),
             WasRead = element(1, Signal#signal.payload) =:= ok,
-            answer(Id, {too_much, Excess}, if WasRead; Questions =/= undefined -> State; true -> take_back_result(State) end)
+            answer(Id, {too_much, Excess}, if WasRead; Protocol =:= nif -> State; true -> take_back_result(State) end)
     end;
 handle(#signal{control = {call_refused, Id, Reason}}, State = #state{calls = Calls}) when is_map_key(Id, Calls) ->
     answer(Id, {refused, Reason}, State);
@@ -462,10 +431,9 @@ handle(Signal = #signal{control = Control}, State = #state{adopted = Adopted}) w
         Broken = #state{status = broken} -> Broken;
         State1 -> handle(Signal, State1)
     end;
-handle(Signal = #signal{control = {question, Id}, payload = Payload, size = Size}, State = #state{questions = Questions, unchecked = Unchecked})
-        when Questions =/= undefined ->
-    check_reading(answer_question(Id, Payload, Size, hold_encoded(Signal, State#state{unchecked = Unchecked + ?SIGNAL_WEIGHT + Size})));
-handle(_, State = #state{questions = Questions}) when Questions =/= undefined -> % hermod-nif sends nothing else
+handle(Signal = #signal{control = {question, Id}, payload = Payload, size = Size}, State = #state{protocol = nif}) ->
+    check_reading(Size, answer_question(Id, Payload, Size, hold_encoded(Signal, State)));
+handle(_, State = #state{protocol = nif}) -> % hermod-nif sends nothing else
     break(protocol_error, State);
 handle(Signal = #signal{control = ?ITEM}, State = #state{worker = Worker, signals = Signals}) ->
     {Payload, Signals1} = hermod_signals:localize(Signal, Signals),
@@ -477,61 +445,34 @@ handle(#signal{control = Control}, State) when element(1, Control) =:= question 
 handle(#signal{control = {send, Self}, payload = {ok, {ping, _}}}, State) when Self =:= self() ->
     tell_worker(alive, State),
     State#state{is_pinged = false};
-handle(Signal = #signal{size = Size}, State = #state{signals = Signals, unchecked = Unchecked}) ->
-    check_reading(State#state{signals = hermod_signals:handle(Signal, Signals), unchecked = Unchecked + ?SIGNAL_WEIGHT + Size}).
+handle(Signal = #signal{size = Size}, State = #state{signals = Signals}) ->
+    check_reading(Size, State#state{signals = hermod_signals:handle(Signal, Signals)}).
 
-%% Many signals have an answer. For a worker that goes on asking and does not read, these would pile up in the VM.
-check_reading(State = #state{unchecked = Unchecked}) when Unchecked < ?WEIGHT_PER_CHECK ->
-    State;
-check_reading(State = #state{context = #{options := #{max_unread := Max}}, link = Link, sent = Sent, taken = Taken, unsent = Before}) ->
-    case hermod_link:unsent(Link) of
-        Unsent when Sent - Unsent =/= Taken -> State#state{unchecked = 0, taken = Sent - Unsent, unsent = Unsent};
-        Unsent when Unsent - Before > Max -> break(not_reading, State);
-        _ -> State#state{unchecked = 0}
+%% ---- backpressure
+
+check_reading(Size, State = #state{link = Link, flow = Flow}) ->
+    case hermod_flow:note_signal(Size, Link, Flow) of
+        {ok, Flow1} -> State#state{flow = Flow1};
+        not_reading -> break(not_reading, State)
     end.
 
-%% ---- flow control
-
-give_credit(State = #state{questions = Questions}) when Questions =/= undefined -> % its threads wait for the answers to their sends
+give_credit(State = #state{protocol = nif}) -> % its threads wait for the answers to their sends
     State;
-give_credit(State = #state{context = #{options := #{max_unread := Max}}, link = Link, credit = Credit, account = Account}) ->
-    Window = min(?CREDIT_BYTES, Max div 4),
-    Received = hermod_link:received(Link),
-    case Credit - Received < Window * 3 div 4 andalso hermod_credit:behind(Account) of
-        false -> State;
-        [] -> send(hermod_link:credit_frame(Received + Window), State#state{credit = Received + Window});
-        _ -> wait_for_receivers(State)
-    end.
+give_credit(State = #state{link = Link, flow = Flow}) ->
+    {Frames, Flow1} = hermod_flow:give_credit(hermod_link:received(Link), Flow),
+    send(Frames, State#state{flow = Flow1}).
 
-wait_for_receivers(State = #state{waited_ms = undefined}) -> look_later(0, State);
-wait_for_receivers(State) -> State.
-
-%% The pauses double, since a receiver that is only a little slower is soon ready again.
-look_later(WaitedMs, State) ->
-    Ms = min(?MAX_POLL_MS, WaitedMs + 1),
-    erlang:send_after(Ms, self(), {look_at_receivers, Ms}),
-    State#state{waited_ms = WaitedMs}.
-
-look_at_receivers(Ms, State = #state{held = Held, account = Account, link = Link, credit = Credit, waited_ms = WaitedMs}) ->
+poll_receivers(Ms, State = #state{context = #{options := #{max_unread := Max}}, held = Held, flow = Flow}) ->
     State1 = case Held of
-        undefined -> read(State#state{account = hermod_credit:refresh(Account)});
+        undefined -> read(State#state{flow = hermod_flow:refresh(Flow)});
         _ -> read(admit(Held, State))
     end,
-    IsWaiting = State1#state.held =/= undefined orelse hermod_credit:behind(State1#state.account) =/= [],
-    HasMoved = hermod_link:received(State1#state.link) > hermod_link:received(Link) orelse State1#state.credit > Credit,
-    if
-        not IsWaiting -> State1#state{waited_ms = undefined};
-        HasMoved -> look_later(0, State1);
-        true -> look_later(WaitedMs + Ms, warn_of_waiting(WaitedMs, WaitedMs + Ms, State1))
-    end.
+    {Verdict, Flow1} = hermod_flow:end_poll(Ms, State1#state.held =/= undefined, progress(State1) > progress(State), State1#state.flow),
+    _ = [warn("the worker waits because ~p has not read its messages, which have reached max_unread (~b bytes)", [Receiver, Max], State1)
+         || {stalled, Receiver} <- [Verdict]],
+    State1#state{flow = Flow1}.
 
-warn_of_waiting(BeforeMs, NowMs, State = #state{held = #signal{}, account = Account, context = #{options := #{max_unread := Max}}})
-        when BeforeMs < ?WARN_MS, NowMs >= ?WARN_MS ->
-    warn("the worker waits because ~p has not read its messages, which have reached max_unread (~b bytes)",
-         [hd(hermod_credit:behind(Account) ++ [somebody]), Max], State),
-    State;
-warn_of_waiting(_, _, State) ->
-    State.
+progress(#state{link = Link, flow = Flow}) -> hermod_link:received(Link) + hermod_flow:credit(Flow).
 
 %% ---- writing
 
@@ -556,6 +497,7 @@ explain(Excess) -> hermod_guard:explain(Excess).
 %% Many small pieces would take several times their size while they wait in the socket.
 send([], State) ->
     State;
-send(Frames, State = #state{link = Link, sent = Sent}) ->
+send(Frames, State = #state{link = Link, flow = Flow}) ->
     Size = iolist_size(Frames),
-    State#state{link = hermod_link:send(Link, if Size =< ?MERGED_BYTES -> iolist_to_binary(Frames); true -> Frames end), sent = Sent + Size}.
+    Data = if Size =< ?MERGED_BYTES -> iolist_to_binary(Frames); true -> Frames end,
+    State#state{link = hermod_link:send(Link, Data), flow = hermod_flow:note_sent(Size, Flow)}.

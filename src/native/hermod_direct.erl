@@ -14,7 +14,7 @@
     channel :: hermod_shm:channel(),
     connection = self() :: pid(),
     home = node() :: node(),              % the VM's name, as the worker knows it
-    protocol :: node | nif,
+    protocol :: hermod_protocol:protocol(),
     given :: hermod_given:given() | undefined
 }).
 -opaque route() :: #route{}.
@@ -25,7 +25,7 @@
 new() -> ets:new(?MODULE, [protected]).
 
 %% For a connection.
--spec route(hermod_shm:channel(), node | nif, hermod_given:given() | undefined) -> route().
+-spec route(hermod_shm:channel(), hermod_protocol:protocol(), hermod_given:given() | undefined) -> route().
 route(Channel, Protocol, Given) ->
     #route{channel = Channel, protocol = Protocol, given = Given}.
 
@@ -38,14 +38,14 @@ publish(Workers, Routes) ->
     ok.
 
 %% `pending': the answer comes to the call's alias. `busy': the call has not started. Only the connection can encode a request with pids.
--spec call(hermod_pool:child(), hermod_call:call()) -> hermod_call:answer() | pending | busy.
+-spec call(hermod_children:child(), hermod_call:call()) -> hermod_call:answer() | pending | busy.
 call(Child = #{routes := Routes}, Call = #call{worker = Number, request = {encoded, _}, gives = Keys}) ->
     call(try candidates(ets:lookup_element(Routes, Number, 2), Keys) catch error:badarg -> [] end, Child, Call);
 call(_, _) ->
     busy.
 
 call([Route = #route{channel = Channel, home = Home, protocol = Protocol} | Others], Child, Call = #call{request = {_, Request}}) when Home =:= node() ->
-    case give(Call, Route) andalso hermod_shm:call(Channel, hermod_connection:call_frame(Protocol, Call, Request), hermod_call:without_request(Call)) of
+    case give(Call, Route) andalso hermod_shm:call(Channel, hermod_protocol:call_frame(Protocol, Call, Request), hermod_call:without_request(Call)) of
         {Payload, _} -> check(Payload, Child, Call, Route);
         pending -> pending;
         _ -> call(Others, Child, Call)

@@ -60,7 +60,7 @@
 -define(UNSENT_BYTES, 16#7fffffff).
 
 %% Connects to the worker at this address (hermod_system:new_address/0), under the name that the VM has now.
--spec connect(node | nif, string(), string(), hermod_guard:guard()) -> {ok, link(), hermod_guard:guard()} | {error, term()}.
+-spec connect(hermod_protocol:protocol(), string(), string(), hermod_guard:guard()) -> {ok, link(), hermod_guard:guard()} | {error, term()}.
 connect(Kind, Address, Cookie, Guard) ->
     %% With linger, closing does not wait for a worker that no longer reads
     Options = [{inet_backend, inet}, binary, {active, false}, {packet, 2}, {linger, {true, 0}}, {high_watermark, ?UNSENT_BYTES}],

@@ -52,8 +52,9 @@ settle(Channel, Before) ->
         {_, HandedOver, _} -> HandedOver
     end.
 
-%% For good.
--spec close(channel()) -> ok.
+%% Closes the channel permanently.
+-spec close(channel() | undefined) -> ok.
+close(undefined) -> ok;
 close(Channel) -> hermod_shm_nif:close(Channel).
 
 %% Runs a call if the channel is open and free. With `pending' the call was handed over, and the channel is not open any more: the pool has got

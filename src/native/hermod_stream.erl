@@ -10,7 +10,7 @@
 -include("hermod_call.hrl").
 
 -record(stream, {
-    child :: hermod_pool:child(),
+    child :: hermod_children:child(),
     call :: #call{},
     function :: atom(),
     arguments :: [term()],          % which keeps their handles alive
@@ -21,7 +21,7 @@
 -define(TAKEN, 1).
 -define(IS_OVER, 2).
 
--spec open(hermod_pool:child(), atom(), [term()], timeout()) -> {ok, stream()} | {error, hermod:reason()}.
+-spec open(hermod_children:child(), atom(), [term()], timeout()) -> {ok, stream()} | {error, hermod:reason()}.
 open(Child, Function, Arguments, Timeout) ->
     case hermod_call:submit(Child, exported_name(Function), Arguments, Timeout, stream) of
         {ok, Call} -> {ok, #stream{child = Child, call = Call, function = Function, arguments = Arguments, counts = atomics:new(2, [])}};

@@ -88,7 +88,8 @@ file_bytes(Name) ->
 %% Loads the code that the end of a worker needs. Loading takes a file descriptor, and the VM may have none left then.
 -spec load_modules() -> ok.
 load_modules() ->
-    _ = code:ensure_modules_loaded([hermod_backtrace, hermod_call, hermod_connection, hermod_direct, hermod_failure, hermod_link, hermod_proxies,
-                                    hermod_proxy, hermod_sandbox, hermod_scan, hermod_signals, hermod_telemetry, hermod_terms,
+    _ = code:ensure_modules_loaded([hermod_backtrace, hermod_call, hermod_cancel, hermod_children, hermod_connection, hermod_direct, hermod_dispatch,
+                                    hermod_failure, hermod_flow, hermod_link, hermod_protocol, hermod_proxies, hermod_proxy, hermod_sandbox, hermod_scan,
+                                    hermod_server_names, hermod_shm, hermod_signals, hermod_slots, hermod_telemetry, hermod_terms,
                                     gb_trees, io_lib, io_lib_format, io_lib_pretty, re, sys]),
     ok.

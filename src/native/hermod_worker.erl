@@ -251,12 +251,13 @@ ping_ms(Data) -> min(?MAX_PING_MS, max(1, option(max_silence, Data) div 4)).
 kill(_, draining, Data) ->
     {keep_state, Data};
 kill(Why, _, Data = #data{watchdog = Watchdog, why = Before, cookie = Cookie}) ->
-    _ = Cookie =:= "" andalso close_channel(Data), % earlier, the watchdog may still open its descriptors, so nothing else may get their numbers
+    %% Until the cookie is used, the watchdog may still open the channel's descriptors. Nothing else may get their numbers before that
+    _ = Cookie =:= "" andalso hermod_shm:close(Data#data.channel),
     hermod_watchdog:kill(Watchdog),
     {next_state, stopping, Data#data{why = if Before =:= undefined -> Why; true -> Before end}, {{timeout, killed}, ?END_MS, killed}}.
 
 ended(Status, Data = #data{watchdog = Watchdog, address = Address, connection = Connection, why = Why}) ->
-    close_channel(Data),
+    hermod_shm:close(Data#data.channel),
     hermod_watchdog:close(Watchdog),
     hermod_system:forget_address(Address),
     case Connection of
@@ -266,9 +267,6 @@ ended(Status, Data = #data{watchdog = Watchdog, address = Address, connection = 
             hermod_connection:finish(Connection, if Why =:= stopped -> shutdown; true -> {shutdown, Status} end),
             {next_state, draining, Data#data{status = Status}, {state_timeout, ?DRAIN_MS, drain}}
     end.
-
-close_channel(#data{channel = undefined}) -> ok;
-close_channel(#data{channel = Channel}) -> hermod_shm:close(Channel).
 
 finish(Data = #data{watchdog = Watchdog, why = Why, status = Status, was_ready = WasReady, context = Context}) ->
     %% When a worker of the first start fails, start_link returns the reason

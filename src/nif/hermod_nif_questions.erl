@@ -4,13 +4,16 @@
 %% A value of the connection's process, which owns the library's monitors. No answer blocks, and none creates atoms.
 -module(hermod_nif_questions).
 -export([new/1, receivers/1, answer/3, went_down/2]).
+-export([note_frame/3, refused_exports/2, hold_encoded/3, take_encoded/2]).
 -export_type([questions/0]).
 
 -record(questions, {
     max_monitors :: pos_integer(),
     max_inflated :: pos_integer(),
     env :: [{string(), string() | false}] | all, % what the library may see of the VM's environment
-    monitors = #{} :: #{non_neg_integer() => reference()}
+    monitors = #{} :: #{non_neg_integer() => reference()},
+    was_refused = false :: boolean(),            % the last payload, not counting `exports'
+    encoded = #{} :: #{CallId :: pos_integer() => #{reference() => []}} % the handles that the library has encoded during each running call
 }).
 -opaque questions() :: #questions{}.
 
@@ -70,7 +73,7 @@ ask(unique_integer, Flags) -> erlang:unique_integer([positive || Flags band 1 =/
 ask(phash2, Term) -> erlang:phash2(Term);
 ask(hash, Term) -> erlang:phash2(Term, 1 bsl 32);
 ask(term_to_binary, Term) -> term_to_binary(Term);
-ask(print, Term) -> iolist_to_binary(print(Term));
+ask(print, Term) -> iolist_to_binary(hermod_nif_print:print(Term));
 ask(inflate, {Size, Bytes}) when is_binary(Bytes) -> inflate(Size, Bytes);
 ask(echo, Term) -> Term;
 ask(getenv, Name) -> case os:getenv(hermod_system:os_text(Name)) of false -> false; Value -> hermod_system:file_bytes(Value) end;
@@ -79,54 +82,33 @@ ask(_, _) -> false.
 %% enif_now_time is the deprecated erlang:now/0.
 unique_timestamp() -> apply(erlang, binary_to_existing_atom(<<"now">>), []).
 
-%% ---- %T
+%% ---- handles
 
-%% As erlang:display/1 does. The tests of packages compare this text.
-print(Float) when is_float(Float) -> float_to_list(Float, [{scientific, 6}]);
-print(Tuple) when is_tuple(Tuple) -> ["{", print_elements(tuple_to_list(Tuple)), "}"];
-print(Map) when is_map(Map) -> ["#{", lists:join(",", [[print(Key), "=>", print(Value)] || {Key, Value} <- maps:to_list(Map)]), "}"];
-print([_ | _] = List) ->
-    case is_text(List) of
-        true -> [$", [escaped(Character, "\"\n") || Character <- List], $"];
-        false -> ["[", print_elements(List), "]"]
-    end;
-print(Atom) when is_atom(Atom) ->
-    Name = atom_to_list(Atom),
-    unicode:characters_to_binary(case needs_no_quotes(Name) of true -> Name; false -> [$', lists:map(fun in_atom/1, Name), $'] end);
-print(Bits) when is_bitstring(Bits) ->
-    case is_binary(Bits) andalso Bits =/= <<>> andalso [Byte || <<Byte>> <= Bits, Byte < $\s orelse Byte > $~] =:= [] of
-        true -> ["<<\"", [escaped(Byte, "\"") || <<Byte>> <= Bits], "\">>"];
-        false -> io_lib:write(Bits)
-    end;
-print(Term) -> unicode:characters_to_binary(io_lib:format("~0p", [Term])).
+%% For each frame of the worker.
+-spec note_frame(hermod_guard:control(), hermod_guard:payload(), questions()) -> questions().
+note_frame({question, 0}, {ok, {exports, _}}, Questions) -> Questions;
+note_frame(_, {refused, _, _}, Questions) -> Questions#questions{was_refused = true};
+note_frame(_, _, Questions) -> Questions#questions{was_refused = false}.
 
-%% The classes of characters are those of erl_printf_term.c.
-is_text([Head | Tail]) when is_integer(Head), Head >= 0, Head =< 255, Head =/= $\d ->
-    (not is_control(Head) orelse lists:member(Head, "\t\n\r")) andalso is_text(Tail);
-is_text(Rest) -> Rest =:= [].
+%% For a frame of `exports'. Returns those that go back to the worker, because the VM has not read their payload.
+-spec refused_exports(Numbers :: binary(), questions()) -> [{Number :: non_neg_integer(), Exports :: 1}].
+refused_exports(Numbers, #questions{was_refused = WasRefused}) ->
+    [{Number, 1} || WasRefused, <<Number:64>> <= Numbers].
 
-is_control(C) -> C < $\s orelse (C >= 128 andalso C < 160).
-is_lower(C) -> (C >= $a andalso C =< $z) orelse (C >= $ß andalso C =< $ÿ andalso C =/= $÷).
-is_in_name(C) -> is_lower(C) orelse (C >= $A andalso C =< $Z) orelse (C >= $À andalso C =< $Þ andalso C =/= $×) orelse (C >= $0 andalso C =< $9) orelse C =:= $_.
+%% The bytes of enif_term_to_binary stand for a handle only while a process holds it. A call that encodes a new resource and then returns it has to return
+%% that same handle. A question does not name its call, so all running calls hold the handle.
+-spec hold_encoded(term(), CallIds :: [pos_integer()], questions()) -> questions().
+hold_encoded(Term, Ids, Questions = #questions{encoded = Encoded}) ->
+    {_, Handles} = hermod_terms:mapfold_references(fun(Reference, Found) -> {Reference, Found#{Reference => []}} end, #{}, Term),
+    Questions#questions{encoded = maps:from_list([{Id, maps:merge(maps:get(Id, Encoded, #{}), Handles)} || Id <- Ids])}.
 
-needs_no_quotes(Name) -> Name =/= [] andalso is_lower(hd(Name)) andalso lists:all(fun is_in_name/1, Name).
-
-in_atom(Character) ->
-    case is_control(Character) andalso not lists:member(Character, "\n\f\t\r\b\v") of
-        true -> io_lib:format("\\~3.8.0b", [Character]);
-        false -> escaped(Character, "'\\\n\f\t\r\b\v")
+%% For a call that has returned.
+-spec take_encoded(CallId :: pos_integer(), questions()) -> {[reference()], questions()} | error.
+take_encoded(Id, Questions = #questions{encoded = Encoded}) ->
+    case maps:take(Id, Encoded) of
+        {Held, Rest} -> {maps:keys(Held), Questions#questions{encoded = Rest}};
+        error -> error
     end.
-
-escaped(Character, Special) ->
-    case lists:member(Character, Special) of
-        true -> [$\\, maps:get(Character, #{$\n => $n, $\f => $f, $\t => $t, $\r => $r, $\b => $b, $\v => $v}, Character)];
-        false -> Character
-    end.
-
-print_elements([]) -> [];
-print_elements([Last]) -> print(Last);
-print_elements([Head | Tail]) when is_list(Tail) -> [print(Head), "," | print_elements(Tail)];
-print_elements([Head | Tail]) -> [print(Head), "|", print(Tail)].
 
 %% ---- compressed terms
 

@@ -1,0 +1,101 @@
+%% @private
+%% Backpressure between the VM and one worker. A value of the connection's process.
+%%
+%% The worker may send only as far as it has credit, and gets none while its receivers have too many unread messages (hermod_credit). Receivers don't report
+%% that they have read, so the connection gets {hermod_flow, Ms} from a timer, and polls them.
+%%
+%% In the other direction, this module notices a worker that keeps sending requests and does not read the replies.
+-module(hermod_flow).
+-export([new/2, close/1, admit/3, give_credit/2, credit/1, refresh/1, end_poll/4, note_sent/2, note_signal/3]).
+-export_type([flow/0]).
+
+-record(flow, {
+    max_unread :: pos_integer(),
+    account :: hermod_credit:account(),
+    credit = 0 :: non_neg_integer(),            % the offset up to which the worker may send
+    waited_ms :: non_neg_integer() | undefined, % for receivers; undefined while no timer runs
+    sent = 0 :: non_neg_integer(),              % bytes for the worker
+    unchecked = 0 :: non_neg_integer(),         % the weight of the signals since the last check that the worker reads
+    taken = 0 :: integer(),                     % bytes that the worker had read at that check
+    unsent = 0 :: non_neg_integer()             % bytes that were queued for the worker when it was last seen to read
+}).
+-opaque flow() :: #flow{}.
+
+-define(CREDIT_BYTES, (1 bsl 20)).
+-define(MAX_POLL_MS, 50).
+-define(WARN_MS, 1000).
+-define(SIGNAL_WEIGHT, 1024). % in addition to the bytes of its payload
+-define(WEIGHT_PER_CHECK, (8 bsl 20)).
+
+-spec new(CreditServer :: pid(), MaxUnread :: pos_integer()) -> flow().
+new(Server, MaxUnread) ->
+    #flow{max_unread = MaxUnread, account = hermod_credit:open(Server)}.
+
+-spec close(flow()) -> ok.
+close(#flow{account = Account}) ->
+    hermod_credit:close(Account).
+
+%% ---- from the worker
+
+%% Decides whether a signal of this size may go to its receivers now. After `wait', the connection holds the signal until a poll admits it.
+-spec admit([hermod_credit:receiver()], Bytes :: non_neg_integer(), flow()) -> {ok | wait, flow()}.
+admit(Receivers, Bytes, Flow = #flow{account = Account}) ->
+    case hermod_credit:spend(Receivers, Bytes, Account) of
+        {ok, Account1} -> {ok, Flow#flow{account = Account1}};
+        {wait, Account1} -> {wait, start_polling(Flow#flow{account = Account1})}
+    end.
+
+%% Returns the frame with new credit, if the worker has used a quarter of its credit and no receiver is behind.
+-spec give_credit(ReceivedBytes :: non_neg_integer(), flow()) -> {iodata(), flow()}.
+give_credit(Received, Flow = #flow{max_unread = Max, credit = Credit, account = Account}) ->
+    Window = min(?CREDIT_BYTES, Max div 4),
+    case Credit - Received < Window * 3 div 4 andalso hermod_credit:behind(Account) of
+        false -> {[], Flow};
+        [] -> {hermod_link:credit_frame(Received + Window), Flow#flow{credit = Received + Window}};
+        _ -> {[], start_polling(Flow)}
+    end.
+
+-spec credit(flow()) -> non_neg_integer().
+credit(#flow{credit = Credit}) -> Credit.
+
+%% Finds out whether the receivers have caught up.
+-spec refresh(flow()) -> flow().
+refresh(Flow = #flow{account = Account}) ->
+    Flow#flow{account = hermod_credit:refresh(Account)}.
+
+%% Starts the next timer if it is needed. Ms is from the timer's message. Returns `stalled' once, when a signal has been held for a second.
+-spec end_poll(Ms :: pos_integer(), IsHeld :: boolean(), HasProgressed :: boolean(), flow()) -> {ok | {stalled, Receiver :: term()}, flow()}.
+end_poll(Ms, IsHeld, HasProgressed, Flow = #flow{account = Account, waited_ms = WaitedMs}) ->
+    Behind = hermod_credit:behind(Account),
+    if
+        not IsHeld, Behind =:= [] -> {ok, Flow#flow{waited_ms = undefined}};
+        HasProgressed -> {ok, poll_later(0, Flow)};
+        IsHeld, WaitedMs < ?WARN_MS, WaitedMs + Ms >= ?WARN_MS -> {{stalled, hd(Behind ++ [somebody])}, poll_later(WaitedMs + Ms, Flow)};
+        true -> {ok, poll_later(WaitedMs + Ms, Flow)}
+    end.
+
+start_polling(Flow = #flow{waited_ms = undefined}) -> poll_later(0, Flow);
+start_polling(Flow) -> Flow.
+
+%% The pauses start short and double, because a receiver that is only a little slower is soon ready again.
+poll_later(WaitedMs, Flow) ->
+    Ms = min(?MAX_POLL_MS, WaitedMs + 1),
+    erlang:send_after(Ms, self(), {?MODULE, Ms}),
+    Flow#flow{waited_ms = WaitedMs}.
+
+%% ---- to the worker
+
+-spec note_sent(Bytes :: non_neg_integer(), flow()) -> flow().
+note_sent(Bytes, Flow = #flow{sent = Sent}) ->
+    Flow#flow{sent = Sent + Bytes}.
+
+%% Counts a signal that may have a reply. If the worker does not read, the replies would pile up in the VM.
+-spec note_signal(Bytes :: non_neg_integer(), hermod_link:link(), flow()) -> {ok, flow()} | not_reading.
+note_signal(Bytes, _, Flow = #flow{unchecked = Unchecked}) when Unchecked + ?SIGNAL_WEIGHT + Bytes < ?WEIGHT_PER_CHECK ->
+    {ok, Flow#flow{unchecked = Unchecked + ?SIGNAL_WEIGHT + Bytes}};
+note_signal(_, Link, Flow = #flow{max_unread = Max, sent = Sent, taken = Taken, unsent = Before}) ->
+    case hermod_link:unsent(Link) of
+        Unsent when Sent - Unsent =/= Taken -> {ok, Flow#flow{unchecked = 0, taken = Sent - Unsent, unsent = Unsent}};
+        Unsent when Unsent - Before > Max -> not_reading;
+        _ -> {ok, Flow#flow{unchecked = 0}}
+    end.
