@@ -45,7 +45,7 @@ defmodule Hermod.Call do
       options
     else
       raise ArgumentError,
-            "the last argument of #{function}/#{length(arguments) + 1} is a keyword list with " <>
+            "the last argument of #{function}/#{length(arguments) + 1} must be a keyword list with " <>
               ":timeout (milliseconds or :infinity) or :name, got #{inspect(options)}"
     end
   end

@@ -25,7 +25,7 @@ defmodule Hermod.Error do
   defp explain({:exit_status, status}), do: "the worker ended with status #{status}"
   defp explain(:disconnected), do: "the connection to the worker was lost"
   defp explain(:protocol_error), do: "the worker sent malformed data, and was killed"
-  defp explain(:forbidden), do: "the worker did what its sandbox forbids, and was killed; the log says what"
+  defp explain(:forbidden), do: "the worker did something that its sandbox forbids, and was killed; see the log"
   defp explain(:timeout), do: "no answer in time, so the call was cancelled"
   defp explain(:busy), do: "no worker was free in time, so the call did not start"
   defp explain(:closed), do: "this handle is closed"
@@ -42,6 +42,6 @@ defmodule Hermod.Error do
 
   defp explain(:load_failed), do: "a new worker could not load the library; the log says why"
   defp explain(:stopped), do: "the child was stopped during the call"
-  defp explain(:not_started), do: "it is not started: is it in the children of a supervisor?"
-  defp explain(:unsupported), do: "Hermod has no program for this operating system"
+  defp explain(:not_started), do: "the child is not started: is it among the children of a supervisor?"
+  defp explain(:unsupported), do: "Hermod has no executable for this operating system"
 end

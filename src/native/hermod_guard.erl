@@ -289,8 +289,8 @@ printable(<<Byte, Rest/binary>>, Text) -> printable(Rest, <<Text/binary, "\\x", 
 explain({max_result, Max}) -> io_lib:format("it needs more than the ~b bytes of max_result", [Max]);
 explain({max_heap, Max}) -> io_lib:format("it needs more than ~b bytes without its large binaries; the option max_result can allow that", [Max]);
 explain({max_atoms, Max}) -> io_lib:format("its new atoms would exceed max_atoms (~b for all workers of this child); send binaries instead", [Max]);
-explain(fun_in_sandbox) -> "it has a fun, and its worker is sandboxed";
-explain(atom_table) -> "it has new atoms, and three quarters of the VM's atom table are used";
+explain(fun_in_sandbox) -> "it contains a fun, which a sandboxed worker may not send";
+explain(atom_table) -> "it contains new atoms, and three quarters of the VM's atom table are used";
 explain(funs) -> io_lib:format("the workers of this child have already sent ~b different funs", [?MAX_FUNS]);
 explain({max_processes, Max}) ->
     io_lib:format("it needs more processes in the VM than max_processes (~b) allows, or three quarters of the VM's process table are used", [Max]).

@@ -176,19 +176,19 @@ explain({unknown, Key}) ->
     {Distance, Nearest} = nearest(Key),
     case Distance =< ?TYPING_ERRORS of
         true -> ["unknown option ", Given, ", did you mean ", Nearest, "?"];
-        false -> ["unknown option ", Given, "; there are ", lists:join(", ", known())]
+        false -> ["unknown option ", Given, "; the options are ", lists:join(", ", known())]
     end;
 explain({not_for_nifs, Key}) ->
-    io_lib:format("~tp is no option of a NIF library; there are ~ts", [Key, lists:join(", ", lists:map(fun atom_to_list/1, ?NIF_KEYS))]);
+    io_lib:format("~tp is not an option of a NIF library; the options are ~ts", [Key, lists:join(", ", lists:map(fun atom_to_list/1, ?NIF_KEYS))]);
 explain({wrong, name, undefined}) -> "the option name is missing";
-explain({wrong, Key, Value}) -> io_lib:format("~ts cannot be ~ts: it is ~ts", [Key, show(Value), allowed(Key)]);
+explain({wrong, Key, Value}) -> io_lib:format("~ts cannot be ~ts: it must be ~ts", [Key, show(Value), allowed(Key)]);
 explain({no_options, Given}) -> io_lib:format("not a list of options: ~tp", [Given]);
-explain(nothing_to_load) -> "otp_app is missing: the application whose c_src/ was compiled (or load, with a file)";
+explain(nothing_to_load) -> "otp_app is missing: name the application whose c_src/ was compiled, or give a file in the option load";
 explain(servers_and_size) -> "with servers, size has to be 1: a name belongs to one process";
 explain(servers_and_sandbox) -> "a child with servers cannot have a sandbox, which allows a worker no names and no processes";
 explain(servers_and_max_calls) -> "a child with servers cannot have max_calls, which would reset their state";
 explain({sandbox, Problem}) -> ["sandbox: ", Problem];
-explain({no_application, App}) -> io_lib:format("otp_app: there is no application ~tp here", [App]).
+explain({no_application, App}) -> io_lib:format("otp_app: the application ~tp was not found", [App]).
 
 show(Value) ->
     case is_binary(Value) andalso is_text(Value) of

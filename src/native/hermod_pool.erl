@@ -74,7 +74,7 @@ init(Options = #{name := Name, size := Size, load := Files, max_lines := MaxLine
 routes(#{transport := socket}, _) ->
     undefined;
 routes(#{max_calls := MaxCalls}, Output) ->
-    case if MaxCalls =:= infinity -> hermod_shm:load(); true -> {error, "the option max_calls needs it"} end of
+    case if MaxCalls =:= infinity -> hermod_shm:load(); true -> {error, "the option max_calls needs the socket"} end of
         ok -> hermod_direct:new();
         {error, Why} -> hermod_output:without_shared_memory(Output, Why), undefined
     end.

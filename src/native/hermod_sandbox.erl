@@ -28,15 +28,15 @@ read(Given, App) when is_map(Given) ->
 read(Given, App) when length(Given) >= 0 ->
     lists:foldl(fun(Option, Sandbox) -> option(Option, App, Sandbox) end, ?DEFAULTS, Given);
 read(Given, _) ->
-    refuse("it is true, false or a keyword list, and cannot be ~tp", [Given]).
+    refuse("expected true, false or a keyword list, got ~tp", [Given]).
 
 option({Key, Paths}, App, Sandbox) when Key =:= read; Key =:= write ->
     Sandbox#{Key := map_get(Key, Sandbox) ++ [path(Key, Path, App) || Path <- paths(Paths)]};
 option({memory, Bytes}, _, Sandbox) when is_integer(Bytes), Bytes >= ?MIN_MEMORY; Bytes =:= infinity -> Sandbox#{memory := Bytes};
-option({memory, Other}, _, _) -> refuse("memory is a number of bytes, at least ~b, and cannot be ~tp", [?MIN_MEMORY, Other]);
+option({memory, Other}, _, _) -> refuse("memory must be a number of bytes, at least ~b, got ~tp", [?MIN_MEMORY, Other]);
 option({optional, Flag}, _, Sandbox) when is_boolean(Flag) -> Sandbox#{optional := Flag};
-option({optional, Other}, _, _) -> refuse("optional is true or false, and cannot be ~tp", [Other]);
-option(Other, _, _) -> refuse("~tp is no option; there are read, write, memory and optional", [case Other of {Key, _} -> Key; _ -> Other end]).
+option({optional, Other}, _, _) -> refuse("optional must be true or false, got ~tp", [Other]);
+option(Other, _, _) -> refuse("~tp is not an option; the options are read, write, memory and optional", [case Other of {Key, _} -> Key; _ -> Other end]).
 
 paths([C | _] = Path) when is_integer(C) -> [Path];
 paths(Paths) when length(Paths) >= 0 -> Paths;
@@ -51,7 +51,7 @@ path(Key, Given, App) ->
             _ -> filename:absname(Path)
         end
     catch
-        error:_ -> refuse("~ts is a list of paths, and ~tp is no path", [Key, Given])
+        error:_ -> refuse("~ts must be a list of paths, but ~tp is not a path", [Key, Given])
     end.
 
 -spec refuse(io:format(), [term()]) -> no_return().

@@ -20,8 +20,8 @@ load() ->
     case {os:type(), erlang:system_info(logical_processors_available), erlang:system_info(cpu_quota)} of
         {{unix, linux}, 1, _} -> {error, "the VM has only one processor"};
         {{unix, linux}, Processors, Quota} when Quota =:= unknown; Quota >= Processors -> hermod_shm_nif:load(); % OTP 29 may report all as a quota
-        {{unix, linux}, _, _} -> {error, "the VM has a CPU quota, which waiting would use up"};
-        _ -> {error, "it needs Linux"}
+        {{unix, linux}, _, _} -> {error, "the VM has a CPU quota, which busy-waiting would use up"};
+        _ -> {error, "shared memory needs Linux"}
     end.
 
 %% For the worker's process; the channel is closed when that exits. The string is the value of $HERMOD_SHARED_MEMORY.

@@ -177,7 +177,7 @@ open_channel(#data{context = #{pool := Pool, output := Output, options := #{tran
         {ok, Channel, Paths} ->
             {Channel, Paths};
         {error, Errno} ->
-            hermod_output:without_shared_memory(Output, io_lib:format("the system refuses the memory or a pipe (errno ~b)", [Errno])),
+            hermod_output:without_shared_memory(Output, io_lib:format("the memory or a pipe cannot be created (errno ~b)", [Errno])),
             {undefined, false};
         false ->
             {undefined, false}
@@ -289,7 +289,7 @@ explain(silence) -> "a handler of its servers has blocked for longer than max_si
 explain(start_timeout) -> "it was not ready within start_timeout, which includes HM_SETUP";
 explain(disconnected) -> "its connection to the VM was closed";
 explain(protocol_error) -> "it sent malformed data; does the native code write to a file descriptor that is not its own?";
-explain(not_reading) -> "it went on sending and did not read, while max_unread bytes piled up for it";
+explain(not_reading) -> "it kept sending without reading, until max_unread bytes were queued for it";
 explain({load_nif, _, Text}) -> ["its library cannot be loaded: ", Text];
 explain({sandbox, Problem}) -> Problem;
 explain({forbidden, Act}) -> ["it ", Act, "; no option allows that in a sandbox"];

@@ -24,7 +24,7 @@ defmodule Hermod.Compiler.Loader do
 
       missing == [] ->
         hint = "is a library missing in mix.exs, as in hermod: [ldflags: [\"-lvips\"]]?"
-        [error: "the C code uses what no file and no library has: #{Enum.join(undefined, ", ")}; #{hint}"]
+        [error: "the C code uses symbols that no source file or library defines: #{Enum.join(undefined, ", ")}; #{hint}"]
 
       true ->
         hint =

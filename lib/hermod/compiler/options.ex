@@ -29,7 +29,7 @@ defmodule Hermod.Compiler.Options do
     known = Keyword.keys(@defaults)
 
     for {key, _} <- given, key not in known do
-      Mix.raise("hermod: in mix.exs: unknown option #{inspect(key)}; there are #{inspect(known)}")
+      Mix.raise("hermod: in mix.exs: unknown option #{inspect(key)}; the options are #{inspect(known)}")
     end
 
     Map.new(@defaults, fn {key, default} -> {key, option(key, given[key] || default)} end)

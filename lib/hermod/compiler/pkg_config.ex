@@ -32,7 +32,7 @@ defmodule Hermod.Compiler.PkgConfig do
         {missing, texts} = Enum.unzip(problems)
 
         Mix.raise(
-          "hermod: pkg-config does not find #{Enum.join(missing, ", ")}: install the development package, or set PKG_CONFIG_PATH\n#{texts}"
+          "hermod: pkg-config cannot find #{Enum.join(missing, ", ")}: install the development package, or set PKG_CONFIG_PATH\n#{texts}"
         )
     end
   end

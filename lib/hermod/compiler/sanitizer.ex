@@ -16,7 +16,7 @@ defmodule Hermod.Compiler.Sanitizer do
     case System.get_env("HERMOD_SANITIZE", "") do
       "" -> nil
       name when is_map_key(@runtimes, name) -> name
-      name -> Mix.raise("hermod: HERMOD_SANITIZE is address, undefined, thread or leak, not #{name}")
+      name -> Mix.raise("hermod: HERMOD_SANITIZE must be address, undefined, thread or leak, not #{name}")
     end
   end
 

@@ -18,7 +18,7 @@ defmodule Hermod.Compiler.Tool do
 
     path =
       System.find_executable(program) ||
-        Mix.raise("hermod: there is no #{program} on this machine: #{advice}")
+        Mix.raise("hermod: #{program} was not found: #{advice}")
 
     [Path.expand(path) | arguments]
   end

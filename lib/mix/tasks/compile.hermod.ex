@@ -60,7 +60,7 @@ defmodule Mix.Tasks.Compile.Hermod do
       strict(result, "--warnings-as-errors" in arguments)
     else
       Mix.shell().info(
-        "hermod: there is no program for this system, so C code is not compiled; calls answer {:error, :unsupported}"
+        "hermod: there is no executable for this system, so C code is not compiled; calls return {:error, :unsupported}"
       )
 
       if Mix.Project.config()[:hermod][:nifs] not in [nil, []],

@@ -132,7 +132,7 @@ defmodule MyApp.BuildLibrariesTest do
       """
 
       write("c_src/native.cpp", native(catches, "plain() + caught()"))
-      assert_raise Mix.Error, ~r/pkg-config does not find thrower/, &compile/0
+      assert_raise Mix.Error, ~r/pkg-config cannot find thrower/, &compile/0
 
       write(
         "thrower.pc",
@@ -195,7 +195,7 @@ defmodule MyApp.BuildLibrariesTest do
       assert Path.basename(file) == "unit.cpp"
 
       put_env("CMAKE", "no-cmake")
-      assert_raise Mix.Error, ~r/there is no no-cmake on this machine/, &compile/0
+      assert_raise Mix.Error, ~r/no-cmake was not found/, &compile/0
     end)
   end
 end
