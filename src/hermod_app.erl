@@ -1,5 +1,6 @@
 %% @private
-%% The application has no processes of its own. Its start is the first moment at which a release has read runtime.exs.
+%% The application has no processes of its own. It only applies the configuration of NIF libraries, because a release
+%% has read runtime.exs by the time it starts.
 -module(hermod_app).
 -behaviour(application).
 -behaviour(supervisor).

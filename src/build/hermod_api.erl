@@ -4,16 +4,17 @@
 -export([functions/3, result/2, type_names/2, variables/1, struct_module/1, snake_case/1]).
 -export_type([form/0]).
 
-%% How a generated function differs from the native one: not at all, by leaving out a last keyword list, or by one more argument with options.
+%% How a generated function's arguments differ from the native function's. `plain' has the same ones, `short' omits a
+%% final keyword list, and `options' adds an argument with call options.
 -type form() :: plain | short | options.
 
-%% Types of Elixir and of newer OTP releases.
+%% Built-in types of Elixir and of newer OTP releases.
 -define(BUILT_IN, [charlist, char_list, nonempty_charlist, keyword, struct, var, dynamic, record]).
 -define(RESERVED, [<<"do">>, <<"end">>, <<"fn">>, <<"nil">>, <<"true">>, <<"false">>, <<"when">>, <<"and">>, <<"or">>, <<"not">>, <<"in">>,
                    <<"catch">>, <<"rescue">>, <<"after">>, <<"else">>]).
 
-%% The functions to generate. A native function that the module has itself (`Own') gets none, since they would bypass the module's.
-%% The forms `short' and `options' give way to every other function, and to those in `Avoided'.
+%% Returns the functions to generate. If the module defines a native function itself (`Own'), no form of it is generated, since that would bypass the
+%% module's definition. The forms `short' and `options' are skipped if they clash with any other function, or with one in `Avoided'.
 -spec functions(hermod_signature:api(), Own :: [{atom(), arity()}], Avoided :: [{atom(), arity()}]) ->
     [{{atom(), arity()}, form(), hermod_signature:native_function()}].
 functions(#{functions := Functions, types := Types}, Own, Avoided) ->
@@ -28,7 +29,7 @@ ends_with_keywords(#{parameters := Parameters}, Types) ->
         _ -> false
     end.
 
-%% The type of a function's value. A C function can return NULL for a string or a handle, which arrives as nil. A number is a float.
+%% Returns the type of a function's value. A C function can return NULL for a string or a handle, which arrives as nil. A `number' arrives as a float.
 -spec result(hermod_signature:native_function(), hermod_signature:api()) -> hermod_signature:type().
 result(#{source := _, result := Type}, _) -> with_floats(Type);
 result(#{result := string}, _) -> {optional, string};
@@ -41,7 +42,7 @@ with_floats({Kind, Types}) when Kind =:= tuple; Kind =:= variant -> {Kind, lists
 with_floats({map, Key, Value}) -> {map, with_floats(Key), with_floats(Value)};
 with_floats(Type) -> Type.
 
-%% A name in snake case for each named type. One that is built in or taken gets the suffix _t.
+%% Returns a name in snake case for each named type. A name that is built in or taken gets the suffix _t.
 -spec type_names(hermod_signature:api(), IsTaken :: fun((atom()) -> boolean())) -> #{binary() => atom()}.
 type_names(#{types := Types}, IsTaken) ->
     Names = lists:sort(maps:keys(Types)),
@@ -51,7 +52,7 @@ type_names(#{types := Types}, IsTaken) ->
     end,
     maps:from_list(lists:zip(Names, distinct(Names, <<"_t">>, IsBad))).
 
-%% Distinct names in snake case for the variables of these parameters.
+%% Returns distinct variable names in snake case for these parameters.
 -spec variables([binary()]) -> [atom()].
 variables(Names) ->
     distinct(Names, <<"_">>, fun(_) -> false end).
@@ -65,13 +66,13 @@ distinct(Names, Suffix, IsBad) ->
     end,
     element(1, lists:mapfoldl(Free, ?RESERVED, lists:map(fun snake_case/1, Names))).
 
-%% The value of __struct__, as hm_put_struct writes it.
+%% Returns the value of __struct__, as hm_put_struct writes it.
 -spec struct_module(binary()) -> module().
 struct_module(Module = <<"Elixir.", _/binary>>) -> binary_to_atom(Module);
 struct_module(Module = <<First, _/binary>>) when First >= $A, First =< $Z -> binary_to_atom(<<"Elixir.", Module/binary>>);
 struct_module(Module) -> binary_to_atom(Module).
 
-%% geo::HTTPPoint is geo_http_point. The result begins with a letter.
+%% Converts geo::HTTPPoint to geo_http_point. The result always begins with a letter.
 -spec snake_case(binary()) -> binary().
 snake_case(Name) ->
     Parted = re:replace(Name, "(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", "_", [global, {return, binary}]),

@@ -1,8 +1,8 @@
 %% @private
-%% Keeps the modules of a build directory patched as the `nifs' lists of its applications say. Mix and rebar3 both use it.
+%% Keeps the modules in a build directory patched according to the `nifs' lists of its applications. Mix and rebar3 both use it.
 %%
-%% Several applications can share a build directory, so one file there records the list of each. A module is restored when no list has it any more.
-%% Nothing outside the build directory is written, whatever links lead there.
+%% Several applications can share a build directory, so one file there records the list of each. A module is restored when no
+%% list names it any more. Nothing outside the build directory is written, even through symbolic links.
 -module(hermod_nif_build).
 -export([read/1, candidates/1, resolve/2, update/2]).
 -export_type([project/0, listed/0]).
@@ -33,7 +33,7 @@ read([Entry = {Name, Options} | Rest], Checked) when is_atom(Name), is_list(Opti
 read([Other | _], _) ->
     {bad_entry, Other}.
 
-%% The modules that load a NIF, for each application that has any.
+%% Returns the modules that load a NIF, for each application that has any.
 -spec candidates(project()) -> [{App :: atom(), [module()]}].
 candidates(#{build := Build, apps := Apps}) ->
     [{App, Modules} || {App, Folder} <- lists:sort(Apps), App =/= hermod, Modules = [_ | _] <- [nif_modules(Build, Folder)]].
@@ -53,7 +53,7 @@ beam_file(Build, Folder, Module) -> filename:join([Build, Folder, "ebin", atom_t
 
 %% ---- from names to modules
 
-%% A name is an application if there is one, otherwise a module. A module's own entry overrides its application's.
+%% A name means the application of that name if there is one, and otherwise a module. A module's own entry overrides its application's.
 -spec resolve([{Name :: atom(), Options :: list()}], project()) -> {[listed()], Problems :: [{Name :: atom(), unicode:chardata()}]}.
 resolve(Entries, Project = #{apps := Apps}) ->
     {OfApps, OfModules} = lists:partition(fun({Name, _}) -> lists:keymember(Name, 1, Apps) end, Entries),
@@ -93,7 +93,7 @@ update(Listed, #{app := App, rank := Rank, build := Build}) ->
     Others = [List || List = {_, Other, _} <- Before, Other =/= App, is_present(Build, Other)],
     Lists = lists:sort([{Rank, App, Listed} || Listed =/= []] ++ Others),
     Wanted = wanted(Lists),
-    %% In this order, the record has each module for as long as its file may be patched
+    %% Restore, write the record, then patch. In this order, the record lists each module as long as its file may be patched.
     Restored = [{Module, Folder, set(Build, Folder, Module, original)} || {Key = {Module, Folder}, _} <- wanted(Before), not lists:keymember(Key, 1, Wanted)],
     Lists =:= Before orelse write_record(Build, Lists),
     All = Restored ++ [{Module, Folder, set(Build, Folder, Module, Settings)} || {{Module, Folder}, Settings} <- Wanted],
@@ -112,7 +112,7 @@ read_record(Build) ->
 
 write_record(Build, Lists) -> ok = file:write_file(filename:join(Build, ?RECORD), term_to_binary(Lists)).
 
-%% A missing file is no problem here: its application is not compiled yet, or no longer has the module.
+%% A missing file is not an error here: its application is not compiled yet, or no longer has the module.
 set(Build, Folder, Module, Settings) ->
     File = beam_file(Build, Folder, Module),
     case file:read_file(File) of
@@ -146,7 +146,7 @@ replace(Build, Folder, File, Beam) ->
         throw:Problem -> Problem
     end.
 
-%% rebar3 links the dependencies of a profile to those of the default profile, which is beside it.
+%% Links may lead to another profile's directory, because rebar3 links a profile's dependencies to those of the default profile.
 refuse_link_out(Build, Folder) ->
     case file:read_link(Folder) of
         {ok, Target} ->
@@ -160,8 +160,8 @@ parts(Path) ->
     Step = fun("..", [_ | Parents]) -> Parents; (Part, Parents) -> [Part | Parents] end,
     lists:reverse(lists:foldl(Step, [], filename:split(unicode:characters_to_list(filename:absname(Path))))).
 
-%% Mix links the ebin/ of make and rebar3 dependencies to their sources. The link is pointed at a copy, and Mix resets it when it compiles the dependency.
-%% A real folder would not do: Mix would copy old files into it, and rebar3 would take them for up to date.
+%% Mix links the ebin/ of make and rebar3 dependencies to their sources. This function points the link at a copy, and Mix resets it when it compiles the
+%% dependency. A real folder would not work: Mix would copy old files into it, and rebar3 would consider them up to date.
 link_to_copy(Folder) ->
     case file:read_link(Folder) of
         {ok, Target} when Target =/= ?COPY ->

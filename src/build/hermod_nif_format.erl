@@ -45,7 +45,7 @@ operand(<<Kind:4, 0:1, 7:3, Bytes/binary>>) ->
 operand(Bytes = <<_:5, Tag:3, _/binary>>) when Tag < 7 ->
     number(Bytes).
 
-%% How many operands follow the first number of an extended operand.
+%% Returns how many operands follow the first number of an extended operand.
 following(1, Length) -> Length;     % a list
 following(2, _) -> 0;               % a float register
 following(3, Length) -> 2 * Length; % an allocation list
@@ -114,7 +114,7 @@ read_literals(<<Count:32, Rows/binary>>) ->
     Count = length(Literals),
     Literals.
 
-%% Compressed, which every release can load.
+%% Builds a compressed chunk, which every OTP release can load.
 -spec literal_chunk([binary()]) -> binary().
 literal_chunk(Literals) ->
     Table = [<<(length(Literals)):32>> | [[<<(byte_size(Literal)):32>>, Literal] || Literal <- Literals]],

@@ -27,12 +27,12 @@
 -record(refs, {
     atoms :: #{atom() => pos_integer()},
     imports :: #{mfa() => non_neg_integer()},
-    loads :: [non_neg_integer()],   % the imports that were erlang:load_nif/2
-    literal :: non_neg_integer(),   % the first new one
-    label :: pos_integer()          % the first new one, which begins the loader
+    loads :: [non_neg_integer()],   % the indexes of the imports that were erlang:load_nif/2
+    literal :: non_neg_integer(),   % the index of the first new literal
+    label :: pos_integer()          % the first new label, where the loader begins
 }).
 
-%% Beam may be compressed, or patched already. The same arguments give the same bytes.
+%% Beam may be compressed, or patched already. The same arguments always give the same bytes.
 -spec patch(Beam :: binary(), App :: atom(), Options :: list()) -> {ok, binary()} | {error, unicode:chardata()}.
 patch(Beam, App, Options) ->
     try
@@ -42,7 +42,7 @@ patch(Beam, App, Options) ->
         error:_ -> {error, explain(unknown_format)}
     end.
 
-%% The file as it was before patch/3. Any other file is returned as it is.
+%% Returns the file as it was before patch/3. An unpatched file is returned unchanged.
 -spec original(Beam :: binary()) -> binary().
 original(Beam) ->
     case beam_lib:chunks(Beam, [?ORIGINAL]) of
@@ -50,7 +50,7 @@ original(Beam) ->
         {error, beam_lib, _} -> Beam
     end.
 
-%% Also true for a patched file.
+%% Returns true if the module calls erlang:load_nif/2, or is patched.
 -spec loads_nif(Beam :: binary()) -> boolean().
 loads_nif(Beam) -> imports(Beam, {erlang, load_nif, 2}) orelse is_patched(Beam).
 
@@ -59,7 +59,7 @@ is_patched(Beam) -> imports(Beam, {hermod_nif, load_nif, 3}).
 
 imports(Beam, Function) ->
     case binary:match(Beam, <<"load_nif">>) =:= nomatch andalso is_uncompressed(Beam) of
-        true -> false; % the common case, without creating the file's atoms
+        true -> false; % the common case; it avoids creating the file's atoms
         false ->
             case beam_lib:chunks(Beam, [imports]) of
                 {ok, {_, [{imports, Imports}]}} -> lists:member(Function, Imports);
@@ -74,7 +74,8 @@ explain(no_nif) -> "it does not call erlang:load_nif/2";
 explain(stripped) -> "it was patched and then stripped; compile it again";
 explain(load_nif_fun) -> "it uses erlang:load_nif/2 as a fun, and only direct calls can be redirected";
 explain(unknown_format) -> "it is not a BEAM file in a format that this version of Hermod knows";
-explain({unknown_instruction, Opcode}) -> io_lib:format("it has an instruction (opcode ~b) that this version of Hermod or of Erlang/OTP does not know", [Opcode]);
+explain({unknown_instruction, Opcode}) ->
+    io_lib:format("it has an instruction (opcode ~b) that this version of Hermod or of Erlang/OTP does not know", [Opcode]);
 explain({long_name, Function, Arity}) -> io_lib:format("the name of its function ~tw/~b is too long", [Function, Arity]).
 
 %% ---- the chunks
@@ -120,7 +121,7 @@ import_chunk(Imports, #refs{atoms = Atoms, loads = Loads}) ->
         ++ lists:map(Row, ?IMPORTS),
     <<(length(Rows)):32, <<<<M:32, F:32, A:32>> || {M, F, A} <- Rows>>/binary>>.
 
-%% The fun can be anywhere inside a literal. Encoding the literal again gives its atoms the form that the pattern has.
+%% The fun can be anywhere inside a literal. Encoding the literal again gives its atoms the same encoding as in the pattern.
 has_load_nif_fun(Literal) ->
     <<131, Pattern/binary>> = term_to_binary(fun erlang:load_nif/2),
     binary:match(Literal, <<"load_nif">>) =/= nomatch andalso binary:match(term_to_binary(binary_to_term(Literal)), Pattern) =/= nomatch.
@@ -139,7 +140,7 @@ functions([First | Instructions]) ->
 functions([]) ->
     [].
 
-%% As {Index of the name, Arity}. nif_start marks a function of -nifs, and need not be its first instruction.
+%% Returns {AtomIndex, Arity} for each function that may be a NIF. nif_start marks a function listed in -nifs, and need not be its first instruction.
 possible_nifs(Functions, Atoms) ->
     case [{F, Arity} || [{func_info, [_, F, Arity], _} | Body] <- Functions, lists:keymember(nif_start, 1, Body)] of
         [] -> [{F, Arity} || [{func_info, [_, F, Arity], _} | Body] <- Functions, not lists:keymember(on_load, 1, Body), not is_generated(element(F, Atoms))];

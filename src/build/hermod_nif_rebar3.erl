@@ -1,9 +1,10 @@
 %% @private
-%% The post hook that applies `{hermod, [{nifs, [...]}]}' of rebar.config. rebar3 runs it in the folder of that file, and sets the variables that it reads.
+%% The post hook that applies `{hermod, [{nifs, [...]}]}' from rebar.config. rebar3 runs it in the folder of that file,
+%% and sets the environment variables that the hook reads.
 -module(hermod_nif_rebar3).
 -export([main/0]).
 
-%% For `erl -s'.
+%% The entry point for `erl -s'.
 -spec main() -> no_return().
 main() ->
     case run(os:getenv("REBAR_DEPS_DIR"), file:consult("rebar.config")) of

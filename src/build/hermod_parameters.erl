@@ -1,5 +1,5 @@
 %% @private
-%% Finds the names of a C++ function's parameters in its source file. C++ itself cannot tell them.
+%% Finds the names of a C++ function's parameters in its source file, because C++ has no reflection for them.
 -module(hermod_parameters).
 -export([name/4, find/3]).
 
@@ -8,7 +8,7 @@
 -define(QUALIFIERS, [<<"const">>, <<"volatile">>, <<"struct">>, <<"class">>, <<"enum">>, <<"typename">>, <<"__restrict">>, <<"__restrict__">>]).
 -define(TYPE_WORDS, [<<"int">>, <<"long">>, <<"short">>, <<"char">>, <<"double">>, <<"signed">>, <<"unsigned">>]).
 
-%% Gives each parameter without a name the one in the source, or else one made of its type.
+%% Names each unnamed parameter. The name comes from the source, or else is derived from the parameter's type.
 -spec name([{binary(), hermod_signature:type()}], Function :: binary(), File :: binary(), Line :: integer()) -> [{binary(), hermod_signature:type()}].
 name(Parameters, Function, File, Line) ->
     Source = case lists:keymember(<<>>, 1, Parameters) andalso file:read_file(File) of
@@ -30,7 +30,7 @@ type_word(non_neg_integer) -> <<"integer">>;
 type_word(Type) when is_tuple(Type) -> atom_to_binary(element(1, Type));
 type_word(Type) -> atom_to_binary(Type).
 
-%% The names in the last definition of this function, or else in its last declaration. An unknown name is <<>>.
+%% Returns the parameter names in the last definition of this function, or else in its last declaration. An unknown name is <<>>.
 -spec find(Source :: binary(), Function :: binary(), arity()) -> [binary()].
 find(Source, Function, Arity) ->
     Heads = [{Kind, Parameters} || {Kind, Inside} <- lists:reverse(heads(tokens(Source), Function)),
@@ -40,14 +40,14 @@ find(Source, Function, Arity) ->
         [] -> lists:duplicate(Arity, <<>>)
     end.
 
-%% Without comments and the lines of the preprocessor.
+%% Splits the source into tokens, without comments and preprocessor lines.
 tokens(Source) ->
     case re:run(Source, ?TOKEN, [global, dotall, multiline, {capture, first, binary}]) of
         {match, Found} -> [Token || [Token] <- Found, re:run(Token, "^(//|/\\*|\\s*#)", [{capture, none}]) =:= nomatch];
         nomatch -> []
     end.
 
-%% A function's name follows its result type, which a call's does not.
+%% In a declaration or definition, the function's name follows its result type. In a call it does not.
 heads([Before, Function, <<"(">> | Tokens], Function) ->
     {Inside, After} = group(Tokens, 0, []),
     IsType = lists:member(Before, [<<"*">>, <<"&">>, <<">">>, <<"::">>]) orelse is_word(Before) andalso Before =/= <<"return">>,
@@ -61,7 +61,7 @@ kind([Word | Tokens]) when Word =:= <<"noexcept">>; Word =:= <<"->">>; Word =:= 
     kind(lists:dropwhile(fun(Token) -> Token =/= <<"{">> andalso Token =/= <<";">> end, Tokens));
 kind(_) -> call.
 
-%% The tokens up to the bracket that closes an open one, and those after it.
+%% Returns the tokens up to the closing bracket, and the tokens after it.
 group([], _, Inside) -> {lists:reverse(Inside), []};
 group([Token | Tokens], Depth, Inside) ->
     case Depth + nesting(Token) of
@@ -73,8 +73,8 @@ nesting(<<C>>) when C =:= $(; C =:= $[; C =:= ${ -> 1;
 nesting(<<C>>) when C =:= $); C =:= $]; C =:= $} -> -1;
 nesting(_) -> 0.
 
-%% The parameters, each as its tokens in reverse, without its default and without what is in brackets. In a default, `<' opens template arguments or
-%% compares, so the caller tries both.
+%% Splits a parameter list. Each parameter is a reversed list of tokens, without its default value and without anything in
+%% brackets. In a default value, `<' can open template arguments or be a comparison, so the caller tries both.
 split([], _) -> [];
 split(Tokens, HasTemplates) ->
     {Parameter, Rest} = declarator(Tokens, HasTemplates, []),
@@ -92,7 +92,7 @@ after_default([], _) -> [];
 after_default([<<",">> | Rest], _) -> Rest;
 after_default(Tokens, HasTemplates) -> after_default(skip(Tokens, HasTemplates), HasTemplates).
 
-%% Drops one token, or a pair of brackets with all that is in it.
+%% Drops one token, or a pair of brackets with their contents.
 skip([<<"<">> | Tokens], true) -> after_template(Tokens);
 skip([Token | Tokens], _) ->
     case nesting(Token) of

@@ -1,7 +1,7 @@
 %% @private
-%% Reads the signatures of typed functions from linked files. It only searches their bytes, so every file format is alike and no code runs.
+%% Reads the signatures of typed functions from linked files. It only searches their bytes, so it works with every file format and runs no code.
 %%
-%% A signature follows HM_SIGNATURE (include/hermod/codec.h) and ends with a zero byte. Whitespace is free.
+%% A signature follows HM_SIGNATURE (include/hermod/codec.h) and ends with a zero byte. Whitespace between its parts is ignored.
 %%
 %%     DEF(type, name, pair...)   DEF_OK(type, name, pair...)   STREAM(name, pair...)   SETUP(pair...)
 %%     EXPORT("file", line, type, name, parameter...)   EXPORT_OK("file", line, type, name, parameter...)
@@ -17,23 +17,23 @@
 
 -define(MARK, <<"\177hermod1 ">>).
 
-%% A float of C is a `number', since an integer is converted.
+%% A C float has the type `number', because an integer argument is converted.
 -type type() :: void | nil | boolean | integer | non_neg_integer | {range, integer(), integer()} | number | float | string | atom | binary | pid | term
               | {named, binary()} | {list | optional, type()} | {map, type(), type()} | {tuple | variant, [type()]}.
 -type pair() :: {Name :: binary(), type()}.
 %% What the name of a type stands for.
 -type meaning() :: {handle, CType :: binary()} | {struct, Module :: binary(), [pair()]} | {keywords, [pair()]} | type().
-%% `source' is where a C++ function was exported. A parameter without a name has <<>>, until check/1 has named it.
+%% `source' is where a C++ function was exported. An unnamed parameter has the name <<>> until check/1 names it.
 -type native_function() :: #{name := atom(), kind := value | ok | stream, result := type(), parameters := [pair()], source => {binary(), integer()}}.
 -type signature() :: {function, native_function()} | {type, binary(), meaning()} | setup.
 -type api() :: #{functions := [native_function()], types := #{binary() => meaning()}}.
 
-%% The functions and types of these files. A file that cannot be read has none.
+%% Returns the functions and types in these files. A file that cannot be read has none.
 -spec read([file:filename_all()]) -> {ok, api()} | {error, binary()}.
 read(Files) ->
     check([Text || File <- Files, {ok, Bytes} <- [file:read_file(File)], Text <- find(Bytes)]).
 
-%% The signatures in these bytes. A text that does not end with a parenthesis is a piece from which a C++ compiler has built one.
+%% Returns the signatures in these bytes. Text that does not end with a parenthesis is skipped: it is a fragment from which a C++ compiler built a signature.
 -spec find(binary()) -> [binary()].
 find(Bytes) ->
     lists:usort([Text || Rest <- tl(binary:split(Bytes, ?MARK, [global])), [Text, _] <- [binary:split(Rest, <<0>>)], Text =/= <<>>, binary:last(Text) =:= $)]).
@@ -61,7 +61,7 @@ unique(Definitions) ->
     end,
     maps:map(fun(_, {Value, _}) -> Value end, lists:foldl(Add, #{}, Definitions)).
 
-%% The names of types anywhere in a signature.
+%% Returns the type names that occur anywhere in a signature.
 uses({named, Name}) -> [Name];
 uses(Tuple) when is_tuple(Tuple) -> uses(tuple_to_list(Tuple));
 uses(Map) when is_map(Map) -> uses(maps:values(Map));
@@ -79,7 +79,7 @@ refuse(Format, Arguments) ->
 
 %% ---- one signature
 
-%% Throws {refused, Message} if the text is no signature.
+%% Throws {refused, Message} if the text is not a signature.
 -spec parse(binary()) -> signature().
 parse(Text) ->
     try

@@ -1,7 +1,8 @@
 %% @private
-%% Names the place of a crash: the innermost function of the application's own code, and its callers.
+%% Describes where a worker crashed: the innermost function of the application's own code, and its callers.
 %%
-%% Lines come from addr2line of binutils, which reads the debug information. Without either, the names are those that the worker knew.
+%% Line numbers come from binutils' addr2line, which reads the debug information. If the tool or that information is
+%% missing, the description has only the symbols that the worker reported.
 -module(hermod_backtrace).
 -export([frames/1, describe/2]).
 -export_type([frame/0]).
@@ -10,11 +11,11 @@
 
 -define(PLACES, 8).
 -define(TOOL_MS, 10000).
-%% Sources that are linked into an application's library, and are not its own
+%% Matches source files that end up in an application's library but are not the application's own code.
 -define(NOT_OWN, "^/usr/(local/)?(include|lib)/|/include/(c\\+\\+|hermod)/|/lib(stdc|supc)\\+\\+|/libgcc/").
 
-%% Reads what glibc's backtrace_symbols_fd writes: FILE(SYMBOL+OFFSET)[ADDRESS] and a line end for each frame, the innermost first. FILE may hold any
-%% character. A frame in no file has only its address.
+%% Parses the output of glibc's backtrace_symbols_fd. Each frame is FILE(SYMBOL+OFFSET)[ADDRESS] and a newline, innermost
+%% frame first. FILE may contain any character. A frame outside any file has only its address.
 -spec frames(binary()) -> [frame()].
 frames(Backtrace) ->
     Frame = "\\G(?:\\[0x[0-9a-f]+\\]\\n)*(.*?)\\(([^()\\s]*)[+-](0x[0-9a-f]+|0)\\) ?\\[0x[0-9a-f]+\\]\\n",
@@ -23,7 +24,8 @@ frames(Backtrace) ->
         nomatch -> []
     end.
 
-%% " in parse at native.c:14" and a line for each caller, or nothing without frames. Loaded: the application's libraries.
+%% Returns a text such as " in parse at native.c:14", plus a line for each caller. The text is empty if there are no
+%% frames. Loaded lists the application's libraries.
 -spec describe([frame()], Loaded :: [file:filename()]) -> unicode:chardata().
 describe([], _) ->
     "";
@@ -40,7 +42,7 @@ describe(Frames = [Innermost | _], Loaded) ->
 
 printable(Text) -> hermod_guard:printable(iolist_to_binary(Text)).
 
-%% The C++ runtime is linked into the library, and is where an uncaught exception aborts.
+%% Drops the frames of the C++ runtime. The runtime is linked into the library, and an uncaught exception aborts inside it.
 without_runtime(Frames) ->
     IsRuntime = fun({_, Symbol, _}) -> re:run(Symbol, "^(__cxa_|_Unwind|_Z(N?K?St|N9__gnu_cxx|N10__cxxabi))", [{capture, none}]) =:= match end,
     case lists:splitwith(fun(Frame) -> not IsRuntime(Frame) end, lists:reverse(Frames)) of
@@ -57,8 +59,8 @@ symbol({_, Symbol, _}) ->
 
 %% ---- addr2line
 
-%% Each frame's own places: its function, and those into which the compiler has inlined it. With a symbol the offset counts from that symbol, which
-%% addr2line understands since binutils 2.35.
+%% Finds each frame's locations in the application's code: its function, and the functions into which the compiler inlined it. If a frame
+%% has a symbol, its offset is relative to that symbol. addr2line understands that form since binutils 2.35.
 look_up(_, []) ->
     #{};
 look_up(File, Frames) ->
@@ -74,17 +76,17 @@ by_address([First | Lines]) ->
     {Inlined, Others} = lists:splitwith(fun(Line) -> binary:longest_common_prefix([Line, <<"0x">>]) < 2 end, Lines),
     [[First | Inlined] | by_address(Others)].
 
-%% Only a place with a line counts: in a stripped library addr2line names whatever is exported before the address.
+%% A location without a line number is skipped: in a stripped library, addr2line just names the last exported symbol before the address.
 own_place(Line) ->
     Place = "^(?:0x[0-9a-f]+:| \\(inlined by\\)) (.*?) at (.*/)?([^/]*:[1-9]\\d*)(?: \\(discriminator \\d+\\))?$",
     case re:run(Line, Place, [{capture, all_but_first, binary}]) of
-        {match, [<<"hm_run_", _/binary>>, _, _]} -> []; % what HM_DEF puts around a body
+        {match, [<<"hm_run_", _/binary>>, _, _]} -> []; % the wrapper that HM_DEF generates
         {match, [<<"hm_def_", Body/binary>>, _, FileAndLine]} -> [[Body, " at ", FileAndLine]];
         {match, [Function, Folder, FileAndLine]} -> [[Function, " at ", FileAndLine] || re:run(Folder, ?NOT_OWN, [{capture, none}]) =:= nomatch];
         nomatch -> []
     end.
 
-%% The lines that a tool prints; none when it is not installed, or fails.
+%% Returns the lines that a tool prints, or [] if the tool is not installed or fails.
 run(Name, Arguments) ->
     try
         Port = open_port({spawn_executable, os:find_executable(Name)}, [binary, exit_status, stderr_to_stdout, {args, Arguments}]),

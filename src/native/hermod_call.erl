@@ -1,7 +1,7 @@
 %% @private
-%% One call of a function, as its caller sees it.
+%% The caller's side of one function call.
 %%
-%% The caller keeps its own time, so its timeout holds whatever the pool does. Whether the call has started is decided once, by a compare-and-swap: either
+%% The caller runs its own timer, so its timeout holds whatever the pool does. A compare-and-swap decides once whether the call has started: either
 %% the connection starts it, or the caller gives up first. That is why `busy' always means that the function did not run.
 -module(hermod_call).
 -export([run/4, insist/4, submit/5, await/2, give_up/1, result/4]).
@@ -12,35 +12,35 @@
 
 -type call() :: #call{}.
 -type answer() ::
-    {done, ExitReason :: term()}         % of erpc:execute_call/4 in the worker
-  | {measured, Connection :: pid(), hermod_guard:measured()} % the same, still encoded
-  | {item, Worker :: pid(), term()}      % of a stream, before its answer
-  | {refused, Reason :: atom()}          % by the worker
+    {done, ExitReason :: term()}         % the exit reason of erpc:execute_call/4 in the worker
+  | {measured, Connection :: pid(), hermod_guard:measured()} % like `done', but the caller has to decode it
+  | {item, Worker :: pid(), term()}      % a stream's item; the final answer comes later
+  | {refused, Reason :: atom()}          % the worker has refused the call
   | {too_much, hermod_guard:excess()}    % the result is over a limit of the VM
   | {error, hermod:reason()}.
 
-%% The elements of `progress', and the values of the first
+%% The indexes of the `progress' array, followed by the values of its STATUS element
 -define(STATUS, 1).
 -define(STARTED_AT, 2).
 -define(WAITING, 0).
 -define(STARTED, 1).
 -define(GIVEN_UP, 2).
 
--define(MAX_WAIT_MS, 16#ffffffff).       % of a receive
--define(MAX_REQUEST_BYTES, 16#7fff0000). % of a frame in a socket of the VM
+-define(MAX_WAIT_MS, 16#ffffffff).       % the longest timeout of a receive
+-define(MAX_REQUEST_BYTES, 16#7fff0000). % the largest frame that a socket of the VM takes
 
-%% Returns the result, and when a worker started the call, in native units. Raises what the function raises.
+%% Returns the result, and the time at which a worker started the call, in native units. Raises any exception of the function.
 -spec run(hermod_children:child(), atom(), [term()], timeout()) -> {{ok, term()} | {error, hermod:reason()}, integer() | undefined}.
 run(Child = #{module := Module}, Function, Arguments, Timeout) ->
     case prepare(Child, Function, Arguments, Timeout, call) of
         {ok, Call} ->
             {Answer, StartedAt} = case Child of #{routes := _} -> run_directly(Child, Call); _ -> run_in_pool(Call) end,
-            {result(Answer, Module, Function, Arguments), StartedAt}; % the handles among the arguments had to live until now
+            {result(Answer, Module, Function, Arguments), StartedAt}; % keeps the arguments' handles alive until now
         Error ->
             {Error, undefined}
     end.
 
-%% Not submit/5 and await/2: with the monitor in the same function, the receive skips older messages.
+%% This does not use submit/5 and await/2: the receive skips older messages only if the monitor is created in the same function.
 run_in_pool(Prepared = #call{pool = Pool, deadline = Deadline}) ->
     Alias = erlang:monitor(process, Pool, [{alias, reply_demonitor}]),
     Call = #call{progress = Progress} = send_to_pool(Prepared, Alias),
@@ -53,7 +53,7 @@ run_in_pool(Prepared = #call{pool = Pool, deadline = Deadline}) ->
     end,
     {Answer, started_at(Progress)}.
 
-%% A monitor would wake the pool, so there is none until the call has been handed over.
+%% A monitor would wake the pool, so the caller monitors the pool only after the call has been handed over.
 run_directly(Child, Prepared = #call{pool = Pool, deadline = Deadline, progress = StartedAt}) ->
     Alias = alias([reply]),
     Call = Prepared#call{alias = Alias},
@@ -82,7 +82,7 @@ send_to_pool(Prepared = #call{pool = Pool}, Alias) ->
     Pool ! {call, Call},
     Call.
 
-%% A call that runs in its turn whatever its caller does. Waits at most that long for the answer, and returns `later' then.
+%% Makes a call that is never cancelled, even if its caller times out or exits. Returns `later' if the answer does not arrive within the timeout.
 -spec insist(hermod_children:child(), atom(), [term()], timeout()) -> {ok, term()} | {error, hermod:reason()} | later.
 insist(Child = #{module := Module, pool := Pool}, Function, Arguments, Timeout) ->
     {ok, Call} = prepare(Child, Function, Arguments, infinity, call),
@@ -96,7 +96,7 @@ insist(Child = #{module := Module, pool := Pool}, Function, Arguments, Timeout) 
         receive {Alias, _} -> later after 0 -> later end
     end.
 
-%% Gives a call to the pool, and returns without waiting. Its alias takes answers until the caller removes that monitor.
+%% Gives a call to the pool, and returns without waiting. The call's alias is a monitor of the pool, and receives answers until the caller removes it.
 -spec submit(hermod_children:child(), atom(), [term()], timeout(), call | stream) -> {ok, call()} | {error, hermod:reason()}.
 submit(Child, Function, Arguments, Timeout, Kind) ->
     case prepare(Child, Function, Arguments, Timeout, Kind) of
@@ -106,7 +106,7 @@ submit(Child, Function, Arguments, Timeout, Kind) ->
             Error
     end.
 
-%% The next answer to a call of submit/5.
+%% Waits for the next answer to a call that submit/5 has made.
 -spec await(call(), timeout()) -> answer().
 await(Call = #call{alias = Alias}, Timeout) ->
     receive
@@ -136,7 +136,7 @@ prepare(#{pool := Pool, module := Module, number := Number, is_sandboxed := IsSa
 deadline(infinity) -> infinity;
 deadline(Timeout) -> erlang:monotonic_time(millisecond) + Timeout.
 
-%% Also returns the workers that have the handles in it.
+%% Builds the request. Also returns the workers that own the handles in it.
 request(Term, Child) ->
     case hermod_terms:has_ids(Term) of
         false ->
@@ -183,7 +183,7 @@ started_at(Progress) ->
         _ -> undefined
     end.
 
-%% ---- for the pool and the connection
+%% ---- called by the pool and the connection
 
 %% Marks the call as started. Returns false if its caller has given up.
 -spec start(call()) -> boolean().
@@ -191,7 +191,7 @@ start(#call{progress = Progress}) ->
     atomics:put(Progress, ?STARTED_AT, erlang:monotonic_time()),
     atomics:compare_exchange(Progress, ?STATUS, ?WAITING, ?STARTED) =:= ok.
 
-%% Whether the call has not started, and its caller has not given up.
+%% Returns true if the call has not started and its caller has not given up.
 -spec is_waiting(call()) -> boolean().
 is_waiting(#call{progress = Progress}) ->
     status(Progress) =:= ?WAITING.
@@ -203,12 +203,12 @@ has_started(#call{progress = Progress}) ->
 status(StartedAt) when is_integer(StartedAt) -> ?STARTED;
 status(Progress) -> atomics:get(Progress, ?STATUS).
 
-%% For whoever keeps a call that has started.
+%% Drops the request, which is not needed once the call has started.
 -spec without_request(call()) -> call().
 without_request(Call) ->
     Call#call{request = {encoded, []}, gives = []}.
 
-%% Only the first answer arrives, and none after the timeout.
+%% Sends the answer to the caller. Only the first answer arrives, and none arrives after the timeout.
 -spec answer(call(), answer()) -> ok.
 answer(#call{alias = Alias}, Answer) ->
     Alias ! {Alias, Answer},
@@ -216,13 +216,13 @@ answer(#call{alias = Alias}, Answer) ->
 
 %% ---- the result
 
-%% Raises what the function has raised.
+%% Turns an answer into the call's result. Raises any exception of the function.
 -spec result(answer(), module(), atom(), [term()]) -> {ok, term()} | {error, hermod:reason()}.
 result({done, {_, return, Value}}, _, _, _) ->
     {ok, Value};
 result({measured, Connection, Measured}, Module, Function, Arguments) ->
     result(hermod_connection:decode(Connection, Function, Measured), Module, Function, Arguments);
-result({done, {_, raise, Reason}}, Module, Function, Arguments) -> % of a NIF
+result({done, {_, raise, Reason}}, Module, Function, Arguments) -> % an exception of a NIF
     erlang:raise(error, Reason, [{Module, Function, Arguments, []} | hermod_failure:callers()]);
 result({done, {_, error, hermod_closed, _}}, _, _, _) ->
     {error, closed};

@@ -1,15 +1,15 @@
 %% @private
 %% What a pool does when a call times out or its caller exits. Runs in the pool's process.
 %%
-%% A waiting call leaves its queue. A running call is asked to return. If it does not, its worker counts as stuck, and the slot gets a standby for the calls
-%% that wait. After `grace' the worker is killed.
+%% A waiting call is removed from its queue. A running call is asked to return. If it does not, its worker counts as stuck, and
+%% the slot gets a standby worker for the waiting calls. After `grace' the stuck worker is killed.
 -module(hermod_cancel).
 -export([cancel/3, on_timer/4, recover/3]).
 
 -include("hermod_call.hrl").
 -include("hermod_pool.hrl").
 
--define(STUCK_MS, 50). % for a cancelled call to return, before its worker counts as stuck
+-define(STUCK_MS, 50). % how long a cancelled call may take to return before its worker counts as stuck
 
 -spec cancel(Id :: pos_integer(), timeout | caller, #state{}) -> #state{}.
 cancel(Id, Why, State = #state{queue = Queue, workers = Workers}) ->
@@ -41,7 +41,7 @@ cancel_at(Id, _, Pid, Worker = #worker{queue = Queue}, State) ->
             State
     end.
 
-%% A call that has lost part of its time in the queue gets that time to finish, before its worker counts as stuck.
+%% A call that spent part of its timeout in the queue gets that much extra time, up to a quarter of `grace', before its worker counts as stuck.
 cancel_running(Pid, Worker = #worker{running = {Call = #call{id = Id}, _}, since_us = Since}, State = #state{context = #{options := #{grace := Grace}}}) ->
     WaitedMs = case Call of
         #call{timeout = infinity} -> 0;
@@ -52,7 +52,7 @@ cancel_running(Pid, Worker = #worker{running = {Call = #call{id = Id}, _}, since
     erlang:send_after(Grace, self(), {timer, Pid, {grace_is_over, Id}}),
     hermod_slots:store(Pid, Worker, State).
 
-%% For the message {timer, Worker, Timer}.
+%% Handles the message {timer, Worker, Timer}.
 -spec on_timer({stuck | grace_is_over, Id :: pos_integer()}, pid(), #worker{}, #state{}) -> #state{}.
 on_timer({stuck, Id}, Pid, #worker{running = {#call{id = Id}, _}, status = ready, has_state = false, slot = Slot, role = Role},
          State = #state{stuck = Stuck}) ->
@@ -63,10 +63,10 @@ on_timer({stuck, Id} = Event, Pid, #worker{running = {#call{id = Id, function = 
     State;
 on_timer({grace_is_over, Id}, Pid, Worker = #worker{running = {#call{id = Id}, _}, cancelled = Why}, State) ->
     hermod_slots:kill(Pid, Why, Worker, State);
-on_timer(_, _, _, State) -> % the call is over
+on_timer(_, _, _, State) -> % the call has finished
     State.
 
-%% The cancelled call has returned, so its worker stays.
+%% Called when a call has returned. If the call was cancelled, its worker is no longer stuck, and the slot's standby is retired.
 -spec recover(pid(), #worker{}, #state{}) -> #state{}.
 recover(_, #worker{cancelled = undefined}, State) ->
     State;

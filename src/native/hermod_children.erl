@@ -11,30 +11,30 @@
 find(Name) ->
     persistent_term:get({?MODULE, where(Name)}, undefined).
 
-%% The pid of the pool.
+%% Returns the pid of the child's pool.
 -spec where(hermod:child()) -> pid() | undefined.
 where(Name) when is_atom(Name) -> whereis(process(Name));
 where({global, Name}) -> global:whereis_name(Name);
 where({via, Module, Name}) -> Module:whereis_name(Name);
 where(Pid) when is_pid(Pid) -> Pid.
 
-%% The name of the pool for gen_server:call/3.
+%% Returns the name under which gen_server:call/3 reaches the child's pool.
 -spec process(hermod:child()) -> hermod:child().
 process(Name) when is_atom(Name) -> hermod_nif:process_name(Name);
 process(Name) -> Name.
 
-%% All children of this VM, with the files that they have loaded.
+%% Returns all children of this VM, with the files that they have loaded.
 -spec running() -> [{pid(), [file:filename()]}].
 running() ->
     [{Pool, Files} || {{?MODULE, Pool}, #{load := Files}} <- persistent_term:get(), is_process_alive(Pool)].
 
-%% For the pool. Also removes the entries that killed pools have left behind.
+%% Publishes the calling pool's entry. Also removes the entries that killed pools have left behind.
 -spec publish(child()) -> ok.
 publish(Child) ->
     _ = [persistent_term:erase(Key) || {Key = {?MODULE, Pool}, _} <- persistent_term:get(), not is_process_alive(Pool)],
     persistent_term:put({?MODULE, self()}, Child).
 
-%% For the pool.
+%% Removes the calling pool's entry.
 -spec withdraw() -> boolean().
 withdraw() ->
     persistent_term:erase({?MODULE, self()}).

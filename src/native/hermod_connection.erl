@@ -1,10 +1,10 @@
 %% @private
 %% The process that owns the socket to one worker. It starts calls there, answers their callers, and carries out the worker's signals.
 %%
-%% All that takes time in proportion to what a worker sends happens here, so it delays neither the pool nor the worker's life cycle. A signal whose receiver
-%% has too much unread is held. The socket is not read meanwhile, which makes the worker wait.
+%% All work that grows with the amount of data from a worker happens here, so it delays neither the pool nor the worker's life cycle. If a signal's
+%% receiver has too many unread messages, the connection holds the signal and stops reading the socket. That makes the worker wait.
 %%
-%% The pool hears {hermod_connection, Worker, pool_event()}, and the worker's process hears {hermod_connection, worker_event()}.
+%% The pool receives {hermod_connection, Worker, pool_event()}. The hermod_worker process receives {hermod_connection, worker_event()}.
 -module(hermod_connection).
 -behaviour(gen_server).
 
@@ -16,12 +16,12 @@
 -include("hermod_dist.hrl").
 
 -type pool_event() ::
-    {finished, Id :: pos_integer(), HasProxies :: boolean(), {Handles :: non_neg_integer(), Made :: non_neg_integer()}} % the call has its answer
+    {finished, Id :: pos_integer(), HasProxies :: boolean(), {Handles :: non_neg_integer(), Made :: non_neg_integer()}} % the call was answered
   | {shared, hermod_shm:channel(), hermod_direct:route()} % callers can reach the worker directly
-  | socket_next                          % the next call must not overtake a frame, so the channel stays shut
+  | socket_next                          % the next call must use the socket, or it could overtake a frame
   | {loaded, module(), [{atom(), arity()}]} % the NIFs of the library
   | {declined, Id :: pos_integer()}      % the call was not started
-  | outdated.                            % the VM has another name, so the worker needs to be replaced
+  | outdated.                            % the VM's node name has changed, so the worker has to be replaced
 -type worker_event() :: connected | {server, atom(), pid()} | alive | closed | {broken, Why :: term()}.
 
 -record(state, {
@@ -31,41 +31,41 @@
     protocol :: hermod_protocol:protocol(),
     home = node() :: node(),
     status = open :: open | closed | broken,
-    finish :: {Reason :: term()} | undefined,   % the OS process has ended
+    finish :: {Reason :: term()} | undefined,   % set once the OS process has exited
     guard :: hermod_guard:guard(),
     link :: hermod_link:link() | undefined,
     signals :: hermod_signals:signals() | undefined,
     handles :: hermod_handles:table(),
-    questions :: hermod_nif_questions:questions() | undefined, % of a worker with a NIF library
-    given :: hermod_given:given() | undefined,  % to a sandboxed worker
+    questions :: hermod_nif_questions:questions() | undefined, % only for a worker with a NIF library
+    given :: hermod_given:given() | undefined,  % the ids that a sandboxed worker was given
     channel :: hermod_shm:channel() | undefined,
-    adopted = 0 :: non_neg_integer(),           % calls that their callers have handed over
+    adopted = 0 :: non_neg_integer(),           % the number of direct calls that callers have handed over
     is_socket_next = false :: boolean(),
     is_set_up = false :: boolean(),
-    calls = #{} :: #{pos_integer() => #call{}}, % that run; only a NIF library has several
+    calls = #{} :: #{pos_integer() => #call{}}, % the running calls; only a NIF library can have several
     is_pinged = false :: boolean(),
     flow :: hermod_flow:flow(),
     held :: #signal{} | undefined,
-    was_held = false :: boolean()               % since the last ping
+    was_held = false :: boolean()               % whether a signal was held since the last ping
 }).
 
--define(HEAP_WORDS, 8000).        % or every few calls would cost a garbage collection
--define(COLLECT_BYTES, (1 bsl 20)). % the garbage of a larger payload is not left until the next call
+-define(HEAP_WORDS, 8000).        % with a smaller heap, every few calls would cost a garbage collection
+-define(COLLECT_BYTES, (1 bsl 20)). % after a larger payload, garbage is collected at once
 -define(ABANDON_MS, 100).
 -define(LAST_FRAMES_MS, 100).
 -define(MERGED_BYTES, 65536).
 -define(ITEM, {send, ?ITEM_RECEIVER}).
 
-%% The caller is the worker's process.
+%% Called by the hermod_worker process.
 -spec start_link(hermod_pool:context(), non_neg_integer(), Address :: string(), Cookie :: string()) -> {ok, pid()}.
 start_link(Context, OsPid, Address, Cookie) ->
     {ok, _} = gen_server:start_link(?MODULE, {Context, self(), OsPid, Address, Cookie}, [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
 
-%% Starts a call. The pool hears `finished' or `declined', unless the worker ends.
+%% Starts a call. The pool then receives `finished' or `declined', unless the worker exits.
 -spec call(pid(), hermod_call:call()) -> ok.
 call(Connection, Call) -> gen_server:cast(Connection, {call, Call}).
 
-%% For a caller that has got a large result. The connection hears of one that cannot be used.
+%% Decodes a large result in the caller's process. Reports a refused or malformed result to the connection.
 -spec decode(pid(), Function :: atom(), hermod_guard:measured()) -> hermod_call:answer().
 decode(Connection, Function, Measured) ->
     case hermod_guard:decode(Measured) of
@@ -74,22 +74,22 @@ decode(Connection, Function, Measured) ->
         malformed -> abandon(Connection, protocol_error), {error, protocol_error}
     end.
 
-%% For a caller that has found its result to be over a limit.
+%% Called by a caller whose result is over a limit. The connection logs a warning.
 -spec refuse(pid(), Function :: atom(), hermod_guard:excess()) -> hermod_call:answer().
 refuse(Connection, Function, Excess) ->
     gen_server:cast(Connection, {refused, Function, Excess}),
     {too_much, Excess}.
 
-%% For a caller that has found that the worker has to be killed. The caller's next call does not reach that worker.
+%% Called by a caller that finds that the worker has to be killed. The caller's next call does not reach that worker.
 -spec abandon(pid(), hermod_worker:why()) -> ok.
 abandon(Connection, Why) ->
     try gen_server:call(Connection, {abandon, Why}, ?ABANDON_MS) catch exit:_ -> ok end.
 
-%% The worker's process hears `alive' as soon as the worker's event loop runs, or if the worker has had to wait for the VM.
+%% The hermod_worker process receives `alive' as soon as the worker's event loop runs. It also does if the worker has had to wait for the VM.
 -spec ping(pid()) -> ok.
 ping(Connection) -> gen_server:cast(Connection, ping).
 
-%% The OS process has ended. The connection handles what that had sent, and exits with this reason, as do the proxies.
+%% Reports that the OS process has exited. The connection handles the remaining frames, and then exits with this reason. So do the proxies.
 -spec finish(pid(), term()) -> ok.
 finish(Connection, Reason) -> gen_server:cast(Connection, {finish, Reason}).
 
@@ -129,7 +129,7 @@ handle_call(_, _, State) ->
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}} | {stop, term(), #state{}}.
 handle_cast({finish, Reason}, State) ->
-    erlang:send_after(?LAST_FRAMES_MS, self(), last_frames), % the socket stays open if a process has escaped with it
+    erlang:send_after(?LAST_FRAMES_MS, self(), last_frames), % the socket stays open if an escaped process has inherited it
     next(State#state{finish = {Reason}});
 handle_cast({call, Call}, State = #state{status = open, finish = undefined}) ->
     next(start_call(Call, adopt_all(State)));
@@ -188,7 +188,7 @@ next(State = #state{finish = {Reason}, status = Status, held = Held}) when Statu
 next(State) ->
     {noreply, State}.
 
-%% Nothing more of the worker reaches the VM.
+%% Marks the connection as broken. Nothing more from the worker reaches the VM.
 break(Why, State) ->
     hermod_shm:close(State#state.channel),
     tell_worker({broken, Why}, State),
@@ -227,7 +227,7 @@ confirm_channel(State = #state{context = #{channel := Channel, output := Output}
             State
     end.
 
-%% A frame on the socket may be about a call whose caller is just handing it over.
+%% Takes over all direct calls that are being handed over. A frame on the socket may belong to one of them.
 adopt_all(State = #state{channel = undefined}) -> State;
 adopt_all(State = #state{channel = Channel}) -> adopt_up_to(hermod_shm:settle(Channel), State).
 
@@ -283,7 +283,7 @@ release([], State) ->
 release(Dead, State = #state{protocol = Protocol}) ->
     send(hermod_protocol:release_frame(Protocol, Dead), State).
 
-%% After Node.start/2 the worker has the VM's pids and references in their old form.
+%% Asks the pool to replace the worker. After Node.start/2, the worker still has the VM's pids and references in their old form.
 outdate(State = #state{handles = Handles}) ->
     hermod_shm:close(State#state.channel),
     Count = hermod_handles:count(Handles),
@@ -299,7 +299,7 @@ answer_question(Id, _, _, State = #state{home = Home}) when Home =/= node() ->
     send(hermod_nif_frames:answer(Id, false), State);
 answer_question(Id, {ok, Question}, Size, State = #state{questions = Questions, context = #{child_number := Child}}) ->
     {Answer, Questions1} = hermod_nif_questions:answer(Question, Size, Questions),
-    give(case Question of {term_to_binary, Term} -> Term; _ -> Answer end, State), % the bytes of a handle may come back
+    give(case Question of {term_to_binary, Term} -> Term; _ -> Answer end, State), % the library may send encoded handles back
     Wire = case Question of {echo, _} -> element(1, hermod_handles:to_wire(Answer, Child)); _ -> Answer end,
     send(hermod_nif_frames:answer(Id, Wire), State#state{questions = Questions1});
 answer_question(Id, {refused, Excess, _}, _, State) ->
@@ -363,12 +363,12 @@ send_call(Frame, Call = #call{id = Id, kind = Kind}, State = #state{calls = Call
         Outcome -> take_outcome(Outcome, Id, State1)
     end.
 
-%% The worker destroys the objects of the last result that it has sent, so no call may overtake this frame.
+%% Tells the worker to destroy the objects of the last result that it has sent. No call may overtake this frame.
 take_back_result(State) ->
     tell_pool(socket_next, State),
     send(hermod_link:cast_frame(hermod_typed, refused, []), State#state{is_socket_next = true}).
 
-%% The pool hears first, so that the worker is free when the caller calls again.
+%% The pool is told first, so that the worker is free when the caller calls again.
 answer(Id, Answer, State = #state{calls = Calls, signals = Signals, handles = Handles}) ->
     tell_pool({finished, Id, hermod_signals:has_proxies(Signals), {hermod_handles:count(Handles), hermod_handles:made(Handles)}}, State),
     hermod_call:answer(map_get(Id, Calls), Answer),
@@ -426,7 +426,7 @@ handle(Signal = #signal{control = {result, Id}}, State = #state{calls = Calls, s
 handle(#signal{control = {call_refused, Id, Reason}}, State = #state{calls = Calls}) when is_map_key(Id, Calls) ->
     answer(Id, {refused, Reason}, State);
 handle(Signal = #signal{control = Control}, State = #state{adopted = Adopted}) when element(1, Control) =:= result; element(1, Control) =:= call_refused ->
-    case adopt_all(State) of % with a large frame, the link takes later chunks from the mailbox
+    case adopt_all(State) of % during a large frame, the link reads ahead in the mailbox
         #state{adopted = Adopted} -> break(protocol_error, State);
         Broken = #state{status = broken} -> Broken;
         State1 -> handle(Signal, State1)
@@ -456,7 +456,7 @@ check_reading(Size, State = #state{link = Link, flow = Flow}) ->
         not_reading -> break(not_reading, State)
     end.
 
-give_credit(State = #state{protocol = nif}) -> % its threads wait for the answers to their sends
+give_credit(State = #state{protocol = nif}) -> % hermod-nif's threads wait for the answer to each send instead
     State;
 give_credit(State = #state{link = Link, flow = Flow}) ->
     {Frames, Flow1} = hermod_flow:give_credit(hermod_link:received(Link), Flow),
@@ -494,7 +494,7 @@ explain(monitors) -> "the worker has too many links and monitors in the VM; max_
 explain(spawned_bytes) -> "the arguments of its running calls have reached max_unread";
 explain(Excess) -> hermod_guard:explain(Excess).
 
-%% Many small pieces would take several times their size while they wait in the socket.
+%% Small frames are merged into one binary. Many small pieces would take several times their size while they wait in the socket.
 send([], State) ->
     State;
 send(Frames, State = #state{link = Link, flow = Flow}) ->

@@ -1,11 +1,12 @@
 %% @private
-%% Keeps the messages that workers have sent, and that their receivers have not read, within `max_unread' bytes.
+%% Limits the unread messages from a child's workers to `max_unread' bytes.
 %%
-%% Receivers acknowledge nothing, so this server looks at their mailboxes. It keeps an upper bound of the unread bytes for each receiver. There is one server
-%% for a child, so the bounds outlive its workers. A connection has an account, which asks the server when its allowance is spent.
+%% Receivers send no acknowledgements, so this server inspects their mailboxes. It keeps an upper bound of the unread bytes of each receiver. A child has one
+%% server, so the bounds outlive its workers. Each connection has an account, which asks the server only when its allowance is spent.
 %%
-%% From half of the limit on, a connection whose receivers are behind gives its worker no credit. At the limit, a message for a receiver that is behind has
-%% to wait. A receiver with up to an eighth of the limit is still served, until all have twice the limit. So one stuck process does not stop the others.
+%% Once half of the limit is used, a connection with lagging receivers gives its worker no credit. At the limit, a message
+%% for a lagging receiver has to wait. A receiver with at most an eighth of the limit still gets messages, until the total
+%% reaches twice the limit. So one stuck process does not block the others.
 -module(hermod_credit).
 -behaviour(gen_server).
 
@@ -20,7 +21,7 @@
 -record(account, {
     server :: pid(),
     allowance = 0 :: non_neg_integer(),
-    spent = #{} :: spending(),        % since the server was last asked
+    spent = #{} :: spending(),        % what was sent since the server was last asked
     behind = [] :: [receiver()]
 }).
 -opaque account() :: #account{}.
@@ -35,15 +36,15 @@
     max :: pos_integer(),
     receivers = #{} :: #{receiver() => #unread{}},
     total = 0 :: non_neg_integer(),
-    survey_at :: integer(),                  % the earliest time to look at all mailboxes again
-    survey_size = 0 :: non_neg_integer()     % how many receivers were left after the last look
+    survey_at :: integer(),                  % the earliest time for the next check of all mailboxes
+    survey_size = 0 :: non_neg_integer()     % how many receivers remained after the last such check
 }).
 
--define(MESSAGE_BYTES, 96).        % that a message takes beside its term
+-define(MESSAGE_BYTES, 96).        % the overhead of a message, in addition to its term
 -define(ALLOWANCE_BYTES, (1 bsl 20)).
--define(SMALL_BYTES, 65536).       % a receiver with less is not behind
--define(RECEIVERS_PER_MS, 100).    % limits the time that goes into looking at all mailboxes
--define(COPIED_BYTES_PER_MS, 10000). % and into copying one
+-define(SMALL_BYTES, 65536).       % a receiver with fewer unread bytes is not lagging
+-define(RECEIVERS_PER_MS, 100).    % limits the time spent on checking all mailboxes
+-define(COPIED_BYTES_PER_MS, 10000). % limits the time spent on copying one mailbox
 -define(MEASURE_MS, 20).
 
 -spec start_link(MaxUnread :: pos_integer()) -> {ok, pid()}.
@@ -56,7 +57,7 @@ start_link(Max) ->
 open(Server) ->
     #account{server = Server}.
 
-%% Asks whether a message of this size may go to each of these receivers now, and books it if so.
+%% Asks whether a message of this size may go to each of these receivers now. If so, its bytes are counted as unread.
 -spec spend([receiver()], non_neg_integer(), account()) -> {ok | wait, account()}.
 spend(Receivers, TermBytes, Account = #account{allowance = Allowance, spent = Spent}) ->
     Bytes = TermBytes + ?MESSAGE_BYTES,
@@ -65,13 +66,13 @@ spend(Receivers, TermBytes, Account = #account{allowance = Allowance, spent = Sp
         _ -> ask(Receivers, Bytes, Account)
     end.
 
-%% Finds out whether those who were behind have caught up.
+%% Checks whether the lagging receivers have caught up.
 -spec refresh(account()) -> account().
 refresh(Account) ->
     {ok, Account1} = ask([], 0, Account),
     Account1.
 
-%% The receivers for whose sake the worker should get no credit.
+%% Returns the lagging receivers. The worker gets no credit while there are any.
 -spec behind(account()) -> [receiver()].
 behind(#account{behind = Behind}) -> Behind.
 
@@ -141,7 +142,7 @@ update(Receiver, Change, State = #state{receivers = Receivers, total = Total}) -
 
 %% ---- mailboxes
 
-%% Lowers the bounds when they have come to matter, or when there are many. Those of the asking receivers are always fresh then.
+%% Checks mailboxes to lower the bounds, once half of the limit is used or there are many receivers. The receivers in Asking are then always checked.
 look(Asking, State = #state{max = Max, total = Total, receivers = Receivers, survey_at = SurveyAt, survey_size = SurveySize}) ->
     case {Total >= Max div 2 orelse map_size(Receivers) > 2 * SurveySize + 1000, now_ms() >= SurveyAt} of
         {false, _} ->
@@ -164,8 +165,8 @@ look_at(aliases, State = #state{max = Max}) ->
 look_at(Pid, State) ->
     update(Pid, fun(Unread) -> lower(Pid, Unread) end, State).
 
-%% The length of a mailbox is cheap to ask for. It is not enough for a receiver that takes large messages and leaves others, which would seem to be behind
-%% for ever. So a mailbox that stays long is also measured, the more rarely the more that costs.
+%% The length of a mailbox is cheap to get, but not enough: a receiver that takes large messages and leaves others would seem to lag forever.
+%% So the bytes of a mailbox that stays long are measured too. The more that costs, the less often it is done.
 lower(Pid, Unread = #unread{bytes = Before, largest = Largest, measure_at = MeasureAt}) ->
     Bytes = min(Before, queue_length(Pid) * Largest),
     Now = now_ms(),
@@ -184,7 +185,7 @@ info(Pid, Item) ->
         undefined -> 0
     end.
 
-%% The heap of the messages, and their external size for the large binaries.
+%% Adds the heap size of the messages and their external size, which covers large binaries.
 mailbox_bytes(Pid) ->
     Bytes = case process_info(Pid, messages) of
         {messages, Messages} ->

@@ -1,8 +1,9 @@
 %% @private
 %% Calls that go from their caller straight to an idle worker, through shared memory (hermod_shm).
 %%
-%% The pool lists its workers in a table, and opens the channel of each one that is idle. A caller that gets a quick and plain answer checks it itself, and
-%% no other process learns of the call. Every other call is handed over to the pool and the connection, and goes on like one that they had started.
+%% The pool lists its workers in a table, and opens the channel of each idle one. If the answer is quick and has no handle
+%% or pid of the worker, the caller checks it itself, and no other process learns of the call. Every other call is handed
+%% over to the pool and the connection, and continues as if they had started it.
 -module(hermod_direct).
 -export([new/0, route/3, publish/2, call/2]).
 -export_type([routes/0, route/0]).
@@ -20,16 +21,16 @@
 -opaque route() :: #route{}.
 -opaque routes() :: ets:table().          % {WorkerNumber | any, [route()]}
 
-%% For the pool.
+%% Creates the table of routes. Called by the pool.
 -spec new() -> routes().
 new() -> ets:new(?MODULE, [protected]).
 
-%% For a connection.
+%% Returns the route to a worker. Called by that worker's connection.
 -spec route(hermod_shm:channel(), hermod_protocol:protocol(), hermod_given:given() | undefined) -> route().
 route(Channel, Protocol, Given) ->
     #route{channel = Channel, protocol = Protocol, given = Given}.
 
-%% Callers try the workers in this order.
+%% Replaces the routes in the table. Callers try the workers in this order.
 -spec publish([{WorkerNumber :: pos_integer(), route()}], routes()) -> ok.
 publish(Workers, Routes) ->
     Entries = [{any, [Route || {_, Route} <- Workers]} | [{Number, [Route]} || {Number, Route} <- Workers]],
@@ -37,7 +38,8 @@ publish(Workers, Routes) ->
     _ = [ets:delete(Routes, Key) || {Key, _} <- ets:tab2list(Routes), not lists:keymember(Key, 1, Entries)],
     ok.
 
-%% `pending': the answer comes to the call's alias. `busy': the call has not started. Only the connection can encode a request with pids.
+%% Tries to call a worker directly. After `pending', the answer arrives at the call's alias. After `busy', the call has not
+%% started. A request with pids always gets `busy', because only the connection can encode it.
 -spec call(hermod_children:child(), hermod_call:call()) -> hermod_call:answer() | pending | busy.
 call(Child = #{routes := Routes}, Call = #call{worker = Number, request = {encoded, _}, gives = Keys}) ->
     call(try candidates(ets:lookup_element(Routes, Number, 2), Keys) catch error:badarg -> [] end, Child, Call);
@@ -53,17 +55,18 @@ call([Route = #route{channel = Channel, home = Home, protocol = Protocol} | Othe
 call(_, _, _) ->
     busy.
 
-%% Of several sandboxed workers, only the one that runs the call may be given its ids. So the pool chooses, unless a worker has them already.
+%% With several sandboxed workers, only the one that runs the call may be given the call's ids. So only workers that
+%% already have these ids are candidates. Otherwise the pool chooses.
 candidates(Routes = [_, _ | _], Keys = [_ | _]) -> [Route || Route = #route{given = Given} <- Routes, hermod_given:has_keys(Keys, Given)];
 candidates(Routes, _) -> Routes.
 
-%% Beforehand, since a thread of the worker may send to the caller as soon as it has the request.
+%% Records the ids before the request is sent, because a thread of the worker may send to the caller as soon as it has the request.
 give(_, #route{given = undefined}) ->
     true;
 give(#call{gives = Keys}, #route{given = Given}) ->
     try hermod_given:add(Keys, Given) of ok -> true catch error:badarg -> false end. % the connection has exited
 
-%% The NIF has handed over every answer with a handle or with a pid of the worker.
+%% Checks a direct answer. It has no handle and no pid of the worker, because the NIF hands such answers over.
 check(Payload, #{module := Module, guard := Guard}, #call{id = Id, function = Function, pool = Pool}, Route = #route{connection = Connection, given = Given}) ->
     try
         case hermod_guard:result(Id, Payload, Guard) of
@@ -77,7 +80,7 @@ check(Payload, #{module := Module, guard := Guard}, #call{id = Id, function = Fu
         {_, #signal{payload = {refused, Excess, _}}} -> hermod_connection:refuse(Connection, Function, Excess);
         malformed -> break(protocol_error, protocol_error, Route)
     catch
-        error:badarg -> {error, case is_process_alive(Pool) of true -> disconnected; false -> stopped end} % the tables of the guard or the sandbox are gone
+        error:badarg -> {error, case is_process_alive(Pool) of true -> disconnected; false -> stopped end} % the guard's or the sandbox's table is gone
     end.
 
 break(Why, Reason, #route{connection = Connection}) ->

@@ -41,8 +41,8 @@ refuse(Call, Reason, State) ->
     hermod_call:answer(Call, {error, Reason}),
     State.
 
-%% The worker that ran last has warm caches. But workers take turns at making handles, or all their calls would wait for one. A stream holds up the calls
-%% with its worker's handles, so it gets the worker with the fewest.
+%% The worker that ran last is preferred, because its caches are warm. But workers take turns at creating handles, or else all calls with handles would
+%% wait for one worker. A stream blocks the calls with its worker's handles, so it gets the worker with the fewest handles.
 run_anywhere(Entry, State = #state{idle = [], queue = Queue}) ->
     hermod_slots:start_standbys(State#state{queue = hermod_queue:add(Entry, Queue)});
 run_anywhere(Entry = {#call{kind = Kind}, _}, State = #state{idle = Idle = [Last | _], workers = Workers}) ->
@@ -65,7 +65,7 @@ run(Entry = {Call, _}, Pid, Worker = #worker{connection = Connection}, State) ->
 
 note_running(Entry = {#call{id = Id}, Monitor}, Pid, Worker = #worker{concurrent = Concurrent, calls = Calls},
              State = #state{context = #{options := #{is_concurrent := true}}}) ->
-    erlang:demonitor(Monitor), % as with a dirty NIF, the call goes on without its caller
+    erlang:demonitor(Monitor), % as with a dirty NIF, the call continues if its caller exits
     free(Pid, Worker#worker{concurrent = Concurrent#{Id => Entry}, calls = Calls + 1}, State);
 note_running(Entry, Pid, Worker, State) ->
     note_call(Pid, Worker#worker{running = Entry, since_us = erlang:monotonic_time(microsecond)}, State).
@@ -76,7 +76,7 @@ note_call(Pid, Worker = #worker{slot = Slot}, State) ->
         false -> hermod_slots:store(Pid, Worker, State)
     end.
 
-%% The call of a worker has not started. Unless its caller has gone, it goes to the next free worker.
+%% Takes back a call that its worker has not started. The call goes to the next free worker, unless its caller has given up or it has handles.
 -spec take_back(#worker{}, #state{}) -> #state{}.
 take_back(#worker{running = Entry = {Call, Monitor}, cancelled = Cancelled}, State) ->
     case Cancelled =:= undefined andalso hermod_call:is_waiting(Call) of
@@ -92,7 +92,7 @@ take_back(#worker{running = Entry = {Call, Monitor}, cancelled = Cancelled}, Sta
 
 %% ---- free workers
 
-%% The worker has no call.
+%% Handles a worker without a call: stops it, gives it the oldest waiting call, or marks it as idle.
 -spec free(pid(), #worker{}, #state{}) -> #state{}.
 free(Pid, Worker = #worker{status = stopping}, State) ->
     hermod_slots:store(Pid, Worker, State);
@@ -130,7 +130,7 @@ end_concurrent(Id, Pid, Worker = #worker{concurrent = Concurrent}, State) ->
         Left -> hermod_slots:store(Pid, lend(Left), State)
     end.
 
-%% Tells the queue of the worker's call how long that took.
+%% Reports the duration of the worker's call to the queue that the call belongs to.
 -spec note_duration(#worker{}, #state{}) -> {#worker{}, #state{}}.
 note_duration(Worker = #worker{running = {#call{worker = any}, _}}, State = #state{queue = Shared}) ->
     {Worker, State#state{queue = note_duration_in(Shared, Worker)}};
@@ -142,9 +142,9 @@ note_duration_in(Queue, #worker{running = {#call{function = Function}, _}, since
     lists:foreach(fun(Entry) -> hermod_slots:fail(Entry, busy) end, Hopeless),
     Queue1.
 
-%% ---- the change from one worker to the next
+%% ---- replacing a worker
 
-%% A worker that is ready becomes the current one of its slot.
+%% Makes a ready worker the current one of its slot.
 -spec take_over(pid(), #worker{}, #state{}) -> #state{}.
 take_over(Pid, Worker = #worker{slot = Slot, servers = Servers}, State) ->
     State1 = case hermod_slots:holder(Slot, [current], State) of
@@ -181,7 +181,7 @@ lend(Worker = #worker{channel = Channel, loan = none, status = ready, concurrent
 lend(Worker) ->
     Worker.
 
-%% Afterwards the worker may turn out to run a call.
+%% Takes a lent worker back from the callers. It may then turn out to be running a direct call.
 -spec reclaim(pid(), #state{}) -> #state{}.
 reclaim(Pid, State = #state{workers = Workers}) ->
     case map_get(Pid, Workers) of

@@ -2,7 +2,7 @@
 
 %% The first byte of a frame
 -define(PASS_THROUGH, 112).
--define(CREDIT, $C). % ours, from the VM only: c_src/dist/connection/channel_worker.c
+-define(CREDIT, $C). % Hermod's own, sent only by the VM: c_src/dist/connection/channel_worker.c
 
 %% Control messages
 -define(LINK, 1).
@@ -19,7 +19,7 @@
 -define(ALIAS_SEND, 33).
 -define(UNLINK_ID, 35).
 -define(UNLINK_ID_ACK, 36).
--define(NIF_RESULT, 100).        % these two are ours: c_src/nif/README.md
+-define(NIF_RESULT, 100).        % this and the next are Hermod's own: c_src/nif/README.md
 -define(NIF_QUESTION, 101).
 -define(SPAWN_REPLY_MONITOR, 2). % a flag of SPAWN_REPLY
 
@@ -55,11 +55,11 @@
 -define(V4_PORT_EXT, 120).
 -define(VERSION, 131).
 
-%% Segments of the reference of a call on the wire. It is made up, so that the worker can read the call's number (c_src/node/worker.c), and so that it stays
-%% the same when the VM gets a name.
+%% The binary segments of a call's reference on the wire. The reference is synthetic, so the worker can read the call's
+%% number from it (c_src/node/worker.c). It also stays the same when the VM gets a node name.
 -define(CALL_REF(Id), ?NEWER_REFERENCE_EXT, 3:16, ?SMALL_ATOM_UTF8_EXT, 11, "call@hermod", 1:32, 0:32, Id:64).
 
-%% The same for a handle (hermod_handles). Exports is 1 when the worker has counted it, else 0.
+%% The binary segments of a handle's reference (hermod_handles). Exports is 1 if the worker has counted this occurrence, and 0 otherwise.
 -define(HANDLE_NODE, 'handle@hermod').
 -define(HANDLE_REF(Exports, Number), ?NEWER_REFERENCE_EXT, 3:16, ?SMALL_ATOM_UTF8_EXT, 13, "handle@hermod", 1:32, Exports:32, Number:64).
 
@@ -70,8 +70,8 @@
 -record(signal, {
     control :: hermod_guard:control(),
     payload = none :: hermod_guard:payload(),
-    size = 0 :: non_neg_integer(),  % of the decoded payload, in bytes
-    has_pids = false :: boolean(),  % of the worker, in the payload
+    size = 0 :: non_neg_integer(),  % the size of the decoded payload, in bytes
+    has_pids = false :: boolean(),  % whether the payload has pids of the worker
     has_handles = false :: boolean(),
-    ids = [] :: [hermod_given:id()] % in the payload of a sandboxed worker, without handles
+    ids = [] :: [hermod_given:id()] % the pids, ports and references in a sandboxed worker's payload, except handles
 }).

@@ -1,9 +1,9 @@
 %% @private
-%% Raises in the caller what has gone wrong in a native function, with the explanations that shells and Elixir print (EEP 54).
+%% Raises the failure of a native function in its caller, with the explanations that the shells and Elixir print (EEP 54).
 -module(hermod_failure).
 -export([raise/5, blame_result/5, blame_arguments/3, callers/0, format_error/2]).
 
-%% Raises the reason of an error from a worker. Those that begin with hermod_ are of typed functions (c_src/otp/typed/call.c).
+%% Raises an error from a worker. Reasons that begin with hermod_ come from typed functions (c_src/otp/typed/call.c).
 -spec raise(Reason :: term(), Stack :: term(), module(), atom(), [term()]) -> no_return().
 raise(undef, [{Module, _, _, _} | _], Module, Function, Arguments) ->
     no_function(Module, Function, Arguments);
@@ -19,7 +19,7 @@ raise({hermod_badarg, Text}, _, Module, Function, Arguments) when is_binary(Text
 raise({hermod_failed, Text}, _, Module, Function, Arguments) when is_binary(Text) ->
     explained({failed, text(Text)}, #{message => text(Text)}, Module, Function, length(Arguments));
 raise(Reason, Stack, _, _, _) when length(Stack) >= 0 ->
-    badarg = erlang:raise(error, Reason, Stack ++ callers()), % returns only for a stack that is not valid
+    badarg = erlang:raise(error, Reason, Stack ++ callers()), % returns only if the stack trace is invalid
     erlang:error(Reason);
 raise(Reason, _, _, _, _) ->
     erlang:error(Reason).
@@ -43,7 +43,7 @@ text(Bytes) ->
 explained(Reason, Info, Module, Function, Arguments) ->
     erlang:raise(error, Reason, [{Module, Function, Arguments, [{error_info, Info#{module => ?MODULE}}]} | callers()]).
 
-%% Not undef, which would name a function that the caller has usually just gone through, in a module of that name.
+%% Raises badarg instead of undef. undef would name the generated function through which the call has usually just passed.
 -spec no_function(module(), atom(), [term()]) -> no_return().
 no_function(Module, Function, Arguments) ->
     Cause = io_lib:format("the C code of ~ts exports no ~ts/~b: is it in HM_NATIVE, or defined with HM_DEF, HM_STREAM or HM_EXPORT?",
@@ -61,7 +61,7 @@ blame_arguments(Module, Function, Arguments) ->
                            "for more than 128 MiB, raise its --max-frame in the option args">>},
     explained(system_limit, #{cause => Cause}, Module, Function, length(Arguments)).
 
-%% The caller's stack, without this package's own functions.
+%% Returns the caller's stack trace without Hermod's own functions.
 -spec callers() -> erlang:stacktrace().
 callers() ->
     {current_stacktrace, Stack} = process_info(self(), current_stacktrace),

@@ -1,8 +1,8 @@
 %% @private
-%% Backpressure between the VM and one worker. A value of the connection's process.
+%% Backpressure between the VM and one worker. The connection process keeps this state.
 %%
-%% The worker may send only as far as it has credit, and gets none while its receivers have too many unread messages (hermod_credit). Receivers don't report
-%% that they have read, so the connection gets {hermod_flow, Ms} from a timer, and polls them.
+%% The worker may send only as many bytes as it has credit for. It gets no credit while its receivers have too many unread messages (hermod_credit).
+%% Receivers don't report what they have read, so the connection polls them. A timer sends it {hermod_flow, Ms} for each poll.
 %%
 %% In the other direction, this module notices a worker that keeps sending requests and does not read the replies.
 -module(hermod_flow).
@@ -13,9 +13,9 @@
     max_unread :: pos_integer(),
     account :: hermod_credit:account(),
     credit = 0 :: non_neg_integer(),            % the offset up to which the worker may send
-    waited_ms :: non_neg_integer() | undefined, % for receivers; undefined while no timer runs
-    sent = 0 :: non_neg_integer(),              % bytes for the worker
-    unchecked = 0 :: non_neg_integer(),         % the weight of the signals since the last check that the worker reads
+    waited_ms :: non_neg_integer() | undefined, % how long the worker has waited for receivers; undefined while no timer runs
+    sent = 0 :: non_neg_integer(),              % bytes sent to the worker
+    unchecked = 0 :: non_neg_integer(),         % the total weight of the signals since the last check that the worker is reading
     taken = 0 :: integer(),                     % bytes that the worker had read at that check
     unsent = 0 :: non_neg_integer()             % bytes that were queued for the worker when it was last seen to read
 }).
@@ -24,7 +24,7 @@
 -define(CREDIT_BYTES, (1 bsl 20)).
 -define(MAX_POLL_MS, 50).
 -define(WARN_MS, 1000).
--define(SIGNAL_WEIGHT, 1024). % in addition to the bytes of its payload
+-define(SIGNAL_WEIGHT, 1024). % a signal weighs this much, plus the bytes of its payload
 -define(WEIGHT_PER_CHECK, (8 bsl 20)).
 
 -spec new(CreditServer :: pid(), MaxUnread :: pos_integer()) -> flow().
@@ -45,7 +45,7 @@ admit(Receivers, Bytes, Flow = #flow{account = Account}) ->
         {wait, Account1} -> {wait, start_polling(Flow#flow{account = Account1})}
     end.
 
-%% Returns the frame with new credit, if the worker has used a quarter of its credit and no receiver is behind.
+%% Returns a frame with new credit, if the worker has used a quarter of its credit and no receiver is lagging.
 -spec give_credit(ReceivedBytes :: non_neg_integer(), flow()) -> {iodata(), flow()}.
 give_credit(Received, Flow = #flow{max_unread = Max, credit = Credit, account = Account}) ->
     Window = min(?CREDIT_BYTES, Max div 4),
@@ -58,12 +58,12 @@ give_credit(Received, Flow = #flow{max_unread = Max, credit = Credit, account = 
 -spec credit(flow()) -> non_neg_integer().
 credit(#flow{credit = Credit}) -> Credit.
 
-%% Finds out whether the receivers have caught up.
+%% Checks whether the receivers have caught up.
 -spec refresh(flow()) -> flow().
 refresh(Flow = #flow{account = Account}) ->
     Flow#flow{account = hermod_credit:refresh(Account)}.
 
-%% Starts the next timer if it is needed. Ms is from the timer's message. Returns `stalled' once, when a signal has been held for a second.
+%% Starts the next timer if one is needed. Ms comes from the timer's message. Returns `stalled' once, when a signal has been held for a second.
 -spec end_poll(Ms :: pos_integer(), IsHeld :: boolean(), HasProgressed :: boolean(), flow()) -> {ok | {stalled, Receiver :: term()}, flow()}.
 end_poll(Ms, IsHeld, HasProgressed, Flow = #flow{account = Account, waited_ms = WaitedMs}) ->
     Behind = hermod_credit:behind(Account),
@@ -77,7 +77,7 @@ end_poll(Ms, IsHeld, HasProgressed, Flow = #flow{account = Account, waited_ms = 
 start_polling(Flow = #flow{waited_ms = undefined}) -> poll_later(0, Flow);
 start_polling(Flow) -> Flow.
 
-%% The pauses start short and double, because a receiver that is only a little slower is soon ready again.
+%% The pauses start short and then double, because a receiver that is only slightly too slow is soon ready again.
 poll_later(WaitedMs, Flow) ->
     Ms = min(?MAX_POLL_MS, WaitedMs + 1),
     erlang:send_after(Ms, self(), {?MODULE, Ms}),
@@ -89,7 +89,7 @@ poll_later(WaitedMs, Flow) ->
 note_sent(Bytes, Flow = #flow{sent = Sent}) ->
     Flow#flow{sent = Sent + Bytes}.
 
-%% Counts a signal that may have a reply. If the worker does not read, the replies would pile up in the VM.
+%% Counts a signal that may cause a reply. Returns `not_reading' if the worker has stopped reading, and the replies pile up in the VM.
 -spec note_signal(Bytes :: non_neg_integer(), hermod_link:link(), flow()) -> {ok, flow()} | not_reading.
 note_signal(Bytes, _, Flow = #flow{unchecked = Unchecked}) when Unchecked + ?SIGNAL_WEIGHT + Bytes < ?WEIGHT_PER_CHECK ->
     {ok, Flow#flow{unchecked = Unchecked + ?SIGNAL_WEIGHT + Bytes}};

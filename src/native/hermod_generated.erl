@@ -1,9 +1,9 @@
 %% @private
-%% What the generated Erlang modules run (see hermod_erlang_module).
+%% The runtime support of the generated Erlang modules (see hermod_erlang_module).
 -module(hermod_generated).
 -export([options/3, call/5, stream/5]).
 
-%% The options of a module's child: its name and application, then the configuration, then the given ones.
+%% Returns the options of a module's child. The configuration overrides the module's name and application, and the given options override both.
 -spec options(module(), App :: atom(), [hermod:option()]) -> [hermod:option()].
 options(Module, App, Given) ->
     maps:to_list(maps:from_list([{name, Module}, {module, Module}, {otp_app, App}] ++ hermod_options:configured(App, Module) ++ Given)).

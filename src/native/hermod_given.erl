@@ -1,33 +1,33 @@
 %% @private
 %% The pids, ports and references that the VM has given to one sandboxed worker. The worker may use no others.
 %%
-%% The table has a limit. Beyond it the older half is forgotten, except for the pids of living processes. From then on the pid of any process that has
-%% exited counts as given, since nothing can be done with it.
+%% The table has a size limit. Above it, the older half is forgotten, except for the pids of live processes. From then
+%% on, the pid of any exited process counts as given, since the worker can do nothing with it.
 -module(hermod_given).
 -export([new/0, keys/1, add/2, has/2, has_keys/2]).
 -export_type([given/0, id/0, key/0]).
 
 -opaque given() :: ets:table(). % {key(), When :: integer()}
 -type id() :: pid() | port() | reference().
-%% A reference itself would keep its resource alive.
+%% A reference is stored in encoded form, because the reference itself would keep its resource alive.
 -opaque key() :: pid() | binary().
 
 -define(KEPT, 50000).
 
-%% Any process may use the table, as long as the caller lives.
+%% Creates the table. Any process may use it while the calling process lives.
 -spec new() -> given().
 new() ->
     Given = ets:new(?MODULE, [public]),
     ets:insert(Given, {limit, 2 * ?KEPT}),
     Given.
 
-%% Of all ids in the term.
+%% Returns the keys of all pids, ports and references in the term.
 -spec keys(term()) -> [key()].
 keys(Term) ->
     lists:map(fun key/1, hermod_terms:ids(Term)).
 
 -spec add([key()], given()) -> ok.
-add([Pid], Given) when is_pid(Pid), node(Pid) =:= node() -> % a caller; its age does not matter
+add([Pid], Given) when is_pid(Pid), node(Pid) =:= node() -> % usually just the caller; a live pid is never forgotten, so its age does not matter
     _ = ets:member(Given, Pid) orelse insert([Pid], Given),
     ok;
 add(Keys, Given) ->

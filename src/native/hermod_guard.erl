@@ -1,10 +1,10 @@
 %% @private
-%% Stands between a worker and the VM. It is the only module that makes terms or atoms of a worker's bytes.
+%% Protects the VM from what a worker sends. This is the only module that creates terms or atoms from a worker's bytes.
 %%
-%% A frame has three possible outcomes. It becomes a #signal{}. Or its payload is over a limit: then the signal says so, and the worker stays. Or it is
-%% malformed, and the worker has to be killed. Every check comes before the allocation that it protects.
+%% A frame has three possible outcomes. A valid frame becomes a #signal{}. If its payload is over a limit, the signal says so, and the worker keeps
+%% running. If the frame is malformed, the worker has to be killed. Every check comes before the allocation that it protects.
 %%
-%% The limits that need a memory of the past are in hermod_credit (unread messages), hermod_signals (processes and monitors) and hermod_output (lines).
+%% Other limits need state across frames. They are in hermod_credit (unread messages), hermod_signals (processes and monitors) and hermod_output (lines).
 -module(hermod_guard).
 -export([new/1, connected/2, peer/1, frame_size/2, signal/2, result/3, oversized/2, decode/1, printable/1, explain/1]).
 -export_type([guard/0, control/0, payload/0, measured/0, excess/0]).
@@ -13,11 +13,11 @@
 -include("hermod_dist.hrl").
 
 -record(guard, {
-    max_bytes :: pos_integer(),          % of a decoded payload
-    max_heap :: pos_integer(),           % of those, outside of large binaries
+    max_bytes :: pos_integer(),          % the largest size of a decoded payload
+    max_heap :: pos_integer(),           % the largest size without its large binaries
     max_atoms :: non_neg_integer(),
-    created :: atomics:atomics_ref(),    % atoms and funs, by all workers that the child has ever had
-    funs :: ets:table(),                 % that are counted already
+    created :: atomics:atomics_ref(),    % how many atoms and funs the child's workers have created so far
+    funs :: ets:table(),                 % the funs that have been counted
     is_sandboxed :: boolean(),
     peer :: node() | undefined,
     peer_name = <<>> :: binary()
@@ -37,26 +37,26 @@
   | {down, From :: pid() | atom(), reference()}
   | {spawn, From :: pid(), reference(), Leader :: pid(), module(), atom(), Monitored :: boolean()}
   | ignored.
-%% With a refused payload comes its first element, if that could be the tag of a call that it answers.
+%% A refused payload comes with its first element, in case it is a reply and that element is the call's tag.
 -type payload() :: none | {ok, term()} | {measured, measured()} | {refused, excess(), Tag :: term()}.
 -type excess() :: {max_result, pos_integer()} | {max_heap, pos_integer()} | {max_atoms, non_neg_integer()} | atom_table | funs | fun_in_sandbox
                 | {max_processes, non_neg_integer()}.
-%% A large result that is within the limits of size. Its caller decodes it, which saves a copy from heap to heap.
+%% A large result that is within the size limits. Its caller decodes it, which saves a copy from heap to heap.
 -opaque measured() :: {binary(), hermod_scan:measure(), guard()}.
 
 -define(DEFAULT_MAX_BYTES, (1 bsl 30)).
--define(DEFAULT_MAX_HEAP, (256 bsl 20)). % sending and garbage collection copy a heap, so it needs several times its size
--define(ENVELOPE_BYTES, 256).            % of the tuple around a result or a reply
--define(CONTROL_BYTES, 8192).            % of a control message, and of a tag
+-define(DEFAULT_MAX_HEAP, (256 bsl 20)). % sending and garbage collection copy a heap, so it costs several times its size
+-define(ENVELOPE_BYTES, 256).            % the allowance for the tuple around a result or a reply
+-define(CONTROL_BYTES, 8192).            % the largest size of a control message or a tag
 -define(SHARED_BINARY_BYTES, 65536).
 -define(LARGE_HEAP_BYTES, 8192).
--define(MAX_FUNS, 10000).                % the VM never frees what it knows of a fun, and its tables are smaller than that of atoms
+-define(MAX_FUNS, 10000).                % the VM never frees a fun's table entry, and those tables are smaller than the atom table
 -define(ATOMS, 1).
 -define(FUNS, 2).
 -define(RETURN(Tag), ?VERSION, ?SMALL_TUPLE_EXT, 3, ?SMALL_INTEGER_EXT, Tag, ?SMALL_ATOM_UTF8_EXT, 6, "return").
 -define(IS_OF(Node, Pid), is_pid(Pid), node(Pid) =:= Node).
 
-%% For all workers of a child. The guard works as long as the calling process lives.
+%% Creates the guard that all workers of a child share. It works while the calling process lives.
 -spec new(hermod_options:options()) -> guard().
 new(#{name := Name, max_result := MaxResult, max_atoms := MaxAtoms, sandbox := Sandbox}) ->
     {MaxBytes, MaxHeap} = case MaxResult of
@@ -66,14 +66,14 @@ new(#{name := Name, max_result := MaxResult, max_atoms := MaxAtoms, sandbox := S
     #guard{max_bytes = MaxBytes, max_heap = MaxHeap, max_atoms = MaxAtoms, created = created(Name), funs = ets:new(?MODULE, [public]),
            is_sandboxed = Sandbox =/= false}.
 
-%% The counts last as long as the atoms do, so a restart of the child does not reset them.
+%% Atoms are never freed, so a restart of the child does not reset the counts.
 created(Name) ->
     case persistent_term:get({?MODULE, Name}, undefined) of
         undefined -> persistent_term:put({?MODULE, Name}, atomics:new(2, [])), created(Name);
         Created -> Created
     end.
 
-%% For the worker that has given this node name in its handshake. Only a worker with --sname in its `args' has a name that is a new atom.
+%% Returns the guard for the worker that gave this node name in its handshake. The name is a new atom only if the worker has --sname in its `args'.
 -spec connected(binary(), guard()) -> {ok, guard()} | malformed.
 connected(<<"native@localhost">> = Name, Guard) ->
     {ok, Guard#guard{peer = 'native@localhost', peer_name = Name}};
@@ -88,14 +88,14 @@ peer(#guard{peer = Peer}) -> Peer.
 
 %% ---- frames
 
-%% Judges a frame by its first bytes. Stray bytes are found here, so that nobody waits for the rest of a frame that they seem to announce.
+%% Classifies a frame by its first bytes. Stray bytes are detected here, so the VM does not wait for the rest of a frame that they seem to announce.
 -spec frame_size(binary(), guard()) -> {ok | oversized, Bytes :: pos_integer()} | incomplete | malformed.
 frame_size(<<Size:32, ?PASS_THROUGH, ?VERSION, ?SMALL_TUPLE_EXT, _/binary>>, #guard{max_bytes = Max}) when Size >= 3 ->
     {if Size > Max + ?CONTROL_BYTES -> oversized; true -> ok end, Size};
 frame_size(<<_:7/binary, _/binary>>, _) -> malformed;
 frame_size(_, _) -> incomplete.
 
-%% Checks and decodes a frame without its length.
+%% Checks and decodes a frame without its length prefix.
 -spec signal(binary(), guard()) -> #signal{} | malformed.
 signal(Frame, Guard) ->
     case control(Frame, Guard) of
@@ -105,12 +105,12 @@ signal(Frame, Guard) ->
         _ -> malformed
     end.
 
-%% The same for an answer from shared memory.
+%% Like signal/2, for an answer from shared memory.
 -spec result(CallId :: pos_integer(), Payload :: binary(), guard()) -> #signal{} | malformed.
 result(Id, Payload, Guard) ->
     with_payload({result, Id}, Payload, Guard).
 
-%% The same for the first bytes of a frame that frame_size/2 has called oversized.
+%% Like signal/2, for the first bytes of a frame that frame_size/2 has found to be oversized.
 -spec oversized(binary(), guard()) -> #signal{} | malformed.
 oversized(Head, Guard = #guard{max_bytes = Max}) ->
     case control(Head, Guard) of
@@ -153,7 +153,7 @@ refuse(Control, _, Excess, _) ->
 
 %% ---- control messages
 
-%% Returns the control message, whether a payload belongs to it, and the bytes that follow. That of a result is recognized without decoding.
+%% Returns the control message, whether it has a payload, and the remaining bytes. The control message of a result is recognized without decoding.
 control(<<?PASS_THROUGH, ?VERSION, ?SMALL_TUPLE_EXT, 4, ?SMALL_INTEGER_EXT, ?PAYLOAD_MONITOR_P_EXIT,
           ?NEW_PID_EXT, ?SMALL_ATOM_UTF8_EXT, FromSize, _:FromSize/binary, _:12/binary,
           ?NEW_PID_EXT, ?SMALL_ATOM_UTF8_EXT, ToSize, _:ToSize/binary, _:12/binary, ?CALL_REF(Id), Payload/binary>>, _) ->
@@ -195,7 +195,7 @@ operation(_, _, _) -> malformed.
 
 %% ---- terms
 
-%% For any process.
+%% Decodes a measured result. Any process may call this.
 -spec decode(measured()) -> {ok, term()} | {refused, excess()} | malformed.
 decode({Bytes, Measure, Guard}) ->
     case decode_measured(Bytes, Measure, Guard) of
@@ -250,7 +250,7 @@ decode_with_new_atoms(<<?VERSION, Term/binary>> = Bytes, Options, Measure, Guard
 to_term(Bytes, Options, Measure) ->
     try {ok, binary_to_term(Bytes, Options), Measure} catch error:_ -> malformed end.
 
-%% The last quarter of the atom table is for the VM. It is checked for each atom, since other workers create atoms at the same time.
+%% The last quarter of the atom table is reserved for the VM. That is checked for each atom, since other workers create atoms at the same time.
 create_atoms([], _) ->
     ok;
 create_atoms([Name | Names], Guard = #guard{created = Created}) ->
@@ -274,7 +274,7 @@ count_funs(Funs, #guard{created = Created, funs = Counted}) ->
 
 %% ---- text
 
-%% Makes UTF-8 without control characters of what a worker has written, since the log may be read on a terminal.
+%% Converts a worker's output to UTF-8 without control characters, since the log may be read on a terminal.
 -spec printable(binary()) -> binary().
 printable(Bytes) ->
     printable(Bytes, <<>>).
@@ -284,7 +284,7 @@ printable(<<C/utf8, Rest/binary>>, Text) when C =:= $\t; C >= 16#20, C < 16#7f; 
 printable(<<Latin1, Rest/binary>>, Text) when Latin1 >= 16#a0, Latin1 =/= 16#c2 -> printable(Rest, <<Text/binary, Latin1/utf8>>);
 printable(<<Byte, Rest/binary>>, Text) -> printable(Rest, <<Text/binary, "\\x", (binary:encode_hex(<<Byte>>))/binary>>).
 
-%% Why a result or a message was refused.
+%% Explains why a result or a message was refused.
 -spec explain(excess()) -> unicode:chardata().
 explain({max_result, Max}) -> io_lib:format("it needs more than the ~b bytes of max_result", [Max]);
 explain({max_heap, Max}) -> io_lib:format("it needs more than ~b bytes without its large binaries; the option max_result can allow that", [Max]);

@@ -1,13 +1,15 @@
 %% @private
 %% Handles: terms that stand for objects in a worker. c_src/otp/typed/handles.h is the other end.
 %%
-%% A handle is the reference of an atomics array, which holds its child, its worker and the object's number. So the VM's garbage collector tracks it, as it
-%% does a NIF's resource. On the wire it is a reference of the node handle@hermod with that number.
+%% A handle is the reference of an atomics array that holds the numbers of its child, its worker and its object. So the VM's garbage collector tracks a
+%% handle like a NIF's resource. On the wire, a handle is a reference of the node handle@hermod with the object's number.
 %%
-%% The connection of a worker has a table of its handles. The table keeps only the words of each reference. Decoding them gives a working handle while any
-%% process holds it, and a dead one afterwards. A sweep finds the dead ones, and the connection tells the worker. Young handles are swept soon, and old ones
-%% seldom. When a caller exits, the handles that it got last are swept at once. There is no timer without handles. Before a call of a NIF
-%% library, the connection also sweeps the latest handles.
+%% A worker's connection has a table of the worker's handles. The table keeps only the id bytes of each reference, as a
+%% weak reference. Decoding them gives a working handle while any process holds it, and a dead one afterwards. A sweep
+%% finds the dead handles, and the connection reports them to the worker.
+%%
+%% Young handles are swept soon, and old ones rarely. When a caller exits, the handles that it got last are swept at once. Before a call
+%% of a NIF library, the connection also sweeps the latest handles. No timer runs while there are no handles.
 -module(hermod_handles).
 -export([child_number/1, child_of/1, to_wire/2]).
 -export([new/2, count/1, made/1, from_wire/2, watch/2, holder_exited/2, sweep_soon/2, sweep/2, sweep_latest/1]).
@@ -18,38 +20,38 @@
 -record(table, {
     child :: pos_integer(),
     worker :: pos_integer(),
-    entries :: ets:table() | undefined,   % {Number, weak(), Exports}; made with the first handle
+    entries :: ets:table() | undefined,   % {Number, weak(), Exports}; created with the first handle
     made = 0 :: non_neg_integer(),
-    newest = [] :: [pos_integer()],       % the numbers that no sweep has been started for
-    last = [] :: [pos_integer()],         % the numbers in the last term of from_wire/2
+    newest = [] :: [pos_integer()],       % the handles for which no sweep has been started yet
+    last = [] :: [pos_integer()],         % the handles in the last term that from_wire/2 converted
     holders = #{} :: #{pid() => [pos_integer()]},
     is_sweeping_all = false :: boolean()
 }).
 -opaque table() :: #table{}.
 
 -type weak() :: binary().
-%% The owner of a table gets {hermod_handles, sweep()}, and gives it to sweep/2.
+%% The owner of a table receives {hermod_handles, sweep()}, and passes it to sweep/2.
 -opaque sweep() :: newest | {young, DelaysMs :: [pos_integer()], [pos_integer()]} | {all, After :: integer()}.
 
-%% The elements of a handle
+%% The indexes of a handle's array
 -define(MARK, 1).
 -define(CHILD, 2).
 -define(WORKER, 3).
 -define(NUMBER, 4).
--define(IS_HANDLE, 16#6865726d6f6448). % tells it from other arrays
+-define(IS_HANDLE, 16#6865726d6f6448). % distinguishes handles from other arrays
 
 -define(FIRST_MS, 2).
 -define(YOUNG_MS, [5, 20, 100, 300]).
 -define(OLD_MS, 1000).
--define(OLD_PER_MS, 20).  % with more handles than that in OLD_MS, the pause grows. So sweeps take a few percent of a core at most
--define(CHUNK, 500).      % handles that a sweep looks at before the owner does other work
+-define(OLD_PER_MS, 20).  % the pause grows if it has more handles per ms than this, so sweeps take at most a few percent of a core
+-define(CHUNK, 500).      % how many handles a sweep checks before the owner does other work
 -define(PER_HOLDER, 32).
--define(LATEST, 8).       % handles that sweep_latest/1 looks at. Each one costs every call some tenths of a microsecond
+-define(LATEST, 8).       % how many handles sweep_latest/1 checks; each adds some tenths of a microsecond to every call
 -define(WEAK_BYTES, 12).
 
-%% ---- for callers
+%% ---- used by callers
 
-%% The number of the child with this name. It outlives the child, so that its successor knows old handles as stale.
+%% Returns the number of the child with this name. The number outlives the child, so a restarted child recognizes old handles as stale.
 -spec child_number(hermod:name()) -> pos_integer().
 child_number(Name) ->
     case persistent_term:get({?MODULE, number, Name}, undefined) of
@@ -62,7 +64,7 @@ child_number(Name) ->
             Number
     end.
 
-%% The name of the child that has made this handle.
+%% Returns the name of the child that created this handle.
 -spec child_of(term()) -> {ok, hermod:name()} | error.
 child_of(Term) ->
     case is_handle(Term) of
@@ -86,7 +88,7 @@ to_wire(Term, Child) ->
         end
     end, [], Term).
 
-%% ---- for the connection of a worker
+%% ---- used by a worker's connection
 
 -spec new(Child :: pos_integer(), Worker :: pos_integer()) -> table().
 new(Child, Worker) ->
@@ -96,7 +98,7 @@ new(Child, Worker) ->
 count(#table{entries = undefined}) -> 0;
 count(#table{entries = Entries}) -> ets:info(Entries, size).
 
-%% How many handles the worker has ever had.
+%% Returns how many handles have been created for this worker so far.
 -spec made(table()) -> non_neg_integer().
 made(#table{made = Made}) -> Made.
 
@@ -107,19 +109,20 @@ from_wire(Term, Table = #table{entries = undefined}) ->
 from_wire(Term, Table) ->
     hermod_terms:mapfold_references(fun
         (Reference, T) when node(Reference) =:= ?HANDLE_NODE ->
-            <<Exports:32, Number:64>> = weak(Reference), % a handle that the worker has only echoed is no export
+            <<Exports:32, Number:64>> = weak(Reference), % the worker does not count a handle that it only echoes
             import(Number, min(1, Exports), T#table{last = [Number | T#table.last]});
         (Reference, T) ->
             {Reference, T}
     end, Table#table{last = []}, Term).
 
-%% This process gets the last term of from_wire/2. When it exits, the owner gets {hermod_handles, _, process, Pid, _} for holder_exited/2.
+%% Notes that this process gets the last term from from_wire/2. When it exits, the table's owner receives
+%% {hermod_handles, _, process, Pid, _}, and has to call holder_exited/2.
 -spec watch(pid(), table()) -> table().
 watch(Pid, Table = #table{last = Last, holders = Holders}) ->
     _ = is_map_key(Pid, Holders) orelse erlang:monitor(process, Pid, [{tag, ?MODULE}]),
     Table#table{last = [], holders = Holders#{Pid => lists:sublist(Last ++ maps:get(Pid, Holders, []), ?PER_HOLDER)}}.
 
-%% Returns what sweep/2 does. The VM frees a heap a moment after it has reported the exit, so there is a second look.
+%% Sweeps the handles of an exited process, and returns what sweep/2 does. The VM frees a heap shortly after it reports the exit, so a second sweep follows.
 -spec holder_exited(pid(), table()) -> {[{Number :: pos_integer(), Exports :: non_neg_integer()}], table()}.
 holder_exited(Pid, Table = #table{holders = Holders}) ->
     garbage_collect(),
@@ -152,7 +155,7 @@ make_young(Number, Table = #table{newest = Newest}) ->
     _ = Newest =:= [] andalso later(?FIRST_MS, newest),
     Table#table{newest = [Number | Newest]}.
 
-%% Sweeps the handles among these references as if they were new. For those that the owner itself has held for a while.
+%% Sweeps the handles among these references as if they were new. The table's owner calls this for handles that it has itself held for a while.
 -spec sweep_soon([reference()], table()) -> table().
 sweep_soon(References, Table = #table{worker = Worker, child = Child}) ->
     Own = [Handle || Handle <- References, is_handle(Handle), atomics:get(Handle, ?CHILD) =:= Child, atomics:get(Handle, ?WORKER) =:= Worker],
@@ -161,7 +164,7 @@ sweep_soon(References, Table = #table{worker = Worker, child = Child}) ->
 
 %% ---- weak references
 
-%% Without the node, which changes with Node.start/2.
+%% The weak form omits the node, which changes with Node.start/2.
 -spec weak(reference()) -> weak().
 weak(Reference) ->
     Bytes = term_to_binary(Reference),
@@ -182,7 +185,7 @@ identity() -> {node(), erlang:system_info(creation)}.
 
 later(Ms, Sweep) -> erlang:send_after(Ms, self(), {?MODULE, Sweep}).
 
-%% Returns the objects that have lost their handles, each with the count of its exports. The owner's heap is collected, since it keeps handles alive.
+%% Returns the objects that have lost their handles, each with its count of exports. Collects the owner's garbage, which would keep handles alive.
 -spec sweep(sweep(), table()) -> {[{Number :: pos_integer(), Exports :: non_neg_integer()}], table()}.
 sweep(newest, Table = #table{newest = Newest}) ->
     garbage_collect(),
@@ -201,7 +204,7 @@ sweep({all, After}, Table = #table{entries = Entries}) ->
             {element(1, look(Chunk, Entries)), Table}
     end.
 
-%% Like sweep/2, for the handles whose objects were made last. It is quick enough to run before each call.
+%% Like sweep/2, for the handles of the newest objects. It is quick enough to run before each call.
 -spec sweep_latest(table()) -> [{Number :: pos_integer(), Exports :: non_neg_integer()}].
 sweep_latest(#table{entries = undefined}) ->
     [];
@@ -232,7 +235,7 @@ keep_sweeping_all(Table = #table{is_sweeping_all = IsSweeping}) ->
             Table
     end.
 
-%% The last one first.
+%% Returns the entries in descending order.
 next_entries(After, Left, Entries, Found) ->
     case Left > 0 andalso ets:next(Entries, After) of
         Number when is_integer(Number) -> next_entries(Number, Left - 1, Entries, ets:lookup(Entries, Number) ++ Found);
@@ -244,7 +247,7 @@ look(Chunk, Entries) ->
     garbage_collect(),
     Result.
 
-%% Deletes the dead entries. A fold, because each exception inside a list comprehension would walk its whole stack.
+%% Deletes the dead entries. This is a fold, because each exception inside a list comprehension would walk its whole stack.
 partition(Chunk, Entries) ->
     lists:foldl(fun({Number, Weak, Exports}, {Dead, Alive}) ->
         case strong(Weak) of

@@ -1,11 +1,11 @@
 %% @private
-%% Finds the library of an application. The Mix compiler writes it to ebin/, which each environment has for itself. native.mk writes it to priv/.
+%% Finds the library of an application. The Mix compiler writes it to ebin/, which is separate for each environment. native.mk writes it to priv/.
 -module(hermod_library).
 -export([of_application/1, resolve/1, name/0, origin_name/0]).
 
 -include_lib("kernel/include/file.hrl").
 
-%% Each sanitizer has a file of its own.
+%% Returns the library's file name. Each sanitizer has a file of its own.
 -spec name() -> string().
 name() ->
     case os:getenv("HERMOD_SANITIZE", "") of
@@ -13,11 +13,11 @@ name() ->
         Which -> "native." ++ Which ++ ".so"
     end.
 
-%% The file beside the library that holds the path of its Mix project.
+%% Returns the name of the file, next to the library, that holds the path of its Mix project.
 -spec origin_name() -> string().
 origin_name() -> "native.origin".
 
-%% The library in an application's directory. If there is none yet, the path where its build tool will write it.
+%% Returns the path of the library in an application's directory. If there is none yet, returns the path where the build tool will write it.
 -spec of_application(Directory :: file:filename()) -> file:filename().
 of_application(Directory) ->
     [Built, Made] = [filename:join([Directory, Folder, name()]) || Folder <- ["ebin", "priv"]],
@@ -27,7 +27,8 @@ of_application(Directory) ->
         false -> Made
     end.
 
-%% The file to load for this path. The priv/native.so of a Mix project, in its sources or in its application's directory, stands for what Mix has built.
+%% Returns the file to load for this path. A Mix project's priv/native.so means the library that Mix has built. That
+%% holds for the priv/ in the sources, and for the one in the application's directory.
 -spec resolve(file:filename()) -> file:filename().
 resolve(File) ->
     Folder = filename:dirname(filename:absname(File)),

@@ -1,9 +1,9 @@
 %% @private
-%% The socket to a worker: handshake, reading and writing of frames. A process speaks the distribution protocol here instead of the emulator, so the VM needs
-%% no name, no epmd and no cookie of its own.
+%% The socket to a worker: the handshake, and reading and writing frames. An Erlang process speaks the distribution
+%% protocol here instead of the emulator, so the VM needs no node name, epmd or cookie of its own.
 %%
-%% Neither the atom cache nor fragments are offered, so a frame is a control message and at most one payload. The socket is read in chunks, and only as long
-%% as its owner asks for the next signal. A worker that sends faster finds its socket full.
+%% The handshake offers neither the atom cache nor fragments, so a frame is a control message and at most one payload. The socket is read in
+%% chunks, and only while its owner asks for the next signal. A worker that sends faster finds its socket full.
 -module(hermod_link).
 -export([connect/4, received/1, add/2, next/2, send/2, unsent/1, frame/1, frame/2, call_frame/4, cast_frame/3, credit_frame/1, with_length/1]).
 -export_type([link/0]).
@@ -14,19 +14,19 @@
     socket :: port(),
     mode = chunks :: mode(),
     buffer = <<>> :: binary(),
-    deferred = [] :: iodata(),           % frames that wait while the mode is large, in which the socket would put a length before them
-    chunks_asked = 0 :: integer(),       % that the socket may still deliver
+    deferred = [] :: iodata(),           % frames to send after the mode `large', in which the socket would add a length prefix
+    chunks_asked = 0 :: integer(),       % how many chunks the socket may still deliver
     received = 0 :: non_neg_integer()    % bytes of all frames that next/2 has returned
 }).
 -opaque link() :: #link{}.
 
 -type mode() ::
     chunks
-  | large                                % the socket collects one frame in memory of its own, so that the frame is not copied
+  | large                                % the socket collects one frame in its own memory, which avoids a copy
   | {large, Frame :: binary()}
   | {skipping, #signal{}, Left :: non_neg_integer()}. % an oversized frame
 
-%% erts/emulator/beam/dist.h, in its order
+%% The distribution flags, in the order of erts/emulator/beam/dist.h
 -define(FLAGS,
     (16#4 bor         % EXTENDED_REFERENCES
      16#8 bor         % DIST_MONITOR
@@ -54,12 +54,12 @@
                         ?LIST_EXT, 2:32, ?ATOM(7, "monitor"), ?SMALL_TUPLE_EXT, 2, ?ATOM(5, "reply"), ?ATOM(10, "error_only"), ?NIL_EXT>>).
 -define(HANDSHAKE_MS, 5000).
 -define(CHUNK_BYTES, 65536).
--define(CHUNKS, 16).          % that are asked for at a time
+-define(CHUNKS, 16).          % how many chunks are requested at a time
 -define(LARGE_BYTES, 131072).
--define(HEAD_BYTES, 8192).    % of an oversized frame, which say whom it was for
+-define(HEAD_BYTES, 8192).    % the start of an oversized frame, which names its receiver
 -define(UNSENT_BYTES, 16#7fffffff).
 
-%% Connects to the worker at this address (hermod_system:new_address/0), under the name that the VM has now.
+%% Connects to the worker at this address (hermod_system:new_address/0), under the VM's current node name.
 -spec connect(hermod_protocol:protocol(), string(), string(), hermod_guard:guard()) -> {ok, link(), hermod_guard:guard()} | {error, term()}.
 connect(Kind, Address, Cookie, Guard) ->
     %% With linger, closing does not wait for a worker that no longer reads
@@ -79,7 +79,7 @@ connect(Kind, Address, Cookie, Guard) ->
             Error
     end.
 
-%% erl_dist_protocol, "Distribution Handshake". Returns the worker's node name. hermod-nif is no node, and only checks the cookie.
+%% See erl_dist_protocol, "Distribution Handshake". Returns the worker's node name. hermod-nif is not a node, and only checks the cookie.
 shake_hands(nif, Socket, Cookie) ->
     ok = gen_tcp:send(Socket, Cookie),
     {ok, <<"ok">>} = gen_tcp:recv(Socket, 0, ?HANDSHAKE_MS),
@@ -103,13 +103,13 @@ digest(Cookie, Challenge) ->
 -spec received(link()) -> non_neg_integer().
 received(#link{received = Received}) -> Received.
 
-%% Takes the data of a message {tcp, Socket, Data}.
+%% Adds the data of a message {tcp, Socket, Data}.
 -spec add(binary(), link()) -> link().
 add(Frame, Link = #link{mode = large}) -> Link#link{mode = {large, Frame}};
 add(Chunk, Link = #link{buffer = <<>>, chunks_asked = Asked}) -> Link#link{buffer = Chunk, chunks_asked = Asked - 1};
 add(Chunk, Link = #link{buffer = Buffer, chunks_asked = Asked}) -> Link#link{buffer = iolist_to_binary([Buffer, Chunk]), chunks_asked = Asked - 1}.
 
-%% The next signal. `more': it has not arrived, and the socket will send a message.
+%% Returns the next signal, or `more' if it has not arrived yet. The socket then sends a message when there is more data.
 -spec next(link(), hermod_guard:guard()) -> {#signal{} | more | malformed, link()}.
 next(Link = #link{mode = chunks, buffer = Buffer, received = Received}, Guard) ->
     case hermod_guard:frame_size(Buffer, Guard) of
@@ -140,14 +140,15 @@ next(Link = #link{mode = {skipping, Signal, Left}, buffer = Buffer}, _) ->
         _ -> {more, ask_for_chunks(Link#link{mode = {skipping, Signal, Left - byte_size(Buffer)}, buffer = <<>>})}
     end.
 
-%% Asks early: a socket that stays active is polled by the schedulers themselves, which is faster.
+%% Requests more chunks early: a socket that stays active is polled by the schedulers themselves, which is faster.
 ask_for_chunks(Link = #link{chunks_asked = Asked}) when Asked > ?CHUNKS div 2 ->
     Link;
 ask_for_chunks(Link = #link{socket = Socket, chunks_asked = Asked}) ->
     set_options(Socket, [{active, ?CHUNKS}]),
     Link#link{chunks_asked = Asked + ?CHUNKS}.
 
-%% Gives the frame's beginning back to the socket. If there is no memory for the frame, the socket closes; a binary of ours would end the VM instead.
+%% Gives the start of the frame back to the socket, which collects the rest. If there is no memory for the frame, the
+%% socket closes. Failing to allocate a binary here would crash the VM instead.
 begin_large(Size, Link = #link{socket = Socket, buffer = Buffer}, Guard) ->
     set_options(Socket, [{active, false}]),
     Chunks = [Buffer | delivered_chunks(Socket)],
@@ -163,14 +164,14 @@ begin_large(Size, Link = #link{socket = Socket, buffer = Buffer}, Guard) ->
 delivered_chunks(Socket) ->
     receive {tcp, Socket, Chunk} -> [Chunk | delivered_chunks(Socket)] after 0 -> [] end.
 
-%% Fails only when the socket has closed, and a message says so.
+%% setopts fails only if the socket has closed. The owner gets a message about that.
 set_options(Socket, Options) ->
     _ = inet:setopts(Socket, Options),
     ok.
 
 %% ---- writing
 
-%% Queues frames. Waits only when 2 GiB are unsent. When the socket has closed, a message says so.
+%% Queues frames. Blocks only when 2 GiB are unsent. If the socket has closed, the owner gets a message about that.
 -spec send(link(), iodata()) -> link().
 send(Link, []) ->
     Link;
@@ -185,12 +186,12 @@ write(Socket, Frames) ->
     _ = gen_tcp:send(Socket, Frames),
     ok.
 -else.
-%% gen_tcp:send/2 would search the whole mailbox for the socket's answer. This way {inet_reply, Socket, Status} comes as a message.
+%% gen_tcp:send/2 would search the whole mailbox for the socket's reply. With port_command/2, {inet_reply, Socket, Status} arrives as an ordinary message.
 write(Socket, Frames) ->
     try port_command(Socket, Frames) of true -> ok catch error:badarg -> ok end.
 -endif.
 
-%% How many bytes wait because the worker has not read them.
+%% Returns how many bytes are queued because the worker has not read them.
 -spec unsent(link()) -> non_neg_integer().
 unsent(#link{socket = Socket}) ->
     case erlang:port_info(Socket, queue_size) of
@@ -207,18 +208,18 @@ frame(Control) ->
 frame(Control, Payload) ->
     with_length([?PASS_THROUGH, term_to_binary(Control) | erlang:term_to_iovec(Payload)]).
 
-%% A spawn request for erpc:execute_call/4, with the encoded list of its arguments. The worker answers with the exit reason of that process alone.
+%% Builds a spawn request for erpc:execute_call/4 from the encoded list of its arguments. The worker's only answer is the exit reason of that process.
 -spec call_frame(non_neg_integer(), Caller :: pid(), Leader :: pid(), iodata()) -> iodata().
 call_frame(Id, Caller, Leader, Arguments) ->
     <<?VERSION, ?SMALL_TUPLE_EXT, 2, Pids/binary>> = term_to_binary({Caller, Leader}),
     with_length([<<?PASS_THROUGH, ?VERSION, ?SMALL_TUPLE_EXT, 6, ?SMALL_INTEGER_EXT, ?SPAWN_REQUEST, ?CALL_REF(Id)>>, Pids, ?EXECUTE_CALL, Arguments]).
 
-%% A spawn request that has no answer unless it fails.
+%% Builds a spawn request that is answered only if it fails.
 -spec cast_frame(module(), atom(), [term()]) -> iodata().
 cast_frame(Module, Function, Arguments) ->
     frame({?SPAWN_REQUEST, make_ref(), self(), self(), {Module, Function, length(Arguments)}, [{reply, error_only}]}, Arguments).
 
-%% Invites the worker to send up to this byte of the connection.
+%% Builds a frame that allows the worker to send up to this byte offset of the connection.
 -spec credit_frame(non_neg_integer()) -> iodata().
 credit_frame(Offset) ->
     with_length(<<?CREDIT, Offset:64>>).

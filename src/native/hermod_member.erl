@@ -1,8 +1,8 @@
 %% @private
-%% A node of its own beside this VM, a member of the cluster, as a child of a supervisor: {hermod, [{sname, "native"}, {load, "./dice.so"}]}.
+%% Runs a full Hermod node, a member of the cluster, as the child of a supervisor: {hermod, [{sname, "native"}, {load, "./dice.so"}]}.
 %%
-%% Its options are those of `hermod start', as a keyword list. It has this VM's cookie, ends with the VM, and is started again by the supervisor.
-%% It is no worker: the emulator connects to it as to any other node, so hermod_guard has no part in that.
+%% The options are those of `hermod start', as a keyword list. The node has this VM's cookie, exits with the VM, and is restarted by the
+%% supervisor. It is not a worker: the emulator connects to it as to any other node, so hermod_guard is not involved.
 -module(hermod_member).
 -behaviour(gen_server).
 
@@ -15,7 +15,7 @@
 
 -record(state, {watchdog :: hermod_watchdog:watchdog() | undefined, output :: hermod_output:output()}).
 
-%% Whether these options are of a member: native code has neither of these names.
+%% Returns true if these options describe a full node. Workers have no `sname', and their `name' is never a string.
 -spec is_member(term()) -> boolean().
 is_member(Options) when is_list(Options) ->
     lists:keymember(sname, 1, Options) orelse is_text(proplists:get_value(name, Options));
@@ -34,7 +34,7 @@ name(Options) -> proplists:get_value(sname, Options, proplists:get_value(name, O
 start_link(Options) ->
     gen_server:start_link(?MODULE, Options, []).
 
-%% Descendants that leave the node's process group stay, since one of them may be epmd.
+%% Descendants that leave the node's process group are not killed, since one of them may be epmd.
 -spec init([{atom(), term()}]) -> {ok, #state{}} | {stop, term()}.
 init(Options) ->
     process_flag(trap_exit, true),
@@ -46,14 +46,14 @@ init(Options) ->
         {error, Reason} -> fail({cannot_start, Reason}, [], Output)
     end.
 
-%% A VM without a name has no cookie. The node then takes that of ~/.erlang.cookie, as the VM will when it gets a name.
+%% A VM without a node name has no cookie. The node then reads ~/.erlang.cookie, as the VM will when it gets a name.
 cookie() ->
     case erlang:get_cookie() of
         nocookie -> [];
         Cookie -> [{"HERMOD_COOKIE", atom_to_list(Cookie)}]
     end.
 
-%% The files of --load FILE.so:ARGUMENT, as a backtrace names them.
+%% Returns the files of --load FILE.so:ARGUMENT, as a backtrace names them.
 loaded(Options) ->
     Given = [Value || "--load=" ++ Value <- lists:append([argument(Option) || Option = {load, _} <- Options])],
     Files = [re:replace(Value, "\\.so:.*", ".so", [unicode, {return, list}]) || Value <- Given],
@@ -70,7 +70,7 @@ fail(Why, LastLines, Output) ->
     hermod_output:stop(Output),
     {stop, {program, Why, LastLines}}.
 
-%% Waits until the node is ready or has ended.
+%% Waits until the node is ready or has exited.
 await(Watchdog, Ms) ->
     await_until(Watchdog, erlang:monotonic_time(millisecond) + Ms).
 
@@ -97,7 +97,7 @@ stop(Watchdog) ->
             element(2, await(Watchdog1, ?KILL_MS))
     end.
 
-%% [{load, ["a.so", "b.so"]}, {hidden, true}] is --load=a.so --load=b.so --hidden=true
+%% Converts an option to arguments: [{load, ["a.so", "b.so"]}, {hidden, true}] becomes --load=a.so --load=b.so --hidden=true.
 argument({Key, [First | _] = Values}) when not is_integer(First) -> lists:append([argument({Key, Value}) || Value <- Values]);
 argument({load, Value}) when not is_atom(Value) ->
     [File | Argument] = re:split(hermod_system:os_text(Value), "(?<=\\.so)(?=:)", [unicode, {parts, 2}, {return, list}]),

@@ -1,5 +1,5 @@
 %% @private
-%% The options of a child, and the command that they stand for.
+%% Reads and checks the options of a child, and builds a worker's command line from them.
 -module(hermod_options).
 -export([read/1, read_nif/2, configured/2, warn_of_config/1, default/1, library/1, command/1, explain/1]).
 -export_type([options/0]).
@@ -22,10 +22,10 @@
     max_calls => infinity, transport => socket
 }).
 -define(NIF_KEYS, [size, timeout, start_timeout, max_memory, max_result, max_unread, max_atoms, max_processes, max_lines, env, sandbox, max_calls, transport]).
--define(MIN_BYTES, 1024).       % of max_result and max_unread: the answers to the VM's own questions have to fit
--define(MAX_MS, 16#ffffffff).   % of a timer
+-define(MIN_BYTES, 1024).       % the smallest max_result and max_unread: the answers to the VM's own requests have to fit
+-define(MAX_MS, 16#ffffffff).   % the longest time of a timer
 
-%% A list or map as users write it. What is wrong is an argument of hermod:child_spec/1, so it is told as one.
+%% Reads a list or map as users write it. hermod:child_spec/1 reports an error as a bad argument.
 -spec read([{atom(), term()}] | #{atom() => term()}) -> {ok, options()} | {error, term()}.
 read(Given) ->
     try
@@ -39,7 +39,7 @@ read(Given) ->
         throw:Problem -> {error, Problem}
     end.
 
-%% The same for a NIF library. Without `size' and `max_calls' it has one worker, which runs any number of calls at a time. Its functions can't be cancelled.
+%% Like read/1, for a NIF library. Without `size' and `max_calls' the library has one worker, which runs any number of calls at a time. NIFs can't be cancelled.
 -spec read_nif([{atom(), term()}], App :: atom()) -> {ok, options()} | {error, term()}.
 read_nif(Given, App) ->
     try to_map(Given) of
@@ -53,7 +53,7 @@ read_nif(Given, App) ->
         throw:Problem -> {error, Problem}
     end.
 
-%% The options in the application's configuration under this key. Applications may keep values of their own there, so other keys are skipped.
+%% Returns the options in the application's configuration under this key. Other keys are skipped, because applications may keep their own values there.
 -spec configured(App :: term(), Key :: term()) -> [{atom(), term()}].
 configured(App, Key) ->
     [Option || Option = {Name, _} <- config(App, Key), is_map_key(Name, ?DEFAULTS)].
@@ -140,7 +140,7 @@ finish(All = #{sandbox := Sandbox, name := Name, module := Module, load := Load,
         args := [hermod_system:os_text(Arg) || Arg <- Args]
     }.
 
-%% The library that was built of an application's c_src/. It also works while Mix compiles the application's Elixir code.
+%% Returns the path of the library that was built from an application's c_src/. This also works while Mix compiles the application's Elixir code.
 -spec library(App :: atom()) -> file:filename().
 library(App) ->
     case code:lib_dir(App) of
@@ -148,17 +148,18 @@ library(App) ->
         Directory -> hermod_library:of_application(Directory)
     end.
 
-%% A worker's program with its arguments, and its environment.
+%% Returns a worker's executable with its arguments, and its environment.
 -spec command(options()) -> {[string()], [{string(), string() | false}]}.
 command(#{nif := #{}, env := Env}) ->
     {[hermod_system:nif_program()], Env};
 command(#{module := Module, load := Files, env := Env, args := Args}) ->
     Load = lists:append([["--load", File ++ ":" ++ atom_to_list(Module)] || File <- Files]),
-    %% What the node tells of itself is of no interest to an application
+    %% The node's own info messages are of no interest to an application
     {hermod_watchdog:node_command(["--child", "--log-level", "warn"] ++ Load ++ Args), sanitizer() ++ Env}.
 
-%% The sanitizer's library has to be the worker's first one. It reports crashes, so the worker leaves the signals to it. Without the legend, which
-%% fills the last lines of a report; without the search for leaks at the end, which finds those of whoever was told to end at once.
+%% The sanitizer's runtime has to be the first library that the worker loads. It reports crashes, so the worker leaves
+%% the signals to it. The legend is turned off, because it would fill the last lines of a report. The leak check is
+%% turned off, because it reports leaks of a worker that was told to exit at once.
 sanitizer() ->
     case os:getenv("HERMOD_SANITIZE", "") of
         "" -> [];
@@ -167,7 +168,7 @@ sanitizer() ->
              {"ASAN_OPTIONS", os:getenv("ASAN_OPTIONS", "print_legend=0:detect_leaks=0")}]
     end.
 
-%% What is wrong, for people.
+%% Turns an error of read/1 or read_nif/2 into a message for the user.
 -spec explain(term()) -> unicode:chardata().
 explain({Unknown, Key}) when (Unknown =:= unknown orelse Unknown =:= not_for_nifs), (Key =:= read orelse Key =:= write orelse Key =:= optional) ->
     io_lib:format("~ts is an option of the sandbox: sandbox: [~ts: ...]", [Key, Key]);
@@ -219,7 +220,7 @@ allowed(Key) when Key =:= max_silence; Key =:= start_timeout -> "a number of mil
 allowed(Key) when Key =:= max_atoms; Key =:= max_processes -> "a whole number";
 allowed(_) -> "a whole number, at least 1".
 
-%% How many letters have to be changed, put in or left out; counts no further than one over this.
+%% Returns the edit distance: how many letters have to be changed, inserted or deleted. The search stops at Most + 1.
 distance(_, _, Most) when Most < 0 -> 0;
 distance([], B, _) -> length(B);
 distance(A, [], _) -> length(A);

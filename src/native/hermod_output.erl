@@ -1,8 +1,8 @@
 %% @private
-%% The process that writes a child's events into the application's log: what its workers print, and why they ended.
+%% The process that writes a child's events to the application's log: what its workers print, and why they exited.
 %%
-%% A log handler may block, and finding the place of a crash takes time, so nobody waits for this process. Its mailbox has a limit, and so has the rate of
-%% events. What is over a limit is dropped, and one event a second says how much.
+%% A log handler may block, and locating a crash takes time, so no other process waits for this one. Its mailbox and the rate of events both
+%% have limits. Anything over a limit is dropped, and the dropped items are counted in a warning once a second.
 %%
 %% Events have the metadata `hermod' (the child's name) and `os_pid'. They have no domain, because OTP's default handler drops events of other domains than
 %% its own.
@@ -22,7 +22,7 @@
 
 -type item() ::
     {line, binary()}
-  | {dropped, pos_integer()}                % lines, by a watchdog
+  | {dropped, pos_integer()}                % the number of lines that a watchdog has dropped
   | {once, binary()}                        % a warning that each new worker would repeat
   | {event, logger:level(), io:format(), [term()]}
   | {crash, hermod_watchdog:status(), Backtrace :: binary(), LastLines :: [binary()]}.
@@ -32,36 +32,36 @@
     loaded :: [file:filename()],
     max_lines :: pos_integer(),
     counts :: atomics:atomics_ref(),
-    os_pid = 0 :: non_neg_integer(),                     % of the last item
-    logged :: #{line | event | crash => pos_integer()} | undefined, % in this second; undefined while there is nothing to log
+    os_pid = 0 :: non_neg_integer(),                     % the OS pid of the last item's worker
+    logged :: #{line | event | crash => pos_integer()} | undefined, % the counts of this second; undefined while there is nothing to log
     warned = #{} :: #{binary() => true},
-    places = #{} :: #{term() => unicode:chardata()}      % of this second's crashes
+    places = #{} :: #{term() => unicode:chardata()}      % caches the locations of this second's crashes
 }).
 
-%% The elements of `counts'
+%% The indexes of the `counts' array
 -define(WAITING, 1).
 -define(DROPPED_LINES, 2).
 -define(DROPPED_EVENTS, 3).
 
--define(MAX_EVENTS, 20).   % in a second
--define(MAX_WARNED, 1000). % ever
+-define(MAX_EVENTS, 20).   % per second
+-define(MAX_WARNED, 1000). % the most `once' warnings that this process ever logs
 -define(MAX_CRASHES, 200).
 -define(STOP_MS, 500).
 
-%% Returns the process, too, which is linked to the caller.
+%% Starts the process, linked to the caller. Returns its pid, and the value that the other functions take.
 -spec start_link(hermod:name(), Loaded :: [file:filename()], MaxLines :: pos_integer()) -> {pid(), output()}.
 start_link(Name, Loaded, MaxLines) ->
     Counts = atomics:new(3, []),
     {ok, Pid} = gen_server:start_link(?MODULE, #state{name = Name, loaded = Loaded, max_lines = MaxLines, counts = Counts}, []),
     {Pid, #output{pid = Pid, counts = Counts, max_waiting = 1000 + MaxLines}}.
 
-%% Gives the process a moment to log what waits.
+%% Stops the process, after giving it a moment to log the waiting items.
 -spec stop(output()) -> ok.
 stop(#output{pid = Pid}) ->
     unlink(Pid),
     try gen_server:stop(Pid, normal, ?STOP_MS) catch exit:_ -> exit(Pid, kill), ok end.
 
-%% Never waits. A crash still finds room when lines have filled the mailbox.
+%% Queues an item, and never blocks. Crashes have a higher limit, so they are still queued when lines have filled the mailbox.
 -spec write(output(), OsPid :: non_neg_integer(), item()) -> ok.
 write(#output{pid = Pid, counts = Counts, max_waiting = Max}, OsPid, Item) ->
     case atomics:get(Counts, ?WAITING) < Max + if element(1, Item) =:= crash -> ?MAX_CRASHES; true -> 0 end of
@@ -72,7 +72,7 @@ write(#output{pid = Pid, counts = Counts, max_waiting = Max}, OsPid, Item) ->
             drop(Item, Counts)
     end.
 
-%% Logs a sentence about a worker, behind the child's name.
+%% Logs a message about a worker, prefixed with the child's name.
 -spec event(output(), OsPid :: non_neg_integer(), logger:level(), io:format(), [term()]) -> ok.
 event(Output, OsPid, Level, Format, Arguments) ->
     write(Output, OsPid, {event, Level, Format, Arguments}).
@@ -81,7 +81,7 @@ event(Output, OsPid, Level, Format, Arguments) ->
 without_shared_memory(Output, Why) ->
     write(Output, 0, {once, unicode:characters_to_binary(["calls go through the socket instead of shared memory: ", Why])}).
 
-%% How people know a child: MyApp.Text.
+%% Returns a child's name as the log shows it, such as MyApp.Text.
 -spec label(hermod:name()) -> binary().
 label({via, _, Name}) ->
     label({global, Name});
@@ -160,7 +160,7 @@ log({crash, Status, Backtrace, LastLines}, State = #state{os_pid = OsPid, counts
         #{Frames := Known} -> Known;
         #{} -> hermod_backtrace:describe(Frames, Loaded)
     end,
-    %% The last words before a crash matter most, and they may be among the dropped lines
+    %% The last output before a crash matters most, and it may be among the dropped lines
     LastWords = case atomics:get(Counts, ?DROPPED_LINES) > 0 andalso LastLines of
         [_ | _] -> ["\n  its last output:" | [["\n    ", Line] || Line <- LastLines]];
         _ -> ""
@@ -172,7 +172,7 @@ cause({signal, Signal}) when is_atom(Signal) -> [if C >= $a, C =< $z -> C - $a +
 cause({signal, Number}) -> ["signal ", integer_to_list(Number)];
 cause({exit_status, Status}) -> ["exit status ", integer_to_list(Status)].
 
-%% A line of the node's own log keeps its level. What the node tells about itself is of no interest to an application.
+%% Errors and warnings from the node's own log keep their level. Its other log lines are of no interest to an application, so they become debug messages.
 log_line(Line, State) ->
     case re:run(Line, "^\\d\\S+T\\S+ (error|warn|info|debug) +(\\S+) +(.*)", [{capture, all_but_first, binary}]) of
         {match, [Level, Id, Text]} -> log(level(Level), "~ts (~ts)", [Text, Id], State);

@@ -1,6 +1,6 @@
 %% @private
-%% The process that has the child's name. It handles the events of calls and workers, and replaces workers that exit. It never waits for another process,
-%% and handles no bytes of a worker.
+%% The process that is registered under the child's name. It handles the events of calls and workers, and replaces
+%% workers that exit. It never waits for another process, and never handles bytes from a worker.
 %%
 %% hermod_dispatch gives calls to workers, hermod_cancel cancels calls, and hermod_slots starts and stops workers.
 -module(hermod_pool).
@@ -24,12 +24,12 @@
 start_link(Options = #{name := Name}) ->
     gen_server:start_link(if is_atom(Name) -> {local, Name}; true -> Name end, ?MODULE, Options, [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
 
-%% For a NIF library, whose pool belongs to no application.
+%% Starts the pool of a NIF library without a link, because that pool belongs to no application.
 -spec start(Registered :: atom(), hermod_options:options()) -> {ok, pid()} | {error, term()}.
 start(Registered, Options) ->
     gen_server:start({local, Registered}, ?MODULE, Options, [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
 
-%% The module and the functions of the NIF library.
+%% Returns the module and the functions of the NIF library.
 -spec loaded(pid()) -> {ok, module(), [{atom(), arity()}]}.
 loaded(Pool) ->
     gen_server:call(Pool, loaded, infinity).
@@ -39,7 +39,7 @@ info(Name) ->
     _ = is_atom(Name) andalso hermod_children:where(Name) =:= undefined andalso code:ensure_loaded(Name), % a NIF module starts its child when it is loaded
     gen_server:call(hermod_children:process(Name), info).
 
-%% Replaces all workers. Waits at most that long for the new ones.
+%% Replaces all workers. Waits at most Timeout for the new ones.
 -spec restart(hermod:child(), timeout()) -> ok.
 restart(Name, Timeout) ->
     try gen_server:call(hermod_children:process(Name), restart, Timeout) catch exit:_ -> ok end.
@@ -49,7 +49,7 @@ restart(Name, Timeout) ->
 -spec init(hermod_options:options()) -> {ok, #state{}} | {stop, term()}.
 init(Options = #{name := Name, size := Size, load := Files, max_lines := MaxLines, max_unread := MaxUnread}) ->
     process_flag(trap_exit, true),
-    _ = map_get(nif, Options) =/= undefined andalso group_leader(whereis(init), self()), % or it would end with the application that loaded the module
+    _ = map_get(nif, Options) =/= undefined andalso group_leader(whereis(init), self()), % or it would die with the application that loaded the module
     hermod_system:load_modules(),
     HasTelemetry = hermod_telemetry:is_wanted(),
     {OutputPid, Output} = hermod_output:start_link(Name, Files, MaxLines),
@@ -102,7 +102,7 @@ handle_call(loaded, _, State = #state{loaded = Loaded}) ->
     {reply, Loaded, State};
 handle_call(restart, From, State = #state{restarting = Restarting}) ->
     {noreply, restart_all(State#state{restarting = [From | Restarting]})};
-handle_call(_, _, State) -> % a child is easily taken for one of its servers
+handle_call(_, _, State) -> % users easily mistake the child for one of its servers
     {reply, {error, unknown_call}, State}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}}.
@@ -148,7 +148,7 @@ terminate(_, Lending = #state{context = #{output := Output, credit := Credit}}) 
     exit(Credit, shutdown),
     hermod_output:stop(Output).
 
-%% A worker in a cancelled call has had its chance to return.
+%% A worker in a cancelled call has already had its chance to return, so it is killed at once.
 shut_down(Pid, #worker{cancelled = Why}) when Why =/= undefined ->
     hermod_worker:kill(Pid, stopped);
 shut_down(Pid, #worker{running = Running}) ->
@@ -201,7 +201,7 @@ on_worker(outdated, Pid, Worker = #worker{status = ready, running = undefined}, 
     hermod_slots:stop(Pid, Worker, State);
 on_worker(outdated, Pid, Worker, State) ->
     hermod_slots:store(Pid, Worker#worker{is_outdated = true}, State);
-on_worker(_, _, _, State) -> % about a call that is over
+on_worker(_, _, _, State) -> % the event is about a call that has finished
     State.
 
 note_made(Made, Worker = #worker{made = Before, running = {#call{id = Id, worker = any}, _}}) when Made > Before ->
@@ -215,7 +215,7 @@ on_exit(Pid, Reason, State = #state{workers = Workers, idle = Idle, stuck = Stuc
     {Worker, Workers1} = maps:take(Pid, Workers),
     {Why, Status} = case Reason of
         {shutdown, #{why := W, status := S}} -> {W, S};
-        _ -> {disconnected, undefined} % the Erlang process has failed or was killed
+        _ -> {disconnected, undefined} % the hermod_worker process has crashed or was killed
     end,
     _ = hermod_slots:lose_handles(Worker),
     hermod_server_names:unregister(Worker#worker.servers),
@@ -224,7 +224,7 @@ on_exit(Pid, Reason, State = #state{workers = Workers, idle = Idle, stuck = Stuc
     State2 = lists:foldl(fun(Entry, S) -> end_call(Worker#worker{running = Entry}, Error, S) end, State1, hermod_slots:running(Worker)),
     replace(Worker, Why, after_failed_start(Worker, State2)).
 
-%% The calls of a NIF library have no timeout, so they would wait for ever for a worker that cannot start.
+%% Fails the waiting calls of a NIF library whose worker cannot start. They have no timeout by default, so they would wait forever.
 after_failed_start(#worker{role = current, status = starting}, State = #state{context = #{options := #{nif := #{}, size := Size}}, queue = Queue}) ->
     lists:foreach(fun(Entry) -> hermod_slots:fail(Entry, load_failed) end, hermod_queue:to_list(Queue)),
     State#state{queue = hermod_queue:new(Size)};
@@ -258,7 +258,7 @@ replace(_, _, State) ->
 restart_all(State) ->
     lists:foldl(fun restart_slot/2, State, hermod_slots:slots(State)).
 
-%% A worker that is starting or waiting may have loaded the old file already.
+%% A worker that is starting or waiting is retired, because it may already have loaded the old file.
 restart_slot(Slot, State = #state{workers = Workers}) ->
     Starting = [Pid || {Pid, #worker{slot = S, status = Status}} <- maps:to_list(Workers), S =:= Slot, Status =:= starting orelse Status =:= waiting],
     State1 = lists:foldl(fun hermod_dispatch:retire/2, State, Starting),

@@ -12,7 +12,7 @@
 of_options(#{nif := undefined}) -> node;
 of_options(_) -> nif.
 
-%% The first frame, which runs HM_SETUP or loads the NIF library. Also returns the terms that the worker gets with it.
+%% Builds the first frame, which runs HM_SETUP or loads the NIF library. Also returns the terms that the frame gives to the worker.
 -spec setup_frame(hermod_options:options()) -> {iodata(), Given :: term()}.
 setup_frame(#{nif := #{info := Info}, load := [File]}) ->
     {hermod_nif_frames:load(File, Info), [self(), Info]};
@@ -20,7 +20,7 @@ setup_frame(#{setup := Options}) ->
     Syntax = case code:is_loaded('Elixir.Kernel') of false -> erlang; _ -> elixir end,
     {hermod_link:call_frame(?SETUP_ID, self(), group_leader(), term_to_binary([0, hermod_typed, setup, [Options, Syntax]])), Options}.
 
-%% Reads the worker's answer to that frame.
+%% Reads the worker's answer to the set-up frame.
 -spec setup_result(protocol(), hermod_guard:payload()) -> ok | {loaded, module(), [{atom(), arity()}]} | {error, hermod_worker:why()}.
 setup_result(node, {ok, {_, return, ok}}) ->
     ok;

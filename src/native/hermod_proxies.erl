@@ -1,8 +1,8 @@
 %% @private
 %% The proxies and relays of one connection (hermod_proxy), and the translation of pids between the worker and the VM.
 %%
-%% A pid of the worker becomes its proxy wherever it stands in a term, and the proxy becomes that pid again on the way back. A pid of another node becomes a
-%% relay only in tuples, up to three deep: that is where `From' and its like stand.
+%% A pid of the worker is replaced by its proxy anywhere in a term, and the proxy is replaced by that pid on the way back. A pid of another
+%% node is replaced by a relay only inside tuples, up to three deep. That is where `From' and similar pids appear.
 -module(hermod_proxies).
 -export([new/1, count/1, find/2, target/2, ensure/3, remove/2, set_link/4, links/2, is_linked/3]).
 -export([to_vm/3, to_worker/2, with_relays/2, remove_relay/2]).
@@ -12,10 +12,10 @@
 -record(proxies, {
     peer :: node(),
     by_target = #{} :: #{pid() => pid()},                       % process of the worker => its proxy
-    by_proxy = #{} :: #{pid() => {pid(), #{pid() => true}}},    % the other way, with the processes that the target has linked to
+    by_proxy = #{} :: #{pid() => {pid(), #{pid() => true}}},    % proxy => {its target, the processes that the target has linked to}
     link_count = 0 :: non_neg_integer(),
     relays = #{} :: #{pid() => pid()},                          % process of another node => its relay
-    remotes = #{} :: #{pid() => pid()}                          % the other way
+    remotes = #{} :: #{pid() => pid()}                          % relay => its process of another node
 }).
 -opaque proxies() :: #proxies{}.
 
@@ -38,7 +38,7 @@ target(Proxy, #proxies{by_proxy = ByProxy}) ->
         #{} -> undefined
     end.
 
-%% Starts proxies for those of the targets that have none, and returns these targets. Starts none if they are more than `Room'.
+%% Starts a proxy for each target that has none, and returns those targets. Starts none and returns `full' if more than Room are needed.
 -spec ensure([pid()], Room :: integer(), proxies()) -> {ok, New :: [pid()], proxies()} | full.
 ensure(Targets, Room, Proxies = #proxies{by_target = ByTarget}) ->
     case [Target || Target <- Targets, not is_map_key(Target, ByTarget)] of
@@ -73,7 +73,7 @@ is_linked(Proxy, Pid, #proxies{by_proxy = ByProxy}) ->
 
 %% ---- terms
 
-%% Replaces the worker's pids by proxies, as ensure/3 starts them. An alias of the worker becomes [hermod | Reference], so that the reply goes to the proxy.
+%% Replaces the worker's pids by proxies, which ensure/3 starts as needed. An alias of the worker becomes [hermod | Reference], so the reply goes to the proxy.
 -spec to_vm(term(), Room :: integer(), proxies()) -> {ok, term(), New :: [pid()], proxies()} | full.
 to_vm(Term, Room, Proxies = #proxies{peer = Peer}) ->
     Collect = fun
@@ -95,7 +95,7 @@ to_worker(Term, #proxies{by_proxy = ByProxy}) ->
         false -> Term
     end.
 
-%% Where the pid of a `From' changes, so does the kind of its alias.
+%% If the pid of a `From' tuple is replaced, the kind of its alias changes too.
 replace(Translate, OldKind, NewKind, Term) ->
     Replace = fun
         ({Pid, [Kind | Reference] = Tag}, Acc) ->
@@ -131,7 +131,7 @@ with_relays(Tuple, Depth, Proxies) when is_tuple(Tuple), Depth > 0 ->
 with_relays(Term, _, Proxies) ->
     {Term, Proxies}.
 
-%% Does nothing for a process that is no relay.
+%% Does nothing if the process is not a relay.
 -spec remove_relay(pid(), proxies()) -> proxies().
 remove_relay(Relay, Proxies = #proxies{relays = Relays, remotes = Remotes}) ->
     case maps:take(Relay, Remotes) of

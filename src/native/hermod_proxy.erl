@@ -1,10 +1,10 @@
 %% @private
-%% Processes that stand in for others, because the emulator has no connection to a worker and a worker has none to other nodes.
+%% Proxy and relay processes. They are needed because the emulator has no connection to a worker, and a worker has none to other nodes.
 %%
-%% A proxy stands for a process of a worker. It hands what it receives to the connection, and exits when that process does, with the same reason. So calls,
-%% casts, monitors, links and sys work with it as with a process written in Erlang.
+%% A proxy represents a process of a worker in the VM. It forwards its messages to the connection. It exits when the worker's process
+%% does, with the same reason. So calls, casts, monitors, links and sys work as with a process written in Erlang.
 %%
-%% A relay stands for a process of another node, towards a worker. It passes on what it receives, and exits with that process.
+%% A relay represents a process of another node to a worker. It forwards its messages to that process, and exits with it.
 %%
 %% Neither can be a gen_server, which would answer system messages itself. They hibernate whenever their mailbox is empty, so they hold no code while they
 %% wait, and survive a code purge.
@@ -14,28 +14,28 @@
 -export_type([report/0]).
 -dialyzer(no_improper_lists).
 
-%% What the connection receives, as {hermod_proxy, Proxy, Report}.
+%% The connection receives these as {hermod_proxy, Proxy, Report}.
 -type report() :: {message, term()} | {linked, pid()} | {unlinked, pid(), Id :: integer()}.
 
-%% As c_src/otp/servers/gen_server.c has it
+%% The same atom as in c_src/otp/servers/gen_server.c
 -define(NO_REPLY, '$hermod_no_reply').
 
 %% ---- proxies
 
-%% The caller is the connection.
+%% Called by the connection.
 -spec start_link() -> pid().
 start_link() ->
     proc_lib:spawn_link(?MODULE, init, [self()]).
 
-%% The worker's process links to a process of the VM.
+%% Links the proxy to a process of the VM, because the worker's process has linked to it.
 -spec link(pid(), pid()) -> ok.
 link(Proxy, Pid) -> tell(Proxy, {link, Pid}).
 
-%% It unlinks. The id is that of UNLINK_ID, which needs an answer.
+%% Removes such a link. Id comes from the UNLINK_ID signal, which has to be acknowledged.
 -spec unlink(pid(), pid(), integer()) -> ok.
 unlink(Proxy, Pid, Id) -> tell(Proxy, {unlink, Pid, Id}).
 
-%% It has exited.
+%% Stops the proxy, because the worker's process has exited.
 -spec stop(pid(), term()) -> ok.
 stop(Proxy, Reason) -> tell(Proxy, {stop, Reason}).
 
@@ -96,8 +96,8 @@ relay(Remote, Monitor) ->
 
 %% ---- messages from a worker
 
-%% Sends a worker's message. A server whose reply could not be sent has failed for this caller alone. The caller's monitor is on the proxy, which lives on,
-%% so the 'DOWN' message is made here.
+%% Delivers a worker's message. If a server's reply could not be sent, only this one call fails. The caller monitors the
+%% proxy, which keeps running, so its 'DOWN' message is created here.
 -spec deliver(pid() | reference(), term()) -> ok.
 deliver(To, {Tag, {?NO_REPLY, Server, Reason}} = Message) ->
     case monitor_of(Tag) of
@@ -119,7 +119,7 @@ no_reply(To, Tag, Reason) ->
         _ -> deliver(To, {Tag, {?NO_REPLY, self(), Reason}})
     end.
 
-%% The forms of gen:call/4 and gen_server:multi_call/4.
+%% Finds the caller's monitor in the tags of gen:call/4 and gen_server:multi_call/4.
 monitor_of(Monitor) when is_reference(Monitor) -> Monitor;
 monitor_of([alias | Monitor]) when is_reference(Monitor) -> Monitor;
 monitor_of([[alias | _] | Monitor]) when is_reference(Monitor) -> Monitor;

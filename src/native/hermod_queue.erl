@@ -1,27 +1,27 @@
 %% @private
-%% The calls that wait for a worker, oldest first, and the decision which of them get `busy'.
+%% Holds the calls that wait for a worker, oldest first, and decides which of them get `busy'.
 %%
-%% A call that starts too late runs into its timeout, and its work is lost. Under overload that would be every call. So a call that has waited starts only
-%% if it has as much time left as its function has lately needed.
+%% A call that starts too late times out, and its work is lost. Under overload that would happen to every call. So a call
+%% that has waited starts only if it has as much time left as its function has recently needed.
 %%
-%% A call is refused on arrival if the calls ahead of it will use up its time. That forecast rests only on calls that have finished since the queue was last
-%% empty. So one slow call in the past refuses nobody, and a burst that fits into its timeouts is served whole.
+%% A call is refused on arrival if the calls ahead of it will use up its time. That forecast uses only calls that have finished since the queue was
+%% last empty. So one slow call in the past causes no refusals, and a burst that fits into its timeouts is served completely.
 -module(hermod_queue).
 -export([new/1, size/1, has_time/2, add/2, remove/2, take/1, oldest/1, finished/3, to_list/1]).
 -export_type([queue/0, entry/0]).
 
 -include("hermod_call.hrl").
 
-%% With the pool's monitor of the caller.
+%% A call, and the pool's monitor of its caller.
 -type entry() :: {#call{}, reference()}.
 
 -record(queue, {
     workers :: pos_integer(),
     entries = gb_trees:empty() :: gb_trees:tree(pos_integer(), entry()),
-    durations = #{} :: #{Function :: atom() => [Us :: integer()]},  % of its last calls, the newest first
-    served = 0 :: non_neg_integer(),                                % calls that have finished since the queue was empty
-    recent = [] :: [Us :: integer()],                               % the last of their durations
-    mean_us = 0 :: non_neg_integer()                                % of those; 0 while they are too few
+    durations = #{} :: #{Function :: atom() => [Us :: integer()]},  % the durations of each function's last calls, newest first
+    served = 0 :: non_neg_integer(),                                % how many calls have finished since the queue was empty
+    recent = [] :: [Us :: integer()],                               % the durations of the last of those calls
+    mean_us = 0 :: non_neg_integer()                                % the mean of `recent'; 0 while there are too few
 }).
 -opaque queue() :: #queue{}.
 
@@ -38,7 +38,7 @@ size(#queue{entries = Entries}) -> gb_trees:size(Entries).
 -spec to_list(queue()) -> [entry()].
 to_list(#queue{entries = Entries}) -> gb_trees:values(Entries).
 
-%% Whether a call that arrives now can expect to finish in time. A tenth of its timeout is the margin for error.
+%% Returns true if a call that arrives now can expect to finish in time. A tenth of its timeout is the margin for error.
 -spec has_time(#call{}, queue()) -> boolean().
 has_time(#call{timeout = Timeout}, #queue{mean_us = Mean}) when Timeout =:= infinity; Mean =:= 0 ->
     true;
@@ -46,7 +46,7 @@ has_time(Call = #call{timeout = Timeout}, Queue = #queue{entries = Entries}) ->
     WaitMs = wait_ms(gb_trees:size(Entries) + 1, Queue),
     WaitMs < Timeout / 10 orelse WaitMs + needed_ms(Call, Queue) < left_ms(Call) - Timeout / 10.
 
-%% A call that comes back from a worker gets its old place.
+%% Calls are ordered by id, so a call that comes back from a worker gets its old position.
 -spec add(entry(), queue()) -> queue().
 add(Entry = {#call{id = Id}, _}, Queue = #queue{entries = Entries}) ->
     Queue#queue{entries = gb_trees:insert(Id, Entry, Entries)}.
@@ -58,7 +58,7 @@ remove(Id, Queue = #queue{entries = Entries}) ->
         error -> error
     end.
 
-%% The id of the oldest call. `none' is greater than all ids.
+%% Returns the id of the oldest call, or `none', which compares greater than all ids.
 -spec oldest(queue()) -> pos_integer() | none.
 oldest(#queue{entries = Entries}) ->
     case gb_trees:is_empty(Entries) of
@@ -66,7 +66,7 @@ oldest(#queue{entries = Entries}) ->
         false -> element(1, gb_trees:smallest(Entries))
     end.
 
-%% Takes the oldest call. `too_late': it has to get `busy'.
+%% Takes the oldest call. With `too_late', the call has to be answered with `busy'.
 -spec take(queue()) -> {ok | too_late, entry(), queue()} | empty.
 take(Queue = #queue{entries = Entries}) ->
     case gb_trees:is_empty(Entries) of
@@ -90,7 +90,7 @@ with_entries(Entries, Queue) ->
         false -> Queue#queue{entries = Entries}
     end.
 
-%% Notes how long a call took. Returns the calls that have turned out to have no chance, and have to get `busy'.
+%% Records how long a call took. Returns the waiting calls that can no longer finish in time. They have to be answered with `busy'.
 -spec finished(Function :: atom(), Us :: integer(), queue()) -> {[entry()], queue()}.
 finished(Function, Us, Queue = #queue{entries = Entries, durations = Durations, served = Served, recent = Recent}) ->
     Queue1 = Queue#queue{durations = Durations#{Function => lists:sublist([Us | maps:get(Function, Durations, [])], ?SAMPLES)}},
@@ -99,7 +99,7 @@ finished(Function, Us, Queue = #queue{entries = Entries, durations = Durations, 
         false -> forecast(Queue1#queue{served = Served + 1, recent = lists:sublist([Us | Recent], ?SAMPLES)})
     end.
 
-%% The mean leaves out the slowest call. The calls that came before there was a forecast are reviewed after 4, 8, 16 ... calls, so that costs little.
+%% The mean excludes the slowest call. Calls that arrived before there was a forecast are reviewed after 4, 8, 16 ... finished calls, which keeps the cost low.
 forecast(Queue = #queue{served = Served}) when Served < ?MIN_SAMPLES ->
     {[], Queue};
 forecast(Queue = #queue{served = Served, recent = Recent}) ->
@@ -109,7 +109,7 @@ forecast(Queue = #queue{served = Served, recent = Recent}) ->
         _ -> {[], Queue1}
     end.
 
-%% A call that was accepted goes only if the forecast misses by a factor of two.
+%% An accepted call is refused later only if its expected wait is more than twice its remaining time.
 review([], _, Hopeless, Queue) ->
     {Hopeless, Queue};
 review([Entry = {Call = #call{id = Id, timeout = Timeout}, _} | Entries], Place, Hopeless, Queue) ->
@@ -122,9 +122,9 @@ wait_ms(CallsAhead, #queue{mean_us = Mean, workers = Workers}) -> CallsAhead * M
 
 left_ms(#call{deadline = Deadline}) -> Deadline - erlang:monotonic_time(millisecond).
 
-%% A fifth more than the median of the function's last calls. When the queue has not been empty for long, a call that runs into its timeout costs others
-%% their turn, so the second slowest counts.
-needed_ms(#call{kind = stream}, _) -> % its timeout is for the first item
+%% Estimates a call's duration as 1.2 times the median of the function's last calls. If the queue has been busy for long, a call that
+%% times out costs other calls their turn. Then the second slowest duration is used instead of the median.
+needed_ms(#call{kind = stream}, _) -> % a stream's timeout covers only the wait for its first item
     0;
 needed_ms(#call{function = Function}, #queue{durations = Durations, served = Served}) ->
     SlowestFirst = lists:reverse(lists:sort(maps:get(Function, Durations, [0]))),

@@ -1,5 +1,5 @@
 %% @private
-%% The option `sandbox', and what a sandboxed worker may send. The watchdog restricts the OS process (c_src/cli/watchdog).
+%% Reads the option `sandbox', and decides what a sandboxed worker may send. The watchdog restricts the OS process (c_src/cli/watchdog).
 %%
 %% The rules list what is allowed. So a new kind of signal or question is forbidden until it is added here.
 -module(hermod_sandbox).
@@ -11,13 +11,13 @@
 -type sandbox() :: #{read := [file:filename()], write := [file:filename()], memory := pos_integer() | infinity, optional := boolean()}.
 
 -define(DEFAULTS, #{read => [], write => [], memory => infinity, optional => false}).
--define(MIN_MEMORY, 50000000). % a worker's own libraries and stacks need much of that
+-define(MIN_MEMORY, 50000000). % a worker's own libraries and stacks need much of this
 -define(QUESTIONS, [alive, existing_atom, make_ref, now, unique_integer, phash2, hash, term_to_binary, print, inflate, echo, getenv, monitor, demonitor,
                     exports]).
 
 %% ---- the option
 
-%% Throws {sandbox, Problem}. App is the application to which paths below priv belong.
+%% Throws {sandbox, Problem} for an invalid value. Paths that begin with priv are relative to the directory of App.
 -spec read(term(), App :: atom()) -> sandbox() | false.
 read(false, _) ->
     false;
@@ -57,7 +57,7 @@ path(Key, Given, App) ->
 -spec refuse(io:format(), [term()]) -> no_return().
 refuse(Format, Arguments) -> throw({sandbox, io_lib:format(Format, Arguments)}).
 
-%% Variables: the names of all that the worker gets from its environment.
+%% Returns the watchdog's options for this sandbox. Variables names all environment variables that the worker may keep.
 -spec watchdog_options(sandbox() | false, Libraries :: [file:filename()], Variables :: [string()]) -> [string()].
 watchdog_options(false, _, _) ->
     [];
@@ -68,7 +68,7 @@ watchdog_options(#{read := Read, write := Write, memory := Memory, optional := I
 
 %% ---- signals
 
-%% Module is that of the native code. The text completes "the worker ...".
+%% Decides whether the sandbox allows a signal. Module is the native code's module. The returned text completes the sentence "the worker ...".
 -spec judge(#signal{}, module(), hermod_given:given()) -> ok | {forbidden, binary()}.
 judge(Signal, Module, Given) ->
     case judge_signal(Signal, Module, Given) of
@@ -85,7 +85,7 @@ judge_signal(#signal{control = Control, payload = Payload, ids = Ids}, Module, G
         {Forbidden, _} -> Forbidden
     end.
 
-%% References that the worker makes itself mean nothing to the VM.
+%% References that the worker creates itself are harmless, because they mean nothing to the VM.
 may_use(Reference, _) when is_reference(Reference), node(Reference) =:= 'native@localhost' orelse node(Reference) =:= 'monitor@hermod' -> true;
 may_use(Id, Given) -> hermod_given:has(Id, Given).
 
@@ -117,7 +117,7 @@ judge(Control, _, _, _) -> {forbidden, io_lib:format("sent a signal of the kind 
 
 called(Module, Function) -> io_lib:format("called ~tp:~tp in the VM", [Module, Function]).
 
-%% OTP's own messages would make the receiver run functions, or exit.
+%% Messages with OTP's own tags are forbidden, because they would make the receiver run functions or exit.
 judge_message(Message) when is_atom(element(1, Message)) ->
     Tag = element(1, Message),
     forbid_if(lists:member(Tag, [system, io_request, 'EXIT', 'DOWN']) orelse lists:prefix("$", atom_to_list(Tag)),
@@ -128,7 +128,7 @@ judge_message(_) ->
 forbid_if(true, Text) -> {forbidden, Text};
 forbid_if(false, _) -> ok.
 
-%% Whoever prints an exception calls the function that its error_info names (EEP 54).
+%% Printing an exception calls the function that its error_info names (EEP 54), so a worker must not supply one.
 has_error_info({error_info, _}) -> true;
 has_error_info([Head | Tail]) -> has_error_info(Head) orelse has_error_info(Tail);
 has_error_info(Tuple) when is_tuple(Tuple) -> has_error_info(tuple_to_list(Tuple));

@@ -9,13 +9,13 @@
 -include("hermod_dist.hrl").
 
 -type measure() :: #{
-    rest := binary(),              % what follows the term
+    rest := binary(),              % the bytes after the term
     heap := non_neg_integer(),     % bytes on the heap of a process
     binaries := non_neg_integer(), % bytes of large binaries, which lie outside of heaps
-    has_pids := boolean(),         % of the node that was asked for
+    has_pids := boolean(),         % whether the term has pids of the given node
     has_handles := boolean(),
-    ids := #{binary() => true},    % if they were asked for: its pids, ports and references, without handles
-    funs := #{binary() => true}    % what identifies each fun in the VM's tables
+    ids := #{binary() => true},    % its pids, ports and references, except handles; empty unless requested
+    funs := #{binary() => true}    % the bytes that identify each fun in the VM's tables
 }.
 
 -record(walk, {
@@ -25,7 +25,7 @@
     has_handles = false :: boolean(),
     ids = skipped :: skipped | #{binary() => true},
     funs = #{} :: #{binary() => true},
-    atoms = skipped :: skipped | #{binary() => true}, % those that the VM does not have, in UTF-8
+    atoms = skipped :: skipped | #{binary() => true}, % the atoms that the VM does not have yet, in UTF-8
     max_atoms = 0 :: non_neg_integer()
 }).
 
@@ -33,9 +33,9 @@
 -define(WORDS(Bytes), (((Bytes) + ?WORD_BYTES - 1) div ?WORD_BYTES)).
 -define(HEAP_BINARY_BYTES, 64).
 -define(FLAT_MAP_KEYS, 32).
--define(HEADER_WORDS, 8).     % of a large binary, a fun, or a pid, port or reference of another node
--define(HANDLE_WORDS, 48).    % with its array and its entry in hermod_handles
--define(MAX_FUNS, 10000).     % different ones in one term
+-define(HEADER_WORDS, 8).     % the size of a large binary's header, a fun, or a pid, port or reference of another node
+-define(HANDLE_WORDS, 48).    % the size of a handle, with its array and its entry in hermod_handles
+-define(MAX_FUNS, 10000).     % the most distinct funs in one term
 -define(IS_ID(Tag), (Tag =:= ?NEW_PID_EXT orelse Tag =:= ?PID_EXT orelse Tag =:= ?V4_PORT_EXT orelse Tag =:= ?NEW_PORT_EXT orelse Tag =:= ?PORT_EXT orelse
                      Tag =:= ?NEWER_REFERENCE_EXT orelse Tag =:= ?NEW_REFERENCE_EXT orelse Tag =:= ?REFERENCE_EXT)).
 
@@ -50,7 +50,7 @@ measure(Bytes, MaxHeap, Node, WithIds) ->
         throw:Problem -> Problem
     end.
 
-%% The atoms of a term that the VM does not have yet. Stops early when they are more than Max.
+%% Returns the atoms of a term that the VM does not have yet. Stops early if there are more than Max.
 -spec new_atoms(binary(), Max :: non_neg_integer()) -> [binary()] | too_many | too_large | malformed.
 new_atoms(Bytes, Max) ->
     try walk(Bytes, 1, 0, 0, #walk{max_words = infinity, atoms = #{}, max_atoms = Max}) of
@@ -59,7 +59,8 @@ new_atoms(Bytes, Max) ->
         throw:Problem -> Problem
     end.
 
-%% Left: terms to come. Words, Large: the heap and the large binaries so far. Atoms, pids and references in their usual forms have a short cut here.
+%% Left counts the remaining terms. Words is the heap size so far, and Large the bytes of large binaries. The usual
+%% forms of atoms, pids and references have a fast path here.
 walk(<<_/binary>> = Rest, 0, Words, Large, Walk) -> % <<Rest/binary>> would make a binary for each term, before the 0 is compared
     {Rest, within_limit(Words, Walk), Large, Walk};
 walk(<<?SMALL_INTEGER_EXT, _, Rest/binary>>, Left, Words, Large, Walk) ->
@@ -119,7 +120,7 @@ note_id(_, _, Walk) ->
 within_limit(Words, #walk{max_words = Max}) when Words > Max -> throw(too_large);
 within_limit(Words, _) -> Words.
 
-%% Returns what follows the term's head, the number of terms inside it, and its words.
+%% Returns the bytes after the term's header, the number of terms inside it, and its size in words.
 term_with_atoms(<<?NEW_PID_EXT, Rest/binary>>, Walk) -> pid(Rest, 12, Walk);
 term_with_atoms(<<?PID_EXT, Rest/binary>>, Walk) -> pid(Rest, 9, Walk);
 term_with_atoms(<<?V4_PORT_EXT, Rest/binary>>, Walk) -> node_and_numbers(Rest, 12, Walk);

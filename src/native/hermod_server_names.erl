@@ -6,7 +6,7 @@
 
 -type servers() :: #{atom() => Proxy :: pid()}.
 
-%% A proxy that has exited meanwhile gets no name: its server is being started again.
+%% A proxy that has exited in the meantime gets no name: its server is being restarted.
 -spec register(servers()) -> ok | {name_taken, atom()}.
 register(Servers) ->
     register_each(maps:to_list(Servers)).
@@ -24,7 +24,7 @@ register_each([{Name, Proxy} | Servers]) ->
             end
     end.
 
-%% Keeps a name that belongs to another process by now.
+%% A name that now belongs to another process stays registered.
 -spec unregister(servers()) -> ok.
 unregister(Servers) ->
     maps:foreach(fun(Name, Proxy) -> whereis(Name) =:= Proxy andalso try erlang:unregister(Name) catch error:badarg -> true end end, Servers).

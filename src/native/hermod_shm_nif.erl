@@ -12,7 +12,7 @@ load() ->
         _ -> persistent_term:put(?MODULE, loaded)
     end.
 
-%% A new version of this module takes over the channels at once. After a purge of the old version, they would be invalid.
+%% A new version of this module loads the library at once, to take over the channels. Otherwise a purge of the old version would invalidate them.
 on_load() ->
     case persistent_term:get(?MODULE, unused) of
         loaded -> load_library();

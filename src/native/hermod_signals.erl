@@ -1,7 +1,8 @@
 %% @private
-%% Carries out a worker's signals in the VM, and makes frames of what the VM has for the worker: messages, exits, links, monitors and spawn requests.
+%% Carries out a worker's signals in the VM, and turns the VM's signals for the worker into frames. Signals are
+%% messages, exits, links, monitors and spawn requests.
 %%
-%% A value of the connection's process. It counts the processes and monitors that the worker has caused, and they end with that process.
+%% The connection process keeps this state. It counts the processes and monitors that exist on the worker's behalf. They end with the connection.
 -module(hermod_signals).
 -export([new/3, receivers/2, handle/2, localize/2, encode/2, info/2, take_effects/1, has_proxies/1, close/1]).
 -export([run_spawned/4]).
@@ -16,43 +17,43 @@
     max_spawned_bytes :: pos_integer(),
     proxies :: hermod_proxies:proxies(),
     servers = #{} :: #{pid() => atom()},              % proxy => the name of its server
-    lookups = #{} :: #{reference() => atom()},        % questions for the pid of a server
+    lookups = #{} :: #{reference() => atom()},        % pending requests for the pid of a server
     monitors = #{} :: #{reference() => {From :: pid(), Theirs :: reference(), What :: pid() | atom()}},
     monitor_refs = #{} :: #{Theirs :: reference() => Ours :: reference()},
-    replies_due = 0 :: non_neg_integer(),             % calls of servers that have no reply yet
+    replies_due = 0 :: non_neg_integer(),             % how many calls to servers still await their reply
     spawned = #{} :: #{pid() => ArgumentBytes :: non_neg_integer()},
     spawned_bytes = 0 :: non_neg_integer(),
     effects = [] :: [effect()]                        % the newest first
 }).
 -opaque signals() :: #signals{}.
 
-%% What the connection has to do.
+%% Actions that the connection has to take.
 -type effect() ::
-    {frame, iodata()}                                 % send it to the worker
-  | {server, atom(), Proxy :: pid()}                  % report it
-  | {refused, What :: string(), hermod_guard:excess() | monitors | spawned_bytes} % log it
-  | renamed.                                          % the VM has another name, so the worker needs to be replaced
+    {frame, iodata()}                                 % send this frame to the worker
+  | {server, atom(), Proxy :: pid()}                  % report this server's proxy
+  | {refused, What :: string(), hermod_guard:excess() | monitors | spawned_bytes} % log a warning
+  | renamed.                                          % the VM's node name has changed, so the worker has to be replaced
 
 -define(LOOKUP_AGAIN_MS, 50).
 -define(MONITORS_PER_PROCESS, 10). % links count, too
 -define(MIN_MONITORS, 1000).
 
-%% Asks the worker for the pids of its servers.
+%% Creates the state, and asks the worker for the pids of its servers.
 -spec new(Peer :: node(), Servers :: [atom()], hermod_options:options()) -> signals().
 new(Peer, Servers, #{max_processes := MaxProcesses, max_unread := MaxUnread}) ->
     lists:foldl(fun look_up/2, #signals{max_processes = MaxProcesses, max_spawned_bytes = MaxUnread, proxies = hermod_proxies:new(Peer)}, Servers).
 
-%% The oldest first.
+%% Removes and returns the pending effects, oldest first.
 -spec take_effects(signals()) -> {[effect()], signals()}.
 take_effects(Signals = #signals{effects = []}) -> {[], Signals};
 take_effects(Signals = #signals{effects = Effects}) -> {lists:reverse(Effects), Signals#signals{effects = []}}.
 
-%% Whether processes of the VM know processes of the worker.
+%% Returns true if any process of the worker has a proxy in the VM.
 -spec has_proxies(signals()) -> boolean().
 has_proxies(#signals{proxies = Proxies}) ->
     element(1, hermod_proxies:count(Proxies)) > 0.
 
-%% Proxies and relays exit with the connection by their links. A spawned process may trap exits.
+%% Kills the spawned processes, which may trap exits. Proxies and relays exit with the connection through their links.
 -spec close(signals()) -> ok.
 close(#signals{spawned = Spawned}) ->
     maps:foreach(fun(Pid, _) -> exit(Pid, kill) end, Spawned).
@@ -64,7 +65,7 @@ send(Control, Payload, Signals) -> effect({frame, hermod_link:frame(Control, to_
 
 %% ---- terms
 
-%% The payload of a signal, with proxies for the worker's pids.
+%% Returns the payload of a signal, with the worker's pids replaced by proxies.
 -spec localize(#signal{}, signals()) -> {hermod_guard:payload(), signals()}.
 localize(#signal{payload = {ok, Term}, has_pids = true}, Signals = #signals{proxies = Proxies}) ->
     case hermod_proxies:to_vm(Term, room(Signals), Proxies) of
@@ -74,7 +75,7 @@ localize(#signal{payload = {ok, Term}, has_pids = true}, Signals = #signals{prox
 localize(#signal{payload = Payload}, Signals) ->
     {Payload, Signals}.
 
-%% Encodes a term for the worker, with the worker's own pids for proxies.
+%% Encodes a term for the worker, with proxies replaced by the worker's own pids.
 -spec encode(term(), signals()) -> iodata().
 encode(Term, Signals) -> erlang:term_to_iovec(to_worker(Term, Signals)).
 
@@ -89,7 +90,7 @@ proxy(Target, Signals = #signals{proxies = Proxies}) ->
 monitor_targets(Targets, Signals) ->
     lists:foldl(fun(Target, S) -> send({?MONITOR_P, self(), Target, make_ref()}, S) end, Signals, Targets).
 
-%% How many more processes the worker may cause. The last quarter of the process table is for the VM.
+%% Returns how many more processes may be started for the worker. The last quarter of the process table is reserved for the VM.
 room(#signals{max_processes = Max, proxies = Proxies, servers = Servers, spawned = Spawned}) ->
     {ProxyCount, _} = hermod_proxies:count(Proxies),
     min(Max - (ProxyCount - map_size(Servers)) - map_size(Spawned), erlang:system_info(process_limit) * 3 div 4 - erlang:system_info(process_count)).
@@ -100,7 +101,8 @@ may_monitor(#signals{max_processes = Max, proxies = Proxies, monitors = Monitors
 
 %% ---- from the worker
 
-%% Into whose mailboxes the signal may put its payload. One reply to an alias for each call is left out, since its caller waits for it.
+%% Returns the processes whose mailboxes may get the signal's payload. One reply to an alias per pending call is not
+%% counted, since its caller is waiting for it.
 -spec receivers(#signal{}, signals()) -> [hermod_credit:receiver()].
 receivers(#signal{control = {send, Alias}, payload = {ok, {[alias | Alias], _}}}, #signals{replies_due = Due}) when Due > 0 ->
     [];
@@ -118,7 +120,7 @@ receivers(#signal{control = {down, Target, _}}, #signals{proxies = Proxies}) ->
 receivers(_, _) ->
     [].
 
-%% A worker reaches neither ports, nor other nodes, nor the connection itself.
+%% A worker cannot send to ports, to other nodes, or to the connection itself.
 resolve(Name) when is_atom(Name) ->
     case whereis(Name) of
         Pid when is_pid(Pid) -> Pid;
@@ -144,7 +146,7 @@ handle(Signal = #signal{control = Control, size = Size}, Signals) ->
 handle({send, To}, Payload, _, Signals) ->
     case {resolve(To), Payload} of
         {undefined, _} ->
-            Signals; % as on every node, a message to nobody is lost
+            Signals; % as on every node, a message to an unknown receiver is dropped
         {Receiver, {ok, Message}} ->
             hermod_proxy:deliver(Receiver, Message),
             count_replies(if is_reference(Receiver) -> -1; true -> 0 end, Signals);
@@ -272,7 +274,7 @@ looked_up(Name, #signal{payload = {ok, {_, return, Pid}}, has_pids = true}, Sign
     {ok, New, Proxies1} = hermod_proxies:ensure([Pid], 1, Proxies),
     Proxy = hermod_proxies:find(Pid, Proxies1),
     effect({server, Name, Proxy}, monitor_targets(New, Signals#signals{proxies = Proxies1, servers = Servers#{Proxy => Name}}));
-looked_up(Name, _, Signals) -> % it is being started again
+looked_up(Name, _, Signals) -> % the server is being restarted
     erlang:send_after(?LOOKUP_AGAIN_MS, self(), {?MODULE, look_up, Name}),
     Signals.
 
@@ -285,7 +287,7 @@ forget_proxy(Proxy, Signals = #signals{proxies = Proxies, servers = Servers}) ->
 
 %% ---- from the VM
 
-%% Handles a message of the connection's process. Skips those that are not for this module, or come too late.
+%% Handles a message that the connection process has received. Ignores messages that are not for this module, or that come too late.
 -spec info(term(), signals()) -> signals().
 info({hermod_proxy, Proxy, Report}, Signals = #signals{proxies = Proxies}) ->
     case hermod_proxies:target(Proxy, Proxies) of
@@ -310,7 +312,7 @@ info({?MODULE, look_up, Name}, Signals) ->
 info(_, Signals) ->
     Signals.
 
-%% After Node.start/2 the VM writes its pids differently, and the worker would take them for those of a stranger.
+%% After Node.start/2 the VM encodes its pids differently, and the worker would take them for pids of an unknown node.
 from_proxy(_, Proxy, _, Signals = #signals{home = Home}) when Home =/= node() ->
     hermod_proxy:stop(Proxy, renamed),
     effect(renamed, forget_proxy(Proxy, Signals));
@@ -322,7 +324,7 @@ from_proxy({message, {'EXIT', Pid, Reason}}, Proxy, Target, Signals = #signals{p
     case hermod_proxies:is_linked(Proxy, Pid, Proxies) of
         true ->
             send({?PAYLOAD_EXIT, Pid, Target}, Reason, Signals#signals{proxies = hermod_proxies:set_link(Proxy, Pid, false, Proxies)});
-        false -> % the worker takes signals only from processes of this node
+        false -> % the worker accepts signals only from processes of this node
             {Sender, Proxies1} = hermod_proxies:with_relays(Pid, Proxies),
             send({?PAYLOAD_EXIT2, if node(Sender) =:= node() -> Sender; true -> Proxy end, Target}, Reason, Signals#signals{proxies = Proxies1})
     end;

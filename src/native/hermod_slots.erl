@@ -21,7 +21,7 @@
 -spec slots(#state{}) -> [pos_integer()].
 slots(#state{context = #{options := #{size := Size}}}) -> lists:seq(1, Size).
 
-%% The worker that has one of these roles in the slot.
+%% Returns the slot's worker that has one of these roles.
 -spec holder(Slot :: pos_integer(), [role()], #state{}) -> pid() | undefined.
 holder(Slot, Roles, #state{workers = Workers}) ->
     case [Pid || {Pid, #worker{slot = S, role = Role}} <- maps:to_list(Workers), S =:= Slot, lists:member(Role, Roles)] of
@@ -52,7 +52,7 @@ describe(Slot, State = #state{workers = Workers}) ->
 direct_calls(#worker{channel = undefined}) -> 0;
 direct_calls(#worker{channel = Channel}) -> element(3, hermod_shm:status(Channel)).
 
-%% The order lets workers take turns at making handles, as run_anywhere/2 does.
+%% Lists the ready workers for direct calls. Their order lets them take turns at creating handles, as in run_anywhere/2 of hermod_dispatch.
 -spec publish_routes(#state{}) -> #state{}.
 publish_routes(State = #state{routes = undefined}) ->
     State;
@@ -108,7 +108,7 @@ start_next(Worker = #worker{slot = Slot}, Why, State = #state{bad_starts = BadSt
         false -> start_worker(Slot, current, State1)
     end.
 
-%% A call that ends its worker says nothing against the next one.
+%% A worker that exits during or after a call has started well, so its exit does not delay the next start.
 is_bad_start(Worker = #worker{calls = 0, running = undefined}, Why) -> direct_calls(Worker) =:= 0 andalso Why =/= replaced andalso Why =/= silence;
 is_bad_start(_, _) -> false.
 
@@ -126,7 +126,7 @@ kill(Pid, Why, Worker, State) ->
     hermod_worker:kill(Pid, Why),
     stopping(Pid, Worker, State).
 
-%% A slot keeps one retired worker with a cancelled call at most, or a run of calls that hang would fill the machine.
+%% A slot keeps at most one retired worker with a cancelled call. Otherwise a series of hanging calls would fill the machine with workers.
 -spec kill_stuck(Slot :: pos_integer(), Retiring :: pid(), #state{}) -> #state{}.
 kill_stuck(Slot, Retiring, State = #state{workers = Workers}) when (map_get(Retiring, Workers))#worker.cancelled =/= undefined ->
     maps:fold(fun
@@ -141,7 +141,7 @@ kill_stuck(_, _, State) ->
 stopping(Pid, Worker, State = #state{idle = Idle, stuck = Stuck}) ->
     store(Pid, lose_handles(Worker#worker{status = stopping}), State#state{idle = lists:delete(Pid, Idle), stuck = lists:delete(Pid, Stuck)}).
 
-%% The worker takes no more calls.
+%% Fails the waiting calls that use this worker's handles, because the worker takes no more calls.
 -spec lose_handles(#worker{}) -> #worker{}.
 lose_handles(Worker = #worker{queue = Queue}) ->
     lists:foreach(fun(Entry) -> fail(Entry, stale_handle) end, hermod_queue:to_list(Queue)),

@@ -1,8 +1,8 @@
 %% @private
-%% A call of a function that yields items, as its consumer sees it. Only the process that has opened a stream can read it.
+%% The consumer's side of a stream, which is a call of a function that yields items. Only the process that opened a stream can read it.
 %%
-%% The worker may be a fixed number of items ahead. The consumer asks for more as it takes them, by way of the watchdog, because the function blocks the
-%% thread that reads the connection.
+%% The worker may run ahead by a fixed number of items. The consumer requests more as it takes them. These requests go
+%% through the watchdog, because the function blocks the thread that reads the connection.
 -module(hermod_stream).
 -export([open/4, next/1, close/1]).
 -export_type([stream/0]).
@@ -13,7 +13,7 @@
     child :: hermod_children:child(),
     call :: #call{},
     function :: atom(),
-    arguments :: [term()],          % which keeps their handles alive
+    arguments :: [term()],          % kept here so that their handles stay alive
     counts :: atomics:atomics_ref()
 }).
 -opaque stream() :: #stream{}.
@@ -28,10 +28,10 @@ open(Child, Function, Arguments, Timeout) ->
         Error -> Error
     end.
 
-%% c_src/otp/typed/typed.c
+%% The name under which c_src/otp/typed/typed.c exports a stream function
 exported_name(Function) -> binary_to_atom(<<"stream ", (atom_to_binary(Function))/binary>>).
 
-%% The timeout counts for each item. Raises what the function raises. After anything but an item the stream is closed.
+%% Returns the next item. The timeout applies to each item. Raises any exception of the function. Any outcome other than an item closes the stream.
 -spec next(stream()) -> {ok, term()} | done | {error, hermod:reason()}.
 next(#stream{call = #call{caller = Caller}} = Stream) when Caller =/= self() ->
     erlang:error(badarg, [Stream], [{error_info, #{module => hermod_failure, cause => #{1 => "another process has opened this stream"}}}]);

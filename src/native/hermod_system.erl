@@ -1,5 +1,5 @@
 %% @private
-%% What operating systems do differently for workers.
+%% The parts of running a worker that depend on the operating system.
 -module(hermod_system).
 -export([is_supported/0, program/0, nif_program/0, new_secret/0, new_address/0, socket_address/1, forget_address/1, resident_bytes/1]).
 -export([os_text/1, file_bytes/1, load_modules/0]).
@@ -12,7 +12,7 @@ program() ->
 nif_program() ->
     filename:join(code:priv_dir(hermod), "hermod-nif").
 
-%% 128 random bits in hexadecimal. crypto is a NIF library itself, and may still wait to be loaded while a release boots.
+%% Returns 128 random bits in hexadecimal. crypto is itself a NIF library, and may not be loaded yet while a release boots.
 -spec new_secret() -> string().
 new_secret() ->
     Bytes = case erlang:module_loaded(crypto) orelse code:get_mode() =:= interactive of
@@ -27,13 +27,13 @@ system_random(Size) ->
     ok = file:close(File),
     Bytes.
 
-%% On Linux a missing executable is an error. Other systems may have none, which scripts/get-program has reported.
+%% Linux is always supported, so a missing executable is an error there. Other systems may have no executable; scripts/get-program has reported that.
 -spec is_supported() -> boolean().
 is_supported() ->
     os:type() =:= {unix, linux} orelse filelib:is_regular(program()).
 
-%% Where a new worker listens, as its option --listen has it after "unix:". An abstract name (unix(7)) leaves nothing behind; elsewhere it is a file,
-%% in the folder that only this user can read.
+%% Returns an address for a new worker to listen on, as it appears after "unix:" in --listen. On Linux it is an abstract name (unix(7)),
+%% which leaves nothing behind. Elsewhere it is a file in $TMPDIR, which only this user should be able to read.
 -spec new_address() -> string().
 new_address() ->
     Name = "hermod-" ++ new_secret(),
@@ -42,19 +42,19 @@ new_address() ->
         _ -> filename:join(os:getenv("TMPDIR", "/tmp"), Name)
     end.
 
-%% The same for gen_tcp.
+%% Converts such an address to the form that gen_tcp takes.
 -spec socket_address(string()) -> {local, string()}.
 socket_address("@" ++ Name) -> {local, [0 | Name]};
 socket_address(File) -> {local, File}.
 
-%% Nobody else will connect to it.
+%% Deletes the address's socket file, if it has one. Call this when no further connection is expected.
 -spec forget_address(string()) -> ok.
 forget_address("/" ++ _ = File) ->
     _ = file:delete(File),
     ok;
 forget_address(_) -> ok.
 
-%% 0 when the process is gone, or the VM has no file descriptor to ask with.
+%% Returns the resident memory of an OS process. Returns 0 if the process is gone, or if the VM has no free file descriptor to ask with.
 -spec resident_bytes(non_neg_integer()) -> non_neg_integer().
 resident_bytes(OsPid) ->
     try
@@ -63,7 +63,7 @@ resident_bytes(OsPid) ->
         error:_ -> 0
     end.
 
-%% proc(5). The line is in KiB, whatever the size of a page.
+%% See proc(5). VmRSS is in KiB, whatever the page size.
 resident_kilobytes({unix, linux}, OsPid) ->
     {ok, Status} = file:read_file(["/proc/", OsPid, "/status"]),
     {match, [Kilobytes]} = re:run(Status, "^VmRSS:\\s+(\\d+)", [multiline, {capture, all_but_first, binary}]),
@@ -71,7 +71,7 @@ resident_kilobytes({unix, linux}, OsPid) ->
 resident_kilobytes(_, OsPid) ->
     list_to_integer(string:trim(os:cmd("ps -o rss= -p " ++ OsPid))).
 
-%% A file name or an argument as the VM gives it to the system. Without a UTF-8 locale the VM takes each element of a list for a byte.
+%% Converts a file name or an argument to the form in which the VM passes it to the system. Without a UTF-8 locale, the VM treats each list element as a byte.
 -spec os_text(unicode:chardata()) -> string().
 os_text(Text) ->
     Characters = unicode:characters_to_list(Text),
@@ -80,12 +80,12 @@ os_text(Text) ->
         false -> Characters
     end.
 
-%% The bytes that the system gets for such a name.
+%% Returns the bytes that the system gets for a result of os_text/1.
 -spec file_bytes(string()) -> binary().
 file_bytes(Name) ->
     unicode:characters_to_binary(Name, unicode, file:native_name_encoding()).
 
-%% Loads the code that the end of a worker needs. Loading takes a file descriptor, and the VM may have none left then.
+%% Loads the code that handles a worker's exit in advance. Loading takes a file descriptor, and the VM may have none left at that time.
 -spec load_modules() -> ok.
 load_modules() ->
     _ = code:ensure_modules_loaded([hermod_backtrace, hermod_call, hermod_cancel, hermod_children, hermod_connection, hermod_direct, hermod_dispatch,

@@ -1,7 +1,7 @@
 %% @private
-%% Events for :telemetry, when the application has it: Hermod does not depend on it.
+%% Emits :telemetry events if the application has that library. Hermod does not depend on it.
 %%
-%% [hermod, call, start | stop | exception] with duration and queue_time, [hermod, program, start | stop]; times are in native units.
+%% The events are [hermod, call, start | stop | exception], with duration and queue_time, and [hermod, program, start | stop]. Times are in native units.
 -module(hermod_telemetry).
 -export([is_wanted/0, call/4, worker_started/2, worker_stopped/3]).
 
@@ -44,7 +44,7 @@ worker_stopped(Name, OsPid, Reason) ->
     tell(stop, Name, #{os_pid => OsPid, reason => Reason}).
 
 tell(What, Name, Metadata) ->
-    case erlang:function_exported(telemetry, execute, 3) of % loaded when a handler was attached; asking the code server might block
+    case erlang:function_exported(telemetry, execute, 3) of % it is loaded if a handler is attached; asking the code server might block
         true -> telemetry:execute([hermod, program, What], #{monotonic_time => erlang:monotonic_time(), system_time => erlang:system_time()},
                                   Metadata#{name => Name});
         false -> ok

@@ -14,7 +14,7 @@ any_pid(_, _) -> false.
 any_element(_, _, 0) -> false;
 any_element(Test, Tuple, N) -> any_pid(Test, element(N, Tuple)) orelse any_element(Test, Tuple, N - 1).
 
-%% Whether there is a pid, a port or a reference in the term.
+%% Returns true if the term contains a pid, a port or a reference.
 -spec has_ids(term()) -> boolean().
 has_ids(Id) when is_pid(Id); is_port(Id); is_reference(Id) -> true;
 has_ids([Head | Tail]) -> has_ids(Head) orelse has_ids(Tail);

@@ -1,7 +1,7 @@
 %% @private
 %% Runs a worker under `hermod --watchdog', and reads the watchdog's reports. c_src/cli/watchdog/watchdog.h says what a watchdog does and why.
 %%
-%% The owner of the port has to trap exits. When the owner exits, the watchdog stops the worker. Output goes straight on to hermod_output.
+%% The owner of the port has to trap exits. When the owner exits, the watchdog stops the worker. The worker's output is forwarded to hermod_output.
 -module(hermod_watchdog).
 -export([node_command/1, open/5, read/2, stop/1, kill/1, cancel/2, demand/2, close/1, os_pid/1, last_lines/1, log_crash/2]).
 -export_type([watchdog/0, status/0, event/0]).
@@ -9,8 +9,8 @@
 -record(watchdog, {
     port :: port(),
     output :: hermod_output:output(),
-    os_pid = 0 :: non_neg_integer(),  % of the worker
-    frames = [] :: [binary()],        % of the backtrace of a crash, the newest first
+    os_pid = 0 :: non_neg_integer(),  % the worker's OS pid
+    frames = [] :: [binary()],        % the lines of a crash's backtrace, newest first
     last_lines = [] :: [binary()]     % the newest first
 }).
 -opaque watchdog() :: #watchdog{}.
@@ -25,13 +25,13 @@
 -define(SIGNALS, [sighup, sigint, sigquit, sigill, sigtrap, sigabrt, sigbus, sigfpe, sigkill, sigusr1, sigsegv, sigusr2, sigpipe, sigalrm, sigterm,
                   sigxcpu, sigxfsz, sigprof, sigio, sigsys, sigvtalrm, sigpwr, sigstkflt, sigemt]).
 
-%% The command that starts a node with these options of `hermod start'.
+%% Returns the command that starts a node with these options of `hermod start'.
 -spec node_command([string()]) -> [string()].
 node_command(Options) ->
     [hermod_system:program(), "start", "--watched" | Options].
 
-%% Starts a worker with this command; options of the watchdog may come first. With the scope `all', descendants that leave the worker's process group
-%% end with it, too. Fails when the VM has no file descriptor or port to spare.
+%% Starts a worker with this command, which may begin with options for the watchdog. With the scope `all', descendants that leave the
+%% worker's process group are killed with it, too. Fails if the VM has no free file descriptor or port.
 -spec open([string()], [{string(), string() | false}], all | group, MaxLines :: pos_integer(), hermod_output:output()) -> {ok, watchdog()} | {error, term()}.
 open(Arguments, Environment, Scope, MaxLines, Output) ->
     Program = hermod_system:program(),
@@ -42,7 +42,7 @@ open(Arguments, Environment, Scope, MaxLines, Output) ->
         error:Reason -> {error, Reason}
     end.
 
-%% Reads a message of the owner. `ended' is the last event, and the owner closes the watchdog then.
+%% Interprets a message that the port's owner has received. `ended' is the last event, after which the owner closes the watchdog.
 -spec read(term(), watchdog()) -> {event(), watchdog()} | unknown.
 read({Port, {data, Report}}, Watchdog = #watchdog{port = Port}) -> report(Report, Watchdog);
 %% The watchdog itself has failed or was killed. Its worker notices that and kills itself.
@@ -65,7 +65,7 @@ report(?REPORT($E, Text), Watchdog) -> {{bad_sandbox, hermod_guard:printable(Tex
 report(?REPORT($N, Text), Watchdog) -> write({once, <<"a worker ", Text/binary>>}, Watchdog);
 report(?REPORT($X, Number), Watchdog) -> {{ended, {exit_status, binary_to_integer(Number)}}, Watchdog};
 report(?REPORT($S, Signal), Watchdog) -> {{ended, {signal, signal(Signal)}}, Watchdog};
-report({_, Line}, Watchdog) -> write({line, Line}, remember(Line, Watchdog)). % why the watchdog cannot start
+report({_, Line}, Watchdog) -> write({line, Line}, remember(Line, Watchdog)). % the watchdog says why it cannot start
 
 signal(Text) ->
     case [Name || Name <- ?SIGNALS, atom_to_binary(Name) =:= Text] of
@@ -80,7 +80,7 @@ write(Item, Watchdog = #watchdog{output = Output, os_pid = OsPid}) ->
 remember(Line, Watchdog = #watchdog{last_lines = Lines}) ->
     Watchdog#watchdog{last_lines = lists:sublist([Line | Lines], ?LAST_LINES)}.
 
-%% ---- orders
+%% ---- commands to the watchdog
 
 %% Asks the worker to stop gracefully.
 -spec stop(watchdog()) -> ok.
@@ -104,18 +104,18 @@ order(Order, #watchdog{port = Port}) ->
 close(#watchdog{port = Port}) ->
     try port_close(Port) of _ -> ok catch error:badarg -> ok end.
 
-%% ---- what is known of the worker
+%% ---- information about the worker
 
-%% 0 before it has started.
+%% Returns 0 until the worker has started.
 -spec os_pid(watchdog()) -> non_neg_integer().
 os_pid(#watchdog{os_pid = OsPid}) -> OsPid.
 
-%% Of a worker that has ended, the oldest first.
+%% Returns the last output lines of a worker that has exited, oldest first.
 -spec last_lines(watchdog()) -> [binary()].
 last_lines(#watchdog{last_lines = Lines}) ->
     lists:reverse([hermod_guard:printable(Line) || Line <- Lines]).
 
-%% Logs that the worker has ended by itself, and where if it crashed.
+%% Logs that the worker has exited by itself. For a crash, the log also has the location.
 -spec log_crash(watchdog(), status()) -> ok.
 log_crash(Watchdog = #watchdog{output = Output, os_pid = OsPid, frames = Frames}, Status) ->
     hermod_output:write(Output, OsPid, {crash, Status, iolist_to_binary([[Line, $\n] || Line <- lists:reverse(Frames)]), last_lines(Watchdog)}).

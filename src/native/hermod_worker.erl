@@ -1,14 +1,14 @@
 %% @private
-%% The life of one worker, which is one OS process. This process exits when that one has ended, and the pool starts the next.
+%% Manages the life cycle of one worker, which is one OS process. This Erlang process exits when the OS process has exited. The pool then starts the next one.
 %%
 %%   starting     until the watchdog reports that the worker listens
 %%   connecting   until the connection is up, the set-up has run, and every server of `servers' has a proxy
 %%   running      the pool gives it calls
 %%   stopping     it was told to stop, or was killed
-%%   draining     it has ended, and the connection handles its last frames
+%%   draining     it has exited, and the connection handles its last frames
 %%
-%% This process never waits for the worker, the connection or the log, so it can always kill. The pool hears {hermod_worker, Worker, event()}, and the exit
-%% reason {shutdown, ending()}.
+%% This process never waits for the worker, the connection or the log, so it can always kill the worker. The pool
+%% receives {hermod_worker, Worker, event()}, and the exit reason {shutdown, ending()}.
 -module(hermod_worker).
 -behaviour(gen_statem).
 
@@ -19,10 +19,10 @@
 -type event() ::
     {started, OsPid :: pos_integer()}
   | {ready, Connection :: pid(), Servers :: #{atom() => pid()}}
-  | {server, atom(), Proxy :: pid()}     % it was started again
-  | outdated.                            % it has too much memory
+  | {server, atom(), Proxy :: pid()}     % a server was restarted
+  | outdated.                            % the worker uses too much memory
 
-%% Why the VM has ended a worker; `undefined' if it ended by itself.
+%% Why the VM stopped or killed a worker. It is `undefined' if the worker exited by itself.
 -type why() :: undefined | stopped | replaced | timeout | caller | silence | start_timeout | disconnected | protocol_error | not_reading
              | {no_server, [atom()]} | {name_taken, atom()} | {no_connection, term()} | {cannot_start, term()} | {setup, binary()}
              | {load_nif, Reason :: atom(), Text :: binary()} | {sandbox, Problem :: binary()} | {forbidden, Act :: binary()}.
@@ -34,7 +34,7 @@
     context :: hermod_pool:context(),
     watchdog :: hermod_watchdog:watchdog() | undefined,
     address = "" :: string(),
-    cookie = "" :: string(),             % until it is used
+    cookie = "" :: string(),             % cleared once the connection has it
     connection :: pid() | undefined,
     channel :: hermod_shm:channel() | undefined,
     servers = #{} :: #{atom() => pid()},
@@ -47,18 +47,18 @@
 
 -define(MEMORY_MS, 1000).
 -define(MAX_PING_MS, 1000).
--define(END_MS, 1000).    % for a worker to end that was killed or has closed its connection
+-define(END_MS, 1000).    % how long a worker may take to exit after it was killed or closed its connection
 -define(DRAIN_MS, 5000).
 
 -spec start_link(hermod_pool:context()) -> {ok, pid()}.
 start_link(Context) ->
     {ok, _} = gen_statem:start_link(?MODULE, Context, []).
 
-%% Tells the function of this call that nobody waits for it.
+%% Tells the running function that its caller no longer waits for it.
 -spec cancel(pid(), CallId :: pos_integer(), Function :: atom()) -> ok.
 cancel(Worker, Id, Function) -> gen_statem:cast(Worker, {cancel, Id, Function}).
 
-%% The consumer of this call's stream wants more items.
+%% Requests more items from this call's stream.
 -spec demand(pid(), CallId :: pos_integer()) -> ok.
 demand(Worker, Id) -> gen_statem:cast(Worker, {demand, Id}).
 
@@ -96,7 +96,7 @@ handle_event(internal, launch, starting, Data = #data{context = #{options := Opt
             {stop, {shutdown, #{why => {cannot_start, Reason}, status => Data#data.status, last_lines => []}}}
     end;
 
-%% The pool
+%% Commands from the pool
 handle_event(cast, {cancel, Id, Function}, running, Data = #data{watchdog = Watchdog}) ->
     hermod_watchdog:cancel(Watchdog, Id),
     {keep_state, Data#data{cancelled = Function}};
@@ -109,7 +109,7 @@ handle_event(cast, {stop, Why}, running, Data = #data{watchdog = Watchdog}) ->
 handle_event(cast, {Order, Why}, State, Data) when Order =:= kill; Order =:= stop, State =/= stopping ->
     kill(Why, State, Data);
 
-%% The connection
+%% Events of the connection
 handle_event(info, {hermod_connection, connected}, connecting, Data) ->
     check_ready(Data);
 handle_event(info, {hermod_connection, {server, Name, Proxy}}, connecting, Data = #data{servers = Servers}) ->
@@ -120,7 +120,7 @@ handle_event(info, {hermod_connection, {server, _, _} = Event}, running, Data) -
 handle_event(info, {hermod_connection, alive}, _, Data) ->
     {keep_state, Data#data{silent_ms = 0}};
 handle_event(info, {hermod_connection, closed}, _, _) ->
-    {keep_state_and_data, {{timeout, lost}, ?END_MS, disconnected}}; % usually its end follows, and says why
+    {keep_state_and_data, {{timeout, lost}, ?END_MS, disconnected}}; % usually the worker's exit follows, with a better reason
 handle_event(info, {hermod_connection, {broken, {no_connection, _} = Why}}, _, _) ->
     {keep_state_and_data, {{timeout, lost}, ?END_MS, Why}};
 handle_event(info, {hermod_connection, {broken, Why}}, State, Data) ->
@@ -130,14 +130,14 @@ handle_event(info, {'EXIT', Connection, _}, draining, Data = #data{connection = 
 handle_event(info, {'EXIT', Connection, _}, State, Data = #data{connection = Connection}) ->
     kill(disconnected, State, Data#data{connection = undefined});
 
-%% The watchdog
+%% Reports of the watchdog
 handle_event(info, Message, State, Data = #data{watchdog = Watchdog}) when State =/= draining ->
     case hermod_watchdog:read(Message, Watchdog) of
         {Event, Watchdog1} -> on_watchdog(Event, State, Data#data{watchdog = Watchdog1});
         unknown -> keep_state_and_data
     end;
 
-%% Time
+%% Timeouts
 handle_event({timeout, start}, _, starting, Data) ->
     kill(start_timeout, starting, Data);
 handle_event({timeout, start}, _, connecting, Data) ->
@@ -146,7 +146,7 @@ handle_event({timeout, lost}, Why, State, Data) when State =:= connecting; State
     kill(Why, State, Data);
 handle_event({timeout, shutdown}, _, stopping, Data = #data{why = Why}) ->
     kill(Why, stopping, Data);
-handle_event({timeout, killed}, _, stopping, Data) -> % a process in a system call that hangs cannot be killed
+handle_event({timeout, killed}, _, stopping, Data) -> % a process that hangs in a system call cannot be killed
     ended({signal, sigkill}, Data);
 handle_event(state_timeout, _, draining, #data{connection = Connection}) ->
     exit(Connection, kill),
@@ -169,7 +169,7 @@ tell_pool(Event, #data{context = #{pool := Pool}}) -> Pool ! {?MODULE, self(), E
 warn(Format, Arguments, Data = #data{context = #{output := Output}}) ->
     hermod_output:event(Output, os_pid(Data), warning, "the worker (~b) " ++ Format, [os_pid(Data) | Arguments]).
 
-%% ---- the start
+%% ---- starting
 
 %% Each worker has memory of its own, so the answer of a dead worker cannot reach a later call.
 open_channel(#data{context = #{pool := Pool, output := Output, options := #{transport := Transport}}}) ->
@@ -201,7 +201,7 @@ on_watchdog({ended, Status}, _, Data) ->
 on_watchdog(_, _, Data) ->
     {keep_state, Data}.
 
-%% A NIF library may be loaded before the application telemetry runs, which would log a warning.
+%% A NIF library may be loaded before the telemetry application has started. An event would then make telemetry log a warning.
 is_booting(Data = #data{context = #{is_first_start := IsFirst}}) ->
     IsFirst andalso option(nif, Data) =/= undefined andalso whereis(telemetry_handler_table) =:= undefined.
 
@@ -220,7 +220,7 @@ check_ready(Data = #data{connection = Connection, servers = Servers}) ->
             {keep_state, Data}
     end.
 
-%% ---- what a running worker must not do
+%% ---- checks of a running worker
 
 check_memory(Data) ->
     Bytes = hermod_system:resident_bytes(os_pid(Data)),
@@ -245,13 +245,13 @@ check_silence(Data = #data{connection = Connection, silent_ms = SilentMs}) ->
 
 ping_ms(Data) -> min(?MAX_PING_MS, max(1, option(max_silence, Data) div 4)).
 
-%% ---- the end
+%% ---- stopping
 
-%% The first reason stays.
+%% Kills the worker. If it was already stopped or killed, the first reason is kept.
 kill(_, draining, Data) ->
     {keep_state, Data};
 kill(Why, _, Data = #data{watchdog = Watchdog, why = Before, cookie = Cookie}) ->
-    %% Until the cookie is used, the watchdog may still open the channel's descriptors. Nothing else may get their numbers before that
+    %% Until the cookie is used, the watchdog may still open the channel's file descriptors. Closing them earlier would let other files take their numbers.
     _ = Cookie =:= "" andalso hermod_shm:close(Data#data.channel),
     hermod_watchdog:kill(Watchdog),
     {next_state, stopping, Data#data{why = if Before =:= undefined -> Why; true -> Before end}, {{timeout, killed}, ?END_MS, killed}}.
@@ -269,7 +269,7 @@ ended(Status, Data = #data{watchdog = Watchdog, address = Address, connection = 
     end.
 
 finish(Data = #data{watchdog = Watchdog, why = Why, status = Status, was_ready = WasReady, context = Context}) ->
-    %% When a worker of the first start fails, start_link returns the reason
+    %% A worker that fails during the child's first start is not logged, because start_link returns the reason
     IsNews = Why =/= stopped andalso (WasReady orelse (Why =/= replaced andalso not map_get(is_first_start, Context))),
     _ = IsNews andalso report_end(Data),
     {stop, {shutdown, #{why => Why, status => Status, last_lines => hermod_watchdog:last_lines(Watchdog)}}}.

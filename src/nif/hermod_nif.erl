@@ -1,17 +1,17 @@
 %% @private
-%% NIF libraries in workers: what a patched module calls (hermod_nif_patch).
+%% Runs NIF libraries in workers. Patched modules call these functions (hermod_nif_patch).
 %%
-%% Each library has a pool like that of any child, with hermod-nif as its program. load_nif/3 starts the pool, because a release runs the on_load functions
-%% of its modules before any application. So the pool has no supervisor, and a call starts it again if it was killed.
+%% Each library has a pool like that of any child, with hermod-nif as the executable. load_nif/3 starts the pool, because a release runs the on_load functions
+%% of its modules before it starts any application. So the pool has no supervisor. If it is killed, the next call starts it again.
 -module(hermod_nif).
 -export([load_nif/3, call/2, key/3, process_name/1, reconfigure/0]).
 -export_type([place/0, listing/0]).
 
-%% What a NIF's key has in persistent_term.
+%% The value under a NIF's key in persistent_term.
 -type place() :: {module(), Function :: atom()}.
-%% The module, the application that has listed it, and its options there.
+%% The module, the application that lists it in `nifs', and its options in that list.
 -type listing() :: {module(), App :: atom(), [{atom(), term()}]}.
-%% All functions of the module, and whether each may be a NIF. The VM does not tell them while on_load runs.
+%% All functions of the module, and whether each may be a NIF. The VM cannot list them while on_load runs.
 -type own() :: #{{atom(), arity()} => boolean()}.
 
 -record(library, {
@@ -19,23 +19,23 @@
     own :: own(),
     file :: file:filename(),
     info :: term(),
-    given :: [{atom(), term()}],        % the options, with those of the configuration
+    given :: [{atom(), term()}],        % the options, including those of the configuration
     functions :: [{atom(), arity()}]
 }).
 
-%% The key under which a patched function looks for its place.
+%% Returns the persistent_term key that a patched function looks up.
 -spec key(module(), atom(), arity()) -> atom().
 key(Module, Function, Arity) ->
     binary_to_atom(<<(atom_to_binary(Module))/binary, $:, (atom_to_binary(Function))/binary, $/, (integer_to_binary(Arity))/binary>>).
 
-%% The registered name of a child. That of a NIF module is not the module's name, which the package may use itself.
+%% Returns the registered name of a child. A NIF module's child does not get the module's name, because the package may use that name itself.
 -spec process_name(atom()) -> atom().
 process_name(Name) ->
     persistent_term:get({?MODULE, name, Name}, Name).
 
 %% ---- loading
 
-%% Takes the place of erlang:load_nif/2. A module that is loaded again gets a new worker.
+%% Replaces erlang:load_nif/2. A module that is loaded again gets a new worker.
 -spec load_nif(file:filename_all(), term(), {listing(), own()}) -> ok | {error, {load_failed | bad_lib | load, string()}}.
 load_nif(Path, Info, {Listing = {Module, _, _}, Own}) ->
     File = filename:absname(hermod_system:os_text(Path) ++ ".so"),
@@ -43,13 +43,13 @@ load_nif(Path, Info, {Listing = {Module, _, _}, Own}) ->
     unload(Module),
     load(#library{listing = Listing, own = Own, file = File, info = Info, given = given(Listing), functions = []}).
 
-%% While a release boots, the NIF of shared memory may still wait for its own on_load. Then reconfigure/0 changes the transport later.
+%% While a release boots, the shared memory NIF may not be loaded yet. The transport is then ignored, and reconfigure/0 applies it later.
 given(Listing = {_, App, Options}) ->
     Given = maps:from_list(Options ++ lists:append([hermod_options:configured(App, Key) || Key <- config_keys(Listing)])),
     IsTooEarly = code:get_mode() =:= embedded andalso not erlang:module_loaded(hermod_shm_nif),
     maps:to_list(if IsTooEarly -> maps:remove(transport, Given); true -> Given end).
 
-%% As in the list, the package's application stands for its modules.
+%% In the configuration, as in the `nifs' list, a package's application name applies to all its modules.
 config_keys({Module, _, _}) ->
     [Package || {ok, Package} <- [application:get_application(Module)]] ++ [Module].
 
@@ -91,7 +91,7 @@ started({error, {sandbox, Text}}) -> own_failure("~ts", [Text]);
 started({error, {program, Why, Lines}}) -> failure(load, "the worker ended while it loaded the library: ~0tp~ts", [Why, [["\n", Line] || Line <- Lines]]);
 started({error, Reason}) -> failure(load_failed, "the worker cannot be started: ~0tp", [Reason]).
 
-%% Many packages drop the error of load_nif, and blame the C compiler.
+%% Also logs the failure, because many packages discard the error of load_nif and blame the C compiler.
 own_failure(Format, Arguments) ->
     logger:error("hermod: " ++ Format, Arguments),
     failure(load_failed, Format, Arguments).
@@ -108,7 +108,7 @@ unload(Module) ->
 stop(Module) ->
     try gen_server:stop(process_name(Module)) catch exit:_ -> ok end.
 
-%% Starts the libraries again whose configuration has changed. A release reads runtime.exs after its modules were loaded.
+%% Restarts the libraries whose configuration has changed. A release reads runtime.exs only after it has loaded its modules.
 -spec reconfigure() -> ok | {error, term()}.
 reconfigure() ->
     Changed = [Library#library{given = Given} || {{?MODULE, _}, Library = #library{listing = Listing}} <- persistent_term:get(),
@@ -117,7 +117,7 @@ reconfigure() ->
 
 %% ---- calls
 
-%% Returns or raises what the NIF does.
+%% Returns the NIF's result, or raises its exception.
 -spec call(place(), [term()]) -> term().
 call({Module, Function}, Arguments) ->
     case hermod:call(Module, Function, Arguments) of
@@ -133,7 +133,7 @@ call_after_start(Module, Function, Arguments) ->
         {error, Reason} -> raise(Reason, Module, Function, Arguments)
     end.
 
-%% A library with handles has one worker, so handles of two mean that one is stale.
+%% A library with handles has only one worker. So if handles belong to two workers, one of them is stale.
 -spec raise(hermod:reason(), module(), atom(), [term()]) -> no_return().
 raise(different_workers, Module, Function, Arguments) ->
     raise(stale_handle, Module, Function, Arguments);

@@ -18,7 +18,7 @@ call(Id, Caller, Request) ->
 answer(0, _) -> [];
 answer(Question, Term) -> hermod_link:with_length([<<$A, Question:64>> | erlang:term_to_iovec(Term)]).
 
-%% Numbers holds the number of each handle, and its exports.
+%% Numbers holds each handle's number, followed by its count of exports.
 -spec release(Numbers :: binary()) -> iodata().
 release(Numbers) ->
     hermod_link:with_length([$F, Numbers]).

@@ -22,7 +22,7 @@ print(Bits) when is_bitstring(Bits) ->
     end;
 print(Term) -> unicode:characters_to_binary(io_lib:format("~0p", [Term])).
 
-%% The classes of characters are those of erl_printf_term.c.
+%% The character classes are those of OTP's erl_printf_term.c.
 is_text([Head | Tail]) when is_integer(Head), Head >= 0, Head =< 255, Head =/= $\d ->
     (not is_control(Head) orelse lists:member(Head, "\t\n\r")) andalso is_text(Tail);
 is_text(Rest) -> Rest =:= [].

@@ -1,7 +1,7 @@
 %% @private
-%% Answers what hermod-nif has to ask the VM. c_src/nif/README.md lists the questions.
+%% Answers the requests ("questions") that hermod-nif sends to the VM. c_src/nif/README.md lists them.
 %%
-%% A value of the connection's process, which owns the library's monitors. No answer blocks, and none creates atoms.
+%% The connection process keeps this state, and owns the library's monitors. No answer blocks or creates atoms.
 -module(hermod_nif_questions).
 -export([new/1, receivers/1, answer/3, went_down/2]).
 -export([note_frame/3, refused_exports/2, hold_encoded/3, take_encoded/2]).
@@ -12,7 +12,7 @@
     max_inflated :: pos_integer(),
     env :: [{string(), string() | false}] | all, % what the library may see of the VM's environment
     monitors = #{} :: #{non_neg_integer() => reference()},
-    was_refused = false :: boolean(),            % the last payload, not counting `exports'
+    was_refused = false :: boolean(),            % whether the last payload was refused; `exports' frames don't count
     encoded = #{} :: #{CallId :: pos_integer() => #{reference() => []}} % the handles that the library has encoded during each running call
 }).
 -opaque questions() :: #questions{}.
@@ -20,7 +20,7 @@
 -define(MONITORS_PER_PROCESS, 10). % as for other workers (hermod_signals)
 -define(MIN_MONITORS, 1000).
 -define(MAX_INFLATED, (256 bsl 20)).
--define(MAX_PRINTED, (1 bsl 20)).  % bytes of a term; its text takes many times as much
+-define(MAX_PRINTED, (1 bsl 20)).  % the largest term that is printed, in bytes; its text takes many times as much
 -define(IS_MONITOR(N), is_integer(N), N >= 0, N < 1 bsl 64).
 
 -spec new(hermod_options:options()) -> questions().
@@ -29,12 +29,12 @@ new(#{max_processes := MaxProcesses, max_result := MaxResult, sandbox := Sandbox
                max_monitors = max(?MIN_MONITORS, ?MONITORS_PER_PROCESS * MaxProcesses),
                max_inflated = if is_integer(MaxResult) -> MaxResult; true -> ?MAX_INFLATED end}.
 
-%% Into whose mailboxes the question may put its payload.
+%% Returns the processes whose mailboxes may get the question's payload.
 -spec receivers(hermod_guard:payload()) -> [pid()].
 receivers({ok, {send, {Pid, _}}}) when is_pid(Pid), node(Pid) =:= node() -> [Pid];
 receivers(_) -> [].
 
-%% Bytes is the size of the question.
+%% Answers a question. Bytes is its size.
 -spec answer(term(), Bytes :: non_neg_integer(), questions()) -> {term(), questions()}.
 answer({monitor, {Pid, Number}}, _, Questions = #questions{monitors = Monitors, max_monitors = Max})
         when is_pid(Pid), node(Pid) =:= node(), ?IS_MONITOR(Number), not is_map_key(Number, Monitors), map_size(Monitors) < Max ->
@@ -56,7 +56,7 @@ answer({What, Argument}, _, Questions) ->
 answer(_, _, Questions) ->
     {false, Questions}.
 
-%% For a message {{hermod_nif_questions, Number}, _, process, _, _}. Returns whether the library still waits for it.
+%% Handles a message {{hermod_nif_questions, Number}, _, process, _, _}. Returns whether the library still has that monitor.
 -spec went_down(Number :: non_neg_integer(), questions()) -> {boolean(), questions()}.
 went_down(Number, Questions = #questions{monitors = Monitors}) ->
     {is_map_key(Number, Monitors), Questions#questions{monitors = maps:remove(Number, Monitors)}}.
@@ -79,30 +79,30 @@ ask(echo, Term) -> Term;
 ask(getenv, Name) -> case os:getenv(hermod_system:os_text(Name)) of false -> false; Value -> hermod_system:file_bytes(Value) end;
 ask(_, _) -> false.
 
-%% enif_now_time is the deprecated erlang:now/0.
+%% enif_now_time corresponds to the deprecated erlang:now/0.
 unique_timestamp() -> apply(erlang, binary_to_existing_atom(<<"now">>), []).
 
 %% ---- handles
 
-%% For each frame of the worker.
+%% Records whether a frame's payload was refused. Called for each frame from the worker.
 -spec note_frame(hermod_guard:control(), hermod_guard:payload(), questions()) -> questions().
 note_frame({question, 0}, {ok, {exports, _}}, Questions) -> Questions;
 note_frame(_, {refused, _, _}, Questions) -> Questions#questions{was_refused = true};
 note_frame(_, _, Questions) -> Questions#questions{was_refused = false}.
 
-%% For a frame of `exports'. Returns those that go back to the worker, because the VM has not read their payload.
+%% Handles an `exports' frame. Returns the exports to give back to the worker, because the VM refused their payload without reading it.
 -spec refused_exports(Numbers :: binary(), questions()) -> [{Number :: non_neg_integer(), Exports :: 1}].
 refused_exports(Numbers, #questions{was_refused = WasRefused}) ->
     [{Number, 1} || WasRefused, <<Number:64>> <= Numbers].
 
-%% The bytes of enif_term_to_binary stand for a handle only while a process holds it. A call that encodes a new resource and then returns it has to return
-%% that same handle. A question does not name its call, so all running calls hold the handle.
+%% Keeps the handles in an encoded term alive. The bytes from enif_term_to_binary decode to a handle only while a process holds it. A call that encodes a new
+%% resource and then returns it has to return that same handle. A question does not name its call, so all running calls hold the handle.
 -spec hold_encoded(term(), CallIds :: [pos_integer()], questions()) -> questions().
 hold_encoded(Term, Ids, Questions = #questions{encoded = Encoded}) ->
     {_, Handles} = hermod_terms:mapfold_references(fun(Reference, Found) -> {Reference, Found#{Reference => []}} end, #{}, Term),
     Questions#questions{encoded = maps:from_list([{Id, maps:merge(maps:get(Id, Encoded, #{}), Handles)} || Id <- Ids])}.
 
-%% For a call that has returned.
+%% Removes and returns the handles that a finished call has held.
 -spec take_encoded(CallId :: pos_integer(), questions()) -> {[reference()], questions()} | error.
 take_encoded(Id, Questions = #questions{encoded = Encoded}) ->
     case maps:take(Id, Encoded) of
@@ -112,7 +112,7 @@ take_encoded(Id, Questions = #questions{encoded = Encoded}) ->
 
 %% ---- compressed terms
 
-%% zlib does not tell where its input has ended. That is behind the checksum.
+%% Also returns how many input bytes were used. zlib does not report that, but the input ends after the checksum.
 inflate(Size, Bytes) ->
     Stream = zlib:open(),
     try
