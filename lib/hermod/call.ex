@@ -1,12 +1,12 @@
 defmodule Hermod.Call do
   @moduledoc false
-  # What `Hermod` and the modules with `use Hermod` run: calls and streams with Elixir's exceptions.
+  # Implements calls and streams, with Elixir's exceptions, for `Hermod` and the modules with `use Hermod`.
   #
-  # `parameters` are the names of a function's parameters, for C++ functions, whose worker does not know them.
+  # `parameters` are the names of a function's parameters. They are needed for C++ functions, whose worker does not know them.
 
   @type wait :: timeout() | :default
 
-  @doc "The options of a module's child: those of `use`, then the configuration, then the given ones."
+  @doc "Returns the options of a module's child. The configuration overrides those of `use`, and the given ones override both."
   @spec options(module(), keyword(), keyword()) :: keyword()
   def options(module, used, given) do
     options =
@@ -17,7 +17,7 @@ defmodule Hermod.Call do
     if is_atom(options[:name]), do: options, else: Keyword.put_new(options, :module, module)
   end
 
-  @doc "The name of a module's child. The configuration is read only if no process has the name of `use`."
+  @doc "Returns the name of a module's child. Reads the configuration only if no process has the name from `use`."
   @spec name(module(), keyword()) :: :hermod.name()
   def name(module, used) do
     name = used[:name]
@@ -90,7 +90,7 @@ defmodule Hermod.Call do
   defp value!({:error, reason}, name, function, arguments),
     do: raise(Hermod.Error, name: name, function: function, arity: length(arguments), reason: reason)
 
-  # The failures of typed functions, as hermod_failure raises them
+  # Turns the errors that hermod_failure raises for typed functions into Elixir's exceptions
   @spec raise_in_elixir(term(), Exception.stacktrace(), [atom()]) :: no_return()
   defp raise_in_elixir(reason, [{module, function, arguments, [error_info: info]} | callers] = stack, names) do
     plain = [{module, function, arguments, []} | callers]

@@ -1,8 +1,8 @@
 defmodule Hermod.Compiler do
   @moduledoc false
-  # Builds one shared library from C and C++ files: what `Mix.Tasks.Compile.Hermod` does, without Mix's configuration.
+  # Builds one shared library from C and C++ files. This is the part of `Mix.Tasks.Compile.Hermod` that does not read Mix's configuration.
   #
-  # The steps are the modules in compiler/. Each keeps in the manifest what its result was made of, and runs again when the content of that differs.
+  # The steps are the modules in compiler/. Each step records its inputs in the manifest, and runs again when their content changes.
 
   alias Hermod.Compiler.{CMake, Database, Inputs, Link, Manifest, Objects, Options, PkgConfig, Sanitizer}
   alias Mix.Task.Compiler.Diagnostic

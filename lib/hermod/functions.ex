@@ -2,11 +2,11 @@ defmodule Hermod.Functions do
   @moduledoc false
   # Gives a module with `use Hermod` the typed functions of its native code, with their specs and types.
 
-  # What `use Hermod` or the compiler defines, and what `def` reads as something else
+  # Functions that `use Hermod` or the compiler defines, and names that have a special meaning in `def`
   @reserved [child_spec: 1, start_link: 0, start_link: 1, call: 2, call: 3, call!: 2, call!: 3] ++
               [module_info: 0, module_info: 1, __info__: 1, when: 2, unquote: 1, unquote_splicing: 1]
 
-  @doc "Changes exactly when the generated code has to. `source` has the options `:otp_app` and `:load`."
+  @doc "Returns a digest that changes exactly when the generated code has to. `source` has the options `:otp_app` and `:load`."
   @spec fingerprint(keyword()) :: binary()
   def fingerprint(source), do: source |> read() |> digest()
 
@@ -22,7 +22,7 @@ defmodule Hermod.Functions do
 
   defp read(source), do: source |> files() |> :hermod_signature.read()
 
-  # Wrong options are reported when the child starts
+  # Invalid options are reported later, when the child starts
   defp files(source) do
     case :hermod_options.read([name: __MODULE__] ++ source) do
       {:ok, %{load: files}} -> files
@@ -36,7 +36,7 @@ defmodule Hermod.Functions do
   defp refuse(env, message),
     do: raise(CompileError, file: env.file, line: env.line, description: "hermod: " <> message)
 
-  # Mix asks this before each compilation. @external_resource would compare times, in whole seconds.
+  # Mix calls __mix_recompile__?/0 before each compilation. @external_resource would only compare times, in whole seconds.
   defp recompilation(env, source, digest) do
     changed = quote do: Hermod.Functions.fingerprint(unquote(Macro.escape(source))) != unquote(digest)
 
@@ -144,7 +144,7 @@ defmodule Hermod.Functions do
   defp type({:map, key, value}, names), do: {:%{}, [], [{optional(type(key, names)), type(value, names)}]}
   defp type({:keywords, pairs}, names), do: fields(pairs, names)
 
-  # Not %Module{}, which needs the module at compile time. Other keys are allowed.
+  # The type is a plain map, because %Module{} would need the module at compile time. Other keys are allowed.
   defp type({:struct, module, pairs}, names) do
     tag = if module == "", do: [], else: [__struct__: :hermod_api.struct_module(module)]
     {:%{}, [], [{optional({:atom, [], []}), {:term, [], []}}] ++ tag ++ fields(pairs, names)}

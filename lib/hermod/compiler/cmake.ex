@@ -1,6 +1,6 @@
 defmodule Hermod.Compiler.CMake do
   @moduledoc false
-  # The option `cmake:`: builds the static libraries of CMake projects. probe.cmake makes a project report what a user of its libraries needs.
+  # Implements the option `cmake:`, which builds the static libraries of CMake projects. probe.cmake makes a project report the flags that its libraries need.
 
   alias Hermod.Compiler
   alias Hermod.Compiler.{Diagnostics, Flags, Inputs, Manifest, Sanitizer, Tool}
@@ -8,7 +8,7 @@ defmodule Hermod.Compiler.CMake do
   @external_resource Path.join(__DIR__, "probe.cmake")
   @probe File.read!(Path.join(__DIR__, "probe.cmake"))
   @defaults ~w(-DCMAKE_BUILD_TYPE=RelWithDebInfo -DCMAKE_POSITION_INDEPENDENT_CODE=ON -DBUILD_SHARED_LIBS=OFF -DBUILD_TESTING=OFF --no-warn-unused-cli)
-  # CMake reads these only when it first configures a folder
+  # CMake reads these variables only when it first configures a folder
   @variables ~w(CC CXX CFLAGS CXXFLAGS LDFLAGS CMAKE_TOOLCHAIN_FILE CMAKE_GENERATOR CMAKE_PREFIX_PATH)
 
   @spec libraries(Compiler.t()) :: {:ok, [Compiler.library()]} | {:error, [Mix.Task.Compiler.Diagnostic.t()]}
@@ -30,7 +30,8 @@ defmodule Hermod.Compiler.CMake do
 
   defp list_file(folder), do: Path.join(folder, "CMakeLists.txt")
 
-  # CMake's own build runs each time, since it knows inputs outside the folder. It goes by times, so the folder's content is compared here.
+  # CMake's own build runs every time, since it knows of inputs outside the folder. It only compares file times, so this
+  # function also compares the folder's content.
   defp make(folder, arguments, directory, build) do
     File.regular?(list_file(folder)) ||
       Mix.raise("hermod: in mix.exs: cmake: there is no #{list_file(folder)}")

@@ -4,7 +4,7 @@ defmodule Hermod.Compiler.Database do
 
   alias Hermod.Compiler.Objects
 
-  @doc "Leaves another tool's file alone. A folder that can't be written is no error."
+  @doc "Writes the file, unless another tool has written it. A read-only folder is not an error."
   @spec write(Path.t(), [Objects.unit()]) :: :ok
   def write(path, units) do
     text = "[\n" <> Enum.map_join(units, ",\n", &entry/1) <> "\n]\n"

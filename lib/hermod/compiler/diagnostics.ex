@@ -4,7 +4,7 @@ defmodule Hermod.Compiler.Diagnostics do
 
   alias Mix.Task.Compiler.Diagnostic
 
-  @doc "Prints a tool's output and returns its diagnostics. A failure that names no line is an error of `source`."
+  @doc "Prints a tool's output and returns its diagnostics. A failure that names no line is reported for `source`."
   @spec report(String.t(), non_neg_integer(), Path.t()) :: [Diagnostic.t()]
   def report(text, status, source) do
     print(text)

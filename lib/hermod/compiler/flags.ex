@@ -1,8 +1,8 @@
 defmodule Hermod.Compiler.Flags do
   @moduledoc false
-  # Command-line flags: splits text into them, and picks those that fit a language.
+  # Splits text into command-line flags, and filters flags by language.
 
-  @doc "Splits text as a shell does. A list is already split; its items lose only a newline that a program printed."
+  @doc "Splits text as a shell does. A list is already split, except for items with a newline, such as a program's output."
   @spec split(String.t() | [String.t()] | nil) :: [String.t()]
   def split(text) when is_binary(text) do
     quoted = ~S/\\.|'[^']*'|"(?:[^"\\]|\\.)*"/
@@ -24,11 +24,11 @@ defmodule Hermod.Compiler.Flags do
   defp unquote_part("\"" <> rest),
     do: rest |> binary_part(0, byte_size(rest) - 1) |> String.replace(~r/\\(["\\$`])/, "\\1")
 
-  @doc "The flags in an environment variable."
+  @doc "Returns the flags in an environment variable."
   @spec variable(String.t()) :: [String.t()]
   def variable(name), do: split(System.get_env(name, ""))
 
-  @doc "The command line that a shell would split into these words."
+  @doc "Returns the command line that a shell would split into these words."
   @spec join([String.t()]) :: String.t()
   def join(words) do
     Enum.map_join(words, " ", fn word ->
@@ -42,7 +42,7 @@ defmodule Hermod.Compiler.Flags do
     Enum.reject(flags, &(String.starts_with?(&1, "-std=") and &1 =~ "++" != (language == :cxx)))
   end
 
-  @doc "Drops a library's `-std=` that is older than Hermod's headers need. It only states the library's minimum."
+  @doc "Drops a library's `-std=` if it is older than Hermod's headers need. That flag only states the library's minimum."
   @spec without_old_standards([String.t()]) :: [String.t()]
   def without_old_standards(flags),
     do: Enum.reject(flags, &(&1 =~ ~r/^-std=(c|gnu)(\+\+(98|03|0x|11|1y|14)|89|90|99|9x)$/))

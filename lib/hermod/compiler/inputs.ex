@@ -1,29 +1,30 @@
 defmodule Hermod.Compiler.Inputs do
   @moduledoc false
-  # Digests of the files that a build reads. Content decides and not time: archives and `cp -p` bring old times, and an editor saves twice a second.
+  # Digests of the files that a build reads. Changes are detected by content, not by time: archives and `cp -p` bring
+  # old times, and an editor can save twice within a second.
   #
-  # A file is read again unless its status is the same, including the change time, which no program can set.
+  # A file is read again unless its status is unchanged. The status includes the change time (ctime), which no program can set.
 
   alias Hermod.Compiler.Tool
 
   @type digests :: %{Path.t() => binary() | atom()}
   @type t :: %{Path.t() => {status :: tuple() | nil, binary() | atom()}}
 
-  # A file that changed more recently could change again and keep its status
+  # A file that changed less than this long ago could change again without getting a new status
   @settled_seconds 2
 
-  @doc "Looks at all known files again."
+  @doc "Updates the digests of all known files."
   @spec refresh(t()) :: t()
   def refresh(known), do: read(Map.keys(known), known)
 
-  @doc "Looks at these files. A missing file has the error as its digest."
+  @doc "Returns the digests of these files. A missing file has the error as its digest."
   @spec read([Path.t()], t()) :: t()
   def read(files, known), do: Map.new(files, &{&1, entry(&1, known[&1])})
 
   @spec digests(t()) :: digests()
   def digests(known), do: Map.new(known, fn {file, {_, digest}} -> {file, digest} end)
 
-  @doc "Do the files still have these digests?"
+  @doc "Returns true if the files still have these digests."
   @spec same?(digests(), t()) :: boolean()
   def same?(digests, known),
     do: Enum.all?(digests, fn {file, digest} -> match?({_, ^digest}, known[file]) end)

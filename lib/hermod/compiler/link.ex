@@ -39,10 +39,10 @@ defmodule Hermod.Compiler.Link do
         for {severity, message} <- findings, do: Diagnostics.report_own(severity, message, source)
 
     if status == 0 and not List.keymember?(findings, :error, 0) do
-      # Renamed and not overwritten: a worker that has mapped the old file goes on
+      # Rename instead of overwriting, so a worker that has mapped the old file keeps running
       File.rename!(new, build.output)
       files = Inputs.read([build.output | named ++ read], known)
-      # The digests from before the linker ran: a file that changed meanwhile is linked again
+      # Keep the digests from before the linker ran, so a file that changed in the meantime is linked again
       digests = Inputs.digests(Map.merge(files, Map.take(known, named ++ read)))
       warnings = Enum.take(diagnostics, -length(findings))
 
@@ -54,8 +54,8 @@ defmodule Hermod.Compiler.Link do
     end
   end
 
-  # The C++ runtime goes into the library, so that an image without one runs it. That is wrong as soon as a shared library uses the system's
-  # runtime: with two runtimes, an exception can't cross from one to the other.
+  # The C++ runtime is linked statically, so the library also runs in an image that has none. That is wrong if a shared
+  # library uses the system's runtime, because an exception can't cross from one runtime to the other.
   defp link_with_runtime(link, file, build) do
     case LinkFlags.static_runtime(link.cxx?, link.flags) do
       [] ->

@@ -1,17 +1,17 @@
 defmodule Hermod.Compiler.LinkFlags do
   @moduledoc false
-  # The linker's flags for the target system, and the files that flags name.
+  # Builds the linker's flags for the target system, and finds the files that flags name.
 
   alias Hermod.Compiler.{Flags, Sanitizer}
 
-  @doc "Hermod's own flags, `LDFLAGS`, and the given ones."
+  @doc "Returns Hermod's own flags, `LDFLAGS`, and the given flags."
   @spec all([String.t()]) :: [String.t()]
   def all(given) do
     given = Enum.flat_map(Flags.variable("LDFLAGS") ++ given, &relocatable/1)
     Sanitizer.flags() ++ binding_flags() ++ search_flags(given) ++ given
   end
 
-  @doc "The flags that put a private copy of the C++ runtime into the library. A Mac always uses the system's."
+  @doc "Returns the flags that link a private copy of the C++ runtime into the library. A Mac always uses the system's."
   @spec static_runtime(boolean(), [String.t()]) :: [String.t()]
   def static_runtime(cxx?, flags) do
     if cxx? and not mac?() and "-lstdc++" not in flags,
@@ -19,7 +19,10 @@ defmodule Hermod.Compiler.LinkFlags do
       else: []
   end
 
-  @doc "The files that the flags name, and where `-l` looks in the folders of `-L`: a library that appears there changes the link, too."
+  @doc """
+  Returns the files that the flags name, and the paths that `-l` tries in the folders of `-L`. A library that
+  appears at such a path also changes the link.
+  """
   @spec possible_inputs([String.t()]) :: [Path.t()]
   def possible_inputs(flags) do
     words =
@@ -37,7 +40,7 @@ defmodule Hermod.Compiler.LinkFlags do
   defp file_names(":" <> name), do: [name]
   defp file_names(library), do: for(extension <- ~w(so dylib a), do: "lib#{library}.#{extension}")
 
-  # Of both "-Lfolder" and "-L", "folder"
+  # Returns the values of a flag, in both forms: "-Lfolder" and "-L", "folder"
   defp values([flag, value | rest], flag), do: [value | values(rest, flag)]
   defp values([], _), do: []
 
@@ -48,11 +51,11 @@ defmodule Hermod.Compiler.LinkFlags do
         else: values(rest, flag)
       )
 
-  # Without -Bsymbolic, a function of the worker or the C library replaces the application's function of the same name. A Mac binds that way by
-  # itself, but has to be told that Hermod's functions come from the worker.
+  # Without -Bsymbolic, a function of the worker or the C library would replace the application's function of the same name. A Mac
+  # prefers the application's function by default, but has to be told that Hermod's functions come from the worker.
   defp binding_flags, do: if(mac?(), do: ["-undefined", "dynamic_lookup"], else: ["-Wl,-Bsymbolic"])
 
-  # The loader finds shared libraries in priv/, also in a release. With the old kind of tag it finds the libraries that those need there, too.
+  # Lets the loader find shared libraries in priv/, also in a release. With --disable-new-dtags, it also finds their own dependencies there.
   defp search_flags(given) do
     folders = for folder <- values(given, "-L"), inside = in_priv(folder), do: inside
 
@@ -64,7 +67,7 @@ defmodule Hermod.Compiler.LinkFlags do
     if folders == [] or mac?(), do: paths, else: ["-Wl,--disable-new-dtags" | paths]
   end
 
-  # The linker would record a library's path as it is given, which holds only in the project's folder. $ORIGIN in a flag means priv/.
+  # The linker would record a library's path as it is given, which works only from the project's folder. $ORIGIN in a flag means priv/.
   defp relocatable(flag) do
     if not mac?() and flag =~ ~r/^[^-].*\.so(\.\d+)*$/ and in_priv(flag),
       do: ["-L" <> Path.dirname(flag), "-l:" <> Path.basename(flag)],

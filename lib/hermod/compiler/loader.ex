@@ -1,14 +1,17 @@
 defmodule Hermod.Compiler.Loader do
   @moduledoc false
-  # Asks the dynamic loader what will happen when a worker loads the library. Without glibc's ldd, or for another machine, it finds nothing.
+  # Asks the dynamic loader what will happen when a worker loads the library. It finds no problems without glibc's ldd, or when cross-compiling.
 
   alias Hermod.Compiler.Tool
 
-  # What the worker exports (scripts/priv.dynlist), and what a sanitizer's runtime does
+  # The prefixes of the symbols that the worker (scripts/priv.dynlist) and the sanitizers' runtimes export
   @in_worker ~w(hm_ event_ ev_ evbuffer_ bufferevent_ evutil_ EVUTIL_ evthread_ evconnlistener_ evhttp_ libevent_) ++
                ~w(__asan_ __ubsan_ __tsan_ __lsan_ __sanitizer_)
 
-  @doc "A shared library links without what it calls, and then the application does not start. This finds that out earlier."
+  @doc """
+  Finds missing symbols and libraries at build time. A shared library links without them, but the application would
+  then fail to start.
+  """
   @spec check(Path.t()) :: [{:error | :warning, String.t()}]
   def check(file) do
     text = Tool.inspect_with("ldd", ["-r", Path.expand(file)])
@@ -34,7 +37,7 @@ defmodule Hermod.Compiler.Loader do
     end
   end
 
-  @doc "Does the library load the system's C++ runtime through another one? `inputs` are the files that it was linked from."
+  @doc "Returns true if the library loads the system's C++ runtime through another library. `inputs` are the files that it was linked from."
   @spec needs_cxx_runtime?(Path.t(), [Path.t()]) :: boolean()
   def needs_cxx_runtime?(file, inputs) do
     shared = Enum.filter(inputs, &(&1 =~ ~r/\.so(\.\d+)*$/ and File.regular?(&1)))
@@ -43,7 +46,7 @@ defmodule Hermod.Compiler.Loader do
       Enum.any?(shared, &(File.read!(&1) =~ "libstdc++.so"))
   end
 
-  # The worker has loaded the C library before the application's shared libraries, so its functions win over theirs. No flag of ours changes that.
+  # The worker loads the C library before the application's shared libraries, so the C library's functions take precedence. None of Hermod's flags changes that.
   defp shadowed(libraries) do
     own = Enum.reject(libraries, &String.starts_with?(&1, ["/lib", "/usr/lib"]))
 
@@ -63,7 +66,7 @@ defmodule Hermod.Compiler.Loader do
     end
   end
 
-  # With their version, as in step@GLIBC_2.2.5, only for the C library: a call of another library's versioned function can't go astray
+  # Versioned symbols, such as step@GLIBC_2.2.5, count only for the C library. A call of another library's versioned function always reaches that function.
   defp functions(library) do
     pattern = if Path.basename(library) == "libc.so.6", do: ~r/ [TWi] (\w+)/, else: ~r/ T ([a-z]\w*)$/m
     scan(Tool.inspect_with("nm", ["-D", "--defined-only", library]), pattern)

@@ -1,13 +1,13 @@
 defmodule Hermod.Compiler.Manifest do
   @moduledoc false
-  # What a build remembers in its directory for the next one.
+  # Stores the state of a build in its directory, for the next build.
 
   @version 2
 
   @spec path(Path.t()) :: Path.t()
   def path(directory), do: Path.join(directory, "manifest")
 
-  @doc "Returns the default if the manifest is missing, damaged or of another version."
+  @doc "Returns the default if the manifest is missing, damaged or from another version."
   @spec read(Path.t(), term(), pos_integer()) :: term()
   def read(directory, default, version \\ @version) do
     with {:ok, bytes} <- File.read(path(directory)), {^version, content} <- :erlang.binary_to_term(bytes) do

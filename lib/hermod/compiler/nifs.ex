@@ -39,11 +39,11 @@ defmodule Hermod.Compiler.Nifs do
     :ok
   end
 
-  @doc "The modules that load a NIF, by application."
+  @doc "Returns the modules that load a NIF, by application."
   @spec candidates() :: [{atom(), [module()]}]
   def candidates, do: :hermod_nif_build.candidates(project())
 
-  @doc "Whether the module's file in the build directory is patched."
+  @doc "Returns true if the module's file in the build directory is patched."
   @spec patched?(atom(), module()) :: boolean()
   def patched?(app, module) do
     Path.join([Mix.Project.build_path(), folder(app), "ebin", "#{module}.beam"])
@@ -59,7 +59,7 @@ defmodule Hermod.Compiler.Nifs do
     not_found ++ failed
   end
 
-  # Compiling a module can load it, and with it the real library. The next call loads the file.
+  # Compiling a module can load it, and with it the real library. After unloading, the next call loads the current file.
   defp unload_if_stale({module, file}) do
     if :erlang.module_loaded(module) and
          :beam_lib.md5(File.read!(file)) != {:ok, {module, module.module_info(:md5)}} do

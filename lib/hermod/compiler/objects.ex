@@ -10,7 +10,7 @@ defmodule Hermod.Compiler.Objects do
   @common ~w(-fPIC -O2 -g -Wall -Wextra -Wno-missing-field-initializers)
   @search_variables ~w(CPATH C_INCLUDE_PATH CPLUS_INCLUDE_PATH)
 
-  @doc "A unit for each source file, with the command that compiles it."
+  @doc "Returns a unit for each source file, with the command that compiles it."
   @spec units(Compiler.t(), [Compiler.library()]) :: [unit()]
   def units(build, libraries) do
     shared = @common ++ ["-I", build.include] ++ Sanitizer.flags()
@@ -82,7 +82,7 @@ defmodule Hermod.Compiler.Objects do
     {text, status} = Tool.run(unit.command ++ ["-MD", "-MF", list], verbose: build.verbose)
     inputs = [unit.source | headers(list)] ++ for("@" <> file <- unit.command, do: file)
     files = Inputs.read([unit.object | inputs], known)
-    # The digests from before the compiler ran: a file that was saved meanwhile is compiled again
+    # Keep the digests from before the compiler ran, so a file that was saved in the meantime is compiled again
     digests = Inputs.digests(Map.merge(files, Map.take(known, inputs)))
     diagnostics = Diagnostics.report(text, status, unit.source)
 
@@ -90,7 +90,7 @@ defmodule Hermod.Compiler.Objects do
      files}
   end
 
-  # What -MD wrote: "FILE.o: FILE.c header.h \" and more lines, in make's syntax
+  # Parses the output of -MD, which is in make's syntax: "FILE.o: FILE.c header.h \" and more lines
   defp headers(list) do
     with {:ok, text} <- File.read(list), [_, names] <- String.split(text, ": ", parts: 2) do
       for [name] <- Regex.scan(~r/(?:\\ |[^ \t\n])+/, String.replace(names, "\\\n", " ")),

@@ -1,6 +1,6 @@
 defmodule Hermod.Compiler.Options do
   @moduledoc false
-  # Reads `hermod: [...]` of mix.exs. An option is a key of @defaults and a clause of option/2.
+  # Reads `hermod: [...]` from mix.exs. Each option has a key in @defaults and a clause of option/2.
 
   alias Hermod.Compiler.Flags
 
@@ -35,7 +35,7 @@ defmodule Hermod.Compiler.Options do
     Map.new(@defaults, fn {key, default} -> {key, option(key, given[key] || default)} end)
   end
 
-  @doc "The files that `sources:` names."
+  @doc "Returns the files that `sources:` names."
   @spec sources(t()) :: [Path.t()]
   def sources(options), do: options.sources |> Enum.flat_map(&Path.wildcard/1) |> Enum.uniq() |> Enum.sort()
 

@@ -1,8 +1,8 @@
 defmodule Hermod.Compiler.Output do
   @moduledoc false
-  # Where the library of the current Mix project is: in the application's ebin/, where `:hermod_library` finds it.
+  # Manages the library of the current Mix project. The library is in the application's ebin/, where `:hermod_library` finds it.
   #
-  # Mix links priv/ to the source tree, so all environments share that folder. ebin/ is the only other one that `mix release` copies.
+  # priv/ would not work: Mix links it to the source tree, so all environments share it. ebin/ is the only other folder that `mix release` copies.
 
   alias Hermod.Compiler.Manifest
 
@@ -16,7 +16,7 @@ defmodule Hermod.Compiler.Output do
     if File.read(file) == {:ok, File.cwd!()}, do: :ok, else: File.write!(file, File.cwd!())
   end
 
-  @doc "Removes the libraries, also those of sanitizers. Returns whether there was one."
+  @doc "Removes the libraries, including those built with sanitizers. Returns whether there was one."
   @spec remove() :: boolean()
   def remove do
     names = with {:ok, names} <- File.ls(in_ebin(".")), do: names, else: (_ -> [])
@@ -25,7 +25,7 @@ defmodule Hermod.Compiler.Output do
     libraries != []
   end
 
-  @doc "Removes the libraries that Hermod 0.2 wrote to priv/, by its manifest in this directory. A file that make wrote stays."
+  @doc "Removes the libraries that Hermod 0.2 wrote to priv/, as listed in its manifest in this directory. A file that make wrote is kept."
   @spec remove_from_priv(Path.t()) :: :ok
   def remove_from_priv(directory) do
     for {file, {_, _, size, time, inode}} <- Manifest.read(directory, %{linked: %{}}, 1).linked,
@@ -36,7 +36,7 @@ defmodule Hermod.Compiler.Output do
     :ok
   end
 
-  @doc "Replaces this VM's workers if the library is new: this VM has just built it, or another one has since the last call."
+  @doc "Replaces this VM's workers if the library is new. Either this VM has just built it, or another VM has built it since the last call."
   @spec reload(boolean()) :: :ok
   def reload(built?) do
     key = {__MODULE__, path()}

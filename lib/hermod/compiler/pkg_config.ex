@@ -1,6 +1,6 @@
 defmodule Hermod.Compiler.PkgConfig do
   @moduledoc false
-  # The option `pkg_config:`: asks pkg-config for the flags of installed libraries.
+  # Implements the option `pkg_config:`, which asks pkg-config for the flags of installed libraries.
 
   alias Hermod.Compiler
   alias Hermod.Compiler.{Flags, Tool}

@@ -1,6 +1,6 @@
 defmodule Hermod.Compiler.Sanitizer do
   @moduledoc false
-  # What `HERMOD_SANITIZE` changes in a build.
+  # Applies `HERMOD_SANITIZE` to a build.
 
   alias Hermod.Compiler.Tool
 
@@ -23,7 +23,7 @@ defmodule Hermod.Compiler.Sanitizer do
   @spec flags() :: [String.t()]
   def flags, do: if(name(), do: ["-fsanitize=" <> name(), "-fno-omit-frame-pointer", "-O1"], else: [])
 
-  @doc "Names the sanitizer's runtime, which a worker has to load first. Workers inherit the variable from this VM."
+  @doc "Sets `HERMOD_PRELOAD` to the sanitizer's runtime, which a worker has to load first."
   @spec preload() :: :ok
   def preload do
     if name() do

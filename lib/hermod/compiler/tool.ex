@@ -4,14 +4,14 @@ defmodule Hermod.Compiler.Tool do
 
   alias Hermod.Compiler.Flags
 
-  @doc "The compiler of a language, with the arguments that `CC` or `CXX` gives it."
+  @doc "Returns the compiler of a language, with any arguments from `CC` or `CXX`."
   @spec compiler(:c | :cxx) :: [String.t()]
   def compiler(language) do
     {variable, default} = if language == :c, do: {"CC", "cc"}, else: {"CXX", "c++"}
     find(variable, default, "install gcc (or clang), or name another compiler with CC and CXX")
   end
 
-  @doc "The command in an environment variable, or the default. Raises with the advice if there is no such program."
+  @doc "Returns the command in an environment variable, or the default. Raises with the advice if there is no such program."
   @spec find(String.t(), String.t(), String.t()) :: [String.t()]
   def find(variable, default, advice) do
     [program | arguments] = with [] <- Flags.variable(variable), do: [default]
@@ -37,7 +37,7 @@ defmodule Hermod.Compiler.Tool do
     )
   end
 
-  @doc "The output of a program that only inspects files, or nothing if this machine lacks it."
+  @doc "Returns the output of a program that only inspects files, or an empty string if the program is not installed."
   @spec inspect_with(String.t(), [String.t()]) :: String.t()
   def inspect_with(program, arguments) do
     if System.find_executable(program), do: elem(run([program | arguments]), 0), else: ""

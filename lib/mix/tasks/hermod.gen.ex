@@ -35,7 +35,7 @@ defmodule Mix.Tasks.Hermod.Gen do
     module = prefix <> own
     base = own |> Macro.underscore() |> String.replace("/", "_")
 
-    # All sources are linked into one file, so a second module needs a function of another name
+    # All sources are linked into one file, so a second module's function needs a different name
     function = if Path.wildcard("c_src/**/*.{c,cc,cpp,cxx}") == [], do: "add", else: "#{base}_add"
 
     files = [
