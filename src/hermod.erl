@@ -91,9 +91,9 @@
 child_spec(Options) ->
     case hermod_member:is_member(Options) orelse hermod_options:read(Options) of
         true -> hermod_member:child_spec(Options);
-        {ok, #{name := Name, shutdown := Patience}} ->
+        {ok, #{name := Name, shutdown := ShutdownMs}} ->
             %% The workers get that long to stop. The extra time is for killing those that don't.
-            #{id => Name, start => {?MODULE, start_link, [Options]}, type => worker, shutdown => Patience + 2000};
+            #{id => Name, start => {?MODULE, start_link, [Options]}, type => worker, shutdown => ShutdownMs + 2000};
         {error, Problem} ->
             refuse(Options, Problem)
     end.
@@ -184,7 +184,7 @@ close(Handle, Timeout) when ?IS_TIMEOUT(Timeout) ->
     end,
     Result = case hermod_children:find(Name) of
         undefined -> {error, not_started};
-        Child -> hermod_call:insist(Child#{module := hermod_typed}, close, [Handle], timeout(Timeout, Child))
+        Child -> hermod_call:run_uncancelled(Child#{module := hermod_typed}, close, [Handle], timeout(Timeout, Child))
     end,
     case Result of
         {error, Reason} when Reason =/= stale_handle, Reason =/= not_started, Reason =/= stopped -> Result;

@@ -9,7 +9,7 @@
 
 -type frame() :: {File :: binary(), Symbol :: binary(), Offset :: binary()}.
 
--define(PLACES, 8).
+-define(MAX_LOCATIONS, 8).
 -define(TOOL_MS, 10000).
 %% Matches source files that end up in an application's library but are not the application's own code.
 -define(NOT_OWN, "^/usr/(local/)?(include|lib)/|/include/(c\\+\\+|hermod)/|/lib(stdc|supc)\\+\\+|/libgcc/").
@@ -32,11 +32,11 @@ describe([], _) ->
 describe(Frames = [Innermost | _], Loaded) ->
     Files = maps:from_list([{hermod_system:file_bytes(File), File} || File <- Loaded]),
     Own = [Frame || Frame = {File, _, _} <- Frames, is_map_key(File, Files)],
-    Places = maps:fold(fun(Bytes, File, Found) -> maps:merge(Found, look_up(File, [F || F = {B, _, _} <- Own, B =:= Bytes])) end, #{}, Files),
-    [First | Callers] = case {[Place || Frame <- Own, Place <- maps:get(Frame, Places, [])], Own} of
+    Locations = maps:fold(fun(Bytes, File, Found) -> maps:merge(Found, look_up(File, [F || F = {B, _, _} <- Own, B =:= Bytes])) end, #{}, Files),
+    [First | Callers] = case {[Location || Frame <- Own, Location <- maps:get(Frame, Locations, [])], Own} of
         {[], []} -> [symbol(Innermost)];
-        {[], _} -> [symbol(Frame) || Frame <- lists:sublist(without_runtime(Own), ?PLACES)];
-        {Lines, _} -> lists:sublist(Lines, ?PLACES)
+        {[], _} -> [symbol(Frame) || Frame <- lists:sublist(without_runtime(Own), ?MAX_LOCATIONS)];
+        {Lines, _} -> lists:sublist(Lines, ?MAX_LOCATIONS)
     end,
     [" in ", printable(First), [["\n    called from ", printable(Caller)] || Caller <- Callers]].
 
@@ -66,7 +66,7 @@ look_up(_, []) ->
 look_up(File, Frames) ->
     Addresses = [case Symbol of <<>> -> Offset; _ -> <<Symbol/binary, "+", Offset/binary>> end || {_, Symbol, Offset} <- Frames],
     case by_address(run("addr2line", ["-afpiCe", File, "--" | Addresses])) of
-        Groups when length(Groups) =:= length(Frames) -> maps:from_list(lists:zip(Frames, [lists:flatmap(fun own_place/1, Group) || Group <- Groups]));
+        Groups when length(Groups) =:= length(Frames) -> maps:from_list(lists:zip(Frames, [lists:flatmap(fun own_location/1, Group) || Group <- Groups]));
         _ -> #{}
     end.
 
@@ -77,9 +77,9 @@ by_address([First | Lines]) ->
     [[First | Inlined] | by_address(Others)].
 
 %% A location without a line number is skipped: in a stripped library, addr2line just names the last exported symbol before the address.
-own_place(Line) ->
-    Place = "^(?:0x[0-9a-f]+:| \\(inlined by\\)) (.*?) at (.*/)?([^/]*:[1-9]\\d*)(?: \\(discriminator \\d+\\))?$",
-    case re:run(Line, Place, [{capture, all_but_first, binary}]) of
+own_location(Line) ->
+    Location = "^(?:0x[0-9a-f]+:| \\(inlined by\\)) (.*?) at (.*/)?([^/]*:[1-9]\\d*)(?: \\(discriminator \\d+\\))?$",
+    case re:run(Line, Location, [{capture, all_but_first, binary}]) of
         {match, [<<"hm_run_", _/binary>>, _, _]} -> []; % the wrapper that HM_DEF generates
         {match, [<<"hm_def_", Body/binary>>, _, FileAndLine]} -> [[Body, " at ", FileAndLine]];
         {match, [Function, Folder, FileAndLine]} -> [[Function, " at ", FileAndLine] || re:run(Folder, ?NOT_OWN, [{capture, none}]) =:= nomatch];

@@ -4,7 +4,7 @@
 %% The caller runs its own timer, so its timeout holds whatever the pool does. A compare-and-swap decides once whether the call has started: either
 %% the connection starts it, or the caller gives up first. That is why `busy' always means that the function did not run.
 -module(hermod_call).
--export([run/4, insist/4, submit/5, await/2, give_up/1, result/4]).
+-export([run/4, run_uncancelled/4, submit/5, await/2, give_up/1, result/4]).
 -export([start/1, is_waiting/1, has_started/1, without_request/1, answer/2]).
 -export_type([call/0, answer/0]).
 
@@ -83,8 +83,8 @@ send_to_pool(Prepared = #call{pool = Pool}, Alias) ->
     Call.
 
 %% Makes a call that is never cancelled, even if its caller times out or exits. Returns `later' if the answer does not arrive within the timeout.
--spec insist(hermod_children:child(), atom(), [term()], timeout()) -> {ok, term()} | {error, hermod:reason()} | later.
-insist(Child = #{module := Module, pool := Pool}, Function, Arguments, Timeout) ->
+-spec run_uncancelled(hermod_children:child(), atom(), [term()], timeout()) -> {ok, term()} | {error, hermod:reason()} | later.
+run_uncancelled(Child = #{module := Module, pool := Pool}, Function, Arguments, Timeout) ->
     {ok, Call} = prepare(Child, Function, Arguments, infinity, call),
     Alias = erlang:monitor(process, Pool, [{alias, reply_demonitor}]),
     _ = send_to_pool(Call#call{caller = Pool}, Alias),

@@ -72,7 +72,7 @@ recover(_, #worker{cancelled = undefined}, State) ->
     State;
 recover(Pid, #worker{slot = Slot, role = Role}, State = #state{stuck = Stuck}) ->
     State1 = State#state{stuck = lists:delete(Pid, Stuck)},
-    case hermod_slots:holder(Slot, [standby], State) of
+    case hermod_slots:find_worker(Slot, [standby], State) of
         Standby when is_pid(Standby), Role =:= current -> hermod_dispatch:retire(Standby, State1);
         _ -> State1
     end.

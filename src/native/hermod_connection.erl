@@ -137,7 +137,7 @@ handle_cast({refused, Function, Excess}, State) ->
     warn_of_result(Function, Excess, State),
     {noreply, State};
 handle_cast(ping, State = #state{held = Held, was_held = true}) ->
-    tell_worker(alive, State),
+    notify_worker(alive, State),
     {noreply, State#state{was_held = Held =/= undefined}};
 handle_cast(ping, State = #state{status = open, is_pinged = false}) ->
     Question = {'$gen_call', {self(), ping}, {is_auth, node()}},
@@ -160,7 +160,7 @@ handle_info({hermod_shm, Call, Outcome}, State) ->
     next(adopt(Call, Outcome, State));
 handle_info({tcp_closed, _}, State) ->
     hermod_shm:close(State#state.channel),
-    tell_worker(closed, State),
+    notify_worker(closed, State),
     next(State#state{status = closed});
 handle_info({hermod_flow, Ms}, State) ->
     next(poll_receivers(Ms, State));
@@ -191,11 +191,11 @@ next(State) ->
 %% Marks the connection as broken. Nothing more from the worker reaches the VM.
 break(Why, State) ->
     hermod_shm:close(State#state.channel),
-    tell_worker({broken, Why}, State),
+    notify_worker({broken, Why}, State),
     State#state{status = broken}.
 
-tell_worker(Event, #state{worker = Worker}) -> Worker ! {?MODULE, Event}.
-tell_pool(Event, #state{context = #{pool := Pool}, worker = Worker}) -> Pool ! {?MODULE, Worker, Event}.
+notify_worker(Event, #state{worker = Worker}) -> Worker ! {?MODULE, Event}.
+notify_pool(Event, #state{context = #{pool := Pool}, worker = Worker}) -> Pool ! {?MODULE, Worker, Event}.
 
 warn(Format, Arguments, #state{context = #{output := Output}, os_pid = OsPid}) ->
     hermod_output:event(Output, OsPid, warning, Format, Arguments).
@@ -219,7 +219,7 @@ confirm_channel(State = #state{context = #{channel := undefined}}) ->
 confirm_channel(State = #state{context = #{channel := Channel, output := Output}, guard = Guard, given = Given}) ->
     case hermod_shm:confirm(Channel, atom_to_binary(hermod_guard:peer(Guard))) of
         true ->
-            tell_pool({shared, Channel, hermod_direct:route(Channel, State#state.protocol, Given)}, State),
+            notify_pool({shared, Channel, hermod_direct:route(Channel, State#state.protocol, Given)}, State),
             State#state{channel = Channel};
         false ->
             hermod_output:without_shared_memory(Output, "the worker cannot open the VM's memory in /proc"),
@@ -259,12 +259,12 @@ start_setup(Options, State) ->
 end_setup(Payload, State = #state{protocol = Protocol}) ->
     case hermod_protocol:setup_result(Protocol, Payload) of
         ok -> set_up(State);
-        {loaded, _, _} = Loaded -> tell_pool(Loaded, State), set_up(State);
+        {loaded, _, _} = Loaded -> notify_pool(Loaded, State), set_up(State);
         {error, Why} -> break(Why, State)
     end.
 
 set_up(State) ->
-    tell_worker(connected, State),
+    notify_worker(connected, State),
     State#state{is_set_up = true}.
 
 with_handles(Signal = #signal{has_handles = true, payload = {ok, Term}}, State = #state{handles = Handles}) ->
@@ -288,7 +288,7 @@ outdate(State = #state{handles = Handles}) ->
     hermod_shm:close(State#state.channel),
     Count = hermod_handles:count(Handles),
     _ = Count > 0 andalso warn("the VM has a new name, so the worker is replaced and its ~b handles become stale", [Count], State),
-    tell_pool(outdated, State).
+    notify_pool(outdated, State).
 
 %% ---- questions of a NIF library
 
@@ -330,7 +330,7 @@ start_call(_, State = #state{status = broken}) ->
     State;
 start_call(#call{id = Id}, State = #state{home = Home}) when Home =/= node() ->
     outdate(State),
-    tell_pool({declined, Id}, State),
+    notify_pool({declined, Id}, State),
     State;
 start_call(Call = #call{id = Id, request = Request, gives = Keys}, State = #state{signals = Signals}) ->
     Arguments = case Request of
@@ -343,7 +343,7 @@ start_call(Call = #call{id = Id, request = Request, gives = Keys}, State = #stat
             Frame = hermod_protocol:call_frame(State#state.protocol, Call, Arguments),
             send_call(Frame, hermod_call:without_request(Call), release_latest(State));
         false ->
-            tell_pool({declined, Id}, State),
+            notify_pool({declined, Id}, State),
             State
     end.
 
@@ -365,12 +365,12 @@ send_call(Frame, Call = #call{id = Id, kind = Kind}, State = #state{calls = Call
 
 %% Tells the worker to destroy the objects of the last result that it has sent. No call may overtake this frame.
 take_back_result(State) ->
-    tell_pool(socket_next, State),
+    notify_pool(socket_next, State),
     send(hermod_link:cast_frame(hermod_typed, refused, []), State#state{is_socket_next = true}).
 
 %% The pool is told first, so that the worker is free when the caller calls again.
 answer(Id, Answer, State = #state{calls = Calls, signals = Signals, handles = Handles}) ->
-    tell_pool({finished, Id, hermod_signals:has_proxies(Signals), {hermod_handles:count(Handles), hermod_handles:made(Handles)}}, State),
+    notify_pool({finished, Id, hermod_signals:has_proxies(Signals), {hermod_handles:count(Handles), hermod_handles:made(Handles)}}, State),
     hermod_call:answer(map_get(Id, Calls), Answer),
     drop_encoded(Id, State#state{calls = maps:remove(Id, Calls)}).
 
@@ -443,7 +443,7 @@ handle(Signal = #signal{control = ?ITEM}, State = #state{worker = Worker, signal
 handle(#signal{control = Control}, State) when element(1, Control) =:= question ->
     break(protocol_error, State);
 handle(#signal{control = {send, Self}, payload = {ok, {ping, _}}}, State) when Self =:= self() ->
-    tell_worker(alive, State),
+    notify_worker(alive, State),
     State#state{is_pinged = false};
 handle(Signal = #signal{size = Size}, State = #state{signals = Signals}) ->
     check_reading(Size, State#state{signals = hermod_signals:handle(Signal, Signals)}).
@@ -486,8 +486,8 @@ apply_effects(State = #state{signals = Signals}) ->
     end.
 
 report({frame, _}, _) -> ok;
-report({server, _, _} = Event, State) -> tell_worker(Event, State);
-report(renamed, State) -> tell_pool(outdated, State);
+report({server, _, _} = Event, State) -> notify_worker(Event, State);
+report(renamed, State) -> notify_pool(outdated, State);
 report({refused, What, Excess}, State) -> warn("~ts was refused: ~ts", [What, explain(Excess)], State).
 
 explain(monitors) -> "the worker has too many links and monitors in the VM; max_processes allows ten for each process";

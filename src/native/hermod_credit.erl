@@ -10,7 +10,7 @@
 -module(hermod_credit).
 -behaviour(gen_server).
 
--export([start_link/1, open/1, spend/3, refresh/1, behind/1, close/1]).
+-export([start_link/1, open/1, spend/3, refresh/1, lagging/1, close/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 -export_type([account/0, receiver/0]).
 
@@ -22,7 +22,7 @@
     server :: pid(),
     allowance = 0 :: non_neg_integer(),
     spent = #{} :: spending(),        % what was sent since the server was last asked
-    behind = [] :: [receiver()]
+    lagging = [] :: [receiver()]
 }).
 -opaque account() :: #account{}.
 
@@ -73,16 +73,16 @@ refresh(Account) ->
     Account1.
 
 %% Returns the lagging receivers. The worker gets no credit while there are any.
--spec behind(account()) -> [receiver()].
-behind(#account{behind = Behind}) -> Behind.
+-spec lagging(account()) -> [receiver()].
+lagging(#account{lagging = Lagging}) -> Lagging.
 
 -spec close(account()) -> ok.
 close(#account{server = Server, spent = Spent}) ->
     gen_server:cast(Server, {spent, Spent}).
 
-ask(Receivers, Bytes, Account = #account{server = Server, spent = Spent, behind = Behind}) ->
-    {Verdict, Allowance, Behind1} = gen_server:call(Server, {spend, Receivers, Bytes, Spent, Behind}, infinity),
-    {Verdict, Account#account{allowance = Allowance, spent = #{}, behind = Behind1}}.
+ask(Receivers, Bytes, Account = #account{server = Server, spent = Spent, lagging = Lagging}) ->
+    {Verdict, Allowance, Lagging1} = gen_server:call(Server, {spend, Receivers, Bytes, Spent, Lagging}, infinity),
+    {Verdict, Account#account{allowance = Allowance, spent = #{}, lagging = Lagging1}}.
 
 add_message([], _, Spent) ->
     Spent;
@@ -97,18 +97,18 @@ init(Max) ->
     {ok, #state{max = Max, survey_at = now_ms()}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {ok | wait, non_neg_integer(), [receiver()]}, #state{}}.
-handle_call({spend, Receivers, Bytes, Spent, WereBehind}, _, State) ->
-    State1 = look(Receivers, book(Spent, State)),
+handle_call({spend, Receivers, Bytes, Spent, WereLagging}, _, State) ->
+    State1 = check_mailboxes(Receivers, add_unread(Spent, State)),
     {Verdict, State2 = #state{max = Max, total = Total}} = case lists:all(fun(R) -> may_receive(R, Bytes, State1) end, Receivers) of
-        true -> {ok, book(add_message(Receivers, Bytes, #{}), State1)};
+        true -> {ok, add_unread(add_message(Receivers, Bytes, #{}), State1)};
         false -> {wait, State1}
     end,
     Allowance = max(0, lists:min([?ALLOWANCE_BYTES, Max div 8, Max - Total])),
-    {reply, {Verdict, Allowance, behind(lists:usort(Receivers ++ maps:keys(Spent) ++ WereBehind), State2)}, State2}.
+    {reply, {Verdict, Allowance, lagging(lists:usort(Receivers ++ maps:keys(Spent) ++ WereLagging), State2)}, State2}.
 
 -spec handle_cast({spent, spending()}, #state{}) -> {noreply, #state{}}.
 handle_cast({spent, Spent}, State) ->
-    {noreply, book(Spent, State)}.
+    {noreply, add_unread(Spent, State)}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
 handle_info(_, State) ->
@@ -116,20 +116,20 @@ handle_info(_, State) ->
 
 may_receive(Receiver, Bytes, State = #state{max = Max, total = Total}) ->
     Unread = unread_bytes(Receiver, State),
-    Total < Max orelse Unread + Bytes =< small(State) orelse (Unread =< Max div 8 andalso Total < 2 * Max).
+    Total < Max orelse Unread + Bytes =< small_bytes(State) orelse (Unread =< Max div 8 andalso Total < 2 * Max).
 
-behind(Receivers, State = #state{max = Max, total = Total}) ->
-    case Total >= Max div 2 andalso lists:sum([unread_bytes(Receiver, State) || Receiver <- Receivers]) > small(State) of
+lagging(Receivers, State = #state{max = Max, total = Total}) ->
+    case Total >= Max div 2 andalso lists:sum([unread_bytes(Receiver, State) || Receiver <- Receivers]) > small_bytes(State) of
         true -> [Receiver || Receiver <- Receivers, unread_bytes(Receiver, State) > 0];
         false -> []
     end.
 
-small(#state{max = Max}) -> min(?SMALL_BYTES, Max div 8).
+small_bytes(#state{max = Max}) -> min(?SMALL_BYTES, Max div 8).
 
 unread_bytes(Receiver, #state{receivers = Receivers}) ->
     (maps:get(Receiver, Receivers, #unread{}))#unread.bytes.
 
-book(Spent, State) ->
+add_unread(Spent, State) ->
     maps:fold(fun(Receiver, {Bytes, Largest}, S) ->
         update(Receiver, fun(U) -> U#unread{bytes = U#unread.bytes + Bytes, largest = max(U#unread.largest, Largest)} end, S)
     end, State, Spent).
@@ -143,31 +143,31 @@ update(Receiver, Change, State = #state{receivers = Receivers, total = Total}) -
 %% ---- mailboxes
 
 %% Checks mailboxes to lower the bounds, once half of the limit is used or there are many receivers. The receivers in Asking are then always checked.
-look(Asking, State = #state{max = Max, total = Total, receivers = Receivers, survey_at = SurveyAt, survey_size = SurveySize}) ->
+check_mailboxes(Asking, State = #state{max = Max, total = Total, receivers = Receivers, survey_at = SurveyAt, survey_size = SurveySize}) ->
     case {Total >= Max div 2 orelse map_size(Receivers) > 2 * SurveySize + 1000, now_ms() >= SurveyAt} of
         {false, _} ->
             State;
         {true, false} ->
-            lists:foldl(fun look_at/2, State, Asking);
+            lists:foldl(fun check_mailbox/2, State, Asking);
         {true, true} ->
-            State1 = #state{receivers = Left} = lists:foldl(fun look_at/2, State, maps:keys(Receivers)),
+            State1 = #state{receivers = Left} = lists:foldl(fun check_mailbox/2, State, maps:keys(Receivers)),
             State1#state{survey_at = now_ms() + map_size(Left) div ?RECEIVERS_PER_MS, survey_size = map_size(Left)}
     end.
 
-look_at(aliases, State = #state{max = Max}) ->
+check_mailbox(aliases, State = #state{max = Max}) ->
     case unread_bytes(aliases, State) > Max div 16 of
         true ->
             {_, Pid} = lists:max([{queue_length(Pid), Pid} || Pid <- processes()]),
-            update(aliases, fun(Unread) -> lower(Pid, Unread) end, State);
+            update(aliases, fun(Unread) -> reduce_bound(Pid, Unread) end, State);
         false ->
             State
     end;
-look_at(Pid, State) ->
-    update(Pid, fun(Unread) -> lower(Pid, Unread) end, State).
+check_mailbox(Pid, State) ->
+    update(Pid, fun(Unread) -> reduce_bound(Pid, Unread) end, State).
 
 %% The length of a mailbox is cheap to get, but not enough: a receiver that takes large messages and leaves others would seem to lag forever.
 %% So the bytes of a mailbox that stays long are measured too. The more that costs, the less often it is done.
-lower(Pid, Unread = #unread{bytes = Before, largest = Largest, measure_at = MeasureAt}) ->
+reduce_bound(Pid, Unread = #unread{bytes = Before, largest = Largest, measure_at = MeasureAt}) ->
     Bytes = min(Before, queue_length(Pid) * Largest),
     Now = now_ms(),
     if

@@ -46,7 +46,7 @@ refuse(Call, Reason, State) ->
 run_anywhere(Entry, State = #state{idle = [], queue = Queue}) ->
     hermod_slots:start_standbys(State#state{queue = hermod_queue:add(Entry, Queue)});
 run_anywhere(Entry = {#call{kind = Kind}, _}, State = #state{idle = Idle = [Last | _], workers = Workers}) ->
-    Field = case Kind of stream -> #worker.handles; call -> #worker.last_maker end,
+    Field = case Kind of stream -> #worker.handles; call -> #worker.last_made_by end,
     Pid = case element(Field, map_get(Last, Workers)) of
         0 -> Last;
         _ -> element(2, lists:min([{element(Field, map_get(P, Workers)), P} || P <- Idle]))
@@ -138,8 +138,8 @@ note_duration(Worker = #worker{queue = Own}, State) ->
     {Worker#worker{queue = note_duration_in(Own, Worker)}, State}.
 
 note_duration_in(Queue, #worker{running = {#call{function = Function}, _}, since_us = Since}) ->
-    {Hopeless, Queue1} = hermod_queue:finished(Function, erlang:monotonic_time(microsecond) - Since, Queue),
-    lists:foreach(fun(Entry) -> hermod_slots:fail(Entry, busy) end, Hopeless),
+    {TooLate, Queue1} = hermod_queue:finished(Function, erlang:monotonic_time(microsecond) - Since, Queue),
+    lists:foreach(fun(Entry) -> hermod_slots:fail(Entry, busy) end, TooLate),
     Queue1.
 
 %% ---- replacing a worker
@@ -147,7 +147,7 @@ note_duration_in(Queue, #worker{running = {#call{function = Function}, _}, since
 %% Makes a ready worker the current one of its slot.
 -spec take_over(pid(), #worker{}, #state{}) -> #state{}.
 take_over(Pid, Worker = #worker{slot = Slot, servers = Servers}, State) ->
-    State1 = case hermod_slots:holder(Slot, [current], State) of
+    State1 = case hermod_slots:find_worker(Slot, [current], State) of
         Pid -> State;
         Old -> retire(Old, hermod_slots:kill_stuck(Slot, Old, State))
     end,

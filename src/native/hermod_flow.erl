@@ -49,7 +49,7 @@ admit(Receivers, Bytes, Flow = #flow{account = Account}) ->
 -spec give_credit(ReceivedBytes :: non_neg_integer(), flow()) -> {iodata(), flow()}.
 give_credit(Received, Flow = #flow{max_unread = Max, credit = Credit, account = Account}) ->
     Window = min(?CREDIT_BYTES, Max div 4),
-    case Credit - Received < Window * 3 div 4 andalso hermod_credit:behind(Account) of
+    case Credit - Received < Window * 3 div 4 andalso hermod_credit:lagging(Account) of
         false -> {[], Flow};
         [] -> {hermod_link:credit_frame(Received + Window), Flow#flow{credit = Received + Window}};
         _ -> {[], start_polling(Flow)}
@@ -66,11 +66,11 @@ refresh(Flow = #flow{account = Account}) ->
 %% Starts the next timer if one is needed. Ms comes from the timer's message. Returns `stalled' once, when a signal has been held for a second.
 -spec end_poll(Ms :: pos_integer(), IsHeld :: boolean(), HasProgressed :: boolean(), flow()) -> {ok | {stalled, Receiver :: term()}, flow()}.
 end_poll(Ms, IsHeld, HasProgressed, Flow = #flow{account = Account, waited_ms = WaitedMs}) ->
-    Behind = hermod_credit:behind(Account),
+    Lagging = hermod_credit:lagging(Account),
     if
-        not IsHeld, Behind =:= [] -> {ok, Flow#flow{waited_ms = undefined}};
+        not IsHeld, Lagging =:= [] -> {ok, Flow#flow{waited_ms = undefined}};
         HasProgressed -> {ok, poll_later(0, Flow)};
-        IsHeld, WaitedMs < ?WARN_MS, WaitedMs + Ms >= ?WARN_MS -> {{stalled, hd(Behind ++ [somebody])}, poll_later(WaitedMs + Ms, Flow)};
+        IsHeld, WaitedMs < ?WARN_MS, WaitedMs + Ms >= ?WARN_MS -> {{stalled, hd(Lagging ++ [somebody])}, poll_later(WaitedMs + Ms, Flow)};
         true -> {ok, poll_later(WaitedMs + Ms, Flow)}
     end.
 

@@ -192,7 +192,7 @@ sweep(newest, Table = #table{newest = Newest}) ->
     start_young(Newest),
     {[], keep_sweeping_all(Table#table{newest = []})};
 sweep({young, Delays, Numbers}, Table = #table{entries = Entries}) ->
-    {Dead, Alive} = look([Entry || Number <- Numbers, Entry <- ets:lookup(Entries, Number)], Entries),
+    {Dead, Alive} = find_dead([Entry || Number <- Numbers, Entry <- ets:lookup(Entries, Number)], Entries),
     _ = [later(hd(Delays), {young, tl(Delays), Alive}) || Alive =/= [], Delays =/= []],
     {Dead, Table};
 sweep({all, After}, Table = #table{entries = Entries}) ->
@@ -201,7 +201,7 @@ sweep({all, After}, Table = #table{entries = Entries}) ->
             {[], keep_sweeping_all(Table#table{is_sweeping_all = false})};
         [{Last, _, _} | _] = Chunk ->
             self() ! {?MODULE, {all, Last}},
-            {element(1, look(Chunk, Entries)), Table}
+            {element(1, find_dead(Chunk, Entries)), Table}
     end.
 
 %% Like sweep/2, for the handles of the newest objects. It is quick enough to run before each call.
@@ -242,7 +242,7 @@ next_entries(After, Left, Entries, Found) ->
         _ -> Found
     end.
 
-look(Chunk, Entries) ->
+find_dead(Chunk, Entries) ->
     Result = partition(Chunk, Entries),
     garbage_collect(),
     Result.

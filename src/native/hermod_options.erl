@@ -33,7 +33,7 @@ read(Given) ->
         lists:foreach(fun(Key) -> is_map_key(Key, ?DEFAULTS) orelse throw({unknown, Key}) end, maps:keys(Map)),
         Config = maps:from_list(configured(maps:get(otp_app, Map, undefined), maps:get(name, Map, undefined))),
         All = maps:merge(maps:merge(?DEFAULTS, Config), Map),
-        maps:foreach(fun(Key, Value) -> is_good(Key, Value) orelse throw({wrong, Key, Value}) end, All),
+        maps:foreach(fun(Key, Value) -> is_valid(Key, Value) orelse throw({wrong, Key, Value}) end, All),
         {ok, finish(All)}
     catch
         throw:Problem -> {error, Problem}
@@ -82,27 +82,27 @@ to_map(Given) when is_map(Given) -> Given;
 to_map(Given) ->
     try maps:from_list(Given) catch error:_ -> throw({no_options, Given}) end.
 
-is_good(name, {global, _}) -> true;
-is_good(name, {via, Module, _}) -> is_atom(Module);
-is_good(name, V) -> is_atom(V) andalso V =/= undefined;
-is_good(module, V) -> is_atom(V);
-is_good(otp_app, V) -> is_atom(V);
-is_good(load, undefined) -> true;
-is_good(load, V) -> V =/= [] andalso lists:all(fun is_text/1, files(V));
-is_good(setup, V) -> is_map(V) orelse is_keywords(V);
-is_good(timeout, infinity) -> true;
-is_good(size, V) -> is_integer(V) andalso V > 0;
-is_good(servers, V) -> is_list(V) andalso lists:all(fun is_atom/1, V);
-is_good(transport, V) -> V =:= socket orelse V =:= shared_memory;
-is_good(sandbox, _) -> true;
-is_good(Key, V) when Key =:= max_memory; Key =:= max_calls -> V =:= infinity orelse is_integer(V) andalso V > 0;
-is_good(max_result, undefined) -> true;
-is_good(Key, V) when Key =:= max_result; Key =:= max_unread -> is_integer(V) andalso V >= ?MIN_BYTES;
-is_good(grace, V) -> is_integer(V) andalso V >= 0 andalso V =< ?MAX_MS;
-is_good(Key, V) when Key =:= shutdown; Key =:= max_atoms; Key =:= max_processes -> is_integer(V) andalso V >= 0;
-is_good(env, V) -> is_list(V) andalso lists:all(fun({N, X}) -> is_text(N) andalso (X =:= false orelse is_text(X)); (_) -> false end, V);
-is_good(args, V) -> is_list(V) andalso lists:all(fun is_text/1, V);
-is_good(_, V) -> is_integer(V) andalso V > 0.
+is_valid(name, {global, _}) -> true;
+is_valid(name, {via, Module, _}) -> is_atom(Module);
+is_valid(name, V) -> is_atom(V) andalso V =/= undefined;
+is_valid(module, V) -> is_atom(V);
+is_valid(otp_app, V) -> is_atom(V);
+is_valid(load, undefined) -> true;
+is_valid(load, V) -> V =/= [] andalso lists:all(fun is_text/1, files(V));
+is_valid(setup, V) -> is_map(V) orelse is_keywords(V);
+is_valid(timeout, infinity) -> true;
+is_valid(size, V) -> is_integer(V) andalso V > 0;
+is_valid(servers, V) -> is_list(V) andalso lists:all(fun is_atom/1, V);
+is_valid(transport, V) -> V =:= socket orelse V =:= shared_memory;
+is_valid(sandbox, _) -> true;
+is_valid(Key, V) when Key =:= max_memory; Key =:= max_calls -> V =:= infinity orelse is_integer(V) andalso V > 0;
+is_valid(max_result, undefined) -> true;
+is_valid(Key, V) when Key =:= max_result; Key =:= max_unread -> is_integer(V) andalso V >= ?MIN_BYTES;
+is_valid(grace, V) -> is_integer(V) andalso V >= 0 andalso V =< ?MAX_MS;
+is_valid(Key, V) when Key =:= shutdown; Key =:= max_atoms; Key =:= max_processes -> is_integer(V) andalso V >= 0;
+is_valid(env, V) -> is_list(V) andalso lists:all(fun({N, X}) -> is_text(N) andalso (X =:= false orelse is_text(X)); (_) -> false end, V);
+is_valid(args, V) -> is_list(V) andalso lists:all(fun is_text/1, V);
+is_valid(_, V) -> is_integer(V) andalso V > 0.
 
 is_keywords([{Key, _} | Rest]) when is_atom(Key) -> is_keywords(Rest);
 is_keywords(Rest) -> Rest =:= [].
@@ -220,10 +220,10 @@ allowed(Key) when Key =:= max_silence; Key =:= start_timeout -> "a number of mil
 allowed(Key) when Key =:= max_atoms; Key =:= max_processes -> "a whole number";
 allowed(_) -> "a whole number, at least 1".
 
-%% Returns the edit distance: how many letters have to be changed, inserted or deleted. The search stops at Most + 1.
-distance(_, _, Most) when Most < 0 -> 0;
+%% Returns the edit distance: how many letters have to be changed, inserted or deleted. The search stops at Max + 1.
+distance(_, _, Max) when Max < 0 -> 0;
 distance([], B, _) -> length(B);
 distance(A, [], _) -> length(A);
-distance([C | A], [C | B], Most) -> distance(A, B, Most);
-distance([_ | A] = A0, [_ | B] = B0, Most) ->
-    1 + lists:min([distance(A, B0, Most - 1), distance(A0, B, Most - 1), distance(A, B, Most - 1)]).
+distance([C | A], [C | B], Max) -> distance(A, B, Max);
+distance([_ | A] = A0, [_ | B] = B0, Max) ->
+    1 + lists:min([distance(A, B0, Max - 1), distance(A0, B, Max - 1), distance(A, B, Max - 1)]).

@@ -35,7 +35,7 @@
     os_pid = 0 :: non_neg_integer(),                     % the OS pid of the last item's worker
     logged :: #{line | event | crash => pos_integer()} | undefined, % the counts of this second; undefined while there is nothing to log
     warned = #{} :: #{binary() => true},
-    places = #{} :: #{term() => unicode:chardata()}      % caches the locations of this second's crashes
+    locations = #{} :: #{term() => unicode:chardata()}      % caches the locations of this second's crashes
 }).
 
 %% The indexes of the `counts' array
@@ -135,7 +135,7 @@ handle_cast({OsPid, Item}, State = #state{counts = Counts, logged = Logged}) ->
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
 handle_info(second_is_over, State) ->
     log_dropped(State),
-    {noreply, State#state{logged = undefined, places = #{}}};
+    {noreply, State#state{logged = undefined, locations = #{}}};
 handle_info(_, State) ->
     {noreply, State}.
 
@@ -154,19 +154,19 @@ log({line, Line}, State) ->
 log({event, Level, Format, Arguments}, State) ->
     log(Level, Format, Arguments, State),
     State;
-log({crash, Status, Backtrace, LastLines}, State = #state{os_pid = OsPid, counts = Counts, places = Places, loaded = Loaded}) ->
+log({crash, Status, Backtrace, LastLines}, State = #state{os_pid = OsPid, counts = Counts, locations = Locations, loaded = Loaded}) ->
     Frames = hermod_backtrace:frames(Backtrace),
-    Place = case Places of
+    Location = case Locations of
         #{Frames := Known} -> Known;
         #{} -> hermod_backtrace:describe(Frames, Loaded)
     end,
     %% The last output before a crash matters most, and it may be among the dropped lines
-    LastWords = case atomics:get(Counts, ?DROPPED_LINES) > 0 andalso LastLines of
+    LastOutput = case atomics:get(Counts, ?DROPPED_LINES) > 0 andalso LastLines of
         [_ | _] -> ["\n  its last output:" | [["\n    ", Line] || Line <- LastLines]];
         _ -> ""
     end,
-    log(error, "the worker (~b) ended: ~ts~ts~ts", [OsPid, cause(Status), Place, LastWords], State),
-    State#state{places = Places#{Frames => Place}}.
+    log(error, "the worker (~b) ended: ~ts~ts~ts", [OsPid, cause(Status), Location, LastOutput], State),
+    State#state{locations = Locations#{Frames => Location}}.
 
 cause({signal, Signal}) when is_atom(Signal) -> [if C >= $a, C =< $z -> C - $a + $A; true -> C end || C <- atom_to_list(Signal)];
 cause({signal, Number}) -> ["signal ", integer_to_list(Number)];

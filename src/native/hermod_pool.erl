@@ -124,7 +124,7 @@ handle_info({Source, Pid, Event}, State = #state{workers = Workers}) when Source
 handle_info({timer, Pid, Timer}, State = #state{workers = Workers}) when is_map_key(Pid, Workers) ->
     {noreply, hermod_cancel:on_timer(Timer, Pid, map_get(Pid, Workers), State)};
 handle_info({start_again, Slot}, State) when is_integer(Slot) ->
-    {noreply, case hermod_slots:holder(Slot, [current], State) of undefined -> hermod_slots:start_worker(Slot, current, State); _ -> State end};
+    {noreply, case hermod_slots:find_worker(Slot, [current], State) of undefined -> hermod_slots:start_worker(Slot, current, State); _ -> State end};
 handle_info({'EXIT', Pid, Reason}, State = #state{workers = Workers}) when is_map_key(Pid, Workers) ->
     {noreply, answer_restarts(on_exit(Pid, Reason, hermod_dispatch:reclaim(Pid, State)))};
 handle_info({'EXIT', Pid, _}, State = #state{output_pid = Pid, context = Context = #{options := #{name := Name, load := Files, max_lines := Max}}}) ->
@@ -172,7 +172,7 @@ on_worker({finished, _, HasProxies, {Handles, Made}}, Pid, Worker = #worker{runn
     {Worker1, State1} = hermod_dispatch:note_duration(note_made(Made, Worker), State),
     Freed = Worker1#worker{running = undefined, cancelled = undefined, calls = Calls + 1, has_state = HasProxies orelse Handles > 0, handles = Handles},
     State2 = hermod_cancel:recover(Pid, Worker, State1),
-    case Freed#worker.last_maker =:= Worker#worker.last_maker of
+    case Freed#worker.last_made_by =:= Worker#worker.last_made_by of
         true -> hermod_dispatch:free(Pid, Freed, State2);
         false -> hermod_dispatch:free(Pid, Freed, hermod_slots:publish_routes(hermod_slots:store(Pid, Freed, State2)))
     end;
@@ -183,7 +183,7 @@ on_worker({started, OsPid}, Pid, Worker, State) ->
     hermod_slots:store(Pid, Worker#worker{os_pid = OsPid}, State);
 on_worker({ready, Connection, Servers}, Pid, Worker = #worker{status = starting}, State) ->
     Ready = Worker#worker{connection = Connection, servers = Servers, has_state = map_size(Servers) > 0},
-    Current = maps:get(hermod_slots:holder(Worker#worker.slot, [current], State), State#state.workers, Worker),
+    Current = maps:get(hermod_slots:find_worker(Worker#worker.slot, [current], State), State#state.workers, Worker),
     answer_restarts(case hermod_slots:is_in_last_call(Current, State) andalso Current#worker.cancelled =:= undefined of
         true -> hermod_slots:store(Pid, Ready#worker{status = waiting}, State);
         false -> hermod_dispatch:take_over(Pid, Ready, State)
@@ -205,7 +205,7 @@ on_worker(_, _, _, State) -> % the event is about a call that has finished
     State.
 
 note_made(Made, Worker = #worker{made = Before, running = {#call{id = Id, worker = any}, _}}) when Made > Before ->
-    Worker#worker{made = Made, last_maker = Id};
+    Worker#worker{made = Made, last_made_by = Id};
 note_made(Made, Worker) ->
     Worker#worker{made = Made}.
 
@@ -243,7 +243,7 @@ end_call(Worker = #worker{running = Entry = {Call, _}}, Reason, State) ->
     end.
 
 replace(Worker = #worker{role = current, slot = Slot}, Why, State = #state{workers = Workers}) ->
-    case hermod_slots:holder(Slot, [successor, standby], State) of
+    case hermod_slots:find_worker(Slot, [successor, standby], State) of
         undefined -> hermod_slots:start_next(Worker, Why, State);
         Next -> hermod_dispatch:end_waiting(Slot, hermod_slots:store(Next, (map_get(Next, Workers))#worker{role = current}, State))
     end;
@@ -262,7 +262,7 @@ restart_all(State) ->
 restart_slot(Slot, State = #state{workers = Workers}) ->
     Starting = [Pid || {Pid, #worker{slot = S, status = Status}} <- maps:to_list(Workers), S =:= Slot, Status =:= starting orelse Status =:= waiting],
     State1 = lists:foldl(fun hermod_dispatch:retire/2, State, Starting),
-    hermod_slots:start_worker(Slot, case hermod_slots:holder(Slot, [current], State1) of undefined -> current; _ -> successor end, State1).
+    hermod_slots:start_worker(Slot, case hermod_slots:find_worker(Slot, [current], State1) of undefined -> current; _ -> successor end, State1).
 
 answer_restarts(State = #state{restarting = []}) ->
     State;

@@ -13,7 +13,7 @@
     has_state = false :: boolean(),           % whether the VM knows of state in the worker: servers, other processes with a proxy, or handles
     handles = 0 :: non_neg_integer(),         % how many handles it had after its last call
     made = 0 :: non_neg_integer(),            % how many handles it has created so far
-    last_maker = 0 :: non_neg_integer(),      % the id of its last call that created a handle and could have run on any worker
+    last_made_by = 0 :: non_neg_integer(),    % the id of its last call that created a handle and could have run on any worker
     queue = hermod_queue:new(1) :: hermod_queue:queue(), % the waiting calls that use its handles
     is_outdated = false :: boolean(),         % if true, the worker stops after its current call
     calls = 0 :: non_neg_integer(),

@@ -38,11 +38,11 @@ target(Proxy, #proxies{by_proxy = ByProxy}) ->
         #{} -> undefined
     end.
 
-%% Starts a proxy for each target that has none, and returns those targets. Starts none and returns `full' if more than Room are needed.
--spec ensure([pid()], Room :: integer(), proxies()) -> {ok, New :: [pid()], proxies()} | full.
-ensure(Targets, Room, Proxies = #proxies{by_target = ByTarget}) ->
+%% Starts a proxy for each target that has none, and returns those targets. Starts none and returns `full' if more than MaxNew are needed.
+-spec ensure([pid()], MaxNew :: integer(), proxies()) -> {ok, New :: [pid()], proxies()} | full.
+ensure(Targets, MaxNew, Proxies = #proxies{by_target = ByTarget}) ->
     case [Target || Target <- Targets, not is_map_key(Target, ByTarget)] of
-        [_ | _] = New when length(New) > Room -> full;
+        [_ | _] = New when length(New) > MaxNew -> full;
         New -> {ok, New, lists:foldl(fun start/2, Proxies, New)}
     end.
 
@@ -74,15 +74,15 @@ is_linked(Proxy, Pid, #proxies{by_proxy = ByProxy}) ->
 %% ---- terms
 
 %% Replaces the worker's pids by proxies, which ensure/3 starts as needed. An alias of the worker becomes [hermod | Reference], so the reply goes to the proxy.
--spec to_vm(term(), Room :: integer(), proxies()) -> {ok, term(), New :: [pid()], proxies()} | full.
-to_vm(Term, Room, Proxies = #proxies{peer = Peer}) ->
+-spec to_vm(term(), MaxNew :: integer(), proxies()) -> {ok, term(), New :: [pid()], proxies()} | full.
+to_vm(Term, MaxNew, Proxies = #proxies{peer = Peer}) ->
     Collect = fun
         ({Pid, _}, Found) when node(Pid) =:= Peer -> {[], Found#{Pid => true}};
         (Pid, Found) when node(Pid) =:= Peer -> {[], Found#{Pid => true}};
         (_, Found) -> {[], Found}
     end,
     {_, Targets} = hermod_terms:mapfold_pids(Collect, #{}, Term),
-    case ensure(maps:keys(Targets), Room, Proxies) of
+    case ensure(maps:keys(Targets), MaxNew, Proxies) of
         {ok, New, Proxies1 = #proxies{by_target = ByTarget}} -> {ok, replace(fun(Pid) -> maps:get(Pid, ByTarget, Pid) end, alias, hermod, Term), New, Proxies1};
         full -> full
     end.

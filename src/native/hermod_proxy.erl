@@ -29,18 +29,18 @@ start_link() ->
 
 %% Links the proxy to a process of the VM, because the worker's process has linked to it.
 -spec link(pid(), pid()) -> ok.
-link(Proxy, Pid) -> tell(Proxy, {link, Pid}).
+link(Proxy, Pid) -> send_command(Proxy, {link, Pid}).
 
 %% Removes such a link. Id comes from the UNLINK_ID signal, which has to be acknowledged.
 -spec unlink(pid(), pid(), integer()) -> ok.
-unlink(Proxy, Pid, Id) -> tell(Proxy, {unlink, Pid, Id}).
+unlink(Proxy, Pid, Id) -> send_command(Proxy, {unlink, Pid, Id}).
 
 %% Stops the proxy, because the worker's process has exited.
 -spec stop(pid(), term()) -> ok.
-stop(Proxy, Reason) -> tell(Proxy, {stop, Reason}).
+stop(Proxy, Reason) -> send_command(Proxy, {stop, Reason}).
 
-tell(Proxy, Order) ->
-    Proxy ! {?MODULE, Order},
+send_command(Proxy, Command) ->
+    Proxy ! {?MODULE, Command},
     ok.
 
 -spec init(pid()) -> no_return().

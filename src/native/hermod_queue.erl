@@ -110,12 +110,12 @@ forecast(Queue = #queue{served = Served, recent = Recent}) ->
     end.
 
 %% An accepted call is refused later only if its expected wait is more than twice its remaining time.
-review([], _, Hopeless, Queue) ->
-    {Hopeless, Queue};
-review([Entry = {Call = #call{id = Id, timeout = Timeout}, _} | Entries], Place, Hopeless, Queue) ->
-    case Timeout =/= infinity andalso wait_ms(Place - 1, Queue) > 2 * left_ms(Call) of
-        true -> review(Entries, Place, [Entry | Hopeless], element(2, remove(Id, Queue)));
-        false -> review(Entries, Place + 1, Hopeless, Queue)
+review([], _, TooLate, Queue) ->
+    {TooLate, Queue};
+review([Entry = {Call = #call{id = Id, timeout = Timeout}, _} | Entries], Position, TooLate, Queue) ->
+    case Timeout =/= infinity andalso wait_ms(Position - 1, Queue) > 2 * left_ms(Call) of
+        true -> review(Entries, Position, [Entry | TooLate], element(2, remove(Id, Queue)));
+        false -> review(Entries, Position + 1, TooLate, Queue)
     end.
 
 wait_ms(CallsAhead, #queue{mean_us = Mean, workers = Workers}) -> CallsAhead * Mean / Workers / 1000.
@@ -128,5 +128,5 @@ needed_ms(#call{kind = stream}, _) -> % a stream's timeout covers only the wait 
     0;
 needed_ms(#call{function = Function}, #queue{durations = Durations, served = Served}) ->
     SlowestFirst = lists:reverse(lists:sort(maps:get(Function, Durations, [0]))),
-    Place = if Served < ?SAMPLES -> length(SlowestFirst) div 2 + 1; true -> min(2, length(SlowestFirst)) end,
-    1.2 * lists:nth(Place, SlowestFirst) / 1000.
+    Position = if Served < ?SAMPLES -> length(SlowestFirst) div 2 + 1; true -> min(2, length(SlowestFirst)) end,
+    1.2 * lists:nth(Position, SlowestFirst) / 1000.

@@ -68,7 +68,7 @@ send(Control, Payload, Signals) -> effect({frame, hermod_link:frame(Control, to_
 %% Returns the payload of a signal, with the worker's pids replaced by proxies.
 -spec localize(#signal{}, signals()) -> {hermod_guard:payload(), signals()}.
 localize(#signal{payload = {ok, Term}, has_pids = true}, Signals = #signals{proxies = Proxies}) ->
-    case hermod_proxies:to_vm(Term, room(Signals), Proxies) of
+    case hermod_proxies:to_vm(Term, processes_left(Signals), Proxies) of
         {ok, Local, New, Proxies1} -> {{ok, Local}, monitor_targets(New, Signals#signals{proxies = Proxies1})};
         full -> {{refused, {max_processes, Signals#signals.max_processes}, case Term of {Tag, _} -> Tag; _ -> undefined end}, Signals}
     end;
@@ -82,7 +82,7 @@ encode(Term, Signals) -> erlang:term_to_iovec(to_worker(Term, Signals)).
 to_worker(Term, #signals{proxies = Proxies}) -> hermod_proxies:to_worker(Term, Proxies).
 
 proxy(Target, Signals = #signals{proxies = Proxies}) ->
-    case hermod_proxies:ensure([Target], room(Signals), Proxies) of
+    case hermod_proxies:ensure([Target], processes_left(Signals), Proxies) of
         {ok, New, Proxies1} -> {hermod_proxies:find(Target, Proxies1), monitor_targets(New, Signals#signals{proxies = Proxies1})};
         full -> {undefined, Signals}
     end.
@@ -91,7 +91,7 @@ monitor_targets(Targets, Signals) ->
     lists:foldl(fun(Target, S) -> send({?MONITOR_P, self(), Target, make_ref()}, S) end, Signals, Targets).
 
 %% Returns how many more processes may be started for the worker. The last quarter of the process table is reserved for the VM.
-room(#signals{max_processes = Max, proxies = Proxies, servers = Servers, spawned = Spawned}) ->
+processes_left(#signals{max_processes = Max, proxies = Proxies, servers = Servers, spawned = Spawned}) ->
     {ProxyCount, _} = hermod_proxies:count(Proxies),
     min(Max - (ProxyCount - map_size(Servers)) - map_size(Spawned), erlang:system_info(process_limit) * 3 div 4 - erlang:system_info(process_count)).
 
@@ -196,7 +196,7 @@ handle({spawn, From, Ref, _, _, _, _}, _, Size, Signals = #signals{spawned_bytes
     refuse_spawn(From, Ref, spawned_bytes, Signals);
 handle(Request = {spawn, From, Ref, Leader, _, _, _}, {ok, Arguments}, Size, Signals) ->
     {LocalLeader, Signals1} = local_leader(Leader, Signals),
-    case room(Signals1) > 0 of
+    case processes_left(Signals1) > 0 of
         true -> spawn_here(Request, LocalLeader, Arguments, Size, Signals1);
         false -> refuse_spawn(From, Ref, {max_processes, Signals#signals.max_processes}, Signals1)
     end.

@@ -7,7 +7,7 @@
 %%   - a standby that is starting, because the current worker is stuck in a cancelled call while other calls wait;
 %%   - retired workers that finish their call, because a successor or standby has taken over.
 -module(hermod_slots).
--export([slots/1, holder/3, store/3, running/1, queues/1, is_in_last_call/2, describe/2, publish_routes/1, start_worker/3, ensure_successor/2]).
+-export([slots/1, find_worker/3, store/3, running/1, queues/1, is_in_last_call/2, describe/2, publish_routes/1, start_worker/3, ensure_successor/2]).
 -export([start_standbys/1, start_next/3, stop/3, kill/4, kill_stuck/3, lose_handles/1, fail/2]).
 
 -include("hermod_call.hrl").
@@ -22,8 +22,8 @@
 slots(#state{context = #{options := #{size := Size}}}) -> lists:seq(1, Size).
 
 %% Returns the slot's worker that has one of these roles.
--spec holder(Slot :: pos_integer(), [role()], #state{}) -> pid() | undefined.
-holder(Slot, Roles, #state{workers = Workers}) ->
+-spec find_worker(Slot :: pos_integer(), [role()], #state{}) -> pid() | undefined.
+find_worker(Slot, Roles, #state{workers = Workers}) ->
     case [Pid || {Pid, #worker{slot = S, role = Role}} <- maps:to_list(Workers), S =:= Slot, lists:member(Role, Roles)] of
         [Pid] -> Pid;
         [] -> undefined
@@ -46,7 +46,7 @@ is_in_last_call(#worker{running = Running, calls = Calls}, #state{context = #{op
 -spec describe(Slot :: pos_integer(), #state{}) -> map().
 describe(Slot, State = #state{workers = Workers}) ->
     Worker = #worker{os_pid = OsPid, calls = Calls, status = Status} =
-        maps:get(holder(Slot, [current], State), Workers, #worker{slot = Slot, role = current}),
+        maps:get(find_worker(Slot, [current], State), Workers, #worker{slot = Slot, role = current}),
     #{os_pid => OsPid, calls => Calls + direct_calls(Worker), ready => Status =:= ready, busy => running(Worker) =/= []}.
 
 direct_calls(#worker{channel = undefined}) -> 0;
@@ -58,7 +58,7 @@ publish_routes(State = #state{routes = undefined}) ->
     State;
 publish_routes(State = #state{routes = Routes, workers = Workers}) ->
     Ready = [Worker || Worker = #worker{role = current, status = ready, route = Route} <- maps:values(Workers), Route =/= undefined],
-    hermod_direct:publish([{Number, Route} || #worker{number = Number, route = Route} <- lists:keysort(#worker.last_maker, Ready)], Routes),
+    hermod_direct:publish([{Number, Route} || #worker{number = Number, route = Route} <- lists:keysort(#worker.last_made_by, Ready)], Routes),
     State.
 
 %% ---- starting workers
@@ -78,7 +78,7 @@ start_later(Slot, State) ->
 
 -spec ensure_successor(Slot :: pos_integer(), #state{}) -> #state{}.
 ensure_successor(Slot, State) ->
-    case holder(Slot, [successor, standby], State) of
+    case find_worker(Slot, [successor, standby], State) of
         undefined -> start_worker(Slot, successor, State);
         _ -> State
     end.
@@ -92,7 +92,7 @@ start_standbys(State = #state{stuck = Stuck, queue = Queue, workers = Workers}) 
             State;
         _ ->
             Slots = [Slot || Pid <- Stuck, #worker{slot = Slot, role = current} <- [map_get(Pid, Workers)],
-                             holder(Slot, [successor, standby], State) =:= undefined],
+                             find_worker(Slot, [successor, standby], State) =:= undefined],
             lists:foldl(fun(Slot, S) -> start_worker(Slot, standby, S) end, State#state{stuck = []}, Slots)
     end.
 

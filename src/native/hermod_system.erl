@@ -33,7 +33,7 @@ is_supported() ->
     os:type() =:= {unix, linux} orelse filelib:is_regular(program()).
 
 %% Returns an address for a new worker to listen on, as it appears after "unix:" in --listen. On Linux it is an abstract name (unix(7)),
-%% which leaves nothing behind. Elsewhere it is a file in $TMPDIR, which only this user should be able to read.
+%% which leaves nothing behind. Elsewhere it is a file in $TMPDIR, a folder that only this user can read.
 -spec new_address() -> string().
 new_address() ->
     Name = "hermod-" ++ new_secret(),

@@ -13,14 +13,14 @@ is_wanted() ->
     end.
 
 %% Runs a call and reports it. Run returns the result, and the time at which a worker started the call.
--spec call(hermod:name(), atom(), arity(), fun(() -> {Result, Began :: integer() | undefined})) -> Result.
+-spec call(hermod:name(), atom(), arity(), fun(() -> {Result, StartedAt :: integer() | undefined})) -> Result.
 call(Name, Function, Arity, Run) ->
     Metadata = #{name => Name, function => Function, arity => Arity},
     Start = erlang:monotonic_time(),
     telemetry:execute([hermod, call, start], #{monotonic_time => Start, system_time => erlang:system_time()}, Metadata),
     try Run() of
-        {Result, Began} ->
-            telemetry:execute([hermod, call, stop], times(Start, Began), Metadata#{result => kind(Result)}),
+        {Result, StartedAt} ->
+            telemetry:execute([hermod, call, stop], times(Start, StartedAt), Metadata#{result => kind(Result)}),
             Result
     catch
         Class:Reason:Stack ->
@@ -28,22 +28,22 @@ call(Name, Function, Arity, Run) ->
             erlang:raise(Class, Reason, Stack)
     end.
 
-times(Start, Began) ->
+times(Start, StartedAt) ->
     Now = erlang:monotonic_time(),
-    #{monotonic_time => Now, duration => Now - Start, queue_time => case Began of undefined -> 0; _ -> max(0, Began - Start) end}.
+    #{monotonic_time => Now, duration => Now - Start, queue_time => case StartedAt of undefined -> 0; _ -> max(0, StartedAt - Start) end}.
 
 kind({ok, _}) -> ok;
 kind(Error) -> Error.
 
 -spec worker_started(hermod:name(), OsPid :: non_neg_integer()) -> ok.
 worker_started(Name, OsPid) ->
-    tell(start, Name, #{os_pid => OsPid}).
+    emit(start, Name, #{os_pid => OsPid}).
 
 -spec worker_stopped(hermod:name(), OsPid :: non_neg_integer(), Reason :: term()) -> ok.
 worker_stopped(Name, OsPid, Reason) ->
-    tell(stop, Name, #{os_pid => OsPid, reason => Reason}).
+    emit(stop, Name, #{os_pid => OsPid, reason => Reason}).
 
-tell(What, Name, Metadata) ->
+emit(What, Name, Metadata) ->
     case erlang:function_exported(telemetry, execute, 3) of % it is loaded if a handler is attached; asking the code server might block
         true -> telemetry:execute([hermod, program, What], #{monotonic_time => erlang:monotonic_time(), system_time => erlang:system_time()},
                                   Metadata#{name => Name});

@@ -84,21 +84,21 @@ remember(Line, Watchdog = #watchdog{last_lines = Lines}) ->
 
 %% Asks the worker to stop gracefully.
 -spec stop(watchdog()) -> ok.
-stop(Watchdog) -> order("q", Watchdog).
+stop(Watchdog) -> send_command("q", Watchdog).
 
 -spec kill(watchdog()) -> ok.
-kill(Watchdog) -> order("k", Watchdog).
+kill(Watchdog) -> send_command("k", Watchdog).
 
 %% Makes hm_work_is_wanted false for this call.
 -spec cancel(watchdog(), CallId :: pos_integer()) -> ok.
-cancel(Watchdog, Id) -> order([integer_to_list(Id), "c"], Watchdog).
+cancel(Watchdog, Id) -> send_command([integer_to_list(Id), "c"], Watchdog).
 
 %% Lets the stream of this call yield more items.
 -spec demand(watchdog(), CallId :: pos_integer()) -> ok.
-demand(Watchdog, Id) -> order([integer_to_list(Id), "d"], Watchdog).
+demand(Watchdog, Id) -> send_command([integer_to_list(Id), "d"], Watchdog).
 
-order(Order, #watchdog{port = Port}) ->
-    try port_command(Port, Order, [nosuspend]) of _ -> ok catch error:badarg -> ok end.
+send_command(Bytes, #watchdog{port = Port}) ->
+    try port_command(Port, Bytes, [nosuspend]) of _ -> ok catch error:badarg -> ok end.
 
 -spec close(watchdog()) -> ok.
 close(#watchdog{port = Port}) ->

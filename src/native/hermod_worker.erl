@@ -106,7 +106,7 @@ handle_event(cast, {demand, Id}, running, #data{watchdog = Watchdog}) ->
 handle_event(cast, {stop, Why}, running, Data = #data{watchdog = Watchdog}) ->
     hermod_watchdog:stop(Watchdog),
     {next_state, stopping, Data#data{why = Why}, {{timeout, shutdown}, option(shutdown, Data), shutdown}};
-handle_event(cast, {Order, Why}, State, Data) when Order =:= kill; Order =:= stop, State =/= stopping ->
+handle_event(cast, {Command, Why}, State, Data) when Command =:= kill; Command =:= stop, State =/= stopping ->
     kill(Why, State, Data);
 
 %% Events of the connection
@@ -115,7 +115,7 @@ handle_event(info, {hermod_connection, connected}, connecting, Data) ->
 handle_event(info, {hermod_connection, {server, Name, Proxy}}, connecting, Data = #data{servers = Servers}) ->
     check_ready(Data#data{servers = Servers#{Name => Proxy}});
 handle_event(info, {hermod_connection, {server, _, _} = Event}, running, Data) ->
-    tell_pool(Event, Data),
+    notify_pool(Event, Data),
     keep_state_and_data;
 handle_event(info, {hermod_connection, alive}, _, Data) ->
     {keep_state, Data#data{silent_ms = 0}};
@@ -164,7 +164,7 @@ option(Key, #data{context = #{options := Options}}) -> map_get(Key, Options).
 
 os_pid(#data{watchdog = Watchdog}) -> hermod_watchdog:os_pid(Watchdog).
 
-tell_pool(Event, #data{context = #{pool := Pool}}) -> Pool ! {?MODULE, self(), Event}.
+notify_pool(Event, #data{context = #{pool := Pool}}) -> Pool ! {?MODULE, self(), Event}.
 
 warn(Format, Arguments, Data = #data{context = #{output := Output}}) ->
     hermod_output:event(Output, os_pid(Data), warning, "the worker (~b) " ++ Format, [os_pid(Data) | Arguments]).
@@ -184,7 +184,7 @@ open_channel(#data{context = #{pool := Pool, output := Output, options := #{tran
     end.
 
 on_watchdog({started, _} = Event, _, Data) ->
-    tell_pool(Event, Data),
+    notify_pool(Event, Data),
     {keep_state, Data};
 on_watchdog(ready, starting, Data = #data{context = Context, address = Address, cookie = Cookie, channel = Channel}) ->
     {ok, Connection} = hermod_connection:start_link(Context#{channel => Channel}, os_pid(Data), Address, Cookie),
@@ -211,7 +211,7 @@ missing_servers(Data = #data{servers = Servers}) ->
 check_ready(Data = #data{connection = Connection, servers = Servers}) ->
     case missing_servers(Data) of
         [] ->
-            tell_pool({ready, Connection, Servers}, Data),
+            notify_pool({ready, Connection, Servers}, Data),
             _ = is_booting(Data) orelse hermod_telemetry:worker_started(option(name, Data), os_pid(Data)),
             Checks = [{{timeout, memory}, ?MEMORY_MS, memory} || option(max_memory, Data) =/= infinity]
                 ++ [{{timeout, ping}, ping_ms(Data), ping} || map_size(Servers) > 0],
@@ -227,7 +227,7 @@ check_memory(Data) ->
     case Bytes > option(max_memory, Data) of
         true ->
             warn("has ~b bytes of memory, more than max_memory, and is replaced", [Bytes], Data),
-            tell_pool(outdated, Data),
+            notify_pool(outdated, Data),
             keep_state_and_data;
         false ->
             {keep_state_and_data, {{timeout, memory}, ?MEMORY_MS, memory}}
@@ -270,8 +270,8 @@ ended(Status, Data = #data{watchdog = Watchdog, address = Address, connection = 
 
 finish(Data = #data{watchdog = Watchdog, why = Why, status = Status, was_ready = WasReady, context = Context}) ->
     %% A worker that fails during the child's first start is not logged, because start_link returns the reason
-    IsNews = Why =/= stopped andalso (WasReady orelse (Why =/= replaced andalso not map_get(is_first_start, Context))),
-    _ = IsNews andalso report_end(Data),
+    ShouldReport = Why =/= stopped andalso (WasReady orelse (Why =/= replaced andalso not map_get(is_first_start, Context))),
+    _ = ShouldReport andalso report_end(Data),
     {stop, {shutdown, #{why => Why, status => Status, last_lines => hermod_watchdog:last_lines(Watchdog)}}}.
 
 report_end(Data = #data{watchdog = Watchdog, why = Why, status = Status}) ->
