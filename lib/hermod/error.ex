@@ -25,7 +25,10 @@ defmodule Hermod.Error do
   defp explain({:exit_status, status}), do: "the worker ended with status #{status}"
   defp explain(:disconnected), do: "the connection to the worker was lost"
   defp explain(:protocol_error), do: "the worker sent malformed data, and was killed"
-  defp explain(:forbidden), do: "the worker did something that its sandbox forbids, and was killed; see the log"
+
+  defp explain(:forbidden),
+    do: "the worker did something that its sandbox forbids, and was killed; see the log"
+
   defp explain(:timeout), do: "no answer in time, so the call was cancelled"
   defp explain(:busy), do: "no worker was free in time, so the call did not start"
   defp explain(:closed), do: "this handle is closed"

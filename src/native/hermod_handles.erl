@@ -43,7 +43,7 @@
 -define(FIRST_MS, 2).
 -define(YOUNG_MS, [5, 20, 100, 300]).
 -define(OLD_MS, 1000).
--define(OLD_PER_MS, 20).  % the pause grows if it has more handles per ms than this, so sweeps take at most a few percent of a core
+-define(OLD_PER_MS, 20).  % full sweeps pause at least 1 ms for this many handles, so they take at most a few percent of a core
 -define(CHUNK, 500).      % how many handles a sweep checks before the owner does other work
 -define(PER_HOLDER, 32).
 -define(LATEST, 8).       % how many handles sweep_latest/1 checks; each adds some tenths of a microsecond to every call

@@ -17,7 +17,7 @@
 %% The connection receives these as {hermod_proxy, Proxy, Report}.
 -type report() :: {message, term()} | {linked, pid()} | {unlinked, pid(), Id :: integer()}.
 
-%% The same atom as in c_src/otp/servers/gen_server.c
+%% This atom has to match the one in c_src/otp/servers/gen_server.c
 -define(NO_REPLY, '$hermod_no_reply').
 
 %% ---- proxies

@@ -108,7 +108,7 @@ start_next(Worker = #worker{slot = Slot}, Why, State = #state{bad_starts = BadSt
         false -> start_worker(Slot, current, State1)
     end.
 
-%% A worker that exits during or after a call has started well, so its exit does not delay the next start.
+%% Only a worker that never got a call counts as a bad start. A call that crashes its worker does not delay the next one.
 is_bad_start(Worker = #worker{calls = 0, running = undefined}, Why) -> direct_calls(Worker) =:= 0 andalso Why =/= replaced andalso Why =/= silence;
 is_bad_start(_, _) -> false.
 

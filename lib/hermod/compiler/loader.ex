@@ -27,7 +27,11 @@ defmodule Hermod.Compiler.Loader do
 
       missing == [] ->
         hint = "is a library missing in mix.exs, as in hermod: [ldflags: [\"-lvips\"]]?"
-        [error: "the C code uses symbols that no source file or library defines: #{Enum.join(undefined, ", ")}; #{hint}"]
+
+        [
+          error:
+            "the C code uses symbols that no source file or library defines: #{Enum.join(undefined, ", ")}; #{hint}"
+        ]
 
       true ->
         hint =

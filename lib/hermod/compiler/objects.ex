@@ -82,6 +82,7 @@ defmodule Hermod.Compiler.Objects do
     {text, status} = Tool.run(unit.command ++ ["-MD", "-MF", list], verbose: build.verbose)
     inputs = [unit.source | headers(list)] ++ for("@" <> file <- unit.command, do: file)
     files = Inputs.read([unit.object | inputs], known)
+
     # Keep the digests from before the compiler ran, so a file that was saved in the meantime is compiled again
     digests = Inputs.digests(Map.merge(files, Map.take(known, inputs)))
     diagnostics = Diagnostics.report(text, status, unit.source)
