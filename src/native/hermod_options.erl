@@ -1,5 +1,5 @@
 %% @private
-%% The options of a child, and the command that they stand for.
+%% Reads and checks the options of a child, and builds a worker's command line from them.
 -module(hermod_options).
 -export([read/1, read_nif/2, configured/2, warn_of_config/1, default/1, library/1, command/1, explain/1]).
 -export_type([options/0]).
@@ -22,10 +22,10 @@
     max_calls => infinity, transport => socket
 }).
 -define(NIF_KEYS, [size, timeout, start_timeout, max_memory, max_result, max_unread, max_atoms, max_processes, max_lines, env, sandbox, max_calls, transport]).
--define(MIN_BYTES, 1024).       % of max_result and max_unread: the answers to the VM's own questions have to fit
--define(MAX_MS, 16#ffffffff).   % of a timer
+-define(MIN_BYTES, 1024).       % the smallest max_result and max_unread: the answers to the VM's own requests have to fit
+-define(MAX_MS, 16#ffffffff).   % the longest time of a timer
 
-%% A list or map as users write it. What is wrong is an argument of hermod:child_spec/1, so it is told as one.
+%% Reads a list or map as users write it. hermod:child_spec/1 reports an error as a bad argument.
 -spec read([{atom(), term()}] | #{atom() => term()}) -> {ok, options()} | {error, term()}.
 read(Given) ->
     try
@@ -33,13 +33,13 @@ read(Given) ->
         lists:foreach(fun(Key) -> is_map_key(Key, ?DEFAULTS) orelse throw({unknown, Key}) end, maps:keys(Map)),
         Config = maps:from_list(configured(maps:get(otp_app, Map, undefined), maps:get(name, Map, undefined))),
         All = maps:merge(maps:merge(?DEFAULTS, Config), Map),
-        maps:foreach(fun(Key, Value) -> is_good(Key, Value) orelse throw({wrong, Key, Value}) end, All),
+        maps:foreach(fun(Key, Value) -> is_valid(Key, Value) orelse throw({wrong, Key, Value}) end, All),
         {ok, finish(All)}
     catch
         throw:Problem -> {error, Problem}
     end.
 
-%% The same for a NIF library. Without `size' and `max_calls' it has one worker, which runs any number of calls at a time. Its functions can't be cancelled.
+%% Like read/1, for a NIF library. Without `size' and `max_calls' the library has one worker, which runs any number of calls at a time. NIFs can't be cancelled.
 -spec read_nif([{atom(), term()}], App :: atom()) -> {ok, options()} | {error, term()}.
 read_nif(Given, App) ->
     try to_map(Given) of
@@ -53,7 +53,7 @@ read_nif(Given, App) ->
         throw:Problem -> {error, Problem}
     end.
 
-%% The options in the application's configuration under this key. Applications may keep values of their own there, so other keys are skipped.
+%% Returns the options in the application's configuration under this key. Other keys are skipped, because applications may keep their own values there.
 -spec configured(App :: term(), Key :: term()) -> [{atom(), term()}].
 configured(App, Key) ->
     [Option || Option = {Name, _} <- config(App, Key), is_map_key(Name, ?DEFAULTS)].
@@ -82,27 +82,27 @@ to_map(Given) when is_map(Given) -> Given;
 to_map(Given) ->
     try maps:from_list(Given) catch error:_ -> throw({no_options, Given}) end.
 
-is_good(name, {global, _}) -> true;
-is_good(name, {via, Module, _}) -> is_atom(Module);
-is_good(name, V) -> is_atom(V) andalso V =/= undefined;
-is_good(module, V) -> is_atom(V);
-is_good(otp_app, V) -> is_atom(V);
-is_good(load, undefined) -> true;
-is_good(load, V) -> V =/= [] andalso lists:all(fun is_text/1, files(V));
-is_good(setup, V) -> is_map(V) orelse is_keywords(V);
-is_good(timeout, infinity) -> true;
-is_good(size, V) -> is_integer(V) andalso V > 0;
-is_good(servers, V) -> is_list(V) andalso lists:all(fun is_atom/1, V);
-is_good(transport, V) -> V =:= socket orelse V =:= shared_memory;
-is_good(sandbox, _) -> true;
-is_good(Key, V) when Key =:= max_memory; Key =:= max_calls -> V =:= infinity orelse is_integer(V) andalso V > 0;
-is_good(max_result, undefined) -> true;
-is_good(Key, V) when Key =:= max_result; Key =:= max_unread -> is_integer(V) andalso V >= ?MIN_BYTES;
-is_good(grace, V) -> is_integer(V) andalso V >= 0 andalso V =< ?MAX_MS;
-is_good(Key, V) when Key =:= shutdown; Key =:= max_atoms; Key =:= max_processes -> is_integer(V) andalso V >= 0;
-is_good(env, V) -> is_list(V) andalso lists:all(fun({N, X}) -> is_text(N) andalso (X =:= false orelse is_text(X)); (_) -> false end, V);
-is_good(args, V) -> is_list(V) andalso lists:all(fun is_text/1, V);
-is_good(_, V) -> is_integer(V) andalso V > 0.
+is_valid(name, {global, _}) -> true;
+is_valid(name, {via, Module, _}) -> is_atom(Module);
+is_valid(name, V) -> is_atom(V) andalso V =/= undefined;
+is_valid(module, V) -> is_atom(V);
+is_valid(otp_app, V) -> is_atom(V);
+is_valid(load, undefined) -> true;
+is_valid(load, V) -> V =/= [] andalso lists:all(fun is_text/1, files(V));
+is_valid(setup, V) -> is_map(V) orelse is_keywords(V);
+is_valid(timeout, infinity) -> true;
+is_valid(size, V) -> is_integer(V) andalso V > 0;
+is_valid(servers, V) -> is_list(V) andalso lists:all(fun is_atom/1, V);
+is_valid(transport, V) -> V =:= socket orelse V =:= shared_memory;
+is_valid(sandbox, _) -> true;
+is_valid(Key, V) when Key =:= max_memory; Key =:= max_calls -> V =:= infinity orelse is_integer(V) andalso V > 0;
+is_valid(max_result, undefined) -> true;
+is_valid(Key, V) when Key =:= max_result; Key =:= max_unread -> is_integer(V) andalso V >= ?MIN_BYTES;
+is_valid(grace, V) -> is_integer(V) andalso V >= 0 andalso V =< ?MAX_MS;
+is_valid(Key, V) when Key =:= shutdown; Key =:= max_atoms; Key =:= max_processes -> is_integer(V) andalso V >= 0;
+is_valid(env, V) -> is_list(V) andalso lists:all(fun({N, X}) -> is_text(N) andalso (X =:= false orelse is_text(X)); (_) -> false end, V);
+is_valid(args, V) -> is_list(V) andalso lists:all(fun is_text/1, V);
+is_valid(_, V) -> is_integer(V) andalso V > 0.
 
 is_keywords([{Key, _} | Rest]) when is_atom(Key) -> is_keywords(Rest);
 is_keywords(Rest) -> Rest =:= [].
@@ -140,7 +140,7 @@ finish(All = #{sandbox := Sandbox, name := Name, module := Module, load := Load,
         args := [hermod_system:os_text(Arg) || Arg <- Args]
     }.
 
-%% The library that was built of an application's c_src/. It also works while Mix compiles the application's Elixir code.
+%% Returns the path of the library that was built from an application's c_src/. This also works while Mix compiles the application's Elixir code.
 -spec library(App :: atom()) -> file:filename().
 library(App) ->
     case code:lib_dir(App) of
@@ -148,17 +148,18 @@ library(App) ->
         Directory -> hermod_library:of_application(Directory)
     end.
 
-%% A worker's program with its arguments, and its environment.
+%% Returns a worker's executable with its arguments, and its environment.
 -spec command(options()) -> {[string()], [{string(), string() | false}]}.
 command(#{nif := #{}, env := Env}) ->
     {[hermod_system:nif_program()], Env};
 command(#{module := Module, load := Files, env := Env, args := Args}) ->
     Load = lists:append([["--load", File ++ ":" ++ atom_to_list(Module)] || File <- Files]),
-    %% What the node tells of itself is of no interest to an application
+    %% The node's own info messages are of no interest to an application
     {hermod_watchdog:node_command(["--child", "--log-level", "warn"] ++ Load ++ Args), sanitizer() ++ Env}.
 
-%% The sanitizer's library has to be the worker's first one. It reports crashes, so the worker leaves the signals to it. Without the legend, which
-%% fills the last lines of a report; without the search for leaks at the end, which finds those of whoever was told to end at once.
+%% The sanitizer's runtime has to be the first library that the worker loads. It reports crashes, so the worker leaves
+%% the signals to it. The legend is turned off, because it would fill the last lines of a report. The leak check is
+%% turned off, because it reports leaks of a worker that was told to exit at once.
 sanitizer() ->
     case os:getenv("HERMOD_SANITIZE", "") of
         "" -> [];
@@ -167,7 +168,7 @@ sanitizer() ->
              {"ASAN_OPTIONS", os:getenv("ASAN_OPTIONS", "print_legend=0:detect_leaks=0")}]
     end.
 
-%% What is wrong, for people.
+%% Turns an error of read/1 or read_nif/2 into a message for the user.
 -spec explain(term()) -> unicode:chardata().
 explain({Unknown, Key}) when (Unknown =:= unknown orelse Unknown =:= not_for_nifs), (Key =:= read orelse Key =:= write orelse Key =:= optional) ->
     io_lib:format("~ts is an option of the sandbox: sandbox: [~ts: ...]", [Key, Key]);
@@ -176,19 +177,19 @@ explain({unknown, Key}) ->
     {Distance, Nearest} = nearest(Key),
     case Distance =< ?TYPING_ERRORS of
         true -> ["unknown option ", Given, ", did you mean ", Nearest, "?"];
-        false -> ["unknown option ", Given, "; there are ", lists:join(", ", known())]
+        false -> ["unknown option ", Given, "; the options are ", lists:join(", ", known())]
     end;
 explain({not_for_nifs, Key}) ->
-    io_lib:format("~tp is no option of a NIF library; there are ~ts", [Key, lists:join(", ", lists:map(fun atom_to_list/1, ?NIF_KEYS))]);
+    io_lib:format("~tp is not an option of a NIF library; the options are ~ts", [Key, lists:join(", ", lists:map(fun atom_to_list/1, ?NIF_KEYS))]);
 explain({wrong, name, undefined}) -> "the option name is missing";
-explain({wrong, Key, Value}) -> io_lib:format("~ts cannot be ~ts: it is ~ts", [Key, show(Value), allowed(Key)]);
+explain({wrong, Key, Value}) -> io_lib:format("~ts cannot be ~ts: it must be ~ts", [Key, show(Value), allowed(Key)]);
 explain({no_options, Given}) -> io_lib:format("not a list of options: ~tp", [Given]);
-explain(nothing_to_load) -> "otp_app is missing: the application whose c_src/ was compiled (or load, with a file)";
+explain(nothing_to_load) -> "otp_app is missing: name the application whose c_src/ was compiled, or give a file in the option load";
 explain(servers_and_size) -> "with servers, size has to be 1: a name belongs to one process";
 explain(servers_and_sandbox) -> "a child with servers cannot have a sandbox, which allows a worker no names and no processes";
 explain(servers_and_max_calls) -> "a child with servers cannot have max_calls, which would reset their state";
 explain({sandbox, Problem}) -> ["sandbox: ", Problem];
-explain({no_application, App}) -> io_lib:format("otp_app: there is no application ~tp here", [App]).
+explain({no_application, App}) -> io_lib:format("otp_app: the application ~tp was not found", [App]).
 
 show(Value) ->
     case is_binary(Value) andalso is_text(Value) of
@@ -219,10 +220,10 @@ allowed(Key) when Key =:= max_silence; Key =:= start_timeout -> "a number of mil
 allowed(Key) when Key =:= max_atoms; Key =:= max_processes -> "a whole number";
 allowed(_) -> "a whole number, at least 1".
 
-%% How many letters have to be changed, put in or left out; counts no further than one over this.
-distance(_, _, Most) when Most < 0 -> 0;
+%% Returns the edit distance: how many letters have to be changed, inserted or deleted. The search stops at Max + 1.
+distance(_, _, Max) when Max < 0 -> 0;
 distance([], B, _) -> length(B);
 distance(A, [], _) -> length(A);
-distance([C | A], [C | B], Most) -> distance(A, B, Most);
-distance([_ | A] = A0, [_ | B] = B0, Most) ->
-    1 + lists:min([distance(A, B0, Most - 1), distance(A0, B, Most - 1), distance(A, B, Most - 1)]).
+distance([C | A], [C | B], Max) -> distance(A, B, Max);
+distance([_ | A] = A0, [_ | B] = B0, Max) ->
+    1 + lists:min([distance(A, B0, Max - 1), distance(A0, B, Max - 1), distance(A, B, Max - 1)]).

@@ -1,7 +1,7 @@
 %% @private
-%% Events for :telemetry, when the application has it: Hermod does not depend on it.
+%% Emits :telemetry events if the application has that library. Hermod does not depend on it.
 %%
-%% [hermod, call, start | stop | exception] with duration and queue_time, [hermod, program, start | stop]; times are in native units.
+%% The events are [hermod, call, start | stop | exception], with duration and queue_time, and [hermod, program, start | stop]. Times are in native units.
 -module(hermod_telemetry).
 -export([is_wanted/0, call/4, worker_started/2, worker_stopped/3]).
 
@@ -13,14 +13,14 @@ is_wanted() ->
     end.
 
 %% Runs a call and reports it. Run returns the result, and the time at which a worker started the call.
--spec call(hermod:name(), atom(), arity(), fun(() -> {Result, Began :: integer() | undefined})) -> Result.
+-spec call(hermod:name(), atom(), arity(), fun(() -> {Result, StartedAt :: integer() | undefined})) -> Result.
 call(Name, Function, Arity, Run) ->
     Metadata = #{name => Name, function => Function, arity => Arity},
     Start = erlang:monotonic_time(),
     telemetry:execute([hermod, call, start], #{monotonic_time => Start, system_time => erlang:system_time()}, Metadata),
     try Run() of
-        {Result, Began} ->
-            telemetry:execute([hermod, call, stop], times(Start, Began), Metadata#{result => kind(Result)}),
+        {Result, StartedAt} ->
+            telemetry:execute([hermod, call, stop], times(Start, StartedAt), Metadata#{result => kind(Result)}),
             Result
     catch
         Class:Reason:Stack ->
@@ -28,23 +28,23 @@ call(Name, Function, Arity, Run) ->
             erlang:raise(Class, Reason, Stack)
     end.
 
-times(Start, Began) ->
+times(Start, StartedAt) ->
     Now = erlang:monotonic_time(),
-    #{monotonic_time => Now, duration => Now - Start, queue_time => case Began of undefined -> 0; _ -> max(0, Began - Start) end}.
+    #{monotonic_time => Now, duration => Now - Start, queue_time => case StartedAt of undefined -> 0; _ -> max(0, StartedAt - Start) end}.
 
 kind({ok, _}) -> ok;
 kind(Error) -> Error.
 
 -spec worker_started(hermod:name(), OsPid :: non_neg_integer()) -> ok.
 worker_started(Name, OsPid) ->
-    tell(start, Name, #{os_pid => OsPid}).
+    emit(start, Name, #{os_pid => OsPid}).
 
 -spec worker_stopped(hermod:name(), OsPid :: non_neg_integer(), Reason :: term()) -> ok.
 worker_stopped(Name, OsPid, Reason) ->
-    tell(stop, Name, #{os_pid => OsPid, reason => Reason}).
+    emit(stop, Name, #{os_pid => OsPid, reason => Reason}).
 
-tell(What, Name, Metadata) ->
-    case erlang:function_exported(telemetry, execute, 3) of % loaded when a handler was attached; asking the code server might block
+emit(What, Name, Metadata) ->
+    case erlang:function_exported(telemetry, execute, 3) of % it is loaded if a handler is attached; asking the code server might block
         true -> telemetry:execute([hermod, program, What], #{monotonic_time => erlang:monotonic_time(), system_time => erlang:system_time()},
                                   Metadata#{name => Name});
         false -> ok

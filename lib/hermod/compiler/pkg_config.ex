@@ -1,6 +1,6 @@
 defmodule Hermod.Compiler.PkgConfig do
   @moduledoc false
-  # The option `pkg_config:`: asks pkg-config for the flags of installed libraries.
+  # Implements the option `pkg_config:`, which asks pkg-config for the flags of installed libraries.
 
   alias Hermod.Compiler
   alias Hermod.Compiler.{Flags, Tool}
@@ -32,7 +32,7 @@ defmodule Hermod.Compiler.PkgConfig do
         {missing, texts} = Enum.unzip(problems)
 
         Mix.raise(
-          "hermod: pkg-config does not find #{Enum.join(missing, ", ")}: install the development package, or set PKG_CONFIG_PATH\n#{texts}"
+          "hermod: pkg-config cannot find #{Enum.join(missing, ", ")}: install the development package, or set PKG_CONFIG_PATH\n#{texts}"
         )
     end
   end
