@@ -27,7 +27,7 @@ static bool has_thread_stacks;
 
 /* What is known about the crash. A process crashes only once. */
 static atomic_uintptr_t thread; /* 0 until a thread crashes */
-static int first;               /* its signal */
+static int first;               /* the signal of that crash */
 static void *place;             /* where the signal occurred; NULL on an unsupported architecture */
 static bool called;             /* `place` is a return address */
 static void *frames[FRAMES];
@@ -77,7 +77,7 @@ static void on_fall(int number, siginfo_t *info, void *context) {
     uintptr_t nobody = 0, self = (uintptr_t)pthread_self();
     if (!atomic_compare_exchange_strong(&thread, &nobody, self)) {
         while (nobody != self)
-            pause(); /* another thread's signal ends the program in a moment */
+            pause(); /* another thread has crashed first, and is about to end the process */
         if (!told)
             tell();
         end_with(first);
@@ -92,8 +92,8 @@ static void on_fall(int number, siginfo_t *info, void *context) {
     platform_backtrace(frames, FRAMES);
     tell();
     platform_set_registers(context, &before);
-    /* The signal is raised again, since nothing says for sure whether it was sent or will come again by itself. It stays pending until this handler has
-     * returned, so a core dump shows the place of the crash. */
+    /* Raises the signal again, because we cannot tell whether it was sent or will recur by itself. It stays pending until this handler has returned, so a
+     * core dump shows the place of the crash. */
     sigset_t one;
     sigemptyset(&one);
     sigaddset(&one, number);

@@ -5,14 +5,14 @@
 #define HM_BASE_CHILD_FALL_H
 
 /*
- * Installs handlers for the signals of a crash, and a stack for them on this thread. Leaves them alone where AddressSanitizer reports more.
- * A crash writes the heading to fd, and then a backtrace in the form of backtrace_symbols_fd that begins with the function that crashed. Then the signal
- * ends the program. The heading must stay valid.
+ * Installs handlers for the crash signals, and an alternate stack for them on this thread. Does nothing under AddressSanitizer, whose report says more. A
+ * crash writes the heading to fd, and then a backtrace in the format of backtrace_symbols_fd. The backtrace begins with the function that crashed. Then
+ * the signal ends the process. The heading must stay valid.
  */
 void child_fall_watch(int fd, const char *heading);
-/* Gives this thread a stack for the handlers, too, until it exits. Without one, a stack overflow has no backtrace. */
+/* Gives this thread an alternate stack for the handlers, until it exits. Without one, a stack overflow produces no backtrace. */
 void child_fall_watch_thread(void);
-/* Removes the handlers, in a forked copy of the program. Async-signal-safe. */
+/* Removes the handlers. Call it in a forked process. Async-signal-safe. */
 void child_fall_forget(void);
 
 #endif

@@ -29,7 +29,7 @@ int child_life_next_order(void) {
     }
 }
 
-/* Programs that a server starts, and code that reads standard input, get none of the parent's orders. */
+/* Moves standard input to a private descriptor. Otherwise native code, or a program that it starts, could read the parent's commands. */
 static int take_input(void) {
     int taken = fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
     int nothing = open("/dev/null", O_RDONLY | O_CLOEXEC);
@@ -46,7 +46,7 @@ static void on_ignored_signal(int number) {
     (void)number;
 }
 
-/* With a handler, since exec resets handlers and keeps SIG_IGN. SIGINT is Ctrl-C in the terminal of the parent. */
+/* Uses an empty handler instead of SIG_IGN, because exec resets handlers but keeps SIG_IGN. SIGINT comes from Ctrl-C in the parent's terminal. */
 static void ignore_signals(void) {
     static const int numbers[] = {SIGINT, SIGPIPE, SIGXFSZ};
     struct sigaction action = {.sa_handler = on_ignored_signal, .sa_flags = SA_RESTART};
@@ -55,7 +55,7 @@ static void ignore_signals(void) {
         sigaction(numbers[i], &action, NULL);
 }
 
-/* In a copy that native code has forked, libevent's handler would stop the node instead of the copy. */
+/* Runs in a process that native code has forked. There, libevent's handler would stop the node instead of the forked process. */
 static void restore_signals(void) {
     static const int numbers[] = {SIGINT, SIGPIPE, SIGXFSZ, SIGTERM, SIGHUP};
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
@@ -63,7 +63,7 @@ static void restore_signals(void) {
     child_fall_forget();
 }
 
-/* A signal that is sent to the copy right after fork waits until it has its default handlers. */
+/* Signals are blocked during fork. A signal for the new process therefore waits until that process has the default handlers. */
 static _Thread_local sigset_t mask_before_fork;
 
 static void before_fork(void) {
@@ -89,7 +89,7 @@ int child_life_begin(bool is_watched, void *(*obey)(void *unused)) {
     sigfillset(&all);
     sigemptyset(&none);
     setvbuf(stdout, NULL, _IOLBF, 0); /* otherwise the last output before a crash is lost */
-    signal(SIGTERM, SIG_DFL);         /* whatever the parent does with it */
+    signal(SIGTERM, SIG_DFL);         /* the parent may have ignored it */
     ignore_signals();
     platform_fit_address_limit();
     parent_fd = take_input();
@@ -100,7 +100,7 @@ int child_life_begin(bool is_watched, void *(*obey)(void *unused)) {
         return error;
     pthread_detach(thread);
     pthread_atfork(before_fork, after_fork, after_fork_in_copy);
-    platform_end_first(); /* and the parent starts another one */
+    platform_end_first(); /* the parent can start a replacement */
     if (is_watched)
         child_fall_watch(parent_fd, "\n" WATCHDOG_CRASH "\n");
     else
@@ -110,7 +110,7 @@ int child_life_begin(bool is_watched, void *(*obey)(void *unused)) {
 
 void child_life_wipe_cookie(void) {
     char *variable = getenv("HERMOD_COOKIE");
-    if (variable) /* /proc/PID/environ shows these bytes also after unsetenv */
+    if (variable) /* /proc/PID/environ shows these bytes even after unsetenv */
         platform_wipe(variable, strlen(variable));
     unsetenv("HERMOD_COOKIE");
 }

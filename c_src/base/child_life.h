@@ -17,16 +17,17 @@ struct shared_end;
 enum { CHILD_PARENT_GONE = -1 };
 
 /*
- * Takes standard input for the parent's orders, and runs `obey` on a thread that blocks all signals. Ignores SIGINT, SIGPIPE and SIGXFSZ. A crash writes a
- * backtrace to the watchdog, or else to standard error. For the main thread, before any other is started. Returns 0, or the error of pthread_create.
+ * Reserves standard input for the parent's commands, and runs `obey` on a thread that blocks all signals. Ignores SIGINT, SIGPIPE and SIGXFSZ. A crash
+ * writes a backtrace to the watchdog, or to standard error if there is no watchdog. Call it on the main thread, before any other thread starts. Returns 0,
+ * or the error of pthread_create.
  */
 int child_life_begin(bool is_watched, void *(*obey)(void *unused));
-/* Waits for the next byte from the parent. CHILD_PARENT_GONE at the end of the input. */
+/* Waits for the next byte from the parent. Returns CHILD_PARENT_GONE at the end of the input. */
 int child_life_next_order(void);
 /* Overwrites $HERMOD_COOKIE, and removes it from the environment. */
 void child_life_wipe_cookie(void);
 void child_life_report_ready(void);
-/* Maps the shared memory that the watchdog has passed, before native code is loaded. false: there is none. */
+/* Maps the shared memory that the watchdog has passed. Call it before native code is loaded. Returns false if there is no shared memory. */
 bool child_life_attach(struct shared_end *end);
 
 #endif

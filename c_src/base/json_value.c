@@ -150,7 +150,7 @@ bool json_value_text(const struct json_value *value, struct bytes *text) {
     return true;
 }
 
-/* jansson's functions for this take no const, but change nothing. */
+/* jansson's iteration functions take a non-const pointer, but change nothing. */
 static json_t *iterable(const struct json_value *object) {
     return (json_t *)(uintptr_t)object;
 }

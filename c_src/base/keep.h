@@ -17,14 +17,14 @@ enum { KEEP_NOTED = 64 * 1024 }; /* smaller transfers need no fresh memory */
 struct keep {
     struct alarms *alarms; /* NULL: malloc is left alone */
     struct alarm alarm;    /* set while freed memory is kept */
-    size_t idle, busy;     /* bytes that are kept */
+    size_t idle, busy;     /* how many bytes malloc keeps when idle, and when busy */
     int64_t rest_ms;
     bool was_used;         /* since the alarm was set */
 };
 
 /* Checks for traffic every rest_ms. The checks stop while there is no traffic. */
 void keep_init(struct keep *keep, struct alarms *alarms, size_t idle, size_t busy, int64_t rest_ms);
-/* Acts as after a long idle period. Call it before the alarms are freed. */
+/* Releases memory as after a long idle period. Call it before the alarms are freed. */
 void keep_fini(struct keep *keep);
 
 void keep_begin(struct keep *keep);

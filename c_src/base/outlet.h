@@ -19,7 +19,7 @@ struct outlet {
     int own; /* a private descriptor for the same terminal, or -1 */
     bool terminal, socket, opened;
     size_t rest_size;
-    char rest[OUTLET_LINE_BYTES]; /* of a partly written line */
+    char rest[OUTLET_LINE_BYTES]; /* the remainder of a partly written line */
 };
 
 /* Makes a write fail, instead of killing the process with a signal, when the reader is gone or a file is at its size limit. Keeps existing

@@ -36,7 +36,7 @@ void parts_free(struct block *block) {
 
 struct bytes parts_piece(const struct block *block, size_t offset) {
     const struct parts *parts = (const struct parts *)block;
-    size_t low = 0, high = parts->count; /* the first part that begins after offset */
+    size_t low = 0, high = parts->count; /* searches for the first part that begins after offset */
     while (low < high) {
         size_t middle = low + (high - low) / 2;
         if (parts->parts[middle].from <= offset)

@@ -5,7 +5,7 @@
  *
  *     platform_linux.c    Linux-only code, which saves system calls       platform_posix.c    the portable version
  *     platform_glibc.c    what the GNU C library has beyond the standard  platform_libc.c     for other C libraries
- *     platform_proc.c     what a program learns of itself in Linux        platform_macos.c    the macOS version
+ *     platform_proc.c     what Linux tells a process about itself         platform_macos.c    the macOS version
  *
  * `make PORTABLE=1` takes platform_posix.c and platform_libc.c on Linux. There is no shared state: any thread, one at a time for each object.
  */
@@ -67,7 +67,7 @@ struct platform_wake {
 bool platform_wake_open(struct platform_wake *wake, struct event_base *base, platform_callback *woken, void *arg);
 void platform_wake(const struct platform_wake *wake);
 void platform_wake_taken(const struct platform_wake *wake);
-void platform_wake_close(struct platform_wake *wake); /* as platform_timer_close */
+void platform_wake_close(struct platform_wake *wake); /* accepts a zeroed or unopened struct */
 
 /* Hints that all these pages will be used. */
 void platform_huge_pages(void *pages, size_t size);
@@ -91,18 +91,19 @@ void platform_give_memory_back(size_t all_but);
 /* Backtraces for a signal handler, on any stack. The innermost frame comes first. NULL ends a list that is not full. */
 void platform_backtrace_load(void);
 void platform_backtrace(void **frames, int capacity);
-/* A line for each: FILE(SYMBOL+OFFSET)[ADDRESS]. */
+/* Writes one line per frame: FILE(SYMBOL+OFFSET)[ADDRESS]. */
 void platform_backtrace_write(void *const *frames, int count, int fd);
 
 /* ---- platform_proc.c, platform_macos.c ---- */
 
-/* dlopen for a library of the system: platform_library("ssl", "3"). */
+/* Loads a system library with dlopen, as in platform_library("ssl", "3"). */
 void *platform_library(const char *name, const char *version);
 /* Returns the library that has the functions of <math.h>. */
 void *platform_math_library(void);
-/* Makes the names of what a BEAM links visible to libraries that are loaded later: the math library, zlib and the C++ library, where they are installed. */
+/* Makes the symbols of the libraries that a BEAM links visible to libraries that are loaded later. These are the math library, zlib and the C++ library,
+ * if they are installed. */
 void platform_load_vm_libraries(void);
-/* Whether the shared library in this file leaves the name to the dynamic linker. Only for a file that dlopen has accepted. */
+/* Whether the shared library in this file imports the symbol. The file must be one that dlopen has accepted. */
 bool platform_library_imports(const char *path, const char *name);
 
 /* Returns the name by which the program was started. If that name had a slash, returns the absolute path, which works in any directory. The result
@@ -114,9 +115,9 @@ uint64_t platform_resident_bytes(void); /* 0: unknown */
 bool platform_each_word(void (*look)(void *arg, const uintptr_t *words, size_t count), void *arg);
 /* Makes this process the parent of each descendant whose own parent exits. Does nothing where the system can't. */
 void platform_adopt_orphans(void);
-/* Sends SIGKILL to every child of this process. false: none was found that it may kill. */
+/* Sends SIGKILL to every child of this process. Returns false if it found no child that it may kill. */
 bool platform_kill_children(void);
-/* Whether arguments and the environment are UTF-8 to a BEAM that is started as this program was. */
+/* Whether a BEAM that was started like this program would treat its arguments and environment as UTF-8. */
 bool platform_speaks_utf8(void);
 /* Makes the system kill this process before others when memory runs out. */
 void platform_end_first(void);
@@ -127,7 +128,7 @@ socklen_t platform_abstract_address(struct sockaddr_un *address, const char *nam
 
 struct timespec platform_changed(const struct stat *file);
 
-/* Where a thread was when a signal came. context: the third argument of the handler. */
+/* A thread's position when a signal arrived. `context` below is the third argument of the signal handler. */
 struct platform_registers {
     uintptr_t place, stack, link;
 };

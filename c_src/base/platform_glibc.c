@@ -10,7 +10,7 @@
 /* ---- malloc ---- */
 
 static struct {
-    __typeof__(mallinfo2) *mallinfo2; /* from glibc 2.33 on; NULL before */
+    __typeof__(mallinfo2) *mallinfo2; /* NULL before glibc 2.33 */
 } library;
 
 static void load(void) {
@@ -34,7 +34,7 @@ void platform_fit_address_limit(void) {
 }
 
 void platform_keep_memory(size_t bytes) {
-    enum { MOST_IN_AREA = 4 * 1024 * 1024 * sizeof(long) }; /* mallopt(3), M_MMAP_THRESHOLD: it refuses more */
+    enum { MOST_IN_AREA = 4 * 1024 * 1024 * sizeof(long) }; /* the largest M_MMAP_THRESHOLD that mallopt(3) accepts */
     mallopt(M_TRIM_THRESHOLD, bytes < INT_MAX ? (int)bytes : INT_MAX);
     /* Setting one threshold turns off the automatic tuning of the other. Larger blocks go back to the system. */
     mallopt(M_MMAP_THRESHOLD, bytes < MOST_IN_AREA / 2 ? 2 * (int)bytes : MOST_IN_AREA);
@@ -44,7 +44,7 @@ void platform_give_memory_back(size_t all_but) {
     malloc_trim(all_but);
 }
 
-/* ---- where a thread is ---- */
+/* ---- backtraces ---- */
 
 /*
  * backtrace() is not officially async-signal-safe. But once libgcc is loaded, it only reads the stack and the tables of loaded objects, and stores

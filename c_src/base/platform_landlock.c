@@ -1,5 +1,5 @@
 /*
- * landlock(7). The numbers are written out, since the headers of the build machine may be older than the kernel.
+ * Restricts file access with landlock(7). The constants are defined here, because the build machine's headers may be older than the kernel.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -92,7 +92,7 @@ bool landlock_grant(const char *path, enum file_access access) {
         return false;
     bool is_added = add_rule(fd, access);
     int error = errno;
-    if (strncmp(path, "/proc/", strlen("/proc/")) != 0) /* a rule holds for an inode, and /proc keeps an inode only while it is open */
+    if (strncmp(path, "/proc/", strlen("/proc/")) != 0) /* a rule applies to an inode, and /proc keeps an inode only while it is open */
         close(fd);
     if (is_added)
         remember(path, access);

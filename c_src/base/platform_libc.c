@@ -6,7 +6,7 @@
 
 #include "base/platform.h"
 
-/* ---- malloc, which says nothing of itself ---- */
+/* ---- malloc, which has no statistics here ---- */
 
 struct platform_heap platform_heap(void) {
     return (struct platform_heap){.used = platform_resident_bytes()};
@@ -22,7 +22,7 @@ void platform_give_memory_back(size_t all_but) {
     (void)all_but;
 }
 
-/* ---- where a thread is ---- */
+/* ---- backtraces ---- */
 
 struct walk {
     void **frames;
@@ -54,7 +54,7 @@ static size_t put_text(char *line, size_t at, size_t capacity, const char *text)
     return at;
 }
 
-/* snprintf may allocate, and the lock of malloc may be held. */
+/* Replaces snprintf, which may allocate while malloc's lock is held. */
 static size_t put_hex(char *line, size_t at, size_t capacity, uintptr_t number) {
     char digits[2 * sizeof number + 1];
     size_t first = sizeof digits - 1;

@@ -23,7 +23,7 @@ int platform_accept(int listener) {
     return accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 }
 
-/* BBR, where it is the default, spaces segments with a timer. Reno does not, and every user may choose it (tcp(7)). */
+/* Selects Reno, which every user may do (tcp(7)). BBR, the default on some systems, paces segments with a timer. */
 void platform_tcp_set_local(int fd) {
     static const char reno[] = "reno";
     setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, reno, sizeof reno - 1);
@@ -41,7 +41,7 @@ static struct event *watch(struct event_base *base, int fd, platform_callback *c
     return NULL;
 }
 
-/* ---- a timer: setting it also makes it unreadable ---- */
+/* ---- timers: setting a timerfd also clears its readable state ---- */
 
 bool platform_timer_open(struct platform_timer *timer, struct event_base *base, platform_callback *due, void *arg) {
     timer->fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
@@ -65,7 +65,7 @@ void platform_timer_close(struct platform_timer *timer) {
     timer->event = NULL;
 }
 
-/* ---- what a peer has not read: sock_diag(7) knows its socket, and takes 6 us ---- */
+/* ---- a peer's unread bytes: sock_diag(7) reports them in 6 us ---- */
 
 struct platform_unread {
     int fd, diagnosis;
@@ -142,7 +142,7 @@ void platform_unread_close(struct platform_unread *unread) {
     free(unread);
 }
 
-/* ---- a loop that is woken: one eventfd, for both ends ---- */
+/* ---- waking the event loop: one eventfd serves as both ends ---- */
 
 bool platform_wake_open(struct platform_wake *wake, struct event_base *base, platform_callback *woken, void *arg) {
     wake->in = wake->out = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);

@@ -13,10 +13,10 @@
 
 #include "base/platform_sandbox_linux.h"
 
-/* What a worker loads by itself: for backtraces, and in platform_load_vm_libraries. The dynamic linker skips those that are not installed. */
+/* The libraries that a worker loads itself, for backtraces and in platform_load_vm_libraries. The dynamic linker skips those that are not installed. */
 #define LOADED_LATER "libgcc_s.so.1 libm.so.6 libz.so.1 libstdc++.so.6"
 
-/* false: the program is linked statically, or is unreadable. */
+/* Returns false if the program is linked statically or is unreadable. */
 static bool find_loader(const char *program, char loader[PATH_MAX]) {
     ElfW(Ehdr) file;
     ElfW(Phdr) segment;
@@ -32,7 +32,7 @@ static bool find_loader(const char *program, char loader[PATH_MAX]) {
     return size > 0 && loader[size - 1] == '\0';
 }
 
-/* A folder would grant all that is in it. */
+/* Grants only files. Granting a folder would grant everything in it. */
 static void grant_file(const char *path, enum file_access access) {
     char as_folder[PATH_MAX + 2];
     snprintf(as_folder, sizeof as_folder, "%s/", path);
@@ -40,7 +40,7 @@ static void grant_file(const char *path, enum file_access access) {
         landlock_grant(path, access);
 }
 
-/* "\tNAME => PATH (0xADDRESS)" or "\tPATH (0xADDRESS)" */
+/* Parses a line of the form "\tNAME => PATH (0xADDRESS)" or "\tPATH (0xADDRESS)". */
 static void grant_listed(char *line) {
     char *arrow = strstr(line, " => "), *address = strrchr(line, '(');
     char *path = arrow ? arrow + strlen(" => ") : line + 1;
@@ -64,7 +64,7 @@ static pid_t spawn(const char *const *command, char *const *environment, int out
     return child;
 }
 
-/* What fails here shows as a denial when the worker loads the file. */
+/* Grants each file that the command lists. A failure here shows up as a denial when the worker loads the file. */
 static void grant_output(const char *const *command, char *const *environment) {
     char line[2 * PATH_MAX];
     int ends[2];
@@ -83,7 +83,7 @@ static void grant_output(const char *const *command, char *const *environment) {
         waitpid(child, NULL, 0);
 }
 
-/* Where the dynamic linker looks up names. /lib/ld-musl-ARCH.so.1 reads /etc/ld-musl-ARCH.path. */
+/* Grants the files in which the dynamic linker looks up names. /lib/ld-musl-ARCH.so.1 reads /etc/ld-musl-ARCH.path. */
 static void grant_search_path(const char *loader) {
     char path[PATH_MAX];
     const char *musl = strstr(loader, "ld-musl-");

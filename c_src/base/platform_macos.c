@@ -15,8 +15,8 @@
 
 /* ---- libraries ---- */
 
-/* Where Homebrew puts them on ARM and on Intel; the system's own have other numbers. Loading the system's libssl or libcrypto without a
- * number aborts the process, since macOS 10.15. */
+/* Also tries Homebrew's folders for ARM and Intel. The system's own libraries have other version numbers. Since macOS 10.15, loading the system's libssl
+ * or libcrypto without a version number aborts the process. */
 void *platform_library(const char *name, const char *version) {
     static const char *const forms[] = {"lib%s.%s.dylib", "/opt/homebrew/lib/lib%s.%s.dylib", "/usr/local/lib/lib%s.%s.dylib", "/usr/lib/lib%s.dylib"};
     void *library = NULL;
@@ -38,7 +38,7 @@ void platform_load_vm_libraries(void) {
     dlopen("/usr/lib/libc++.dylib", RTLD_NOW | RTLD_GLOBAL);
 }
 
-/* Only the table of symbols has the name with an underscore. */
+/* Searches the whole file for the name with a leading underscore. Only the symbol table has that form. */
 bool platform_library_imports(const char *path, const char *name) {
     char symbol[128];
     struct stat file;

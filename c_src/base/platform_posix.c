@@ -5,7 +5,7 @@
 
 #include "base/platform.h"
 
-/* A program that is started between the two calls inherits the descriptor. */
+/* Makes a socket non-blocking and close-on-exec. A program that is started before this step inherits the descriptor. */
 static int tame(int fd) {
     if (fd < 0 || (evutil_make_socket_nonblocking(fd) == 0 && evutil_make_socket_closeonexec(fd) == 0))
         return fd;
@@ -42,7 +42,7 @@ void platform_unread_close(struct platform_unread *unread) {
     (void)unread;
 }
 
-/* ---- a timer of libevent's ---- */
+/* ---- timers, with libevent ---- */
 
 bool platform_timer_open(struct platform_timer *timer, struct event_base *base, platform_callback *due, void *arg) {
     *timer = (struct platform_timer){.event = event_new(base, -1, 0, due, arg)};
@@ -65,7 +65,7 @@ void platform_timer_close(struct platform_timer *timer) {
     timer->event = NULL;
 }
 
-/* ---- a loop that is woken: a pipe ---- */
+/* ---- waking the event loop, with a pipe ---- */
 
 static void close_both(const struct platform_wake *wake) {
     if (wake->in >= 0)
@@ -91,7 +91,7 @@ bool platform_wake_open(struct platform_wake *wake, struct event_base *base, pla
     return false;
 }
 
-/* A pipe that is full wakes as well. */
+/* The write may fail, because a full pipe wakes the loop anyway. */
 void platform_wake(const struct platform_wake *wake) {
     (void)!write(wake->out, "", 1);
 }

@@ -24,7 +24,7 @@ void *platform_library(const char *name, const char *version) {
     return dlopen(file, RTLD_NOW | RTLD_LOCAL);
 }
 
-/* libm.so.6 with glibc; with musl they are in the C library, which every program has. */
+/* glibc has the math functions in libm.so.6. musl has them in the C library, which every program links. */
 void *platform_math_library(void) {
     void *library = platform_library("m", "6");
     return library ? library : dlopen(NULL, RTLD_NOW | RTLD_LOCAL);
@@ -96,7 +96,7 @@ void platform_adopt_orphans(void) {
     prctl(PR_SET_CHILD_SUBREAPER, 1);
 }
 
-/* proc_pid_stat(5): "PID (NAME) STATE PARENT ...", where the name may hold any character. 0: the process is gone. */
+/* Parses "PID (NAME) STATE PARENT ..." (proc_pid_stat(5)), where NAME may hold any character. Returns 0 if the process is gone. */
 static pid_t parent_of(pid_t process) {
     char text[256];
     snprintf(text, sizeof text, "/proc/%d/stat", (int)process);
@@ -142,7 +142,7 @@ struct looking {
 static bool look_at(struct looking *looking, uintptr_t from, uintptr_t to) {
     uintptr_t own = (uintptr_t)looking->room, own_end = own + PIECE_BYTES;
     while (from < to) {
-        if (from >= own && from < own_end) { /* what was read last */
+        if (from >= own && from < own_end) { /* skip our own buffer, which holds the last piece */
             from = own_end;
             continue;
         }

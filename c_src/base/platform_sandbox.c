@@ -1,6 +1,6 @@
 /*
  * The child loads its seccomp filter and sends the listener to the parent. Meanwhile the parent adds the Landlock rules. Then the parent sets the child's
- * limits and sends one byte, upon which the child enters Landlock and runs the program. Without that byte the child exits.
+ * limits and sends one byte. After that byte the child enters Landlock and runs the program. Without that byte the child exits.
  */
 #include "base/platform_sandbox.h"
 
@@ -25,7 +25,7 @@ static struct supervisor supervisor;
 static int ends[2], landlock_error;
 static pid_t parent;
 
-/* An errno, and with 0 the listener. */
+/* The child's message to the parent: an errno. If that is 0, the message also carries the listener. */
 struct handover {
     int error;
     struct iovec part;
@@ -99,7 +99,7 @@ static bool report_mistake(const char *option, const char *value) {
     return false;
 }
 
-/* /proc/self means the worker. */
+/* Grants a path, in which /proc/self means the worker. */
 static bool grant(const char *path, enum file_access access) {
     static const char self[] = "/proc/self";
     char of_worker[PATH_MAX];
@@ -116,7 +116,7 @@ static bool grant_named(const char *option, char *const *paths, enum file_access
     return true;
 }
 
-/* What C libraries and the runtimes of languages read. A file that this system lacks needs no rule. */
+/* Grants the files that C libraries and language runtimes read. A file that this system lacks needs no rule. */
 static void grant_basics(void) {
     static const char *const files[] = {
         "/dev/zero", "/dev/random", "/dev/urandom", "/etc/localtime", "/sys/devices/system/cpu/online", "/sys/devices/system/cpu/possible"};
@@ -144,7 +144,7 @@ static int receive_listener(void) {
     return 0;
 }
 
-/* Reports the first thing that is missing. */
+/* Reports the first feature that the system lacks. */
 static bool is_enforced(int seccomp_error) {
     char text[256];
     if (landlock_error == ENOSYS || landlock_error == EOPNOTSUPP)
@@ -159,7 +159,7 @@ static bool is_enforced(int seccomp_error) {
     return false;
 }
 
-/* A limit that is lower already stays. */
+/* Keeps a limit that is already lower. */
 static bool lower_limit(int resource, const char *name, rlim_t most) {
     struct rlimit limit;
     if (prlimit(supervisor.worker, resource, NULL, &limit) != 0)

@@ -18,7 +18,7 @@
 #include <sys/types.h>
 
 enum sandbox_event {
-    SANDBOX_MISSING, /* what this system cannot enforce */
+    SANDBOX_MISSING, /* this system cannot enforce a restriction */
     SANDBOX_MISTAKE, /* the user's mistake */
     SANDBOX_DENIAL,  /* the text may hold any byte that the worker chose */
 };
@@ -27,18 +27,18 @@ enum sandbox_event {
 struct sandbox_options {
     bool is_optional;
     uint64_t memory_bytes; /* 0: no limit */
-    int last_descriptor;   /* that the worker inherits */
+    int last_descriptor;   /* the highest descriptor that the worker inherits */
     char **read, **write, **libraries, **environment;
     void (*report)(enum sandbox_event event, const char *text);
 };
 
 /* Call it before fork. The options must stay valid. Returns false with errno on failure. */
 bool platform_sandbox_prepare(const struct sandbox_options *options);
-/* In the child, before exec. Waits for platform_sandbox_start. false: the program must not run. */
+/* Call it in the child, before exec. Waits for platform_sandbox_start. Returns false if the program must not run. */
 bool platform_sandbox_enter(void);
-/* In the parent. Returns a descriptor that is readable when a system call waits for platform_sandbox_answer, or -1. */
+/* Call it in the parent. Returns a descriptor that is readable when a system call waits for platform_sandbox_answer. Returns -1 if there is none. */
 int platform_sandbox_start(pid_t worker, const char *program);
-/* may_listen: the worker has not opened its socket for the VM yet. */
+/* Answers one waiting system call. Set may_listen while the worker has not opened its socket for the VM yet. */
 void platform_sandbox_answer(bool may_listen);
 
 #endif

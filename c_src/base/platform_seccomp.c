@@ -1,5 +1,6 @@
 /*
- * The system calls that a worker in a sandbox makes without asking. They act on the worker itself or on its open descriptors, or they only read facts.
+ * The system calls that a sandboxed worker may make without asking the supervisor. They act on the worker itself or on its open descriptors, or they only
+ * read information.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -34,14 +35,14 @@ static const char always[] =
     " fsync fdatasync ftruncate fallocate fadvise64 flock getdents getdents64 sendfile copy_file_range"
     /* The only sockets are Unix stream sockets, which ignore an address in sendto and sendmsg. */
     " accept accept4 recvfrom recvmsg sendto sendmsg shutdown getsockname getpeername getsockopt setsockopt"
-    /* facts */
+    /* information */
     " stat lstat fstat newfstatat statx statfs fstatfs access faccessat faccessat2 readlink readlinkat getcwd chdir fchdir umask"
     " getpid gettid getppid getpgrp getuid geteuid getgid getegid getresuid getresgid getgroups getrlimit getrusage getpriority getcpu getrandom uname"
     " sysinfo sched_getaffinity sched_getparam sched_getscheduler sched_get_priority_min sched_get_priority_max wait4 waitid"
     /* the last step of platform_sandbox_enter */
     " landlock_restrict_self ";
 
-/* A worker cannot run without these. Where there is a supervisor, it decides on them. */
+/* A worker cannot run without these. If there is a supervisor, it decides each call. */
 static const char without_supervisor[] = " execve open openat creat mkdir mkdirat rmdir unlink unlinkat rename renameat renameat2 bind listen tkill ";
 
 /* The call is allowed if this argument, under the mask, has the value. */
@@ -59,8 +60,8 @@ static const struct condition conditions[] = {
     /* Shared anonymous memory stays allocated while one page of it is mapped, so it would evade the memory limit. */
     {"mmap", 3, MAP_SHARED, 0},
     {"mmap", 3, MAP_ANONYMOUS, 0},
-    {"madvise", 2, ~31U, 0}, /* with higher numbers root takes pages out of service */
-    /* Not F_SETOWN, F_SETSIG and F_SETLEASE, which signal or hold up other processes. */
+    {"madvise", 2, ~31U, 0}, /* root can take pages out of service with a higher advice number */
+    /* F_SETOWN, F_SETSIG and F_SETLEASE are not allowed, because they signal or block other processes. */
     EQUALS("fcntl", 1, F_DUPFD),
     EQUALS("fcntl", 1, F_DUPFD_CLOEXEC),
     EQUALS("fcntl", 1, F_GETFD),
@@ -125,7 +126,7 @@ static void add_rules(scmp_filter_ctx filter, bool has_supervisor) {
     allow_if(filter, (struct condition)EQUALS("tgkill", 0, getpid()));
     allow_unix_stream(filter, "socketpair");
     add_rule(filter, SCMP_ACT_ALLOW, "prlimit64", 2, only_reads_own);
-    add_rule(filter, SCMP_ACT_ERRNO(ENOSYS), "clone3", 0, NULL); /* its flags are in memory; the C library then uses clone */
+    add_rule(filter, SCMP_ACT_ERRNO(ENOSYS), "clone3", 0, NULL); /* a filter cannot read its flags; the C library falls back to clone */
     if (has_supervisor)
         return;
     allow_all(filter, without_supervisor);

@@ -1,8 +1,8 @@
 /*
  * Answers the system calls that the filter does not allow by itself: seccomp_unotify(2).
  *
- * An answer depends on registers only, since another thread can change the worker's memory at any time. A path is read from that memory only to word a
- * report. Landlock decides on it.
+ * An answer depends only on registers, because another thread can change the worker's memory at any time. A path is read from that memory only for the
+ * text of a report. Landlock decides whether the access is allowed.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -28,7 +28,7 @@
 enum { PROCEED = 0, SUCCEED = -1 }; /* answers besides an errno: the kernel runs the call, or skips it and returns 0 */
 enum { MAX_THREADS = 1024, SOCKET_TYPE_MASK = 0xf, TERMINAL_IOCTLS = 'T' };
 
-/* Libraries try these and do without them, so they fail without a report. */
+/* Libraries try these calls and can do without them, so they fail without a report. */
 static const char probes[] = " openat2 io_uring_setup pidfd_open pkey_alloc set_mempolicy mbind riscv_hwprobe map_shadow_stack readahead ";
 static const char attempts[] = " fchown sched_setscheduler sched_setparam sched_setattr setpriority madvise ";
 static const char *const probed_files[] = {"/dev/tty", "/proc/self/oom_score_adj", "/proc/sys/vm/overcommit_memory"};
@@ -55,7 +55,7 @@ static bool is_among(const struct call *call, const char *names) {
 
 /* ---- files ---- */
 
-/* Finds the file that the worker names at this argument, as a path that means the same in this process. */
+/* Reads the path that the worker passed in this argument. Converts it to a path that names the same file in this process. */
 static bool read_path(const struct call *call, int folder, unsigned argument, char path[PATH_MAX]) {
     static const char self[] = "/proc/self/";
     char given[PATH_MAX];
@@ -85,7 +85,7 @@ static void report_file(const struct call *call, const char *real, enum file_acc
            is_own ? real + size : real, writes ? "write" : "read");
 }
 
-/* Whether the caller has a denial to report. */
+/* Returns whether the caller must report a denial. A denial for a replaced file is reported here. */
 static bool lacks_rule(const struct call *call, const char *real, enum file_access access) {
     const char *replaced;
     if (!landlock_denies(real, access, &replaced))
@@ -102,7 +102,7 @@ static void check_entry(const struct call *call, char *path) {
         report(call, "was denied creating or removing a file in %s; the sandbox option write can allow that", folder);
 }
 
-/* realpath, for the worker: a link such as /etc/mtab leads through /proc/self, which means the watchdog here. */
+/* Like realpath, from the worker's point of view. A link such as /etc/mtab leads through /proc/self, which here would mean the watchdog. */
 static bool resolve(const struct call *call, const char *path, char real[PATH_MAX]) {
     char own[32], found[PATH_MAX];
     size_t size = (size_t)snprintf(own, sizeof own, "/proc/%d/", (int)getpid());
@@ -125,7 +125,7 @@ static void check_open(const struct call *call, char *path, int flags) {
     }
 }
 
-/* Landlock before ABI 3 lets O_TRUNC empty a file that is opened without the right to write. No Landlock looks at the mode of a new file. */
+/* Landlock before ABI 3 lets O_TRUNC empty a file that is opened without the right to write. No version of Landlock checks the mode of a new file. */
 static int answer_open(const struct call *call, int folder, unsigned argument, int flags, __u64 mode) {
     char path[PATH_MAX];
     int direction = flags & (O_WRONLY | O_RDWR);
@@ -148,7 +148,7 @@ static int answer_change(const struct call *call) {
         if (!read_path(call, folder, has_folders ? 2 * i + 1 : i, path))
             continue;
         bool exists = access(path, F_OK) == 0;
-        if (i == 1 || exists != is_among(call, " mkdir mkdirat ")) /* otherwise the call fails without a sandbox too */
+        if (i == 1 || exists != is_among(call, " mkdir mkdirat ")) /* otherwise the call would fail even without a sandbox */
             check_entry(call, path);
     }
     return PROCEED;

@@ -7,7 +7,8 @@
 
 #include "base/clock.h"
 
-/* The worker spins while the VM's requests have mostly come within SPIN_NS. When the two share a processor, they don't, since spinning holds up the VM. */
+/* The worker busy-polls while most of the VM's requests have arrived within SPIN_NS. If both share a processor, polling delays the VM's requests, so the
+ * worker stops polling. */
 enum { SPIN_NS = 40 * 1000, MAX_CREDIT = 8, LENGTH_BYTES = 4 };
 
 bool shared_end_attach(struct shared_end *end) {
@@ -36,7 +37,7 @@ bool shared_end_await(struct shared_end *end, bool may_spin) {
     if (is_request(state))
         return true;
     end->page->is_sleeping = true;
-    return is_request(end->page->state); /* the VM may have looked at is_sleeping just before */
+    return is_request(end->page->state); /* the VM may have read is_sleeping just before it was set */
 }
 
 bool shared_end_read_wake(void) {

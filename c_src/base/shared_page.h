@@ -1,5 +1,5 @@
 /*
- * base/shared_page: the memory through which a VM calls its worker, and the worker's end of it. c_src/vm is the other end.
+ * base/shared_page: the shared memory through which a VM calls its worker, and the worker's end of it. c_src/vm is the other end.
  *
  * The page holds one call at a time: first its request, then its answer. The VM waits for that answer only for a moment. Then it detaches, and the worker
  * sends the result over the connection, like that of any other call. A pipe wakes a worker that sleeps.
@@ -17,7 +17,7 @@
 #include "base/bytes.h"
 #include "base/platform_pause.h"
 
-/* The VM sets it to two paths with a space between them. The watchdog opens them as these descriptors. */
+/* The VM sets this variable to two paths with a space between them. The watchdog opens them as the descriptors below. */
 #define SHARED_PAGE_VARIABLE "HERMOD_SHARED_MEMORY"
 enum { SHARED_PAGE_FD = 3, SHARED_WAKE_FD = 4 };
 
@@ -28,7 +28,7 @@ enum shared_state {
     SHARED_RUNNING,
     SHARED_ANSWER,
     SHARED_DECLINED,    /* the result comes over the connection */
-    SHARED_DETACHED = 8 /* a bit that the VM adds to any of these */
+    SHARED_DETACHED = 8 /* a bit that the VM can add to any of these states */
 };
 
 struct shared_page { /* NOLINT(clang-analyzer-optin.performance.Padding): what each call writes has a cache line of its own */
@@ -40,7 +40,7 @@ struct shared_page { /* NOLINT(clang-analyzer-optin.performance.Padding): what e
     uint8_t bytes[SHARED_PAGE_BYTES];
 };
 
-/* One round of a loop that waits for the other process. Reading the clock more often would slow down a hyperthread beside this one. */
+/* One round of a loop that waits for the other process. Reading the clock more often would slow down the other hyperthread of this core. */
 static inline void shared_page_pause(const struct shared_page *page, uint32_t state) {
     enum { PAUSES = 32 };
     for (int i = 0; i < PAUSES && atomic_load_explicit(&page->state, memory_order_relaxed) == state; i++)
@@ -55,24 +55,24 @@ struct shared_end {
     int spin_credit;
 };
 
-/* Maps SHARED_PAGE_FD, and closes it. false: the VM will use the connection only. */
+/* Maps SHARED_PAGE_FD, and closes it. Returns false on failure; the VM then uses only the connection. */
 bool shared_end_attach(struct shared_end *end);
 
 /*
- * Returns whether a request is waiting. With `may_spin` it busy-polls briefly, if that has recently paid off. After false, the VM writes to
- * SHARED_WAKE_FD with its next request.
+ * Returns whether a request is waiting. With `may_spin` it busy-polls briefly, if that has recently paid off. After it has returned false, the VM writes
+ * to SHARED_WAKE_FD with its next request.
  */
 bool shared_end_await(struct shared_end *end, bool may_spin);
-/* Empties the pipe. false: the VM has closed it. */
+/* Empties the pipe. Returns false if the VM has closed it. */
 bool shared_end_read_wake(void);
-/* After shared_end_await has returned true. Lends the frame, without its length, until the call ends. */
+/* Call it after shared_end_await has returned true. Returns the frame without its length. The frame is valid until the call ends. */
 struct bytes shared_end_take(struct shared_end *end);
 
 /* A call ends with shared_end_answer or shared_end_decline. */
 
-/* Where to write an answer of this size. NULL: it does not fit, or the VM has detached. */
+/* Returns where to write an answer of this size. Returns NULL if the answer does not fit or the VM has detached. */
 uint8_t *shared_end_reserve(const struct shared_end *end, size_t size);
-/* false: the VM has detached meanwhile, and the result has to go over the connection. */
+/* Returns false if the VM has detached meanwhile. The result must then go over the connection. */
 bool shared_end_answer(struct shared_end *end, size_t payload_size, size_t exports_size);
 void shared_end_decline(struct shared_end *end);
 

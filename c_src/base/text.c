@@ -38,7 +38,7 @@ bool text_is_unseen(uint32_t c) {
 bool text_is_letter(uint32_t c, bool first) {
     const utf8proc_property_t *property = property_of(c);
     int category = property->category;
-    enum { MIDDLE_DOT = 0xb7 }; /* Catalan's */
+    enum { MIDDLE_DOT = 0xb7 }; /* used in Catalan words */
     if (property->decomp_type) /* a variant form of another character */
         return false;
     if (is_between(property->category, UTF8PROC_CATEGORY_LU, UTF8PROC_CATEGORY_LO) || category == UTF8PROC_CATEGORY_NL)
@@ -171,7 +171,7 @@ bool text_next(struct text *text, struct text_piece *piece) {
     }
     if (piece->kind <= TEXT_DIRECTION)
         remember(text, piece->character);
-    else if (piece->kind != TEXT_UNSEEN) /* which is as if it was not there */
+    else if (piece->kind != TEXT_UNSEEN) /* an invisible character does not change the context */
         text->before = text->carrier = 0;
     return true;
 }

@@ -36,13 +36,13 @@ enum text_kind {
 static inline bool text_is_harmless(enum text_kind kind) { return kind <= TEXT_DIRECTION; }
 
 struct text {
-    const uint8_t *at, *end; /* what is left */
-    uint32_t before;         /* the last character that can be seen; 0: there is none */
-    uint32_t carrier;        /* the last one that can carry marks */
+    const uint8_t *at, *end; /* the unread bytes */
+    uint32_t before;         /* the last visible character, or 0 */
+    uint32_t carrier;        /* the last character that can carry marks */
     struct text_turns {
         unsigned open;
-        const uint8_t *closed; /* up to here all are */
-        bool is_lost;          /* one is not */
+        const uint8_t *closed; /* all runs up to here are terminated */
+        bool is_lost;          /* a run is unterminated */
     } turns[2];                /* embeddings, isolates */
 };
 

@@ -10,7 +10,7 @@ static size_t skip_range(const uint8_t *at, size_t size, size_t from, uint8_t lo
     return from;
 }
 
-/* CSI: parameter bytes, intermediate bytes, one final byte. What breaks off is dropped as far as it went. */
+/* CSI: parameter bytes, intermediate bytes, one final byte. An incomplete sequence is dropped up to where it stops. */
 static size_t skip_csi(const uint8_t *at, size_t size, size_t from) {
     from = skip_range(at, size, from, 0x30, 0x3F);
     from = skip_range(at, size, from, 0x20, 0x2F);
@@ -32,8 +32,8 @@ static const uint8_t *last_string_end(struct bytes text) {
     return NULL;
 }
 
-/* OSC, DCS, SOS, PM, APC: up to BEL or ST. One without an end loses only its introducer, or a single byte
- * could swallow the whole rest of a message. */
+/* OSC, DCS, SOS, PM and APC strings extend to BEL or ST. An unterminated string loses only its introducer. Otherwise a single byte could swallow the rest
+ * of a message. */
 static size_t skip_string(const uint8_t *at, size_t size, size_t from, const uint8_t *last_end) {
     if (!last_end || at + from > last_end)
         return from;

@@ -1,4 +1,4 @@
-/* <hermod/text.h>: names. */
+/* Implements the functions of <hermod/text.h> that check and compare names. */
 #include <hermod/text.h>
 
 #include <stdlib.h>
@@ -31,7 +31,7 @@ static bool is_disguise(uint32_t character, utf8proc_category_t category, int *s
     bool is_letter = category >= UTF8PROC_CATEGORY_LU && category <= UTF8PROC_CATEGORY_LO;
     int now = is_letter && character != 0xB5 ? script_of(character) : 0; /* the micro sign stands before Latin units */
     bool is_mixed = now && *script && now != *script;
-    if (now || (category >= UTF8PROC_CATEGORY_PC && category <= UTF8PROC_CATEGORY_ZS)) /* punctuation, symbols, blanks: the next word */
+    if (now || (category >= UTF8PROC_CATEGORY_PC && category <= UTF8PROC_CATEGORY_ZS)) /* punctuation, symbols and spaces end a word */
         *script = now;
     return is_mixed;
 }
@@ -90,8 +90,8 @@ static size_t fold_blanks(char *folded, size_t capacity, struct bytes name) {
 }
 
 size_t hm_fold_name(char *folded, size_t capacity, const void *name, size_t size) {
-    enum { SHRINKS = 8 }; /* no name becomes so much shorter; utf8proc sorts marks in quadratic time */
-    /* NFKC_Casefold, and dashes, quotes and the like as those of ASCII */
+    enum { SHRINKS = 8 }; /* folding never shrinks a name by this factor; utf8proc sorts marks in quadratic time */
+    /* Applies NFKC_Casefold, and maps dashes, quotes and similar characters to ASCII. */
     static const unsigned options = UTF8PROC_STABLE | UTF8PROC_COMPOSE | UTF8PROC_COMPAT | UTF8PROC_CASEFOLD | UTF8PROC_IGNORE | UTF8PROC_LUMP;
     struct bytes bytes = bytes_of(name, size);
     utf8proc_uint8_t *seen = NULL;

@@ -41,7 +41,7 @@ bool utf8_valid(const uint8_t *at, size_t size, size_t *characters) {
     const uint8_t *end = at + size;
     size_t count = 0;
     while (at < end) {
-        /* nearly all text is ASCII: eight bytes at a time */
+        /* Nearly all text is ASCII, so check eight bytes at a time. */
         while (end - at >= 8) {
             uint64_t eight;
             memcpy(&eight, at, 8);
@@ -50,7 +50,7 @@ bool utf8_valid(const uint8_t *at, size_t size, size_t *characters) {
             at += 8;
             count += 8;
         }
-        /* and what is left of an atom: one at a time, without a call */
+        /* Check the remaining ASCII bytes, such as the end of an atom, without a function call. */
         while (at < end && *at < 0x80) {
             at++;
             count++;

@@ -43,7 +43,7 @@ static void drop(struct written *written, int count) {
         take_byte(written);
 }
 
-/* Two letters of ASCII in UTF-16, or one and the end; zero: the place of the first zero. */
+/* Whether the input begins with two ASCII characters in UTF-16, or consists of one. `zero` is the offset of the first zero byte. */
 static bool has_zeros(struct written *written, int zero) {
     int letter = look_ahead(written, !zero);
     if (letter <= 0 || letter >= 0x80 || look_ahead(written, zero) != 0)
@@ -78,7 +78,7 @@ static int take_unit(struct written *written) {
     return written->encoding == WRITTEN_BIG ? first << 8 | second : second << 8 | first;
 }
 
-/* A character of UTF-16, or a byte. */
+/* Returns the next character of UTF-16 input, or the next byte of other input. */
 static int take_character(struct written *written) {
     if (written->encoding == WRITTEN_BYTES)
         return take_byte(written);
@@ -101,7 +101,7 @@ static size_t encode(char *at, int character) {
     return size;
 }
 
-/* The size of a separator of Unicode at the end of the line; 0: it does not end in one. */
+/* Returns the size of the Unicode line separator that ends the line, or 0 if there is none. */
 static size_t separator(const struct written *written, size_t used) {
     const char *end = written->line + used;
     if (!written->paragraphs)
@@ -112,7 +112,7 @@ static size_t separator(const struct written *written, size_t used) {
 }
 
 static bool make_room(struct written *written, size_t used) {
-    enum { MOST = 5 }; /* a character and the zero */
+    enum { MOST = 5 }; /* the longest character and a NUL */
     if (written->capacity - used >= MOST)
         return true;
     size_t capacity = written->capacity ? 2 * written->capacity : 128;
@@ -170,7 +170,7 @@ void written_close(struct written *written) {
 
 /* ---- characters ---- */
 
-/* What Windows-1252 has where Latin-1 has control characters, as far as it matters here. */
+/* Decodes the Windows-1252 bytes that matter here. Latin-1 has control characters in their place. */
 static uint32_t of_windows(unsigned char byte) {
     static const uint16_t quotes[] = {0x2018, 0x2019, 0x201c, 0x201d};
     return byte >= 0x91 && byte <= 0x94 ? quotes[byte - 0x91] : byte == 0x82 ? 0x201a : byte == 0x84 ? 0x201e : byte;

@@ -17,13 +17,13 @@ struct written {
     const char *at; /* borrowed */
     size_t left;
     enum { WRITTEN_UNKNOWN, WRITTEN_BYTES, WRITTEN_LITTLE, WRITTEN_BIG } encoding;
-    int ahead[4]; /* read, and not taken yet */
+    int ahead[4]; /* bytes that were read but not consumed yet */
     int ahead_count;
-    bool after_return; /* a \n now belongs to the \r before */
+    bool after_return; /* a \n that follows belongs to the previous \r */
     bool paragraphs;   /* NEL, U+2028 and U+2029 also end lines: right for settings files, but JSON may contain them */
     char *line;
     size_t capacity;
-    unsigned number; /* of the last line, from 1 on */
+    unsigned number; /* of the last line, counting from 1 */
 };
 
 /* Reads the next line. Start with a zeroed struct, and set `file`, or `at` and `left`, and optionally `paragraphs`. Returns 1 for a line: *line is
