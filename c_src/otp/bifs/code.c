@@ -1,5 +1,5 @@
 /*
- * Which modules there are (otp/functions/module): code:ensure_loaded/1 and its kin, erlang:function_exported/3.
+ * Reports which modules exist (otp/functions/module): code:ensure_loaded/1 and related functions, and erlang:function_exported/3.
  */
 #include "etf/view.h"
 #include "otp/bifs/bifs.h"
@@ -14,7 +14,7 @@ static enum mfa_outcome bif_ensure_loaded(struct mfa_call *call) {
     return MFA_VALUE;
 }
 
-/* `preloaded' is what code:which/1 says of modules that come with the virtual machine and no file. */
+/* On a BEAM, code:which/1 returns `preloaded' for modules that are built into the VM and have no file. */
 static enum mfa_outcome bif_which(struct mfa_call *call) {
     struct module wanted;
     hm_put_atom(call->result, module_find(call->node, &wanted, call->arguments[0]) ? "preloaded" : "non_existing");

@@ -1,6 +1,6 @@
 /*
- * Connecting this node from outside, by name or in a closure: net_kernel:connect_node/1, net_adm:ping/1 (lib/kernel/src/net_adm.erl) and what Elixir makes
- * of them.
+ * Lets another node ask this node to connect, with a call by name or in an anonymous function. Implements net_kernel:connect_node/1, net_adm:ping/1
+ * (lib/kernel/src/net_adm.erl) and their Elixir wrappers.
  */
 #include <stdlib.h>
 #include <string.h>

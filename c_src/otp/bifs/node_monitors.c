@@ -12,13 +12,13 @@
 #include "node/peers.h"
 #include "otp/bifs/bifs.h"
 
-/* Freed when it fires, when it is turned off, or with its process. */
+/* Freed when it fires, when it is turned off, or when its process exits. */
 struct node_monitor {
     struct process_waiter waiter;
     hm_process *process;
     const hm_node_name *node;
     hm_ref ref;
-    struct message *nodedown; /* made beforehand, so that it cannot be lost */
+    struct message *nodedown; /* allocated in advance, so that it cannot be lost */
 };
 
 static struct node_monitor *monitor_of(struct process_waiter *waiter) {
@@ -148,7 +148,7 @@ static void put_unknown_in_list(hm_term given, uint32_t count, hm_build *error) 
     hm_put_nil(error);
 }
 
-/* false: the error is written. */
+/* Returns false after writing the error to `error`. */
 static bool read_option_list(hm_term given, unsigned *options, hm_build *error) {
     struct hm_list list;
     hm_term option, type, earlier = {0};
@@ -181,7 +181,7 @@ static bool read_option_list(hm_term given, unsigned *options, hm_build *error) 
     return !unknown;
 }
 
-/* false: the error is written. It names the first wrong option. */
+/* Returns false after writing the error to `error`. The error names the first invalid option. */
 static bool read_option_map(struct hm_map *map, unsigned *options, hm_build *error) {
     hm_term key, value;
     bool with_reason;

@@ -5,7 +5,7 @@
 
 #include "otp/otp.h"
 
-/* How a peer asked for what this node does not have. */
+/* How a peer asked for something that this node lacks. */
 enum request { REQUEST_NAME, REQUEST_LOOKUP, REQUEST_MODULE };
 
 static const char *const REQUEST_WORDS[] = {
@@ -14,7 +14,7 @@ static const char *const REQUEST_WORDS[] = {
     [REQUEST_MODULE] = "asked for the module",
 };
 
-/* A library is known by the first parts of an atom or, where the application chooses those, by the last part. Parts are separated by dots. */
+/* A library is recognized by the first parts of an atom. If the application chooses those, it is recognized by the last part. Dots separate the parts. */
 static const struct library {
     const char *name;
     enum request request;

@@ -1,9 +1,9 @@
 /*
- * otp/functions/libraries: notices a peer whose library takes this node for a node of its application (docs/cluster.md).
+ * otp/functions/libraries: notices a peer whose library mistakes this node for a node of its application (docs/cluster.md).
  *
- * Such a library asks for a name or a module that only its own nodes have. The peer gets the usual answer for what is missing, and the log gets one
- * warning per library and life of the node, with the setting that leaves this node out. Called by node/signals (node_hooks), otp/functions/mfa and
- * otp/bifs. Owns otp.libraries_noticed. Borrows all arguments. One thread.
+ * Such a library asks for a name or a module that only its own nodes have. The peer gets the usual answer for a missing name or module. The node logs one
+ * warning per library, which names the setting that excludes this node. Called by node/signals (node_hooks), otp/functions/mfa and otp/bifs. Owns
+ * otp.libraries_noticed. Borrows all arguments. One thread.
  */
 #ifndef HM_OTP_FUNCTIONS_LIBRARIES_H
 #define HM_OTP_FUNCTIONS_LIBRARIES_H
@@ -12,9 +12,9 @@
 
 /* node_hooks.on_unknown_name */
 void libraries_on_unknown_name(struct hm_node *node, const hm_node_name *peer, struct bytes name);
-/* erlang:whereis/1, run by self, did not find this name. */
+/* Call it when `self` has run erlang:whereis/1, and this name was not found. */
 void libraries_on_failed_lookup(const hm_process *self, struct bytes name);
-/* A call of this module, run by self, is undef. */
+/* Call it when `self` has called this module, and the call failed with undef. */
 void libraries_on_undef(const hm_process *self, hm_term module, hm_term arguments);
 
 #endif

@@ -18,7 +18,7 @@ struct module {
 
 /* Returns false if no module has this name. */
 bool module_find(struct hm_node *node, struct module *wanted, hm_term module);
-/* M:module_info/0,1 of any module that is here; false: it is none of these. */
+/* Whether the call is M:module_info/0,1 for a module that exists on this node. */
 bool module_has_info(struct hm_node *node, hm_term module, hm_term function, long arity);
 enum mfa_outcome module_info(struct hm_node *node, hm_term module, long arity, const hm_term arguments[], hm_build *result);
 

@@ -1,5 +1,5 @@
 /*
- * otp/functions/rpc: <hermod/rpc.h>, and what the layers above need beside it. One thread.
+ * otp/functions/rpc: implements <hermod/rpc.h>, and declares what else the higher layers need. One thread.
  */
 #ifndef HM_OTP_FUNCTIONS_RPC_H
 #define HM_OTP_FUNCTIONS_RPC_H

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { SEARCHED = 64 }; /* up to this a search is as fast */
+enum { SEARCHED = 64 }; /* up to this size, a linear search is as fast as the index */
 
 /*
  * The index is one allocation. First comes a hash table by member, with `index_size' slots and open addressing. After it, each array position has
@@ -47,7 +47,7 @@ static void drop_index(struct bag *bag) {
     bag->index_size = 0;
 }
 
-/* For an array that may be filled. */
+/* Builds the index, including the members that the array already has. */
 static void make_index(struct bag *bag) {
     uint64_t size = SEARCHED;
     while (size < (uint64_t)bag->capacity * 2)

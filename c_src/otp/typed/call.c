@@ -8,7 +8,7 @@
 #include "node/terms.h"
 #include "node/worker.h"
 
-/* The VM takes messages to this name for the items of its running call (src/native/hermod_connection.erl). */
+/* The VM treats messages to this name as stream items of the running call (src/native/hermod_connection.erl). */
 #define ITEM_RECEIVER "$hermod_item"
 
 static _Thread_local struct typed_call *current;
@@ -65,7 +65,7 @@ void *hm_scratch(size_t size) {
     return memory;
 }
 
-/* Without memory the object leaks, since the body may still use it. */
+/* If allocation fails, the object leaks, because the function may still use it. */
 void *hm_defer(void (*release)(void *), void *object) {
     struct typed_call *call = call_current(__func__);
     if (call && object && !scratch_defer(&call->scratch, release, object))
@@ -88,7 +88,7 @@ hm_term(hm_make)(const char *pattern, ...) {
     return hm_build_term(build);
 }
 
-/* Makes room for one more element. */
+/* Reserves space for one more element. */
 static bool grow(struct typed_call *call, void **at, size_t count, size_t *capacity, size_t element_size) {
     if (count < *capacity)
         return true;
@@ -113,7 +113,7 @@ bool call_note_handle(struct typed_call *call, struct handle *handle) {
     return true;
 }
 
-/* The parent of a new handle, which may be NULL. Returns false without memory. */
+/* Finds the parent of a new handle. The parent may be NULL. Returns false if allocation fails. */
 static bool find_parent(struct typed_call *call, struct handle **parent) {
     const struct handle_array *arguments = &call->arguments;
     if (call->is_detached || arguments->count <= 1) {
@@ -176,7 +176,7 @@ static void disarm(struct typed_call *call) {
     call->is_armed = false;
 }
 
-/* What the call returns may have taken the object over, so it is not closed with it. */
+/* The call's result may have taken ownership of the object. The result is therefore not closed together with the object's handle. */
 void hm_disown(const void *object) {
     struct typed_call *call = call_current(__func__);
     if (!call)
@@ -279,7 +279,7 @@ void hm_write_result(const struct hm_codec *codec, void *value) {
     hm_write(codec, result, value);
 }
 
-/* src/native/hermod_call.erl makes exceptions of these reasons. */
+/* src/native/hermod_call.erl turns these reasons into exceptions. */
 static enum hm_outcome put_failure(const struct typed_call *call, hm_build *result) {
     hm_build_reset(result);
     if (call->failure == FAILURE_TEXT && call->definition->kind == HM_DEFINES_FUNCTION_OK) {
@@ -301,7 +301,7 @@ static enum hm_outcome put_failure(const struct typed_call *call, hm_build *resu
 
 /* ---- streams ---- */
 
-/* Returns the builder for the next item, or NULL if there is to be none. */
+/* Returns the builder for the next item, or NULL if the call must not yield another item. */
 static hm_build *begin_item(struct typed_call *call) {
     if (!call)
         return NULL;
@@ -312,7 +312,7 @@ static hm_build *begin_item(struct typed_call *call) {
     return call->item;
 }
 
-/* An item that is not sent is written all the same, so that its new handles are destroyed. */
+/* An item is encoded even if it is not sent, so that its new handles are destroyed. */
 static bool send_item(struct typed_call *call) {
     const struct hm_function_call *function = call->function;
     int error = hm_build_error(call->item);

@@ -1,4 +1,4 @@
-/* otp/typed/call: the running call of a typed function. The public functions find it through their thread. */
+/* otp/typed/call: the running call of a typed function. The public functions find it in a thread-local variable. */
 #ifndef HM_OTP_TYPED_CALL_H
 #define HM_OTP_TYPED_CALL_H
 
@@ -19,7 +19,7 @@ struct number_array {
     size_t count, capacity;
 };
 
-/* What a node knows of its typed functions. */
+/* A node's state for its typed functions. */
 struct typed {
     hm_node *node;
     struct handles handles;
@@ -48,23 +48,23 @@ struct typed_call {
     char path[PATH_BYTES]; /* of a mismatch within its argument */
     bool has_begun, has_result, is_detached, is_armed;
 
-    struct handle_array arguments; /* the handles among them */
-    struct handle *group;          /* of those, once a new handle needs it */
+    struct handle_array arguments; /* the handles among the arguments */
+    struct handle *group;          /* their group, made when a new handle needs a parent */
     hm_build *item;
     uint64_t items;
 };
 
-/* The call that this thread runs. Outside of one: NULL, and a line on standard error that names `function`. */
+/* Returns the call that this thread runs. Outside of a call, returns NULL and writes a line that names `function` to standard error. */
 struct typed_call *call_current(const char *function);
 
 /* Runs a function or a stream. */
 enum hm_outcome call_run(struct typed *typed, const struct hm_definition *definition, struct hm_function_call *function);
-/* Runs the set-up with a keyword list. `function` may be NULL. Returns NULL, or why it failed, which the caller frees. */
+/* Runs the set-up with a keyword list. `function` may be NULL. Returns NULL, or the reason for the failure, which the caller frees. */
 char *call_run_setup(struct typed *typed, struct hm_function_call *function, hm_term options, bool *has_failed);
 /* Undoes the exports of the last result or item, whose handles the VM will never see. */
 void call_take_back_exports(struct typed *typed);
 
-/* The first failure counts. Takes the text, which may be NULL. Returns false. */
+/* Fails the call. Only the first failure is kept. Takes ownership of the text, which may be NULL. Returns false. */
 bool call_fail(struct typed_call *call, enum failure failure, char *text);
 /* These fail the call if allocation fails. */
 bool call_note_handle(struct typed_call *call, struct handle *handle);

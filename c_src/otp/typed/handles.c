@@ -9,7 +9,7 @@
 
 #include "base/bytes.h"
 
-/* Each file of a library has its own codec for a type. The name and the C type say which are the same. */
+/* Each source file of a library has its own codec for a type. Codecs with the same name and C type belong to one handle type. */
 struct handle_type {
     struct handle_type *next;
     const struct hm_codec *codec;
@@ -47,7 +47,7 @@ static bool is_same_type(const struct hm_codec *a, const struct hm_codec *b) {
     return a == b || (strcmp(a->name, b->name) == 0 && strcmp(a->text, b->text) == 0);
 }
 
-/* NULL without memory. */
+/* Returns NULL if allocation fails. */
 static struct handle_type *type_of(struct handles *handles, const struct hm_codec *codec) {
     struct handle_type *type = handles->types;
     while (type && !is_same_type(type->codec, codec))
@@ -68,7 +68,7 @@ bool handles_set_cancel(struct handles *handles, const struct hm_codec *codec, v
 
 /* ---- finding ---- */
 
-/* OTP 25 writes the node as a Latin-1 atom, whose length has one byte more. */
+/* OTP 25 writes the node as a Latin-1 atom, whose length field is one byte longer. */
 uint64_t handle_number_in(hm_term term) {
     enum { ATOM_AT = 3 };
     if (term.size < TERM_BYTES || memcmp(term.bytes, TERM_HEAD, ATOM_AT) != 0)
@@ -115,7 +115,7 @@ bool handle_is_disowned(const struct handle *handle) {
     return !handle->key.object;
 }
 
-/* ---- making ---- */
+/* ---- creating ---- */
 
 static struct handle *handle_new(struct handles *handles, struct object_key key, struct handle *const parents[], size_t count) {
     struct handle *handle = calloc(1, sizeof *handle + count * sizeof(struct edge));
@@ -185,7 +185,7 @@ static struct handle *push_closing(struct handle *handle, struct handle *stack) 
     return handle;
 }
 
-/* Destroys the top of the stack, which has no children. Returns the rest, with the parents that nothing else has kept alive. */
+/* Destroys the top of the stack, which has no children. Returns the rest of the stack, plus the parents that only this handle kept alive. */
 static struct handle *destroy_top(struct handles *handles, struct handle *handle) {
     struct handle *stack = handle->next;
     void *object = handle->key.object;
@@ -204,7 +204,7 @@ static struct handle *destroy_top(struct handles *handles, struct handle *handle
     return stack;
 }
 
-/* Without recursion, since a chain of handles can have any length. */
+/* Does not recurse, because a chain of handles can have any length. */
 void handles_close(struct handles *handles, struct handle *handle) {
     for (struct handle *stack = push_closing(handle, NULL); stack;) {
         const struct edge *edge = LIST_FIRST(&stack->children);

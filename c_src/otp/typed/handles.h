@@ -15,7 +15,7 @@
 struct handle;
 struct handle_type;
 
-/* All zero at first. */
+/* Starts zeroed. */
 struct handles {
     struct handle *by_number, *by_object;
     struct handle_type *types;
@@ -26,33 +26,33 @@ struct handles {
 /* Destroys all objects, children before their parents. */
 void handles_fini(struct handles *handles);
 
-/* false without memory. */
+/* Returns false if allocation fails. */
 bool handles_set_cancel(struct handles *handles, const struct hm_codec *codec, void (*cancel)(void *object));
 
-/* The number in a handle's term, or 0 for any other term. */
+/* Returns the number in a handle's term, or 0 for any other term. */
 uint64_t handle_number_in(hm_term term);
-/* NULL: it is closed. */
+/* Returns NULL if the handle is closed. */
 struct handle *handles_find(const struct handles *handles, uint64_t number);
-/* NULL: the object has no handle of this type. */
+/* Returns NULL if the object has no handle of this type. */
 struct handle *handles_find_object(struct handles *handles, const struct hm_codec *codec, const void *object);
 
 void *handle_object(const struct handle *handle);
 const char *handle_type_name(const struct handle *handle);
 bool handle_has_type(const struct handle *handle, const struct hm_codec *codec);
 
-/* Takes the object. `parent` may be NULL. Returns NULL without memory, and has destroyed the object then. Export the handle next. */
+/* Takes ownership of the object. `parent` may be NULL. If allocation fails, destroys the object and returns NULL. The caller must export the handle next. */
 struct handle *handles_add(struct handles *handles, const struct hm_codec *codec, void *object, struct handle *parent);
-/* A parent that stands for several, so that many children need one link each. It has a count of 1. NULL without memory. */
+/* Adds a parent that represents several parents, so that many children need only one link each. Its count is 1. Returns NULL if allocation fails. */
 struct handle *handles_add_group(struct handles *handles, struct handle *const parents[], size_t count);
 uint64_t handle_number(const struct handle *handle);
 
-/* Writes the handle's term, and counts that. */
+/* Writes the handle's term, and counts one export. */
 void handle_export(struct handle *handle, hm_build *build);
-/* Takes back so many exports. Does nothing for a handle that is closed. */
+/* Subtracts `count` exports. Does nothing for a closed handle. */
 void handles_release(struct handles *handles, uint64_t number, uint64_t count);
 /* Destroys the objects that were made from this one, and then this one. */
 void handles_close(struct handles *handles, struct handle *handle);
-/* The object is gone, and is neither destroyed nor cancelled. The handle still has to be closed. Must not run during handles_cancel. */
+/* Forgets the object, so that it is neither destroyed nor cancelled. The handle still has to be closed. Must not run during handles_cancel. */
 void handles_disown(struct handles *handles, struct handle *handle);
 bool handle_is_disowned(const struct handle *handle);
 

@@ -1,4 +1,4 @@
-/* Terms to C values, as their codecs describe them. The recursion is as deep as the types are nested, whatever the term is. */
+/* Converts terms to C values, as their codecs describe them. The depth of the recursion depends only on the nesting of the types, not on the term. */
 #include <float.h>
 #include <inttypes.h>
 #include <math.h>
@@ -14,7 +14,7 @@ enum { PRINTED_BYTES = 200, KEY_BYTES = 40, MAX_FIELDS = 32, EXPECTED_BYTES = 51
 
 /* ---- mismatches ---- */
 
-/* Returns NULL without memory. */
+/* Returns NULL if allocation fails. */
 static char *describe(const struct typed *typed, hm_term term, size_t limit) {
     uint64_t number = handle_number_in(term);
     const struct handle *handle = handles_find(&typed->handles, number);
@@ -35,7 +35,7 @@ bool hm_mismatch(const char *expected, hm_term term) {
     return call_fail(call, FAILURE_ARGUMENT, text);
 }
 
-/* A path that is too long loses its inner end. */
+/* A path that is too long loses its innermost part. */
 __attribute__((format(printf, 1, 2))) static bool prepend_to_path(const char *format, ...) {
     struct typed_call *call = call_current(__func__);
     char path[2 * PATH_BYTES];

@@ -6,15 +6,15 @@
 
 struct scratch_item;
 
-/* All zero at first. */
+/* Starts zeroed. */
 struct scratch {
     struct scratch_item *items; /* the newest first */
     struct scratch_item *large; /* the newest large block */
 };
 
-/* NULL without memory. */
+/* Returns NULL if allocation fails. */
 void *scratch_alloc(struct scratch *scratch, size_t size);
-/* false without memory. */
+/* Returns false if allocation fails. */
 bool scratch_defer(struct scratch *scratch, void (*release)(void *), void *object);
 /* Writes a binary. If it is large and lies in the newest large block, that block lives on until the binary is sent. */
 void scratch_put_binary(struct scratch *scratch, hm_build *build, const void *bytes, size_t size);

@@ -13,7 +13,7 @@
 
 enum { RELEASE_BYTES = 16 };
 
-/* What constructors have registered, the newest first. They run on the thread that loads their library. */
+/* The definitions that constructors have registered, the newest first. A constructor runs on the thread that loads its library. */
 static _Thread_local struct hm_definition *registered;
 
 void hm_define(struct hm_definition *definition) {
@@ -21,7 +21,7 @@ void hm_define(struct hm_definition *definition) {
     registered = definition;
 }
 
-/* NULL without memory. */
+/* Returns NULL if allocation fails. */
 static struct typed *typed_of(hm_node *node) {
     struct otp *otp = otp_of(node);
     if (!otp->typed && (otp->typed = calloc(1, sizeof *otp->typed)))
@@ -73,7 +73,7 @@ static int export_function(struct typed *typed, const char *module, struct hm_de
     return error;
 }
 
-/* Outside of a worker nobody gives options, so the set-up runs at once. */
+/* Outside of a worker no VM sends options, so the set-up runs at once. */
 static int take_setup(struct typed *typed, const struct hm_definition *definition) {
     static const unsigned char NIL[] = {106};
     bool has_failed = typed->setup != NULL;
@@ -108,7 +108,7 @@ int hm_export_definitions(hm_node *node, const char *module) {
     return error ? error : count;
 }
 
-/* ---- what the VM of a worker calls ---- */
+/* ---- functions that a worker's VM calls ---- */
 
 /* setup(Options, elixir | erlang) -> ok | {error, Text} */
 static enum hm_outcome setup(struct hm_function_call *call) {

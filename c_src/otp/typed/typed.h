@@ -8,14 +8,14 @@
  *   handles.c   the objects that the VM has handles for
  *   scratch.c   the memory of a call
  *
- * Bodies run on the node's thread. This header is for otp/otp.c and the program; the files of the folder share call.h.
+ * Typed functions run on the node's thread. This header is for otp/otp.c and the program; the files of the folder share call.h.
  */
 #ifndef HM_OTP_TYPED_TYPED_H
 #define HM_OTP_TYPED_TYPED_H
 
 #include <hermod/hermod.h>
 
-/* Exports the module hermod_typed. For a worker, before it loads native code. */
+/* Exports the module hermod_typed. A worker calls this before it loads native code. */
 int typed_serve_vm(hm_node *node);
 void typed_free(hm_node *node);
 

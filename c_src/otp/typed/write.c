@@ -1,4 +1,4 @@
-/* C values to terms, as their codecs describe them. NULL and the like are nil. */
+/* Converts C values to terms, as their codecs describe them. NULL and similar values become nil. */
 #include <stdio.h>
 
 #include "etf/build.h"
@@ -31,7 +31,7 @@ static void put_nil(hm_build *build) {
     hm_put_atom(build, "nil");
 }
 
-/* A stream may change its memory after an item, so only a result is lent. */
+/* A stream may change its memory after it has yielded an item, so only a result can be sent without a copy. */
 static void write_binary(hm_build *build, const struct hm_text *text) {
     struct typed_call *call = call_current(__func__);
     if (!text->at && text->size)
