@@ -91,7 +91,7 @@ typedef struct {
 typedef struct {
     size_t size;
     unsigned char *data;
-    void *ref_bin; /* ours from here on */
+    void *ref_bin; /* this field and the following ones are private to Hermod */
     void *spare[2];
 } ErlNifBinary;
 
@@ -114,7 +114,7 @@ typedef struct {
     int iovcnt;
     size_t size;
     SysIOVec *iov;
-    void **ref_bins; /* ours from here on */
+    void **ref_bins; /* this field and the following ones are private to Hermod */
     int flags;
     SysIOVec small_iov[ERL_NIF_IOVEC_SIZE];
     void *small_ref_bin[ERL_NIF_IOVEC_SIZE];

@@ -14,7 +14,7 @@ struct call {
     uint64_t id;
     bool is_shared;
     ERL_NIF_TERM name;
-    ErlNifEnv env; /* its `scheduled` is the next step */
+    ErlNifEnv env; /* env.scheduled is the next step */
 };
 
 static atomic_uint calls_running;
@@ -50,7 +50,8 @@ static bool call_step(struct job *job) {
 /*
  * Runs as a normal job, which cannot start while the library is being loaded.
  *
- * Only a call that runs alone waits for destructors. Otherwise a destructor may need the lock of a long call, which this call is meant to interrupt.
+ * Only a call that runs alone waits for destructors. With several calls, a destructor may need a lock that a long call holds, and this call may be the one
+ * that interrupts it.
  */
 static bool call_begin(struct job *job) {
     struct call *call = (struct call *)job;

@@ -10,8 +10,8 @@ enum { WAIT_SECONDS = 1 };
 static struct {
     pthread_mutex_t lock;
     pthread_cond_t are_done;
-    uint64_t round; /* a new one begins when a wait has timed out */
-    size_t pending; /* of this round */
+    uint64_t round; /* a new round begins when a wait has timed out */
+    size_t pending; /* cleanups of this round */
 } cleanups = {.lock = PTHREAD_MUTEX_INITIALIZER, .are_done = PTHREAD_COND_INITIALIZER};
 
 uint64_t cleanup_begin(void) {

@@ -32,7 +32,7 @@ ErlNifTime enif_convert_time_unit(ErlNifTime value, ErlNifTimeUnit from, ErlNifT
     return __builtin_mul_overflow(value, factors[to - from], &product) ? ERL_NIF_TIME_ERROR : product;
 }
 
-/* erl_nif(3): only on a scheduler's thread. */
+/* erl_nif(3) provides the time only on a scheduler thread. */
 static ErlNifTime scheduler_time(ErlNifTime ns, ErlNifTimeUnit unit) {
     return enif_thread_type() == ERL_NIF_THR_UNDEFINED ? ERL_NIF_TIME_ERROR : enif_convert_time_unit(ns, ERL_NIF_NSEC, unit);
 }

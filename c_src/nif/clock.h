@@ -1,5 +1,5 @@
 /*
- * nif/clock: the VM's monotonic time and time offset, continued with this process's clock.
+ * nif/clock: the VM's monotonic time and time offset. This process's clock advances the time between calls.
  *
  * Each call brings the VM's time, so a NIF never sees an earlier time than its caller has seen. The time never goes back.
  */
@@ -8,7 +8,7 @@
 
 #include "nif/abi.h"
 
-/* By the thread that reads frames. The first time before the library is loaded. */
+/* Called by the thread that reads frames. The first call comes before the library is loaded. */
 void nif_clock_set(ErlNifTime monotonic_ns, ErlNifTime offset_ns);
 
 #endif

@@ -1,5 +1,5 @@
 /*
- * nif/errno_id: the name of an errno value, as in Erlang's atoms. It is of erl_driver.h, but NIF libraries use it, too.
+ * nif/errno_id: the name of an errno value, as in Erlang's atoms. The function belongs to erl_driver.h, but NIF libraries use it too.
  */
 #include <errno.h>
 
@@ -7,7 +7,7 @@
 
 NIF_API char *erl_errno_id(int error);
 
-/* Where two names have one value, the first counts. */
+/* If two names have the same value, the first one wins. */
 static const struct {
     int error;
     const char *name;
@@ -28,7 +28,7 @@ static const struct {
     {ESHUTDOWN, "eshutdown"}, {ESOCKTNOSUPPORT, "esocktnosupport"}, {ESPIPE, "espipe"}, {ESRCH, "esrch"}, {ESTALE, "estale"}, {ETIME, "etime"},
     {ETIMEDOUT, "etimedout"}, {ETOOMANYREFS, "etoomanyrefs"}, {ETXTBSY, "etxtbsy"}, {EUSERS, "eusers"}, {EXDEV, "exdev"},
     {EOWNERDEAD, "eownerdead"}, {ENOTRECOVERABLE, "enotrecoverable"},
-#ifdef EHWPOISON /* a system that has it has all of these */
+#ifdef EHWPOISON /* a system that defines it defines all of the following */
     {EADV, "eadv"}, {EBADE, "ebade"}, {EBADFD, "ebadfd"}, {EBADR, "ebadr"}, {EBADRQC, "ebadrqc"}, {EBADSLT, "ebadslt"}, {EBFONT, "ebfont"},
     {ECHRNG, "echrng"}, {ECOMM, "ecomm"}, {EDOTDOT, "edotdot"}, {EHWPOISON, "ehwpoison"}, {EISNAM, "eisnam"}, {EKEYEXPIRED, "ekeyexpired"},
     {EKEYREJECTED, "ekeyrejected"}, {EKEYREVOKED, "ekeyrevoked"}, {EL2HLT, "el2hlt"}, {EL2NSYNC, "el2nsync"}, {EL3HLT, "el3hlt"}, {EL3RST, "el3rst"},

@@ -6,7 +6,7 @@
 #include "nif/abi.h"
 #include "nif/fatal.h"
 
-/* A scheduler has 1 MiB, and a thread of glibc usually 8. Pages that are not touched cost nothing. */
+/* A scheduler has a stack of 1 MiB, and a glibc thread usually 8 MiB. Untouched pages cost nothing. */
 enum { STACK_BYTES = 8 << 20 };
 
 struct lane {
@@ -41,7 +41,7 @@ int jobs_create_thread(pthread_t *thread, size_t stack_bytes, void *(*run)(void 
     return error;
 }
 
-/* ---- with the lock ---- */
+/* ---- the caller holds the lock ---- */
 
 static void lane_add(struct job *job) {
     struct lane *lane = &pool.lanes[job->kind];
@@ -74,7 +74,7 @@ static struct job *pool_take(void) {
 
 static void *pool_thread(void *unused);
 
-/* Finds a thread for each job that may start, and one that reads. Releases the lock. */
+/* Wakes or starts a thread for each job that may start, and one thread to read frames. Releases the lock. */
 static void pool_staff_and_unlock(void) {
     unsigned wanted = !pool.has_reader;
     for (int kind = 0; kind < JOB_KINDS; kind++)
@@ -92,7 +92,7 @@ static void pool_staff_and_unlock(void) {
     }
 }
 
-/* Runs one step of a job that is counted as running, without the lock. Returns whether the job goes on. */
+/* Runs one step of a job that is counted as running. The lock is released during the step. Returns whether the job has another step. */
 static bool pool_step(struct job *job) {
     enum job_kind kind = job->kind;
     pool_staff_and_unlock();
@@ -138,7 +138,7 @@ static void *pool_thread(void *unused) {
     return unused;
 }
 
-/* ---- for others ---- */
+/* ---- the interface ---- */
 
 void jobs_start(struct job *(*read_job)(void)) {
     pthread_mutex_lock(&pool.lock);

@@ -1,8 +1,9 @@
 /*
  * nif/jobs: the threads that run the library's code, in place of the VM's schedulers.
  *
- * One thread at a time reads from the VM. When it has read a job, it runs that job itself and another thread reads on. So a call changes no threads, and
- * answers are read while every call waits. Each kind of job has a limit, and jobs beyond it wait in order. Threads start on demand and never exit.
+ * One thread at a time reads from the VM. When it has read a job, it runs that job itself, and another thread takes over the reading. So a call needs no
+ * thread switch, and answers are still read while all calls are waiting. Each kind of job has a concurrency limit. Jobs beyond the limit are queued in
+ * order. Threads start on demand and never exit.
  */
 #ifndef HM_NIF_JOBS_H
 #define HM_NIF_JOBS_H
@@ -14,7 +15,7 @@
 enum job_kind { JOB_NORMAL, JOB_DIRTY_CPU, JOB_DIRTY_IO, JOB_KINDS };
 
 struct job {
-    /* true: the job is queued again, with the kind that it has by then. false: it is done, and may have freed itself. */
+    /* Returns true to be queued again, under the job's current kind. Returns false when the job is done; it may have freed itself. */
     bool (*run)(struct job *job);
     enum job_kind kind;
     struct job *next;
@@ -25,12 +26,12 @@ void jobs_start(struct job *(*read_job)(void));
 void jobs_set_limit(enum job_kind kind, unsigned limit);
 /* Borrows the job until it is done. Any thread. */
 void jobs_add(struct job *job);
-/* The same, but this thread runs the job as long as it need not wait for its turn. */
+/* Like jobs_add, but this thread runs the job itself for as long as the job need not be queued. */
 void jobs_run(struct job *job);
-/* Starts no more jobs, and waits for those that run. */
+/* Stops starting jobs, and waits for the running ones. */
 void jobs_drain(void);
 
-/* pthread_create with a stack of at least `stack_bytes`, and never less than a scheduler has. */
+/* Like pthread_create. The stack has at least `stack_bytes`, and is never smaller than a scheduler's. */
 int jobs_create_thread(pthread_t *thread, size_t stack_bytes, void *(*run)(void *), void *argument);
 
 #endif

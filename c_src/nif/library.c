@@ -18,10 +18,10 @@ enum { LOAD_PATH, LOAD_INFO, LOAD_SELF, LOAD_SCHEDULERS, LOAD_MONOTONIC, LOAD_OF
 static struct {
     const ErlNifEntry *entry;
     ERL_NIF_TERM module;
-    ERL_NIF_TERM *names; /* of entry->funcs */
+    ERL_NIF_TERM *names; /* the names of entry->funcs */
     atomic_bool is_loaded;
     void *priv_data;
-    ErlNifEnv *load_env; /* while `load` runs */
+    ErlNifEnv *load_env; /* set while `load` runs */
     unsigned options;    /* a bit for each ErlNifOption that is set */
     ErlNifOnHaltCallback *on_halt;
 } library;
@@ -40,7 +40,7 @@ struct load_job {
 
 /* ---- loading ---- */
 
-/* {error, {Reason, Text}}, as erlang:load_nif/2 returns it. */
+/* Builds {error, {Reason, Text}}, as erlang:load_nif/2 returns it. */
 __attribute__((format(printf, 3, 4))) static ERL_NIF_TERM load_error(ErlNifEnv *env, const char *reason, const char *format, ...) {
     char text[TEXT_BYTES];
     va_list arguments;
@@ -51,7 +51,8 @@ __attribute__((format(printf, 3, 4))) static ERL_NIF_TERM load_error(ErlNifEnv *
     return enif_make_tuple(env, 2, enif_make_atom(env, "error"), why);
 }
 
-/* A library may use what the VM links without naming it. Most do not, and libstdc++ takes a millisecond to load. */
+/* A NIF library may use a library that the VM links, without declaring that dependency. Those libraries are loaded only if dlopen fails, because most NIF
+ * libraries do not need them and libstdc++ takes a millisecond to load. */
 static void *open_as_in_vm(const char *path) {
     void *handle = dlopen(path, RTLD_NOW);
     if (handle)
@@ -60,7 +61,7 @@ static void *open_as_in_vm(const char *path) {
     return dlopen(path, RTLD_NOW);
 }
 
-/* TERM_NONE: it can be loaded. */
+/* Returns an error term, or TERM_NONE if the library can be loaded. */
 static ERL_NIF_TERM entry_check(ErlNifEnv *env, const ErlNifEntry *entry) {
     if (!entry)
         return load_error(env, "bad_lib", "Library init-call unsuccessful");
@@ -77,7 +78,7 @@ static ERL_NIF_TERM entry_check(ErlNifEnv *env, const ErlNifEntry *entry) {
     return TERM_NONE;
 }
 
-/* [{Function, Arity}] */
+/* Returns [{Function, Arity}]. */
 static ERL_NIF_TERM entry_index(ErlNifEnv *env, const ErlNifEntry *entry) {
     ERL_NIF_TERM functions = TERM_NIL;
     library.entry = entry;
@@ -137,7 +138,7 @@ static const ERL_NIF_TERM *elements_of(ErlNifEnv *env, ERL_NIF_TERM tuple, int c
     return elements;
 }
 
-/* What does not fit is cut off. */
+/* Truncates a text that does not fit. */
 static bool text_of(ErlNifEnv *env, ERL_NIF_TERM iodata, char *text, size_t capacity) {
     ErlNifBinary binary;
     return enif_inspect_iolist_as_binary(env, iodata, &binary) && snprintf(text, capacity, "%.*s", (int)binary.size, (const char *)binary.data) >= 0;
@@ -197,7 +198,7 @@ void *enif_priv_data(ErlNifEnv *env) {
     return library.priv_data;
 }
 
-/* ERL_NIF_OPT_ON_UNLOAD_THREAD is accepted, and its callback is never due. */
+/* ERL_NIF_OPT_ON_UNLOAD_THREAD is accepted. Its callback never runs, because the library is never unloaded. */
 int enif_set_option(ErlNifEnv *env, ErlNifOption option, ...) {
     if (!env || env != library.load_env || option < ERL_NIF_OPT_DELAY_HALT || option > ERL_NIF_OPT_ON_UNLOAD_THREAD)
         return EINVAL;

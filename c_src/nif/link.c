@@ -12,7 +12,7 @@
 
 enum { PASS_THROUGH = 112, LENGTH_BYTES = 4, INPUT_BYTES = 64 * 1024, SEND_BUFFER_BYTES = 4 << 20, PARTS_AT_ONCE = 1024 };
 
-/* Of resource numbers in one frame. It is below the smallest max_result. */
+/* The most bytes of resource numbers in one frame. This is less than the smallest max_result. */
 enum { EXPORTS_BYTES = 960 };
 
 static atomic_int link_fd = -1;
@@ -22,7 +22,7 @@ static struct {
     size_t begin, end;
 } input;
 
-/* With a small buffer, a large result waits several times for the VM to wake up. The system may grant less. */
+/* With a small socket buffer, a large result has to wait several times for the VM to wake up. The system may grant less than we request. */
 void link_open(int fd) {
     int buffer_bytes = SEND_BUFFER_BYTES;
     setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof buffer_bytes);
@@ -71,7 +71,7 @@ static uint64_t on_export(void *context, struct counted *resource) {
     return number;
 }
 
-/* Leaves room for the frame's length. Returns the bytes before the payload. */
+/* Reserves space for the frame's length. Returns the number of bytes before the payload. */
 static size_t frame_encode(struct term_encoder *encoder, enum link_operation operation, uint64_t id, ERL_NIF_TERM payload) {
     static const uint8_t head[LENGTH_BYTES + 1] = {[LENGTH_BYTES] = PASS_THROUGH};
     ErlNifEnv env = {0};
@@ -84,7 +84,7 @@ static size_t frame_encode(struct term_encoder *encoder, enum link_operation ope
     return head_size;
 }
 
-/* With the lock. Finishes the encoder. */
+/* The caller holds the lock. Frees the encoder's memory. */
 static void frame_write(struct term_encoder *encoder) {
     size_t count;
     struct iovec *parts = term_encoder_parts(encoder, &count);
@@ -93,7 +93,7 @@ static void frame_write(struct term_encoder *encoder) {
     term_encoder_fini(encoder);
 }
 
-/* With the lock. The VM does not read a payload that it refuses, so it needs these frames to give the resources back. */
+/* The caller holds the lock. The VM does not read a payload that it refuses, so it needs these frames to release the payload's resources. */
 static void exports_write(const struct exports *exports) {
     for (size_t at = 0; at < exports->size; at += EXPORTS_BYTES) {
         struct term_encoder encoder = {0};
@@ -134,7 +134,7 @@ void link_answer(uint64_t id, ERL_NIF_TERM payload, bool is_shared) {
 
 /* ---- input ---- */
 
-/* 0: the VM is gone. */
+/* Returns 0 if the VM is gone. */
 static size_t read_some(uint8_t *to, size_t capacity) {
     ssize_t got;
     do
@@ -143,7 +143,7 @@ static size_t read_some(uint8_t *to, size_t capacity) {
     return got < 0 ? 0 : (size_t)got;
 }
 
-/* Small frames share a system call. Large ones are read straight to their place. */
+/* Small frames share a system call. Large ones are read directly into their destination. */
 static bool read_exactly(uint8_t *to, size_t size) {
     while (size) {
         size_t got;

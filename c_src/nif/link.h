@@ -11,15 +11,15 @@
 
 enum link_operation { LINK_RESULT = 100, LINK_QUESTION = 101 };
 
-/* Takes the blocking socket. */
+/* Takes ownership of the blocking socket. */
 void link_open(int fd);
-/* Ends both directions, so that the reader sees the end. false: there is no connection yet. */
+/* Shuts down both directions, so that the reader sees end of file. Returns false if there is no connection yet. */
 bool link_shut_down(void);
 
 /* Blocks until the frame is written. Exports the resources in the payload. Does nothing when the VM is gone. */
 void link_write(enum link_operation operation, uint64_t id, ERL_NIF_TERM payload);
 
-/* The same for the result of a call. That of a call from shared memory goes there, if the VM still waits. */
+/* Like link_write, for the result of a call. If the call came through shared memory and the VM is still waiting, the result goes there. */
 void link_answer(uint64_t id, ERL_NIF_TERM payload, bool is_shared);
 
 struct link_frame {
@@ -27,9 +27,9 @@ struct link_frame {
     struct reader rest;
 };
 
-/* Blocks. false: the VM is gone. */
+/* Blocks until a frame has arrived. Returns false if the VM is gone. */
 bool link_read(struct link_frame *frame);
-/* Decodes the next term of the frame, with its handles as resources. */
+/* Decodes the next term of the frame. Handles in it become resources. */
 ERL_NIF_TERM link_take_term(struct link_frame *frame, ErlNifEnv *env);
 
 #endif

@@ -17,7 +17,7 @@ struct greeting {
     size_t size;
 };
 
-/* No other thread starts programs yet. */
+/* The flags need not be set atomically, because no other thread starts programs yet. */
 static int private_socket(int fd, bool blocks) {
     if (fd >= 0) {
         fcntl(fd, F_SETFD, FD_CLOEXEC);
@@ -46,7 +46,7 @@ int nif_listener_open(const char *name) {
     return -1;
 }
 
-/* In constant time. */
+/* Compares in constant time. */
 static bool greeting_has_cookie(const struct greeting *greeting, const char *cookie, size_t size) {
     unsigned difference = get_be16(greeting->bytes) ^ (unsigned)size;
     for (size_t i = 0; i < size; i++)
@@ -60,7 +60,7 @@ static void candidate_close(struct pollfd *candidate) {
     *candidate = (struct pollfd){.fd = -1};
 }
 
-/* true: it is the VM. */
+/* Returns true if the peer is the VM. */
 static bool candidate_read(struct pollfd *candidate, struct greeting *greeting, const char *cookie) {
     size_t size = strlen(cookie);
     ssize_t got = read(candidate->fd, greeting->bytes + greeting->size, 2 + size - greeting->size);

@@ -1,5 +1,5 @@
 /*
- * nif/listener: the socket on which the worker waits for its VM. Any local process can connect to it, so the VM proves itself with the cookie.
+ * nif/listener: the socket on which the worker waits for its VM. Any local process can connect to it, so the VM authenticates with the cookie.
  */
 #ifndef HM_NIF_LISTENER_H
 #define HM_NIF_LISTENER_H

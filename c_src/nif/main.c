@@ -1,5 +1,5 @@
 /*
- * nif/main: the start and the end of hermod-nif, and what each frame from the VM leads to.
+ * nif/main: starts and stops hermod-nif, and dispatches the frames from the VM.
  */
 #include <errno.h>
 #include <signal.h>
@@ -38,7 +38,7 @@ static void take_releases(struct reader *rest) {
     }
 }
 
-/* NULL: the frame needs none of the library's code. */
+/* Returns NULL if the frame needs none of the library's code. */
 static struct job *take_frame(struct link_frame *frame) {
     switch (reader_u8(&frame->rest)) {
     case 'L':
@@ -85,7 +85,7 @@ int main(int argc, char **argv) {
     const char *name = argv[2] + strlen(LOCAL);
     strcpy(cookie, given);
     child_life_wipe_cookie();
-    unsetenv("RUSTLER_BEAM_LIBRARY_PATH"); /* or Rustler looks for enif_* in the VM's own program */
+    unsetenv("RUSTLER_BEAM_LIBRARY_PATH"); /* otherwise Rustler looks for enif_* in the VM's executable */
     platform_keep_memory(KEPT_MEMORY_BYTES);
     int error = child_life_begin(true, obey);
     if (error)

@@ -27,21 +27,21 @@ static ErlNifMonitor monitor_value(uint64_t id) {
     return value;
 }
 
-/* With the lock. Frees the monitor. */
+/* The caller holds the lock. Frees the monitor. */
 static void monitor_remove(struct monitor *monitor) {
     HASH_DELETE(hh, monitors.by_id, monitor);
     DL_DELETE(monitor->resource->monitors, monitor);
     free(monitor);
 }
 
-/* With the lock. */
+/* The caller holds the lock. */
 static struct monitor *monitor_find(uint64_t id) {
     struct monitor *monitor;
     HASH_FIND(hh, monitors.by_id, &id, sizeof id, monitor);
     return monitor;
 }
 
-/* false: the resource has no such monitor. */
+/* Returns false if the resource has no such monitor. */
 static bool monitor_cancel(const struct resource *resource, uint64_t id) {
     pthread_mutex_lock(&monitors.lock);
     struct monitor *monitor = monitor_find(id);
@@ -81,7 +81,7 @@ int enif_monitor_process(ErlNifEnv *caller, void *object, const ErlNifPid *pid, 
     uint64_t id = enif_is_pid_undefined(pid) ? 0 : monitor_add(resource, *pid);
     if (!id)
         return 1;
-    if (value) /* now, since `down` may run before the answer is here */
+    if (value) /* set first, because `down` may run before the answer arrives */
         *value = monitor_value(id);
     ErlNifEnv env = {0};
     bool is_alive = question_confirm_pair("monitor", pid->pid, enif_make_uint64(&env, id));
@@ -104,7 +104,8 @@ int enif_compare_monitors(const ErlNifMonitor *a, const ErlNifMonitor *b) {
     return memcmp(a->data, b->data, sizeof a->data);
 }
 
-/* A reference of the node monitor@hermod, so it is the same after the monitor has ended, as in `down`. Its creation is the worker's pid. */
+/* The term is a reference of the node monitor@hermod, whose creation is the worker's pid. It stays the same after the monitor has ended, for example in
+ * `down`. */
 ERL_NIF_TERM enif_make_monitor_term(ErlNifEnv *env, const ErlNifMonitor *value) {
     static const char head[] = "\x83\x5a\x00\x03\x77\x0emonitor@hermod"; /* NEWER_REFERENCE_EXT with 3 words */
     enum { CREATION_AT = sizeof head - 1, ID_AT = CREATION_AT + 2 * sizeof(uint32_t) };
@@ -135,7 +136,7 @@ struct down_job {
     uint64_t id;
 };
 
-/* false: its last reference is gone, and its destructor is about to run. */
+/* Returns false if the resource's last reference is gone and its destructor is about to run. */
 static bool hold_if_used(struct resource *resource) {
     size_t count = resource->counted.count;
     while (count && !atomic_compare_exchange_weak(&resource->counted.count, &count, count + 1))

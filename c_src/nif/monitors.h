@@ -6,9 +6,9 @@
 
 #include "nif/resources.h"
 
-/* The job that calls `down` for a monitor whose process has exited. It frees itself. */
+/* Creates the job that calls `down` for a monitor whose process has exited. The job frees itself. */
 struct job *monitors_new_down_job(uint64_t id);
-/* Before the destructor. The resource gets no new monitors afterwards. */
+/* Call it before the destructor. The resource gets no new monitors afterwards. */
 void monitors_remove_all(struct resource *resource);
 
 #endif

@@ -6,14 +6,15 @@
 
 #include "nif/questions.h"
 
-/* One conversion, with numbers in place of its stars. */
+/* One conversion. Each * in it is replaced by its argument. */
 struct conversion {
     char text[64]; /* % and the flags, width and precision */
     size_t size;
     char length[3], letter;
 };
 
-/* The VM's own lengths (erl_printf_format.c): bp is that of a pointer, be of a term, and b64 of so many bits. Returns the rest of the format. */
+/* Also parses the VM's own length modifiers (erl_printf_format.c): bp for a pointer's size, be for a term's size, and b64 for that many bits. Returns the
+ * rest of the format. */
 static const char *length_parse(char length[3], const char *format) {
     static const struct {
         const char *of_vm, *of_c;
@@ -40,7 +41,7 @@ static const char *conversion_parse(struct conversion *conversion, const char *f
         if (*format != '*')
             conversion->text[conversion->size++] = *format;
         else if (number < 0 && format[-1] == '.')
-            conversion->size--; /* a negative precision is none */
+            conversion->size--; /* a negative precision means no precision */
         else
             conversion->size += (size_t)snprintf(conversion->text + conversion->size, RESERVED_BYTES, "%d", number);
     }
@@ -97,7 +98,7 @@ static void print_conversion(FILE *out, struct conversion *conversion, va_list *
 }
 /* NOLINTEND(bugprone-branch-clone) */
 
-/* The caller frees the text. NULL for a bad format, and without memory. */
+/* The caller frees the text. Returns NULL for an invalid format, or if allocation fails. */
 static char *text_new(size_t *size, const char *format, va_list given) {
     char *text = NULL;
     FILE *out = open_memstream(&text, size);

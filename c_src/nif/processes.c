@@ -1,5 +1,5 @@
 /*
- * nif/processes: the functions of erl_nif.h for the VM's processes, ports and environment. Nearly each is one question.
+ * nif/processes: the functions of erl_nif.h for the VM's processes, ports and environment. Almost every function asks the VM one question.
  */
 #include "nif/questions.h"
 
@@ -10,14 +10,14 @@ ErlNifPid *enif_self(ErlNifEnv *caller, ErlNifPid *pid) {
     return pid;
 }
 
-/* The VM takes the terms of a message's own env, which is empty afterwards. */
+/* As in the VM, a successful send clears a process-independent message env. */
 static int delivered(bool is_delivered, ErlNifEnv *message_env) {
     if (is_delivered && message_env && message_env->caller == TERM_NONE)
         enif_clear_env(message_env);
     return is_delivered;
 }
 
-/* It waits for the answer, since libraries stop their threads when the receiver is gone. */
+/* Waits for the VM's answer, because libraries stop their threads when the receiver is gone. */
 int enif_send(ErlNifEnv *caller, const ErlNifPid *to, ErlNifEnv *message_env, ERL_NIF_TERM message) {
     (void)caller;
     return !enif_is_pid_undefined(to) && delivered(question_confirm_pair("send", to->pid, message), message_env);

@@ -5,7 +5,7 @@
 
 #include "nif/fatal.h"
 
-/* On the stack of the thread that waits. */
+/* Lives on the stack of the waiting thread. */
 struct question {
     uint64_t id;
     ErlNifEnv *env;
@@ -65,7 +65,7 @@ void question_tell(const char *what, ERL_NIF_TERM argument) {
     question_write(0, what, argument);
 }
 
-/* The reader decodes the answer, since a later frame may release a handle in it. */
+/* The reader thread decodes the answer, because a later frame may release a handle in it. */
 void questions_take_answer(struct link_frame *frame) {
     uint64_t id = reader_u64(&frame->rest);
     struct question *question;

@@ -60,7 +60,7 @@ ErlNifResourceType *enif_init_resource_type(ErlNifEnv *env, const char *name, co
     return type_open(env, name, callbacks, flags, tried);
 }
 
-/* ---- the end of a resource ---- */
+/* ---- destroying a resource ---- */
 
 static void resource_free(struct counted *counted) {
     free(counted);

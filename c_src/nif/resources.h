@@ -1,7 +1,7 @@
 /*
  * nif/resources: resource types, resources, and the numbers by which the VM knows them.
  *
- * The VM holds one reference to a resource while its count of exports is not 0. A destructor runs as a job of its own, as it does in the VM. So a library
+ * The VM holds one reference to a resource while its count of exports is not 0. A destructor runs as a separate job, as it does in the VM. So a library
  * may release a resource while it holds a lock that the destructor takes, and the reader never runs the library's code. Any thread.
  */
 #ifndef HM_NIF_RESOURCES_H
@@ -38,7 +38,7 @@ static inline struct resource *resource_of(void *object) {
 
 /* Counts one export, and returns the number. */
 uint64_t resource_export(struct counted *counted);
-/* With a new reference. NULL: the VM has no such handle. */
+/* Returns the resource with a new reference, or NULL if the VM has no such handle. */
 struct counted *resource_hold_exported(uint64_t number);
 void resource_return_exports(uint64_t number, uint64_t exports);
 

@@ -1,8 +1,9 @@
 /*
  * nif/select: enif_select, with one thread that polls. The thread starts with the first selection.
  *
- * A selection gives one message. It is written under the lock, so a cancellation that finds no selection returns after the message. The thread uses a
- * result of poll only for the selection that it has polled. So the library may close a descriptor at once, and `stop` is always called directly.
+ * A selection produces one message. The message is written under the lock, so a cancellation that finds no selection returns after the message was sent.
+ * The thread applies a result of poll only to the selection that it polled for. So the library may close a descriptor at once, and `stop` is always called
+ * directly.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -33,10 +34,10 @@ struct selection {
     bool is_polled;
 };
 
-/* From the first selection of a descriptor until its stop. */
+/* Exists from the first selection of a descriptor until ERL_NIF_SELECT_STOP. */
 struct watch {
     int fd;
-    struct resource *resource; /* held */
+    struct resource *resource; /* the watch holds a reference */
     struct selection selections[WAYS];
     UT_hash_handle hh;
 };
@@ -48,7 +49,7 @@ static struct {
     int wake[2];
 } selects = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-/* ---- with the lock ---- */
+/* ---- the caller holds the lock ---- */
 
 static struct watch *watch_find(int fd) {
     struct watch *watch;
@@ -56,7 +57,7 @@ static struct watch *watch_find(int fd) {
     return watch;
 }
 
-/* Returns whether it was active. */
+/* Returns whether the selection was active. */
 static bool selection_clear(struct selection *selection) {
     bool was_active = selection->delivery != TERM_NONE;
     enif_clear_env(&selection->env);
@@ -65,7 +66,7 @@ static bool selection_clear(struct selection *selection) {
     return was_active;
 }
 
-/* `polled` has room for all watches. Returns how many it has filled. */
+/* `polled` must have space for all watches. Returns the number of entries filled. */
 static nfds_t watches_collect(struct pollfd *polled) {
     nfds_t count = 0;
     for (struct watch *watch = selects.watches; watch; watch = watch->hh.next) {
@@ -161,7 +162,7 @@ static int watch_select(int fd, int mode, struct resource *resource, ERL_NIF_TER
     return 0;
 }
 
-/* Returns the bits of what was cancelled. */
+/* Returns the result bits for the cancelled selections. */
 static int watch_cancel(struct watch *watch, int mode) {
     int result = 0;
     for (int way = 0; watch && way < WAYS; way++)

@@ -17,7 +17,7 @@ static void serve(void) {
     if (!frame.memory)
         nif_fatal("out of memory for a frame of %zu bytes", request.size);
     frame.rest = reader_of(bytes_of(memcpy(frame.memory->bytes, request.at, request.size), request.size));
-    reader_u8(&frame.rest); /* the letter of a call */
+    reader_u8(&frame.rest); /* skip the frame's type, which is always a call */
     struct job *job = calls_new_job(&frame, true);
     counted_release(&frame.memory->counted);
     jobs_run(job);

@@ -1,5 +1,5 @@
 /*
- * nif/shared: calls that come through shared memory (base/shared_page.h). One thread waits for them, and runs them itself where the limits of jobs allow.
+ * nif/shared: calls that come through shared memory (base/shared_page.h). One thread waits for them, and runs them itself if the job limits allow that.
  */
 #ifndef HM_NIF_SHARED_H
 #define HM_NIF_SHARED_H
@@ -11,9 +11,9 @@
 
 /* Maps the page, if the watchdog has passed one, and starts the thread. Returns 0, or the error of pthread_create. */
 int shared_start(void);
-/* Ends the call from the page. false: its result has to go over the connection. */
+/* Answers the call that came through the page. Returns false if the result must go over the connection. */
 bool shared_answer(const struct iovec parts[], size_t count, size_t skipped_bytes, struct bytes exports);
-/* Ends the VM's wait for that call, because the worker needs its answer to a question. Any thread, at any time. */
+/* Makes the VM stop waiting for that call, because the worker needs the VM to answer a question. Any thread, at any time. */
 void shared_interrupt(void);
 
 #endif

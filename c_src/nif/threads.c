@@ -1,5 +1,5 @@
 /*
- * nif/threads: the memory, threads, locks and thread-specific data of erl_nif.h, on the C library.
+ * nif/threads: the memory, threads, locks and thread-specific data of erl_nif.h, built on the C library.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -25,7 +25,7 @@ void enif_free(void *memory) {
     free(memory);
 }
 
-/* A struct that ends with a copy of its name. NULL without memory. */
+/* Allocates a struct that ends with a copy of its name. Returns NULL if allocation fails. */
 static void *named_new(size_t size, size_t name_offset, const char *name) {
     const char *text = name ? name : "unknown";
     char *memory = calloc(1, size + strlen(text) + 1);
@@ -152,7 +152,7 @@ void enif_rwlock_rwunlock(ErlNifRWLock *rwlock) {
 
 /* ---- thread-specific data ---- */
 
-/* The VM allows any number of keys, glibc 1024 and musl 128. So a key is an index into an array that each thread has under one key of the system. */
+/* The VM allows any number of keys, but glibc allows 1024 and musl 128. So each thread has an array under one system key, and our keys are indexes into it. */
 struct tsd_values {
     size_t count;
     void *of_key[];
@@ -182,7 +182,7 @@ int enif_tsd_key_create(char *name, ErlNifTSDKey *key) {
     return error;
 }
 
-/* erl_driver(3): all threads have cleared their values of this key. */
+/* erl_driver(3) requires that all threads have cleared their values for this key. */
 void enif_tsd_key_destroy(ErlNifTSDKey key) {
     pthread_mutex_lock(&tsd.lock);
     tsd.is_used[key] = false;
@@ -213,7 +213,7 @@ void *enif_tsd_get(ErlNifTSDKey key) {
 
 struct ErlDrvTid_ {
     pthread_t thread;
-    void *(*run)(void *); /* NULL: enif_thread_create has not made it */
+    void *(*run)(void *); /* NULL unless enif_thread_create made the thread */
     void *argument;
     char *name;
 };

@@ -66,7 +66,7 @@ ErlNifUInt64 enif_hash(ErlNifHash type, ERL_NIF_TERM term, ErlNifUInt64 salt) {
 
 /* ---- the external format ---- */
 
-/* The VM encodes it, so the bytes are those of its release, and handles have their form there. */
+/* The VM encodes the term. The bytes therefore match its release, and handles have the form that they have in the VM. */
 int enif_term_to_binary(ErlNifEnv *caller, ERL_NIF_TERM term, ErlNifBinary *binary) {
     ErlNifEnv env = {0};
     ErlNifBinary answer;
@@ -84,7 +84,7 @@ static size_t decode_plain(ErlNifEnv *env, const unsigned char *bytes, size_t si
     ERL_NIF_TERM decoded = term_decode(env, bytes, size, &decoder);
     if (decoded != TERM_NONE && decoder.saw_local_reference) {
         decoded = question_ask(env, "echo", decoded);
-        if (enif_is_atom(env, decoded)) /* false */
+        if (enif_is_atom(env, decoded)) /* the answer `false` */
             return 0;
     }
     if (decoded == TERM_NONE)

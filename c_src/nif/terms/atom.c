@@ -13,7 +13,7 @@ struct atom {
     char text[];
 };
 
-/* Open addressing, at most half full. A table that was replaced stays, because another thread may still read it. */
+/* Open addressing, at most half full. A replaced table is never freed, because another thread may still read it. */
 struct atom_table {
     struct atom_table *replaced;
     size_t slot_count;
@@ -150,7 +150,7 @@ ERL_NIF_TERM enif_make_atom(ErlNifEnv *env, const char *name) {
     return enif_make_atom_len(env, name, strlen(name));
 }
 
-/* false: the term is no atom, or the encoding lacks one of its characters. */
+/* Returns false if the term is not an atom, or if the encoding lacks one of its characters. */
 static bool atom_name(ERL_NIF_TERM term, ErlNifCharEncoding encoding, char name[ATOM_MAX_BYTES], size_t *size) {
     const uint8_t *at = (const uint8_t *)atom_text(term, size);
     if (!at || (encoding != ERL_NIF_LATIN1 && encoding != ERL_NIF_UTF8))

@@ -58,7 +58,7 @@ ERL_NIF_TERM enif_make_sub_binary(ErlNifEnv *env, ERL_NIF_TERM bin_term, size_t 
     const struct bitstring *whole = bitstring_of(bin_term);
     if (kind_of(bin_term) != BOX_BITSTRING || pos > whole->size || size > whole->size - pos)
         return enif_make_badarg(env);
-    /* The whole may belong to another env, which may be cleared first. */
+    /* Copies bytes that are in an arena. They may belong to another env, which may be cleared first. */
     if (!whole->owner)
         return binary_copy(env, whole->bytes + pos, size);
     ERL_NIF_TERM part = binary_share(env, whole->owner, whole->bytes + pos, size);
@@ -107,7 +107,7 @@ ERL_NIF_TERM enif_make_binary(ErlNifEnv *env, ErlNifBinary *bin) {
 
 /* ---- iolists ---- */
 
-/* Measures an iolist, and copies it unless `flat` is NULL. false: it is no iolist. */
+/* Measures an iolist, and copies it unless `flat` is NULL. Returns false if the term is not an iolist. */
 static bool iolist_flatten(ERL_NIF_TERM term, unsigned char *flat, size_t *size) {
     struct steps tails;
     steps_init(&tails);

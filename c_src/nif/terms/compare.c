@@ -81,7 +81,7 @@ static int compare_bitstrings(const struct bitstring *a, const struct bitstring 
     return order ? order : ORDER_OF(b->unused_bits, a->unused_bits);
 }
 
-/* By module, name, flags and number of fields. */
+/* Compares by module, name, flags and number of fields. */
 static int compare_record_heads(const struct compound *a, const struct compound *b) {
     int order = term_compare_atoms(a->elements[0], b->elements[0]);
     order = order ? order : term_compare_atoms(a->elements[1], b->elements[1]);
@@ -89,7 +89,7 @@ static int compare_record_heads(const struct compound *a, const struct compound 
     return order ? order : ORDER_OF(a->size, b->size);
 }
 
-/* Compares all but the children. If that does not decide, it pushes a step for the children. */
+/* Compares everything except the children. If the terms are equal so far, pushes a step for the children. */
 static int compare_shallow(struct steps *steps, ERL_NIF_TERM a, ERL_NIF_TERM b, bool exact) {
     if (a == b)
         return 0;
@@ -104,7 +104,7 @@ static int compare_shallow(struct steps *steps, ERL_NIF_TERM a, ERL_NIF_TERM b, 
     case RANK_PORT:
     case RANK_PID: return identifier_compare(a, b);
     case RANK_BITSTRING: return compare_bitstrings(bitstring_of(a), bitstring_of(b));
-    case RANK_FUN: order = ORDER_OF(kind_of(a), kind_of(b)); break; /* closures of different sizes differ in CLOSURE_FREE_COUNT */
+    case RANK_FUN: order = ORDER_OF(kind_of(a), kind_of(b)); break; /* funs of different sizes differ in CLOSURE_FREE_COUNT */
     case RANK_TUPLE: order = ORDER_OF(compound_of(a)->size, compound_of(b)->size); break;
     case RANK_RECORD: order = compare_record_heads(compound_of(a), compound_of(b)); break;
     case RANK_MAP: order = ORDER_OF(map_of(a)->size, map_of(b)->size); break;

@@ -1,7 +1,7 @@
 /* Copies of terms, and their sizes. A subterm that occurs twice is copied and counted twice, as in the VM. */
 #include "nif/terms/private.h"
 
-/* `slot` holds a term of the original, which its copy is to replace. */
+/* `slot` holds a term of the original. Its copy will replace it. */
 static void copy_later(struct steps *slots, ERL_NIF_TERM *slot) {
     if (needs_env(*slot))
         steps_push(slots, (struct step){.other = (uintptr_t)slot});
@@ -75,7 +75,7 @@ static void size_later(struct steps *terms, ERL_NIF_TERM term) {
         steps_push(terms, (struct step){.term = term});
 }
 
-/* The words on the VM's heap. They are an estimate for funs, identifiers, large maps and integers of 60 bits. */
+/* Returns the number of words on the VM's heap. This is an estimate for funs, identifiers, large maps and 60-bit integers. */
 static size_t size_shallow(struct steps *terms, ERL_NIF_TERM term) {
     enum { LARGE_BINARY_WORDS = 8, IDENTIFIER_WORDS = 3, MAP_HEAD_WORDS = 3 };
     if (tag_of(term) == TAG_CELL) {

@@ -62,7 +62,7 @@ static ERL_NIF_TERM decode_float(struct decoding *d) {
     return isfinite(value) ? enif_make_double(d->env, value) : decode_fail(d);
 }
 
-/* The text of "%.20e". The point is taken out, because a library may have set a locale in which strtod wants a comma. */
+/* Parses the text of "%.20e". The decimal point is removed, because a library may have set a locale in which strtod expects a comma. */
 static ERL_NIF_TERM decode_old_float(struct decoding *d) {
     static const char DIGITS[] = "0123456789";
     char text[OLD_FLOAT_BYTES + 1] = {0}, plain[2 * OLD_FLOAT_BYTES];
@@ -167,7 +167,7 @@ static ERL_NIF_TERM decode_reference(struct decoding *d, uint8_t tag) {
 
 /* ---- containers ---- */
 
-/* Each term takes a byte at least. So the input must have a byte for each of these, and for each slot of the containers around them. */
+/* Each term takes at least one byte. So the input must have a byte for each of these terms, and for each unset slot of the enclosing containers. */
 static bool decode_has_room(struct decoding *d, uint64_t terms) {
     if (terms + d->unset_slots > reader_left(&d->in))
         decode_fail(d);

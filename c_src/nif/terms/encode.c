@@ -32,7 +32,7 @@ static void put_u8(struct term_encoder *encoder, size_t value) { *encoder_extend
 static void put_u16(struct term_encoder *encoder, size_t value) { set_be16(encoder_extend(encoder, 2), (uint16_t)value); }
 static void put_u32(struct term_encoder *encoder, size_t value) { set_be32(encoder_extend(encoder, 4), (uint32_t)value); }
 
-/* false: the count is too large. */
+/* Returns false if the count is too large. */
 static bool put_head(struct term_encoder *encoder, enum etf_tag tag, size_t count) {
     put_u8(encoder, tag);
     put_u32(encoder, count);
@@ -179,7 +179,8 @@ static bool encode_list(struct term_encoder *encoder, struct steps *steps, ERL_N
     return true;
 }
 
-/* A closure starts with its size. Its step has the offset of that field in `other`. The step below it, of TERM_NONE, has encoder->size at that place. */
+/* A fun starts with its size. The fun's step has the offset of that field in `other`. The step below it has the term TERM_NONE, and the value of
+ * encoder->size at that field. */
 static void encode_closure(struct term_encoder *encoder, struct steps *steps, const struct compound *fun) {
     unsigned index = 0;
     enif_get_uint(NULL, fun->elements[CLOSURE_INDEX], &index);

@@ -95,7 +95,7 @@ ErlNifEnv *enif_alloc_env(void) {
 }
 
 void enif_clear_env(ErlNifEnv *env) {
-    /* A destructor may use this env, or even free it. */
+    /* Resets the env first, because a destructor may use it or even free it. */
     struct env_hold *holds = env->holds;
     struct env_chunk *chunks = env->chunks;
     *env = (ErlNifEnv){0};

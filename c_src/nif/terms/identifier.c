@@ -41,7 +41,7 @@ struct identifier identifier_of(ERL_NIF_TERM term) {
     return (struct identifier){is_pid ? BOX_PID : BOX_PORT, 2, local_creation, local_node, {(uint32_t)low, (uint32_t)(value >> low_bits)}};
 }
 
-/* As erts_cmp_compound in utils.c: the numbers of pids count before their nodes, and those of ports and references after them. */
+/* As erts_cmp_compound in utils.c: pids are compared by number first. Ports and references are compared by node first. */
 int identifier_compare(ERL_NIF_TERM a, ERL_NIF_TERM b) {
     bool a_is_resource = kind_of(a) == BOX_RESOURCE, b_is_resource = kind_of(b) == BOX_RESOURCE;
     if (a_is_resource && b_is_resource)

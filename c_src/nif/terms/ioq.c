@@ -6,7 +6,7 @@
 /* ErlNifIOVec.flags: what enif_free_iovec has to release. */
 enum { IOVEC_OWNS_PARTS = 1, IOVEC_OWNS_ITSELF = 2 };
 
-/* The parts are those from `head` to before `tail`. None is empty. */
+/* The queued parts range from `head` up to, but not including, `tail`. No part is empty. */
 struct erts_io_queue {
     SysIOVec *parts;
     struct counted **owners;
@@ -14,7 +14,7 @@ struct erts_io_queue {
     size_t size;
 };
 
-/* Returns a reference that keeps the part alive. Without an owner, the part is moved to a copy. */
+/* Returns a reference that keeps the part alive. A part without an owner is copied first. */
 static struct counted *part_hold(SysIOVec *part, struct counted *owner) {
     if (owner)
         return counted_hold(owner);
@@ -32,7 +32,7 @@ static void *iovec_allocate(ErlNifEnv *env, size_t size) {
 int enif_inspect_iovec(ErlNifEnv *env, size_t max_length, ERL_NIF_TERM iovec_term, ERL_NIF_TERM *tail, ErlNifIOVec **iovec) {
     size_t length = 0;
     ERL_NIF_TERM rest = iovec_term;
-    if (max_length == 0) /* the VM looks at the limit only after an element */
+    if (max_length == 0) /* the VM checks the limit only after an element */
         max_length = 1;
     for (; tag_of(rest) == TAG_CELL && length < max_length && length < INT_MAX; rest = cell_of(rest)->tail, length++)
         if (!enif_is_binary(env, cell_of(rest)->head))

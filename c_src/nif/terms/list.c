@@ -121,7 +121,7 @@ ERL_NIF_TERM enif_make_string(ErlNifEnv *env, const char *string, ErlNifCharEnco
     return enif_make_string_len(env, string, strlen(string), encoding);
 }
 
-/* Encodes the head of a list, and returns its size. 0: the term is no list, or its head is no character of this encoding. */
+/* Encodes the head of a list, and returns its size. Returns 0 if the term is not a list, or if its head is not a character of this encoding. */
 static unsigned string_encode_head(ERL_NIF_TERM list, ErlNifCharEncoding encoding, char bytes[4]) {
     unsigned character;
     if (tag_of(list) != TAG_CELL || !enif_get_uint(NULL, cell_of(list)->head, &character))

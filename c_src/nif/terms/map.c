@@ -9,7 +9,7 @@
 /* A child has at most 3/4 of its parent's weight. */
 enum { TREE_MAX_DEPTH = 160, NODES_ON_STACK = 32 };
 
-/* The way from the root to a node, without that node. */
+/* The path from the root to a node, excluding that node. */
 struct path {
     size_t depth;
     const struct map_node *nodes[TREE_MAX_DEPTH];
@@ -24,7 +24,7 @@ static size_t tree_weight(const struct map_node *tree) {
     return tree_size(tree) + 1;
 }
 
-/* A new node with the key and value of `pair`. It has `near` on this side, and `far` on the other. */
+/* Returns a new node with the key and value of `pair`. Its child on `side` is `near`, and its other child is `far`. */
 static struct map_node *tree_join(ErlNifEnv *env, const struct map_node *pair, bool side, struct map_node *near, struct map_node *far) {
     struct map_node *node = env_allocate(env, sizeof *node);
     *node = (struct map_node){.key = pair->key, .value = pair->value, .size = tree_size(near) + tree_size(far) + 1};
@@ -40,7 +40,7 @@ static struct map_node *tree_rotate(ErlNifEnv *env, const struct map_node *pair,
     return tree_join(env, inner, side, tree_join(env, heavy, side, outer, inner->child[side]), tree_join(env, pair, side, inner->child[!side], light));
 }
 
-/* As tree_join, for children that are at most one node out of balance. */
+/* Like tree_join, for children that are at most one node out of balance. */
 static struct map_node *tree_balance(ErlNifEnv *env, const struct map_node *pair, bool side, struct map_node *near, struct map_node *far) {
     if (near && tree_weight(near) > 3 * tree_weight(far))
         return tree_rotate(env, pair, side, near, far);
@@ -55,7 +55,7 @@ static const struct map_node *path_descend(struct path *path, const struct map_n
     return node->child[side];
 }
 
-/* NULL: the key is missing, and the path leads to its place. */
+/* Returns NULL if the key is missing. The path then leads to where the key belongs. */
 static const struct map_node *path_find(struct path *path, const struct map_node *node, ERL_NIF_TERM key) {
     path->depth = 0;
     for (int order; node && (order = term_compare(key, node->key, true)) != 0;)
@@ -63,7 +63,7 @@ static const struct map_node *path_find(struct path *path, const struct map_node
     return node;
 }
 
-/* A new tree that has `subtree` at the end of the path. */
+/* Returns a new tree that has `subtree` at the end of the path. */
 static struct map_node *path_rebuild(ErlNifEnv *env, const struct path *path, struct map_node *subtree) {
     for (size_t i = path->depth; i-- > 0;)
         subtree = tree_balance(env, path->nodes[i], path->sides[i], subtree, path->nodes[i]->child[!path->sides[i]]);
@@ -96,7 +96,7 @@ struct map *map_new(ErlNifEnv *env, size_t size) {
     return map;
 }
 
-/* Links the nodes of in_vm_order to a tree. `sorted` is NULL if they are in the order of their keys. */
+/* Links the nodes of in_vm_order into a tree. `sorted` is NULL if they are in the order of their keys. */
 static void map_link(struct map *map, struct map_node *const sorted[]) {
     struct range {
         struct map_node **link;

@@ -130,7 +130,7 @@ static int digits_compare(const struct digits *a, const struct digits *b) {
     return a->is_negative ? -order : order;
 }
 
-/* Without rounding. */
+/* Compares without rounding. */
 static int integer_compare_to_float(ERL_NIF_TERM integer, double real) {
     struct digits digits;
     integer_to_digits(integer, &digits);

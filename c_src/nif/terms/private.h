@@ -33,7 +33,7 @@ enum box_kind {
     BOX_REFERENCE, /* these three are a struct identifier */
     BOX_PORT,
     BOX_PID,
-    BOX_NONE, /* the kind of a term that is no box */
+    BOX_NONE, /* the kind of a term that is not boxed */
 };
 
 static inline enum term_tag tag_of(ERL_NIF_TERM term) {
@@ -69,7 +69,7 @@ struct real {
     double value;
 };
 
-/* Its magnitude is above SMALL_MAX. */
+/* An integer whose magnitude is above SMALL_MAX. */
 struct big {
     uint8_t kind;
     bool is_negative;
@@ -87,7 +87,7 @@ struct digits {
 
 ERL_NIF_TERM integer_from_digits(ErlNifEnv *env, bool is_negative, const uint8_t *digits, size_t size);
 void integer_to_digits(ERL_NIF_TERM integer, struct digits *digits);
-/* `exact` is the order of map keys, in which all integers come before all floats. */
+/* `exact` selects the order of map keys, in which all integers come before all floats. */
 int number_compare(ERL_NIF_TERM a, ERL_NIF_TERM b, bool exact);
 
 /* ---- atoms ---- */
@@ -106,10 +106,10 @@ static inline struct cell *cell_of(ERL_NIF_TERM list) {
     return (struct cell *)(list - TAG_CELL);
 }
 
-/* A proper list whose cells are an array, with unset heads. `length` is not 0. */
+/* Returns a proper list whose cells form an array. The heads are unset. `length` must not be 0. */
 ERL_NIF_TERM list_new(ErlNifEnv *env, size_t length);
 
-/* A record has its module, its name, the names of its fields and their values. An export has its module, its function and its arity. */
+/* The elements of a record are its module, its name, the names of its fields and their values. Those of an export fun are its module, function and arity. */
 struct compound {
     uint8_t kind;
     uint8_t record_flags;
@@ -117,7 +117,7 @@ struct compound {
     ERL_NIF_TERM elements[];
 };
 
-/* The elements of a closure, in the order in which they are compared. The creator is not compared. */
+/* The elements of a local fun, in the order in which they are compared. The creator is not compared. */
 enum { CLOSURE_CREATOR, CLOSURE_MODULE, CLOSURE_OLD_INDEX, CLOSURE_OLD_UNIQUE, CLOSURE_INDEX, CLOSURE_UNIQUE, CLOSURE_ARITY, CLOSURE_FREE_COUNT, CLOSURE_FREE };
 enum { CLOSURE_UNIQUE_BYTES = 16, TUPLE_MAX_ARITY = (1 << 24) - 1 };
 
@@ -129,7 +129,7 @@ static inline struct compound *compound_of(ERL_NIF_TERM term) {
     return (struct compound *)term;
 }
 
-/* Its elements are unset. */
+/* The elements of the new compound are unset. */
 struct compound *compound_new(ErlNifEnv *env, enum box_kind kind, size_t size);
 
 /* ---- binaries ---- */
@@ -149,10 +149,10 @@ static inline struct bitstring *bitstring_of(ERL_NIF_TERM term) {
     return (struct bitstring *)term;
 }
 
-/* The env holds a reference of its own. */
+/* Makes a binary that points into `owner`. The env takes its own reference. */
 ERL_NIF_TERM binary_share(ErlNifEnv *env, struct counted *owner, const void *bytes, size_t size);
 ERL_NIF_TERM binary_copy(ErlNifEnv *env, const void *bytes, size_t size);
-/* As counted_bytes_new, but aborts without memory. */
+/* Like counted_bytes_new, but aborts if allocation fails. */
 struct counted_bytes *counted_bytes_require(size_t size);
 
 /* ---- maps ---- */
@@ -179,12 +179,12 @@ static inline struct map *map_of(ERL_NIF_TERM term) {
 
 /* The caller sets the keys and values of in_vm_order, and then calls map_index. */
 struct map *map_new(ErlNifEnv *env, size_t size);
-/* false: a key occurs twice. */
+/* Returns false if a key occurs twice. */
 bool map_index(struct map *map);
 /* The copy has all its nodes in in_vm_order, with the keys and values of the original. */
 struct map *map_copy_shallow(ErlNifEnv *env, const struct map *map);
 const struct map_node *map_sorted_at(const struct map *map, size_t index);
-/* In the order of iterators. */
+/* `index` counts in the order of iterators. */
 const struct map_node *map_pair_at(const struct map *map, size_t index);
 
 /* ---- pids, ports, references and resources ---- */
@@ -204,15 +204,16 @@ struct resource_term {
     struct counted *resource;
 };
 
-/* The node of the references that stand for resources on the wire. Their words are the count of exports, and the high and the low half of the number. */
+/* The node of the references that stand for resources on the wire. The words of such a reference are the export count, and the high and low half of the
+ * resource's number. */
 #define HANDLE_NODE "handle@hermod"
 enum { HANDLE_CREATION = 1, HANDLE_WORDS = 3 };
 
 bool identifier_is_local(const struct identifier *identifier);
 ERL_NIF_TERM identifier_to_term(ErlNifEnv *env, const struct identifier *identifier);
-/* Of a pid, a port, or a reference that is no resource. */
+/* The term must be a pid, a port, or a reference that is not a resource. */
 struct identifier identifier_of(ERL_NIF_TERM term);
-/* Of two pids, two ports or two references. */
+/* Compares two pids, two ports or two references. */
 int identifier_compare(ERL_NIF_TERM a, ERL_NIF_TERM b);
 
 /* ---- the order ---- */
@@ -220,7 +221,7 @@ int identifier_compare(ERL_NIF_TERM a, ERL_NIF_TERM b);
 int term_compare(ERL_NIF_TERM a, ERL_NIF_TERM b, bool exact);
 int term_compare_atoms(ERL_NIF_TERM a, ERL_NIF_TERM b);
 
-/* ---- the stack that takes the place of recursion ---- */
+/* ---- the explicit stack that replaces recursion ---- */
 
 /* A container that is being walked. Each walk gives `other` a meaning of its own. */
 struct step {
@@ -255,7 +256,7 @@ static inline void steps_push(struct steps *steps, struct step step) {
     steps->at[steps->count++] = step;
 }
 
-/* Valid until the next push. */
+/* The result is valid until the next push. */
 static inline struct step *steps_top(struct steps *steps) {
     return &steps->at[steps->count - 1];
 }

@@ -6,7 +6,8 @@
  * enif_binary_to_term and enif_term_to_binary. The same holds for enif_make_resource, enif_get_resource and enif_make_resource_binary.
  *
  * A term lives in the arena of an env, until the env is cleared. Atoms, small integers, [], local pids and local ports need no env. One thread at a time
- * makes terms in an env; any number of threads may read them. No function recurses. Without memory the program aborts with a message, as the VM does.
+ * makes terms in an env; any number of threads may read them. No function recurses. If allocation fails, the program aborts with a message, as the VM
+ * does.
  */
 #ifndef HM_NIF_TERMS_H
 #define HM_NIF_TERMS_H
@@ -16,12 +17,12 @@
 
 #include "nif/abi.h"
 
-/* Two values that are no terms. TERM_NONE is the only one that enif_is_exception accepts. TERM_SCHEDULED is for enif_schedule_nif to return. */
+/* Two values that are not terms. TERM_NONE is the only value that enif_is_exception accepts. enif_schedule_nif returns TERM_SCHEDULED. */
 #define TERM_NONE ((ERL_NIF_TERM)0)
 #define TERM_SCHEDULED ((ERL_NIF_TERM)14)
 #define TERM_NIL ((ERL_NIF_TERM)6)
 
-/* malloc and realloc that abort without memory. */
+/* Like malloc and realloc, but they abort if allocation fails. */
 void *nif_allocate(size_t size);
 void *nif_reallocate(void *memory, size_t size);
 
@@ -52,12 +53,12 @@ struct counted_bytes {
     _Alignas(16) unsigned char bytes[];
 };
 
-/* With one reference. NULL without memory. */
+/* The result has one reference. Returns NULL if allocation fails. */
 struct counted_bytes *counted_bytes_new(size_t size);
 
 /* ---- envs ---- */
 
-/* An env that is all zero is empty and ready, so it may live on the stack. enif_clear_env frees its terms and makes it all zero again. */
+/* A zeroed env is empty and ready, so it may live on the stack. enif_clear_env frees its terms and zeroes it again. */
 struct enif_environment_t {
     /* Private to this folder. */
     unsigned char *top;
@@ -67,7 +68,7 @@ struct enif_environment_t {
 
     ERL_NIF_TERM exception; /* the pending reason, or TERM_NONE */
 
-    /* For the rest of nif. This folder only sets them to zero. */
+    /* The rest of nif uses these fields. This folder only zeroes them. */
     ERL_NIF_TERM caller; /* a local pid, or TERM_NONE */
     int timeslice_percent;
     struct {
@@ -78,46 +79,46 @@ struct enif_environment_t {
     void *context;
 };
 
-/* Memory of the arena, aligned to 8 bytes. */
+/* Allocates from the env's arena, aligned to 8 bytes. */
 void *env_allocate(ErlNifEnv *env, size_t size);
 /* Takes one reference, and releases it when the env is cleared. */
 void env_take(ErlNifEnv *env, struct counted *counted);
 
 /* ---- atoms ---- */
 
-/* The atom if this program has it, else TERM_NONE. */
+/* Returns the atom if it exists in this process, and TERM_NONE otherwise. */
 ERL_NIF_TERM atom_find(const char *text, size_t size, ErlNifCharEncoding encoding);
-/* UTF-8 with a 0 behind it, for ever. NULL for another term. `size` may be NULL. */
+/* Returns the atom's name as NUL-terminated UTF-8, which is never freed. Returns NULL for any other term. `size` may be NULL. */
 const char *atom_text(ERL_NIF_TERM term, size_t *size);
 
 enum { ATOM_MAX_BYTES = 4 * 255 };
-/* Converts an atom's name to UTF-8. false: no atom can have this name. */
+/* Converts an atom's name to UTF-8. Returns false if no atom can have this name. */
 bool atom_name_to_utf8(const char *text, size_t size, ErlNifCharEncoding encoding, char utf8[ATOM_MAX_BYTES], size_t *utf8_size);
 
 /* ---- resources ---- */
 
-/* The env holds a reference of its own. Resources are ordered by `serial`, which must differ between them: count them as they are allocated. */
+/* The env takes its own reference. Resources are ordered by `serial`, which must be unique: number the resources as they are allocated. */
 ERL_NIF_TERM term_make_resource(ErlNifEnv *env, struct counted *resource, uint64_t serial);
-/* A binary of bytes that `resource` keeps alive. The env holds a reference of its own. */
+/* Makes a binary whose bytes `resource` keeps alive. The env takes its own reference. */
 ERL_NIF_TERM term_make_resource_binary(ErlNifEnv *env, struct counted *resource, const void *bytes, size_t size);
-/* Borrows the resource of a term of the two functions above. NULL for any other term. */
+/* Borrows the resource of a term that one of the two functions above has made. Returns NULL for any other term. */
 struct counted *term_resource(ERL_NIF_TERM term);
 
 /* ---- the local node ---- */
 
-/* The node and creation of this pid are the VM's from now on. Only terms that are decoded afterwards are local, so decode the first frame twice. Call it
- * before other threads use terms. false: it is no pid. */
+/* Records this pid's node and creation as those of the VM. Only terms that are decoded afterwards count as local, so decode the first frame twice. Call it
+ * before other threads use terms. Returns false if the term is not a pid. */
 bool terms_set_local_node(ERL_NIF_TERM pid);
 /* Before OTP 27, 0.0 and -0.0 are identical. Call it before other threads use terms. */
 void terms_set_otp_release(int release);
 
 /* ---- the external format ---- */
 
-/* All of it may be zero. */
+/* Every field may be zero. */
 struct term_decoder {
-    /* Returns the resource of a handle with a reference that the decoder takes, and sets its serial. With NULL the handle stays a plain reference. */
+    /* Returns the resource of a handle, and sets its serial. The decoder takes over one reference to it. NULL leaves the handle a plain reference. */
     struct counted *(*find_resource)(void *context, uint64_t number, uint64_t *serial);
-    /* For `safe`: asked about each atom that this program does not have. With false the term is refused. */
+    /* Implements `safe`. It is called for each atom that does not exist in this process. If it returns false, the term is refused. */
     bool (*atom_exists)(void *context, const char *utf8, size_t size);
     void *context;
     /* The owner of the bytes. Large binaries that are aligned in it are not copied. */
@@ -128,7 +129,7 @@ struct term_decoder {
     bool saw_local_reference; /* a reference of the VM, which may be one of its handles */
 };
 
-/* Checks and decodes one term with its version byte. Bytes may follow it. TERM_NONE: it is malformed, refused or compressed. */
+/* Checks and decodes one term with its version byte. Bytes may follow it. Returns TERM_NONE if the term is malformed, refused or compressed. */
 ERL_NIF_TERM term_decode(ErlNifEnv *env, const void *bytes, size_t size, struct term_decoder *decoder);
 
 /* Set the hook, and leave the rest zero. */
@@ -137,7 +138,7 @@ struct term_encoder {
     uint64_t (*export_resource)(void *context, struct counted *resource);
     void *context;
 
-    size_t size; /* of all that was written */
+    size_t size; /* the total number of bytes written */
 
     /* Private to this folder. */
     unsigned char *bytes;
@@ -149,11 +150,11 @@ struct term_encoder {
 
 /* Appends a copy of raw bytes, such as the head of a frame. */
 void term_encoder_put(struct term_encoder *encoder, const void *bytes, size_t size);
-/* Appends a term with its version byte. It borrows large binaries, so the term must outlive the parts. false: the term contains something that is no term,
- * or is too large for the format. Resources before that place were exported all the same. */
+/* Appends a term with its version byte. It borrows large binaries, so the term must outlive the parts. Returns false if the term contains a value that is
+ * not a term, or is too large for the format. Resources that were encoded before the failure still count as exported. */
 bool term_encode(struct term_encoder *encoder, ERL_NIF_TERM term);
-/* All that was written, lent until the next call. The caller may change the array, and the bytes of term_encoder_put, of which those at the start are in the
- * first part. There may be more parts than IOV_MAX. */
+/* Returns everything that was written, valid until the next call. The caller may change the array and the bytes from term_encoder_put. Bytes that were put
+ * at the start are in the first part. There may be more parts than IOV_MAX. */
 struct iovec *term_encoder_parts(struct term_encoder *encoder, size_t *count);
 void term_encoder_fini(struct term_encoder *encoder);
 
