@@ -27,7 +27,7 @@ struct loans {
 struct hm_build {
     struct writer out;
     int64_t missing;
-    bool has_keys;  /* of a map that was written here, and not copied */
+    bool has_keys;  /* a map with several keys was built here, rather than copied */
     size_t checked; /* the size at which the keys were last found distinct */
     struct loans loans;
     const char *problem; /* why it failed with HM_EINVAL, where that is known */

@@ -2,12 +2,12 @@
  * etf/json: terms as JSON, and JSON as terms: one mapping for tools, browsers, the status page and logs.
  *
  *   null true false           nil true false
- *   "text"                    a binary; to JSON other atoms, too
+ *   "text"                    a binary; other atoms also become strings
  *   numbers                   integers of any size, floats
- *   arrays, objects           lists, maps; keys are binaries, to JSON also atoms, numbers and dates
+ *   arrays, objects           lists, maps; keys are binaries; atoms, numbers and dates also become keys
  *   "2024-02-29T12:00:00Z"    only to JSON: Date, Time, NaiveDateTime, DateTime and Decimal of Elixir (struct_text.h)
  *
- * This is what Jason makes of them. term_to_json refuses what JSON cannot represent, and never guesses: a struct of an application may have
+ * This matches Jason's mapping. term_to_json refuses what JSON cannot represent, and never guesses: a struct of an application may have
  * private fields. Output for people uses a readable form instead (hm_term_print, see print_json.c).
  *
  * From JSON: a lone surrogate becomes U+FFFD, and the last of duplicate keys wins. jansson does the parsing

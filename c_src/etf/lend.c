@@ -6,9 +6,9 @@
 #include "etf/tags.h"
 
 enum {
-    HEAD = 5,              /* of a binary */
+    HEAD = 5,              /* the size of a binary's header */
     LENT_LEAST = 4 * 1024, /* below this size, copying is cheaper than tracking a loan */
-    AWAY_LEAST = 64 * 1024 + 1, /* a message that goes in fragments; a smaller one is sent faster as one piece */
+    AWAY_LEAST = 64 * 1024 + 1, /* from this size on a message is fragmented; a smaller one is sent faster in one piece */
 };
 
 static bool make_room(struct loans *loans) {
@@ -134,7 +134,7 @@ bool build_join(hm_build *build) {
 }
 
 hm_term build_give_away(hm_build *build, struct block **shared) {
-    bool failed = hm_build_error(build) != HM_OK; /* which may join */
+    bool failed = hm_build_error(build) != HM_OK; /* hm_build_error may call build_join */
     struct loans loans = build->loans;
     if (!loans.count || failed || build->out.size + loans.bytes < AWAY_LEAST)
         return build_give(build, shared);

@@ -10,13 +10,13 @@
 /* ---- before jansson ---- */
 
 /*
- * jansson refuses a whole text for an integer beyond 64 bits, for half a character, and for a key with U+0000. JavaScript writes all of these (1e20 as
- * 100000000000000000000; "\ud83d", when it has cut an emoji in two). So jansson gets a copy of such a text, which is as long and differs in this:
+ * jansson refuses a whole text if it has an integer beyond 64 bits, a lone surrogate, or a key with U+0000. JavaScript writes all of these: 1e20 as
+ * 100000000000000000000, and "\ud83d" when it has cut an emoji in two. So jansson gets a copy of the same length, with these changes:
  *
- * - Integers of 19 digits and more, which are all that could be too large, are ASIDE plus their place in the text. That has 19 digits, too, so that
- *   no integer of the text can be mistaken for one that was set aside.
- * - Half a character is U+FFFD.
- * - U+0000 in a key is U+FFFF, which is no character. A text that has both in its keys is refused.
+ * - An integer of 19 or more digits, which could be too large, becomes ASIDE plus its offset in the text. That number also has 19 digits, so no
+ *   remaining integer can be mistaken for a replaced one.
+ * - A lone surrogate becomes U+FFFD.
+ * - U+0000 in a key becomes U+FFFF, which is a noncharacter. A text that has both in its keys is refused.
  */
 enum { ASIDE_DIGITS = 19 };
 static const int64_t ASIDE = 9000000000000000000;
@@ -24,8 +24,8 @@ static const char STAND_IN[] = "\xef\xbf\xbf"; /* U+FFFF */
 
 struct source {
     struct bytes json;
-    uint8_t *copy; /* NULL: nothing differs */
-    bool has_zero, has_stand_in; /* in a key */
+    uint8_t *copy; /* NULL if no change was needed */
+    bool has_zero, has_stand_in; /* whether a key has U+0000, or U+FFFF */
     bool trusted;
     hm_build *build;
     int error;
@@ -167,7 +167,7 @@ static void put_integer(struct source *source, int64_t integer) {
         return;
     }
     size_t at = (size_t)(integer - ASIDE), size = token_size(source->json, at);
-    char *digits = malloc(size + 1); /* not strndup, whose first argument AddressSanitizer wants to end with a zero */
+    char *digits = malloc(size + 1); /* not strndup: AddressSanitizer requires its argument to be NUL-terminated */
     int error = digits ? HM_OK : HM_ENOMEM;
     if (digits) {
         memcpy(digits, source->json.at + at, size);

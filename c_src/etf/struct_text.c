@@ -5,7 +5,7 @@
 
 enum {
     YEAR_MAX = 999999,
-    OFFSET_MAX = 99 * 3600, /* seconds; the largest that there is are 14 hours */
+    OFFSET_MAX = 99 * 3600, /* seconds; real offsets are at most 14 hours */
     DECIMAL_DIGITS = 6178,  /* Decimal refuses to write more */
 };
 
@@ -45,7 +45,7 @@ static void write_date(struct fields *fields, struct writer *out) {
     writer_put(out, text, (size_t)size);
 }
 
-/* {5, 3} are 5 microseconds, of which 3 digits are known: ".000". */
+/* {5, 3} means 5 microseconds with a precision of 3 digits: ".000". */
 static void write_fraction(struct fields *fields, struct writer *out) {
     hm_term field;
     int64_t microseconds, precision;
@@ -86,7 +86,7 @@ static struct bytes take_text(struct fields *fields, const char *name) {
     return bytes_of("", 0);
 }
 
-/* "+01:00"; as a key "+01:00 CET Europe/Berlin". Z is for the zone UTC only: London in winter is +00:00. */
+/* Writes "+01:00", or in a key "+01:00 CET Europe/Berlin". Only the zone UTC gets Z: London in winter is +00:00. */
 static void write_zone(struct fields *fields, struct writer *out) {
     char text[16];
     int utc = take_number(fields, "utc_offset", -OFFSET_MAX, OFFSET_MAX);
@@ -120,7 +120,7 @@ static void write_zeros(struct writer *out, int count) {
         writer_u8(out, '0');
 }
 
-/* digits * 10^exponent, without an exponent in it. */
+/* Writes digits * 10^exponent without an exponent. */
 static void place_point(const char *digits, int exponent, struct writer *out) {
     int count = (int)strlen(digits);
     int whole = count + exponent; /* digits before the point */
@@ -138,7 +138,7 @@ static void place_point(const char *digits, int exponent, struct writer *out) {
     }
 }
 
-/* The same with an exponent where it is shorter: 1.5E+9. */
+/* Like place_point, but uses scientific notation if the exponent is positive or the number is very small: 1.5E+9. */
 static void place_exponent(const char *digits, int exponent, struct writer *out) {
     char power[16];
     int count = (int)strlen(digits);
@@ -190,7 +190,7 @@ static int write_decimal(hm_term decimal, bool is_key, struct writer *out) {
     return out->error;
 }
 
-/* ---- which ---- */
+/* ---- choosing the format ---- */
 
 int struct_text_write(hm_term structure, hm_term name, bool is_key, struct writer *out) {
     static const struct {

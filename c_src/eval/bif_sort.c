@@ -29,7 +29,8 @@ static void sort(struct heap *heap, struct item items[], struct item room[], siz
         items[at++] = right == count || stays_first(heap, room[left].key, items[right].key, down) ? room[left++] : items[right++];
 }
 
-/* The elements of a list, by themselves (element 0) or by an element of these tuples. NULL: badarg, or no memory. */
+/* Returns the elements of a list with their sort keys. The key is the element itself if `element` is 0, and otherwise that position of a tuple. Returns
+ * NULL for a bad argument, or if allocation fails. */
 static struct item *read_items(struct machine *m, value list, size_t element, size_t count) {
     struct item *items = malloc((count + count / 2 + 1) * sizeof *items);
     if (!items)
@@ -95,7 +96,7 @@ BIF(keysort) {
     *result = A(badarg);
     return value_is_small(a[0]) && value_small(a[0]) > 0 ? sorted(m, a[1], (size_t)value_small(a[0]), UP, result) : BIF_OTHERS;
 }
-/* false: what sort_1 leaves to others. */
+/* Returns the atom `false' where sort_1 would return BIF_OTHERS. */
 BIF(sort_down) {
     return sorted(m, a[1], (size_t)value_small(a[0]), DOWN, result) == BIF_VALUE ? BIF_VALUE : bif_value(result, A(false));
 }

@@ -5,7 +5,7 @@
 
 enum {
     MEMORY_FACTOR = 4,    /* a BEAM's max_heap_size also counts the copy that its garbage collector makes */
-    STEPS_PER_MS = 20000, /* about the speed of the machine */
+    STEPS_PER_MS = 20000, /* roughly the evaluator's speed */
     GRACE_MS = 1000,      /* for a busy BEAM */
     VERSION_BYTE = 131,   /* of the external term format */
 };
@@ -18,7 +18,7 @@ static value named(struct machine *machine, const char *text) {
     return heap_atom(&machine->heap, text, strlen(text));
 }
 
-/* Bindings are an orddict: they are added from the last name to the first. */
+/* Bindings are an orddict, so add them in reverse order of their names. */
 static value bind(struct machine *machine, const char *name, value bound, value rest) {
     return heap_cons(&machine->heap, heap_tuple_of(&machine->heap, named(machine, name), bound), rest);
 }
@@ -32,7 +32,7 @@ static value body_of(struct machine *machine, const char *function) {
     return block(machine, form_part(value_head(clauses), 4));
 }
 
-/* term_to_binary({Body, Bindings}) of watch/0. */
+/* Returns term_to_binary({Body, Bindings}) for watch/0. */
 static value encoded_watch(struct machine *machine, value bytes) {
     struct heap *heap = &machine->heap;
     value bindings = bind(machine, "Ms", heap_integer(heap, (int64_t)(machine->limits.steps / STEPS_PER_MS) + GRACE_MS), VALUE_NIL);

@@ -21,7 +21,7 @@ static const struct {
     {"Elixir.Calendar.ISO", NULL},
     {"Elixir.Code", " format_string! string_to_quoted string_to_quoted! "},
     {"Elixir.Collectable", NULL},
-    {"Elixir.Collectable.List", NULL}, /* whose fun `for' calls */
+    {"Elixir.Collectable.List", NULL}, /* `for' calls a fun of this module */
     {"Elixir.Date",
      " fun __duration__! __info__ add after? before? beginning_of_month beginning_of_week compare convert convert! day_of_era day_of_week "
      "day_of_year days_in_month diff end_of_month end_of_week from_erl from_erl! from_gregorian_days from_iso8601 from_iso8601! leap_year? "
@@ -112,7 +112,7 @@ static const struct {
      "list_to_atom list_to_binary list_to_bitstring list_to_existing_atom list_to_float list_to_integer list_to_tuple "
      "make_tuple map_get map_size max md5 md5_final md5_init md5_update min node/1 phash phash2 raise round setelement size "
      "split_binary term_to_binary term_to_iovec throw tl trunc tuple_size tuple_to_list "},
-    /* runs there what it is told to, wherever it is called */
+    /* the call runs on the node that it names, whichever node makes it */
     {"erpc", " call/4 call/5 "},
     {"filename", " fun append basename dirname extension flatten join module_info nativename pathtype rootname split validate "},
     {"gb_sets", NULL},
@@ -189,7 +189,7 @@ bool pure_function_calls(struct bytes module, struct bytes function) {
 
 /* ---- functions that allocate as much as an argument says ---- */
 
-/* They allocate one binary in one step, which no limit of a BEAM process can interrupt. count and unit are positions among the arguments. */
+/* These functions allocate one binary in one step, which no limit of a BEAM process can interrupt. count and unit are positions among the arguments. */
 static const struct repeater {
     const char *module, *function;
     size_t count, unit;
@@ -223,7 +223,8 @@ bool pure_allocates_over(const struct heap *heap, value module, value function, 
     return unit_bytes > limit_bytes / (uint64_t)value_small(count);
 }
 
-/* Any other count has to be checked here, so the fun stays. arguments: forms, or VALUE_NIL if they are not known. */
+/* Whether the count is a small literal. Any other count must be checked on this node, so the fun is not sent. `arguments` are forms, or VALUE_NIL if they
+ * are unknown. */
 static bool has_small_count(const struct heap *heap, value module, value function, size_t arity, value arguments) {
     const struct repeater *repeater = find_repeater(heap, module, function, arity);
     if (!repeater)
@@ -248,7 +249,7 @@ static bool is_pure_call(const struct heap *heap, value module, value function, 
            pure_function(value_atom_text(heap, module), value_atom_text(heap, function), arity);
 }
 
-/* {call, _, Function, Arguments}, whose parts are looked at like those of any form. */
+/* Checks {call, _, Function, Arguments}. Its parts are checked separately, like those of any form. */
 static bool calls_pure(const struct heap *heap, value what, value arguments) {
     long arity = value_list_length(arguments);
     if (arity < 0)
@@ -256,7 +257,7 @@ static bool calls_pure(const struct heap *heap, value what, value arguments) {
     if (form_is(what, A(atom), 3))
         return is_pure_call(heap, A(erlang), form_part(what, 2), (size_t)arity, arguments);
     if (!form_is(what, A(remote), 4))
-        return true; /* a fun, which is in the environment or among the arguments, or made here */
+        return true; /* a fun from the environment or the arguments, or one made in this code */
     value module = form_part(what, 2), function = form_part(what, 3);
     return form_is(module, A(atom), 3) && form_is(function, A(atom), 3) &&
            is_pure_call(heap, form_part(module, 2), form_part(function, 2), (size_t)arity, arguments);
@@ -299,7 +300,7 @@ static bool is_pure_form(struct heap *heap, value form, unsigned depth) {
     return true;
 }
 
-/* Its body begins with the atom $here (library/here.erl). */
+/* The body of a proxy fun begins with the atom $here (library/here.erl). */
 static bool is_stand_in(const struct heap *heap, value clauses) {
     value body = value_is_cons(clauses) ? form_part(value_head(clauses), 4) : VALUE_NONE;
     value first = value_is(body, KIND_CONS) ? value_head(body) : VALUE_NONE;
@@ -316,7 +317,7 @@ static bool is_pure_closure(struct heap *heap, value fun, unsigned depth) {
     return is_pure_form(heap, fields[FUN_CLAUSES], depth);
 }
 
-/* A fun of a compiled module: one that Stream or Access made, say. */
+/* Checks a fun of a compiled module, such as one that Stream or Access made. */
 static bool is_pure_compiled(struct heap *heap, value v, unsigned depth) {
     struct fun fun;
     char room[2 * 255];

@@ -17,8 +17,8 @@
 struct asked {
     struct process_waiter waiter;
     uint64_t id;
-    uint32_t number; /* of its frame, for a call on the calling node */
-    hm_ref monitor;  /* of a spawn with a monitor; else without a node */
+    uint32_t number; /* its frame's number, for a call on the calling node */
+    hm_ref monitor;  /* for a spawn with a monitor; otherwise its node is unset */
 };
 
 static void free_asked(struct process_waiter *waiter, hm_term reason) {
@@ -46,13 +46,13 @@ static value named(struct machine *m, const char *text) {
 
 /* ---- calls and processes that the code asks for ---- */
 
-/* Why there is no outcome. */
+/* Returns the reason why a call has no outcome. */
 static value failure(int error) {
     return error == HM_ETIMEOUT ? A(timeout) : error == HM_ENOCONNECTION ? A(noconnection) : A(system_limit);
 }
 
-/* {return, V} | {throw, V} | {exit, R} | {error, R, Stack} | {signal, R} | {failed, Why}:
- * eval/library/erpc.erl makes of it what erpc does. */
+/* Passes on {return, V}, {throw, V}, {exit, R}, {error, R, Stack}, {signal, R} or {failed, Why}. eval/library/erpc.erl turns that into the result or
+ * exception of erpc. */
 static enum hm_verdict on_outcome(hm_process *self, void *arg, const struct hm_rpc_result *result) {
     struct machine *m = take(self, arg);
     if (!m)
@@ -72,7 +72,7 @@ static enum hm_verdict on_outcome(hm_process *self, void *arg, const struct hm_r
     return HM_CONTINUE;
 }
 
-/* The pid, {Pid, Monitor}, or {failed, Why}. */
+/* Passes on the pid, {Pid, Monitor}, or {failed, Why}. */
 static enum hm_verdict on_spawned(hm_process *self, void *arg, int error, hm_pid pid, hm_term reason) {
     hm_ref monitor = ((struct asked *)arg)->monitor;
     struct machine *m = take(self, arg);
@@ -101,7 +101,7 @@ struct target {
     const hm_node_name *node;
     value module, function, arguments;
     uint32_t number; /* of a call on the calling node, else 0 */
-    value (*travel)(void *arg, value fun); /* terms_write_funs */
+    value (*travel)(void *arg, value fun); /* the callback for terms_write_funs */
 };
 
 static int start(struct machine *m, const struct target *target, const struct remote_call *how, hm_rpc_done *done) {
@@ -141,7 +141,7 @@ int remote_ask(struct machine *m, const value call[4], const struct remote_call 
     return target.node ? start(m, &target, how, on_outcome) : HM_ENOMEM;
 }
 
-/* ---- the library next door ---- */
+/* ---- library functions on the calling node ---- */
 
 /* Raises the remote function's failure, or the connection's, as if the function had been called here. */
 static void raise(struct machine *m, const struct hm_rpc_result *result) {
@@ -210,7 +210,7 @@ bool remote_is_next_door(const hm_process *self, struct bytes module, struct byt
     return next_door(self) && pure_function(module, function, arity);
 }
 
-/* ---- funs of this node that are called there (eval/travel) ---- */
+/* ---- funs of this node that the calling node calls (eval/travel) ---- */
 
 bool remote_run_here(struct machine *m, hm_term message) {
     hm_term parts[5];
@@ -232,7 +232,7 @@ bool remote_run_here(struct machine *m, hm_term message) {
     return true;
 }
 
-/* A value may hold a fun that cannot travel as mere data. */
+/* A result may hold a fun that has to be prepared for sending. If that fails, the fun is sent unchanged. */
 static value travel_in_answer(void *machine, value fun) {
     value travels = travel_fun(machine, fun);
     return travels ? travels : fun;
@@ -268,12 +268,12 @@ void remote_answer(struct machine *m, const struct frame *frame) {
 
 /* ---- the call ---- */
 
-/* With a regular expression that has to be compiled there: apply(fun(M, F, Arguments) -> ... end, [M, F, Arguments]). */
+/* If an argument is a Regex that must be recompiled on the calling node, wraps the call: apply(fun(M, F, Arguments) -> ... end, [M, F, Arguments]). */
 static void compile_there(struct machine *m, struct target *target) {
     bool spent = false;
     for (value list = target->arguments; value_is_cons(list); list = value_tail(list))
         spent = spent || pure_is_spent_regex(&m->heap, value_head(list));
-    if (!spent || !m->origin) /* by name: whoever called keeps what it gave */
+    if (!spent || !m->origin) /* a call by name keeps its arguments unchanged */
         return;
     value env = m->env, call[] = {target->module, target->function, target->arguments};
     m->env = VALUE_NIL;
@@ -314,7 +314,7 @@ bool remote_call_next_door(struct machine *m, value module, value function, valu
         return true;
     m->count--;
     if (error == HM_EINVAL)
-        return false; /* a fun that can't travel */
+        return false; /* a fun that cannot be sent */
     unwind_error(m, A(system_limit), A(expr), 6);
     return true;
 }

@@ -5,9 +5,9 @@
 #include "eval/pure.h"
 #include "eval/terms.h"
 
-/* Different atoms are counted by the bits that their hashes set: n atoms set about BITS * (1 - e^(-n / BITS)) of them. */
+/* Distinct atoms are counted by the bits that their hashes set: n atoms set about BITS * (1 - e^(-n / BITS)) of them. */
 enum { ATOM_BITS = 2 * SURVEY_ATOMS, ATOM_BITS_LIMIT = ATOM_BITS / 5 * 2 };
-enum { STRUCTS_COMPARED = 64 }; /* the list may name a module twice if it is longer */
+enum { STRUCTS_COMPARED = 64 }; /* a longer list may name a module twice */
 
 struct walk {
     struct heap *heap;
@@ -70,7 +70,7 @@ static void walk_elements(struct walk *walk, value term, unsigned depth) {
     }
 }
 
-/* What is deeper than VALUE_DEPTH cannot be sent. */
+/* A term that is nested deeper than VALUE_DEPTH cannot be sent. */
 static void walk_term(struct walk *walk, value term, unsigned depth) {
     if (depth > VALUE_DEPTH)
         return;

@@ -12,7 +12,7 @@ enum { SURVEY_ATOMS = 32768 }; /* roughly how many atoms one call may add on the
 
 struct survey {
     value structs;       /* a list of the modules of its structs, except those of eval/pure's table */
-    bool too_many_atoms; /* it has more different atoms than about SURVEY_ATOMS */
+    bool too_many_atoms; /* it has more than about SURVEY_ATOMS distinct atoms */
 };
 
 struct survey survey_term(struct heap *heap, value term);

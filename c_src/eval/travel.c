@@ -14,7 +14,7 @@ static value variable(struct machine *m, const char *name) {
     return heap_tuple_of(&m->heap, A(var), value_of_small(0), named(m, name));
 }
 
-/* fun(A1, A2 ...) -> As = [A1, A2 ...], Body end; the body is library/here.erl's. */
+/* Builds the proxy fun(A1, A2 ...) -> As = [A1, A2 ...], Body end. The body comes from library/here.erl. */
 static value stand_in_clauses(struct machine *m, size_t arity) {
     const struct library_function *run = library_find(m->library, named(m, "$here"), named(m, "run"), 1);
     value zero = value_of_small(0), patterns = VALUE_NIL, list = heap_tuple_of(&m->heap, A(nil), zero);
@@ -40,7 +40,7 @@ static value stand_in(struct machine *m, value fun, size_t arity) {
     return made;
 }
 
-/* What `x.field' calls when x is a module and no map: a variable's function, or since Elixir 1.15 this one. */
+/* Whether the form is the call that `x.field' makes if x is a module instead of a map. That is X:field(), or no_parens_remote since Elixir 1.15. */
 static bool is_field_or_call(const struct machine *m, value form) {
     value what = form_part(form, 2);
     if (!form_is(form, A(call), 4) || !form_is(what, A(remote), 4) || !form_is(form_part(what, 3), A(atom), 3))
@@ -49,10 +49,10 @@ static bool is_field_or_call(const struct machine *m, value form) {
            value_is_atom_text(&m->heap, form_part(form_part(what, 3), 2), "no_parens_remote");
 }
 
-/* Bound to what stands in for fun erlang:apply/3. */
+/* This variable is bound to a proxy for fun erlang:apply/3. */
 static const char APPLY[] = "$apply";
 
-/* The same call, made by this node. */
+/* Rewrites a call so that it runs on this node. */
 static value called_here(struct machine *m, value form) {
     value zero = value_of_small(0), what = form_part(form, 2), list = heap_tuple_of(&m->heap, A(nil), zero);
     for (value rest = heap_reverse(&m->heap, form_part(form, 3), VALUE_NIL); value_is_cons(rest); rest = value_tail(rest))
@@ -61,7 +61,7 @@ static value called_here(struct machine *m, value form) {
     return heap_tuple_of(&m->heap, A(call), zero, variable(m, APPLY), heap_list(&m->heap, 3, arguments, VALUE_NIL));
 }
 
-/* Forms with these calls in the place of those; as deep as what pure_fun has looked at. */
+/* Returns the forms with each such call rewritten by called_here. Goes as deep as pure_fun does. */
 static value with_calls_here(struct machine *m, value form, unsigned depth) {
     if (is_field_or_call(m, form))
         return called_here(m, form);
@@ -96,7 +96,7 @@ value travel_fun(void *machine, value fun) {
     const value *words = value_words(fun);
     if (pure_fun(&m->heap, fun))
         return fun;
-    if (value_is(fun, KIND_EXT) || !m->origin) /* what it has captured lies in its bytes */
+    if (value_is(fun, KIND_EXT) || !m->origin) /* an encoded fun has its captured values in its bytes */
         return VALUE_NONE;
     value reads = value_is(fun, KIND_FUN) ? reads_fields(m, fun) : VALUE_NONE;
     return reads ? reads : stand_in(m, fun, (size_t)value_small(value_is(fun, KIND_FUN) ? words[FUN_ARITY] : words[2]));

@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 
-/* A wait that fails costs more than one that succeeds gains. Without credit, every so many calls try again. */
+/* A successful wait earns one credit, and a failed wait costs more. Without credit, only one call in TRY_EVERY waits. */
 enum { MAX_CREDIT = 16, FAILURE_COST = 2, TRY_EVERY = 16 };
 
 static void close_fd(int *fd) {
@@ -46,7 +46,7 @@ void caller_close(struct caller *caller) {
     close_fd(&caller->wake_fds[1]);
 }
 
-/* The worker has opened the pipe anew, so it cannot make this write block. The VM ignores SIGPIPE. */
+/* The worker has its own open file for the pipe, so it cannot make this write block. The VM ignores SIGPIPE. */
 void caller_send(struct caller *caller, size_t size, size_t answer_capacity) {
     struct shared_page *page = caller->page;
     caller->answer_capacity = (uint32_t)answer_capacity;

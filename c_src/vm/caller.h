@@ -1,7 +1,7 @@
 /*
- * vm/caller: the VM's end of base/shared_page.h. It moves bytes, and knows no terms. One thread at a time uses a caller.
+ * vm/caller: the VM's end of base/shared_page.h. It moves bytes, and does not interpret terms. One thread at a time uses a caller.
  *
- * The worker can change the page at any moment. So each value is read once and checked, and an answer is copied before anybody looks at it.
+ * The worker can change the page at any moment. So each value is read once and checked, and an answer is copied before it is inspected.
  */
 #ifndef HM_VM_CALLER_H
 #define HM_VM_CALLER_H
@@ -26,9 +26,10 @@ int caller_open(struct caller *caller);
 bool caller_confirm(struct caller *caller);
 void caller_close(struct caller *caller);
 
-/* The request is in page->bytes. Both sizes are at most SHARED_PAGE_BYTES. */
+/* Sends the request that is in page->bytes. Both sizes must be at most SHARED_PAGE_BYTES. */
 void caller_send(struct caller *caller, size_t size, size_t answer_capacity);
-/* Waits at most that long, and not at all if waiting has not paid lately. false: the result comes over the connection, if the worker is sound. */
+/* Waits at most limit_ns, and not at all if waiting has not paid off recently. Returns false if there is no answer; a working worker then sends the result
+ * over the connection. */
 bool caller_await(struct caller *caller, int64_t limit_ns, struct answer_sizes *sizes);
 
 /* Whether the bytes contain one of the node names. Each name has one @. */

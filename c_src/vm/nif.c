@@ -13,13 +13,14 @@
 #define NIF(name) static ERL_NIF_TERM name(ErlNifEnv *env, int argc __attribute__((unused)), const ERL_NIF_TERM argv[])
 #define HANDLE_NODE "handle@hermod"
 
-/* What a normal scheduler copies and waits for at most, and what a dirty one waits for. A time slice counts as a millisecond. */
+/* A normal scheduler copies at most SMALL_BYTES and waits at most WAIT_NS. A dirty scheduler waits at most DIRTY_WAIT_NS. A time slice counts as a
+ * millisecond. */
 enum { SMALL_BYTES = 72 * 1024, WAIT_NS = 80 * 1000, DIRTY_WAIT_NS = 1000 * 1000, PERCENT_NS = 10 * 1000, NAME_BYTES = 1024 };
 
 enum { OPEN = 1, CLAIMED = 2, CLOSED = 4 };
 
 struct channel {
-    _Atomic unsigned use; /* of the bits above. Whoever has set CLAIMED owns `caller` */
+    _Atomic unsigned use; /* the bits above; the thread that has set CLAIMED owns `caller` */
     struct caller caller;
     ErlNifPid pool, worker, connection;
     size_t peer_size;
@@ -56,12 +57,12 @@ static void on_destroy(ErlNifEnv *env __attribute__((unused)), void *channel) {
     close_channel(channel);
 }
 
-/* Garbage in an idle process may keep the resource for long. */
+/* Closes the channel now, because garbage in an idle process may keep the resource alive for a long time. */
 static void on_worker_exit(ErlNifEnv *env, void *channel, ErlNifPid *pid __attribute__((unused)), ErlNifMonitor *monitor __attribute__((unused))) {
     on_destroy(env, channel);
 }
 
-/* ---- the life of a channel ---- */
+/* ---- opening and closing a channel ---- */
 
 NIF(nif_open) {
     struct channel *channel = enif_alloc_resource(channel_type, sizeof *channel);
@@ -145,7 +146,7 @@ static ERL_NIF_TERM copy_out(ErlNifEnv *env, const uint8_t *from, size_t size, s
     return term;
 }
 
-/* With the claim. Returns {Payload, Exports}, `pending`, or `busy` for a request that does not fit. */
+/* The caller holds the claim. Returns {Payload, Exports}, `pending`, or `busy` for a request that does not fit. */
 static ERL_NIF_TERM exchange(ErlNifEnv *env, struct caller *caller, ERL_NIF_TERM request, struct bytes *payload) {
     size_t capacity = is_dirty() ? SHARED_PAGE_BYTES : SMALL_BYTES, size;
     struct answer_sizes sizes;
@@ -164,13 +165,14 @@ static ERL_NIF_TERM exchange(ErlNifEnv *env, struct caller *caller, ERL_NIF_TERM
     return enif_make_tuple2(env, copy_out(env, bytes, sizes.payload, payload), copy_out(env, bytes + sizes.payload, sizes.exports, &exports));
 }
 
-/* Only the connection can take handles, and pids of the worker. A binary with such a name merely takes the longer way. */
+/* Only the connection process can handle a result with handles or with pids of the worker. A binary that contains such a node name just takes that slower
+ * path. */
 static bool needs_connection(const struct channel *channel, struct bytes payload) {
     const struct bytes nodes[] = {bytes_of(HANDLE_NODE, strlen(HANDLE_NODE)), bytes_of(channel->peer, channel->peer_size)};
     return caller_finds_node(payload, nodes, sizeof nodes / sizeof *nodes);
 }
 
-/* The pool hears first, because the connection may tell it next that the call has finished. */
+/* The pool is notified first, because the connection may report next that the call has finished. */
 static void hand_over(ErlNifEnv *env, struct channel *channel, ERL_NIF_TERM call, ERL_NIF_TERM outcome) {
     channel->use &= ~(unsigned)OPEN;
     enif_send(env, &channel->pool, NULL, enif_make_tuple3(env, atom_tag, enif_make_pid(env, &channel->worker), call));

@@ -1,10 +1,10 @@
 -module(binary).
 -export([compile_pattern/1, match/2, replace/3, replace/4, split/2, split/3]).
 
-%% What is compiled next door goes with the process there.
+%% A pattern that is compiled on the calling node is lost when the process there exits, so a valid pattern stays uncompiled.
 compile_pattern(P) -> case can(<<>>, P) of true -> P; false -> '$eval':next_door(binary, compile_pattern, [P]) end.
 
-%% The first place of any of the patterns, the longest of those that begin there.
+%% Finds the first match of any pattern. Of several that begin at the same position, the longest wins.
 find(B, P, From) when is_binary(P) ->
     case '$eval':find_bytes(B, P, From) of -1 -> nomatch; At -> {At, byte_size(P)} end;
 find(B, Ps, From) ->
@@ -16,7 +16,7 @@ find(B, Ps, From) ->
                             _ -> Best
                         end
                 end, nomatch, Ps).
-%% Errors are next door.
+%% Whether the arguments can be handled here. The calling node handles the others, and raises the errors.
 can(B, P) -> Is = fun(X) -> is_binary(X) andalso X =/= <<>> end, is_binary(B) andalso (Is(P) orelse is_list(P) andalso P =/= [] andalso lists:all(Is, P)).
 match(B, P) -> case can(B, P) of true -> find(B, P, 0); false -> '$eval':next_door(binary, match, [B, P]) end.
 split(B, P) -> split(B, P, []).

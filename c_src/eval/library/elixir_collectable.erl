@@ -1,4 +1,4 @@
-%% What `for ... into:' expands to when the compiler does not know what it collects into.
+%% `for ... into:' expands to these calls if the compiler does not know the type of the collection.
 -module('Elixir.Collectable').
 -export([into/1]).
 into([]) -> {[], fun(Acc, {cont, X}) -> [X | Acc]; (Acc, done) -> lists:reverse(Acc); (_, halt) -> ok end};

@@ -1,4 +1,5 @@
-%% Of lists, maps, ranges and MapSets: other enumerables are next door (enumerates in library.h), and so is what is seldom called in a loop.
+%% Handles lists, maps, ranges and MapSets (enumerates in library.h). Other enumerables go to the calling node, and so do functions that are rarely called
+%% in a loop.
 -module('Elixir.Enum').
 -export([to_list/1, map/2, each/2, reduce/2, reduce/3, filter/2, reject/2, sum/1, count/1, count/2, join/1, join/2, map_join/2, map_join/3,
          at/2, at/3, fetch/2, 'all?'/1, 'all?'/2, 'any?'/1, 'any?'/2, 'empty?'/1, 'member?'/2, '__in__'/2, find/2, find/3, find_index/2,
@@ -61,7 +62,7 @@ nth([], _) -> error.
 'any?'(E) -> lists:any(fun true/1, to_list(E)).
 'any?'(E, F) when is_function(F, 1) -> lists:any(fun(X) -> true(F(X)) end, to_list(E)).
 'empty?'(E) -> to_list(E) =:= [].
-%% what 1.20 compiles `in' to
+%% Elixir 1.20 compiles `in' to this function.
 '__in__'(X, E) -> 'member?'(E, X).
 'member?'(E, X) -> lists:member(X, to_list(E)).
 find(E, F) -> find(E, nil, F).
@@ -94,7 +95,7 @@ sort(E, F) when is_function(F, 2) -> lists:sort(F, to_list(E)).
 sort_by(E, F) -> sort_by(E, F, asc).
 sort_by(E, F, asc) when is_function(F, 1) -> [X || {_, X} <- lists:keysort(1, with_keys(E, F))];
 sort_by(E, F, desc) when is_function(F, 1) -> [X || {_, X} <- '$eval':sort_down(1, with_keys(E, F))];
-%% By a module's compare/2, or a fun.
+%% Sorts with a module's compare/2, or with a fun.
 sort_by(E, F, By) when is_function(F, 1) -> [X || {_, X} <- '$eval':next_door('Elixir.List', keysort, [with_keys(E, F), 0, By])].
 with_keys(E, F) -> [{F(X), X} || X <- to_list(E)].
 max(E) -> best(max, to_list(E), fun erlang:'>='/2).
@@ -142,7 +143,7 @@ map_reduce(E, Acc, F) when is_function(F, 2) -> lists:mapfoldl(F, Acc, to_list(E
 scan(E, F) when is_function(F, 2) -> case to_list(E) of [] -> []; [H | T] -> [H | scan(T, H, F)] end.
 scan(E, Acc, F) when is_function(F, 2) -> element(1, lists:mapfoldl(fun(X, A) -> New = F(X, A), {New, New} end, Acc, to_list(E))).
 random(E) -> case to_list(E) of [] -> reduce([], fun erlang:max/2); L -> lists:nth(rand:uniform(length(L)), L) end.
-%% How a seed mixes them is a matter of the release.
+%% The order for a given seed depends on the release, so with a seed the calling node shuffles.
 shuffle(E) -> case get(rand_seed) of undefined -> mix(E); _ -> '$here':random('Elixir.Enum', shuffle, [to_list(E)]) end.
 take_random(E, N) when is_integer(N), N >= 0 ->
     case get(rand_seed) of undefined -> lists:sublist(mix(E), N); _ -> '$here':random('Elixir.Enum', take_random, [to_list(E), N]) end.

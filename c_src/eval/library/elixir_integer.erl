@@ -3,7 +3,7 @@
 to_string(I) -> integer_to_binary(I).
 to_string(I, B) -> integer_to_binary(I, B).
 to_charlist(I) -> integer_to_list(I).
-%% Without a sign: the digits, and what is behind them.
+%% Parses an integer without a sign. Returns it with the rest of the text.
 parse(S) when ascii(S), S =/= <<>> -> parse(S, digits_of(S, 0)).
 parse(_, 0) -> error;
 parse(S, N) -> <<Digits:N/binary, Rest/binary>> = S, {binary_to_integer(Digits), Rest}.

@@ -3,11 +3,11 @@
          apply/2, apply/3, exit/1, 'function_exported?'/3, make_ref/0, node/0, node/1, self/0, send/2, spawn/1, spawn/3, spawn_link/1, spawn_link/3,
          spawn_monitor/1, spawn_monitor/3]).
 inspect(X) -> inspect(X, []).
-%% Pids and references have the numbers that they have here.
+%% Local pids and references are printed with this node's numbers.
 inspect(X, []) when is_integer(X) -> integer_to_binary(X);
 inspect(X, _) when is_pid(X), erlang:node(X) =:= erlang:node() -> <<"#PID", ('$eval':pid_text(X))/binary>>;
 inspect(X, _) when is_reference(X), erlang:node(X) =:= erlang:node() -> <<"#Reference", (binary_part('$eval':ref_text(X), 4, byte_size('$eval':ref_text(X)) - 4))/binary>>.
-%% Keys that are funs are those of Access, next door.
+%% A key that is a fun comes from Access. The calling node handles such paths.
 plain([K | Ks]) -> not is_function(K) andalso plain(Ks);
 plain(Ks) -> Ks =:= [].
 get_in(D, [_ | _] = Ks) ->
@@ -27,7 +27,7 @@ in(D, [K | Ks], F) -> 'Elixir.Access':get_and_update(D, K, fun(X) -> in(X, Ks, F
 '**'(B, E) when is_integer(B), is_integer(E), E >= 0 -> 'Elixir.Integer':pow(B, E).
 max(A, B) -> erlang:max(A, B).
 min(A, B) -> erlang:min(A, B).
-%% By name, as timers call them; else the compiler has put erlang's in their place.
+%% These are only called by name, for example by timers. Elsewhere the compiler replaces them with the functions of erlang.
 apply(F, As) -> erlang:apply(F, As).
 apply(M, F, As) -> erlang:apply(M, F, As).
 exit(R) -> erlang:exit(R).

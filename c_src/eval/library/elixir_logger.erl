@@ -1,4 +1,4 @@
-%% What its macros call, and what belongs to a process.
+%% The functions that Logger's macros call, and those for the metadata of a process.
 -module('Elixir.Logger').
 -export(['__should_log__'/2, '__do_log__'/4, metadata/0, metadata/1]).
 '__should_log__'(Level, _) -> Level.
@@ -11,5 +11,5 @@
     logger:log(Level, Message, maps:merge(maps:merge(Place, 'Elixir.Map':new(Meta)), #{domain => [elixir]}));
 '__do_log__'(Level, Message, Place, Meta) -> '__do_log__'(Level, 'Elixir.Kernel':inspect(Message), Place, Meta).
 metadata() -> case logger:get_process_metadata() of undefined -> []; Meta -> maps:to_list(Meta) end.
-%% nil takes a key away.
+%% The value nil removes a key.
 metadata(New) -> logger:set_process_metadata(maps:filter(fun(_, V) -> V =/= nil end, maps:merge(maps:from_list(metadata()), maps:from_list(New)))).

@@ -1,4 +1,4 @@
-%% What a set consists of depends on the release: new ones come from next door.
+%% The representation of a set depends on the release, so the calling node creates new sets.
 -module('Elixir.MapSet').
 -export([put/2, delete/2, 'member?'/2, size/1, to_list/1]).
 put(#{map := M} = S, X) -> S#{map := M#{X => []}}.

@@ -1,4 +1,5 @@
-%% What programs do with texts in loops, as far as it is the same for bytes: with ASCII, or looking for other texts. All else is next door.
+%% The functions that programs call in loops, for the cases that can work on bytes: ASCII text, and substring searches. Everything else runs on the calling
+%% node.
 -module('Elixir.String').
 -export([upcase/1, downcase/1, capitalize/1, length/1, reverse/1, graphemes/1, codepoints/1, at/2, first/1, last/1, slice/2, slice/3,
          trim/1, trim_leading/1, trim_trailing/1, split/1, split/2, split/3, splitter/2, splitter/3, 'contains?'/2, 'starts_with?'/2, 'ends_with?'/2, replace/3,
@@ -34,7 +35,7 @@ split(S) when ascii(S) -> binary:split(S, [<<" ">>, <<"\t">>, <<"\n">>, <<"\v">>
 split(S, P) when is_binary(S), is_binary(P), P =/= <<>> -> binary:split(S, P, [global]).
 split(S, P, []) -> split(S, P);
 split(S, P, [{trim, true}]) when is_binary(S), is_binary(P), P =/= <<>> -> binary:split(S, P, [global, trim_all]).
-%% Its pattern would be a compiled one, which goes with the process there.
+%% On the calling node, the stream would hold a compiled pattern, which is lost when the process there exits.
 splitter(S, P) when is_binary(S), (is_binary(P) orelse is_list(P)) -> 'Elixir.String':split(S, P).
 splitter(S, P, O) when is_binary(S), (is_binary(P) orelse is_list(P)), is_list(O) -> 'Elixir.String':split(S, P, O).
 'contains?'(S, P) when is_binary(S), is_binary(P), P =/= <<>> -> '$eval':find_bytes(S, P, 0) >= 0.

@@ -1,7 +1,7 @@
 -module('Elixir.Task').
 -export([async/1, async/3, async_stream/2, async_stream/3, async_stream/4, async_stream/5, await/1, await/2, await_many/1,
          await_many/2, completed/1, ignore/1, shutdown/1, shutdown/2, start/1, start/3, start_link/1, start_link/3, yield/1, yield/2, yield_many/1, yield_many/2]).
-%% The answer comes to the monitor's reference: nobody gets it who has given that up.
+%% The reply is sent to the monitor's alias, so it is dropped once the owner has removed the monitor.
 async(F) ->
     {Pid, Ref} = erlang:spawn_monitor(fun() -> receive {go, R} -> R ! {R, F()} end end),
     '$eval':alias_of(Ref),
@@ -29,7 +29,7 @@ ignore(#{pid := Pid, ref := Ref} = T) ->
     Pid =:= nil orelse erlang:unlink(Pid),
     erlang:demonitor(Ref, [flush]),
     Outcome.
-%% A list is a stream, too: as many at once as are allowed, then the next ones.
+%% Returns a list in place of a stream. The tasks run in batches of max_concurrency.
 async_stream(E, F) -> async_stream(E, F, []).
 async_stream(E, F, Options) when is_function(F, 1), is_list(Options) ->
     Run = fun(Xs) -> [outcome(T, X, Options) || {T, X} <- [{async(fun() -> F(X) end), X} || X <- Xs]] end,

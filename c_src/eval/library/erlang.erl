@@ -1,4 +1,4 @@
-%% What erlang has beside the functions in C.
+%% The functions of the module erlang that are not written in C.
 -module(erlang).
 -export(['--'/2, date/0, get_keys/0, get_keys/1, is_alive/0, pid_to_list/1, ref_to_list/1, send_after/3, send_after/4, spawn/1, spawn/3, spawn_link/1, spawn_link/3,
          spawn_monitor/1, spawn_monitor/3, spawn/2, spawn/4, spawn_link/2, spawn_link/4, spawn_monitor/2, spawn_monitor/4,
@@ -22,7 +22,8 @@ timestamp() ->
 pid_to_list(P) -> erlang:binary_to_list('$eval':pid_text(P)).
 ref_to_list(R) -> erlang:binary_to_list('$eval':ref_text(R)).
 
-%% A closure passes on its origin and its rights. A call by name starts a call by name, which the rules for M allow or deny.
+%% An anonymous function passes its origin and its rights on to the new process. A call by name starts another call by name, which the rules for M allow or
+%% deny.
 -spec applier() -> function().
 applier() -> case '$eval':in_closure() of true -> fun(M, F, A) -> apply(M, F, A) end; false -> fun erlang:apply/3 end.
 
@@ -35,7 +36,7 @@ spawn_link(M, F, A) -> '$eval':fail_as(badarg, erlang, spawn_link, [M, F, A]).
 spawn_monitor(F) -> '$eval':spawn_monitor(F, []).
 spawn_monitor(M, F, A) when is_atom(M), is_atom(F), is_list(A) -> '$eval':spawn_monitor(applier(), [M, F, A]);
 spawn_monitor(M, F, A) -> '$eval':fail_as(badarg, erlang, spawn_monitor, [M, F, A]).
-%% The options that change nothing but speed and memory on a BEAM change nothing here.
+%% Options that affect only speed and memory on a BEAM are ignored.
 spawn_opt(F, Options) when is_function(F, 0), is_list(Options) -> spawn_with(F, [], Options);
 spawn_opt(F, Options) -> '$eval':fail_as(badarg, erlang, spawn_opt, [F, Options]).
 spawn_opt(M, F, A, Options) when is_atom(M), is_atom(F), is_list(A), is_list(Options) -> spawn_with(applier(), [M, F, A], Options);
@@ -93,7 +94,7 @@ spawn_remote(Node, M, F, A, Options) ->
         Spawned -> Spawned
     end.
 
-%% A message to another process is sent by one that lives as long as the timer, and longer than who started it.
+%% A helper process sends the message to another process. It lives as long as the timer, even if the timer's creator exits.
 send_after(Ms, To, Message) when To =:= self() -> '$eval':send_after(Ms, Message);
 send_after(Ms, To, Message) when is_integer(Ms), Ms >= 0 ->
     '$eval':timer_of('$eval':spawn(fun() -> receive after Ms -> catch To ! Message end end, []), Ms);

@@ -1,4 +1,4 @@
-%% Calls of other nodes; lib/kernel/src/erpc.erl.
+%% Calls to other nodes. Follows lib/kernel/src/erpc.erl.
 -module(erpc).
 -export([call/2, call/3, call/4, call/5, cast/2, cast/4]).
 call(N, F) -> call(N, F, infinity).

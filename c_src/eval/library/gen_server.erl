@@ -1,4 +1,4 @@
-%% Clients of servers, here or on any node; lib/stdlib/src/gen.erl.
+%% The client functions, for servers on any node. Follows lib/stdlib/src/gen.erl.
 -module(gen_server).
 -export([call/2, call/3, cast/2, reply/2, stop/1, stop/3, abcast/3, ask/4]).
 

@@ -1,5 +1,6 @@
-%% A fun with effects runs where it is, also when a function next door calls it: there is a stand-in for it (remote.c), with this as its body.
-%% As is the list of its arguments, F the fun and N its node. The process there is the child of the one that asked.
+%% A fun with side effects runs on its own node, even when a function on the calling node calls it. That function gets a proxy fun (travel.c), whose body
+%% is run/1. As is the list of arguments, F is the original fun, and N is its node. The process that runs the proxy is a child of the process that made the
+%% request.
 -module('$here').
 -export([run/1, compile/3, random/3]).
 -include("protocols.hrl").
@@ -11,14 +12,14 @@ run(As) ->
             Asks ! {'$here', self(), Ref, F, As},
             receive
                 {Ref, HasWaited, Outcome} ->
-                    %% For watch/0 of limited.erl.
+                    %% watch/0 of limited.erl reads this.
                     HasWaited andalso put('$waited', Ref),
                     erlang:demonitor(Ref, [flush]),
                     case Outcome of
                         {value, V} -> V;
                         {{structs, Structs}, V} -> ?REFUSE_COLLECTIONS(Structs), V;
                         {Class, Reason, Stack} ->
-                            %% Elixir cuts a stack that does not go on with those who called.
+                            %% Elixir cuts a stack trace that does not continue with the callers.
                             {current_stacktrace, Callers} = erlang:process_info(self(), current_stacktrace),
                             erlang:raise(Class, Reason, Stack ++ Callers)
                     end;
@@ -27,12 +28,13 @@ run(As) ->
         _ -> apply(F, As)
     end.
 
-%% Since OTP 28 a compiled regular expression lives in a process: that of the call next door. So it is compiled where it is used, by this.
+%% Since OTP 28, a compiled regular expression belongs to a process: here, that of one call on the calling node. So this function compiles it again where
+%% it is used.
 compile(M, F, As) ->
     '$here',
     apply(M, F, [case A of #{'__struct__' := 'Elixir.Regex', source := S, opts := O} -> 'Elixir.Regex':'compile!'(S, O); _ -> A end || A <- As]).
 
-%% What draws random numbers next door: with the seed of this process, which goes on with what is left of it.
+%% Runs a function that draws random numbers on the calling node. It uses this process's seed, and this process continues with the updated seed.
 random(M, F, As) ->
     Seed = get(rand_seed),
     Draw = fun(M1, F1, As1, Seed1) ->

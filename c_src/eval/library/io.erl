@@ -1,4 +1,4 @@
-%% Requests to the group leader, or another device; lib/stdlib/src/io.erl.
+%% Requests to the group leader or another device. Follows lib/stdlib/src/io.erl.
 -module(io).
 -export([format/1, format/2, format/3, fwrite/1, fwrite/2, fwrite/3, get_line/1, get_line/2, nl/0, nl/1, put_chars/1, put_chars/2,
          put_chars/3, request/2, write/1, write/2, columns/0, rows/0, getopts/0]).
@@ -31,7 +31,7 @@ check(ok, _, _) -> ok;
 check({error, terminated}, F, A) -> '$eval':fail_as(terminated, io, F, A);
 check({error, _}, F, A) -> '$eval':fail_as(badarg, io, F, A).
 
-%% Whoever is its own leader has no terminal.
+%% A process that is its own group leader has no terminal.
 request(Device, Request) ->
     case device(Device) of
         log -> to_log(Request);
@@ -55,7 +55,7 @@ device(standard_error) -> log;
 device(stderr) -> log;
 device(Device) -> Device.
 
-%% Standard error is the daemon's, whose log it is.
+%% Standard error is the daemon's log.
 to_log({put_chars, _, C}) -> '$eval':log(C);
 to_log({put_chars, _, io_lib, format, [F, A]}) -> '$eval':log(io_lib:format(F, A));
 to_log(_) -> {error, enotsup}.

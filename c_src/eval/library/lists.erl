@@ -1,5 +1,4 @@
-%% Lists. What goes over a whole list does so in a comprehension or with an accumulator: a call that waits for each element would make the
-%% list's length a matter of --eval-depth.
+%% A function that walks a whole list uses a comprehension or an accumulator. With body recursion, --eval-depth would limit the length of the list.
 -module(lists).
 -export([all/2, any/2, append/2, delete/2, dropwhile/2, duplicate/2, filter/2, filtermap/2, flatmap/2, flatten/1, foldl/3, foldr/3,
          foreach/2, join/2, last/1, map/2, mapfoldl/3, max/1, min/1, nth/2, partition/2, seq/2,
@@ -85,7 +84,7 @@ partition(_, [], A, B) -> {lists:reverse(A), lists:reverse(B)}.
 seq(A, B) when is_integer(A), is_integer(B), A - 1 =< B -> '$eval':seq(A, B, 1).
 seq(A, B, S) when is_integer(A), is_integer(B), is_integer(S), (S > 0 andalso A - S =< B orelse S < 0 andalso A - S >= B) -> '$eval':seq(A, B, S).
 
-%% With a fun that can run next door, the list goes there: the order of what it calls equal is that of OTP's way to sort.
+%% If the fun can be sent, the calling node sorts the list. Elements that the fun treats as equal then come in OTP's order.
 sort(F, L) when is_function(F, 2), is_list(L) ->
     case '$eval':travels(F) of
         true -> '$eval':next_door(lists, sort, [F, L]);

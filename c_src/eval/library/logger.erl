@@ -1,5 +1,5 @@
-%% lib/kernel/src/logger.erl. Its proxies write what is logged: that of this node into the log, and that of the node where the function was typed in,
-%% as on a BEAM.
+%% Follows lib/kernel/src/logger.erl. Each event goes to this node's logger proxy, which writes it to the log. As on a BEAM, it also goes to the proxy of
+%% the group leader's node, where the function was typed.
 -module(logger).
 -export([log/2, log/3, log/4, get_process_metadata/0, set_process_metadata/1, update_process_metadata/1, unset_process_metadata/0,
          emergency/1, emergency/2, emergency/3, alert/1, alert/2, alert/3, critical/1, critical/2, critical/3, error/1, error/2, error/3,

@@ -1,5 +1,5 @@
 %% Raises undef if one of these structs (survey.h) is an Enumerable or a Collectable on the calling node. Such code is the application's, or works with files.
-%% Elixir cuts a stack trace that does not go on with the callers.
+%% Elixir cuts a stack trace that does not continue with the callers.
 -define(REFUSE_COLLECTIONS(Structs),
         [erlang:raise(error, undef, [{Impl, Function, Arity, []} | element(2, erlang:process_info(self(), current_stacktrace))])
          || Struct <- Structs,

@@ -1,4 +1,4 @@
-%% With a seed, the numbers are those that the BEAM next door makes of it.
+%% With a seed, the numbers are those that the calling node generates from it.
 -module(rand).
 -export([seed/1, seed/2, export_seed/0, uniform/0, uniform/1, uniform_real/0, normal/0, normal/2, bytes/1]).
 seed(Algorithm, Seed) -> State = rand:seed_s(Algorithm, Seed), put(rand_seed, State), State.

@@ -1,4 +1,4 @@
-%% What a literal of a regular expression calls in Elixir, since OTP 28.
+%% Since OTP 28, Elixir compiles a regular expression literal to a call of this function.
 -module(re).
 -export([import/1]).
 import(Pattern) -> Pattern.

@@ -1,5 +1,5 @@
-%% lib/stdlib/src/timer.erl. A timer that is more than a message to a process here is a process, which outlives the one that started it: its alias is what
-%% anybody can cancel it by.
+%% Follows lib/stdlib/src/timer.erl. A timer that does more than send a message to a local process is itself a process, which outlives its creator. Any
+%% process can cancel the timer through that process's alias.
 -module(timer).
 -export([sleep/1, tc/1, tc/2, tc/3, cancel/1, apply_after/2, apply_after/3, apply_after/4, apply_interval/2, apply_interval/3, apply_interval/4,
          send_after/2, send_after/3, send_interval/2, send_interval/3, exit_after/2, exit_after/3, kill_after/1, kill_after/2]).
@@ -54,7 +54,7 @@ kill_after(T, Who) -> exit_after(T, Who, kill).
 once(0, Do) -> catch Do(), {ok, {instant, make_ref()}};
 once(T, Do) when ?IS_TIME(T) -> {ok, {once, start(fun() -> wait(now_us() + T * 1000, none) andalso catch Do() end)}};
 once(_, _) -> {error, badarg}.
-%% Until that process has ended. The time is that of the first start, so that it does not drift.
+%% Repeats until the process While has exited. Each deadline is counted from the first start, so the timer does not drift.
 always(T, While, Do) when ?IS_TIME(T) -> {ok, {interval, start(fun() -> again(now_us() + T * 1000, T * 1000, monitor(process, While), Do) end)}};
 always(_, _, _) -> {error, badarg}.
 again(At, Us, Monitor, Do) ->
@@ -63,7 +63,7 @@ again(At, Us, Monitor, Do) ->
         false -> ok
     end.
 
-%% What it runs has this node for its terminal, as on a BEAM.
+%% The timer's function has this node's `user' as its group leader, as on a BEAM.
 start(F) ->
     Me = self(),
     Tag = make_ref(),
@@ -71,7 +71,7 @@ start(F) ->
     receive {Tag, Timer} -> Timer end.
 
 now_us() -> erlang:monotonic_time(microsecond).
-%% true: it is time; false: nobody wants it any more.
+%% Returns true when the time has come. Returns false if the timer was cancelled or the monitored process has exited.
 wait(At, Monitor) ->
     Ms = max(At - now_us() + 999, 0) div 1000,
     receive
