@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/child_fall.h"
+#include "base/child_crash.h"
 #include "base/platform.h"
 #include "base/shared_page.h"
 
@@ -60,7 +60,7 @@ static void restore_signals(void) {
     static const int numbers[] = {SIGINT, SIGPIPE, SIGXFSZ, SIGTERM, SIGHUP};
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
         signal(numbers[i], SIG_DFL);
-    child_fall_forget();
+    child_crash_forget();
 }
 
 /* Signals are blocked during fork. A signal for the new process therefore waits until that process has the default handlers. */
@@ -102,9 +102,9 @@ int child_life_begin(bool is_watched, void *(*obey)(void *unused)) {
     pthread_atfork(before_fork, after_fork, after_fork_in_copy);
     platform_end_first(); /* the parent can start a replacement */
     if (is_watched)
-        child_fall_watch(parent_fd, "\n" WATCHDOG_CRASH "\n");
+        child_crash_watch(parent_fd, "\n" WATCHDOG_CRASH "\n");
     else
-        child_fall_watch(STDERR_FILENO, "");
+        child_crash_watch(STDERR_FILENO, "");
     return 0;
 }
 

@@ -6,7 +6,7 @@
 #include "base/platform.h"
 
 /* Makes a socket non-blocking and close-on-exec. A program that is started before this step inherits the descriptor. */
-static int tame(int fd) {
+static int set_socket_flags(int fd) {
     if (fd < 0 || (evutil_make_socket_nonblocking(fd) == 0 && evutil_make_socket_closeonexec(fd) == 0))
         return fd;
     int error = errno;
@@ -16,11 +16,11 @@ static int tame(int fd) {
 }
 
 int platform_socket(int family, int type, int protocol) {
-    return tame(socket(family, type, protocol));
+    return set_socket_flags(socket(family, type, protocol));
 }
 
 int platform_accept(int listener) {
-    return tame(accept(listener, NULL, NULL));
+    return set_socket_flags(accept(listener, NULL, NULL));
 }
 
 void platform_tcp_set_local(int fd) {
@@ -79,8 +79,8 @@ bool platform_wake_open(struct platform_wake *wake, struct event_base *base, pla
     wake->event = NULL;
     if (pipe(ends) != 0)
         return false;
-    wake->in = tame(ends[0]);
-    wake->out = tame(ends[1]);
+    wake->in = set_socket_flags(ends[0]);
+    wake->out = set_socket_flags(ends[1]);
     wake->event = wake->in < 0 || wake->out < 0 ? NULL : event_new(base, wake->in, EV_READ | EV_PERSIST, woken, arg);
     if (wake->event && event_add(wake->event, NULL) == 0)
         return true;

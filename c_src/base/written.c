@@ -239,7 +239,7 @@ void written_simplify(char *text) {
     *to = '\0';
 }
 
-bool written_quoted(char *text, char **inside, char **behind) {
+bool written_quoted(char *text, char **inside, char **after) {
     size_t first, size;
     enum written_kind quote = written_look(text, &first);
     if (quote != WRITTEN_SINGLE && quote != WRITTEN_DOUBLE)
@@ -248,7 +248,7 @@ bool written_quoted(char *text, char **inside, char **behind) {
         if (written_look(at, &size) == quote) {
             *at = '\0';
             *inside = text + first;
-            *behind = at + size;
+            *after = at + size;
             return true;
         }
     return false;

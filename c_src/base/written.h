@@ -43,10 +43,10 @@ char *written_trim(char *text);
 void written_simplify(char *text);
 
 /*
- * Parses a quoted string at the start of `text`. Sets *inside to its NUL-terminated content, and *behind to what follows. Accepts any matching
+ * Parses a quoted string at the start of `text`. Sets *inside to its NUL-terminated content, and *after to what follows. Accepts any matching
  * pair of quotes: "a", 'a', and typographic ones. If the opening or closing quote is missing, returns false and changes nothing.
  */
-bool written_quoted(char *text, char **inside, char **behind);
+bool written_quoted(char *text, char **inside, char **after);
 
 /* Describes the first character that is invisible or looks like another, such as "a no-break space (U+00A0)". Returns NULL if there is none. The
  * result may point into `buffer`. */

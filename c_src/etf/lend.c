@@ -74,7 +74,7 @@ void loans_move(hm_build *build, size_t from, ptrdiff_t by) {
 }
 
 /* Returns the first loan that ends after this offset in the output, or the number of loans if there is none. */
-static size_t first_behind(const struct loans *loans, size_t at) {
+static size_t first_after(const struct loans *loans, size_t at) {
     size_t low = 0, high = loans->count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
@@ -93,7 +93,7 @@ static bool has_no_loan_in_keys(void *arg, hm_term rest) {
     hm_term key, value;
     hm_map_begin(rest, &map);
     while (hm_map_next(&map, &key, &value)) {
-        size_t begin = (size_t)(key.bytes - build->out.at), first = first_behind(loans, begin);
+        size_t begin = (size_t)(key.bytes - build->out.at), first = first_after(loans, begin);
         if (first < loans->count && loans->items[first].at <= begin + key.size)
             return false;
     }

@@ -20,12 +20,12 @@
  */
 enum { ASIDE_DIGITS = 19 };
 static const int64_t ASIDE = 9000000000000000000;
-static const char STAND_IN[] = "\xef\xbf\xbf"; /* U+FFFF */
+static const char ZERO_SUBSTITUTE[] = "\xef\xbf\xbf"; /* U+FFFF */
 
 struct source {
     struct bytes json;
     uint8_t *copy; /* NULL if no change was needed */
-    bool has_zero, has_stand_in; /* whether a key has U+0000, or U+FFFF */
+    bool has_zero, has_substitute; /* whether a key has U+0000, or U+FFFF */
     bool trusted;
     hm_build *build;
     int error;
@@ -104,7 +104,7 @@ static long unit_at(const uint8_t *at, const uint8_t *end) {
 static void mend_text(struct source *source, struct bytes token, bool is_key) {
     const uint8_t *end = token.at + token.size;
     const uint8_t *at = memchr(token.at, '\\', token.size);
-    source->has_stand_in |= is_key && memmem(token.at, token.size, STAND_IN, strlen(STAND_IN));
+    source->has_substitute |= is_key && memmem(token.at, token.size, ZERO_SUBSTITUTE, strlen(ZERO_SUBSTITUTE));
     while (at && at < end) {
         long unit = unit_at(at, end);
         bool is_pair = unit >= 0xd800 && unit < 0xdc00 && unit_at(at + 6, end) >= 0xdc00 && unit_at(at + 6, end) < 0xe000;
@@ -113,7 +113,7 @@ static void mend_text(struct source *source, struct bytes token, bool is_key) {
         if (unit == 0 && is_key)
             differ(source, at + 2, "ffff");
         source->has_zero |= unit == 0 && is_key;
-        source->has_stand_in |= unit == 0xffff && is_key;
+        source->has_substitute |= unit == 0xffff && is_key;
         at += is_pair ? 12 : unit >= 0 ? 6 : 2;
         at = at < end ? memchr(at, '\\', (size_t)(end - at)) : NULL;
     }
@@ -153,7 +153,7 @@ static int prepare(struct source *source, char *why, size_t capacity) {
             set_aside(source, token);
         }
     }
-    if (source->has_zero && source->has_stand_in)
+    if (source->has_zero && source->has_substitute)
         return fail(HM_ESYNTAX, "keys with both U+0000 and U+FFFF", why, capacity);
     return source->error ? fail(source->error, hm_strerror(source->error), why, capacity) : HM_OK;
 }
@@ -180,14 +180,14 @@ static void put_integer(struct source *source, int64_t integer) {
 }
 
 static void put_key(struct source *source, const char *name) {
-    const char *found = source->has_zero ? strstr(name, STAND_IN) : NULL;
+    const char *found = source->has_zero ? strstr(name, ZERO_SUBSTITUTE) : NULL;
     if (!found) {
         hm_put_text(source->build, name);
         return;
     }
     struct writer key;
     writer_init(&key, SIZE_MAX / 2);
-    for (; found; name = found + strlen(STAND_IN), found = strstr(name, STAND_IN)) {
+    for (; found; name = found + strlen(ZERO_SUBSTITUTE), found = strstr(name, ZERO_SUBSTITUTE)) {
         writer_put(&key, name, (size_t)(found - name));
         writer_u8(&key, 0);
     }

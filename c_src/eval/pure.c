@@ -301,7 +301,7 @@ static bool is_pure_form(struct heap *heap, value form, unsigned depth) {
 }
 
 /* The body of a proxy fun begins with the atom $here (library/here.erl). */
-static bool is_stand_in(const struct heap *heap, value clauses) {
+static bool is_proxy(const struct heap *heap, value clauses) {
     value body = value_is_cons(clauses) ? form_part(value_head(clauses), 4) : VALUE_NONE;
     value first = value_is(body, KIND_CONS) ? value_head(body) : VALUE_NONE;
     return form_is(first, A(atom), 3) && value_is_atom_text(heap, form_part(first, 2), "$here");
@@ -309,7 +309,7 @@ static bool is_stand_in(const struct heap *heap, value clauses) {
 
 static bool is_pure_closure(struct heap *heap, value fun, unsigned depth) {
     const value *fields = value_words(fun);
-    if (is_stand_in(heap, fields[FUN_CLAUSES]))
+    if (is_proxy(heap, fields[FUN_CLAUSES]))
         return true;
     for (value e = fields[FUN_ENV]; value_is(e, KIND_ENV); e = value_words(e)[2])
         if (terms_is_captured(heap, fun, e) && !is_pure(heap, value_words(e)[1], depth))

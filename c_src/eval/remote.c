@@ -199,7 +199,7 @@ static bool has_library(const hm_process *self, const hm_node_name *node) {
 }
 
 /* Returns the node that sent the code. If that is not a BEAM, returns the node of the code's terminal, where it was typed. NULL if there is none. */
-static const hm_node_name *next_door(const hm_process *self) {
+static const hm_node_name *calling_node(const hm_process *self) {
     return !self                                   ? NULL
            : has_library(self, self->on_behalf)    ? self->on_behalf
            : has_library(self, self->leader.node) ? self->leader.node
@@ -207,7 +207,7 @@ static const hm_node_name *next_door(const hm_process *self) {
 }
 
 bool remote_is_next_door(const hm_process *self, struct bytes module, struct bytes function, size_t arity) {
-    return next_door(self) && pure_function(module, function, arity);
+    return calling_node(self) && pure_function(module, function, arity);
 }
 
 /* ---- funs of this node that the calling node calls (eval/travel) ---- */
@@ -299,7 +299,7 @@ bool remote_call_next_door(struct machine *m, value module, value function, valu
         return true;
     asked->a = m->env;
     asked->n = (uint32_t)++m->waits;
-    struct target target = {.node = next_door(m->self),
+    struct target target = {.node = calling_node(m->self),
                             .module = module,
                             .function = function,
                             .arguments = arguments,

@@ -15,7 +15,7 @@ static value variable(struct machine *m, const char *name) {
 }
 
 /* Builds the proxy fun(A1, A2 ...) -> As = [A1, A2 ...], Body end. The body comes from library/here.erl. */
-static value stand_in_clauses(struct machine *m, size_t arity) {
+static value proxy_clauses(struct machine *m, size_t arity) {
     const struct library_function *run = library_find(m->library, named(m, "$here"), named(m, "run"), 1);
     value zero = value_of_small(0), patterns = VALUE_NIL, list = heap_tuple_of(&m->heap, A(nil), zero);
     char name[24];
@@ -30,12 +30,12 @@ static value stand_in_clauses(struct machine *m, size_t arity) {
     return heap_cons(&m->heap, heap_tuple_of(&m->heap, A(clause), zero, patterns, VALUE_NIL, body), VALUE_NIL);
 }
 
-static value stand_in(struct machine *m, value fun, size_t arity) {
+static value make_proxy(struct machine *m, value fun, size_t arity) {
     struct bytes node = node_name_bytes(m->self->node->name);
     value env = m->env;
     m->env = env_bind(&m->heap, VALUE_NIL, named(m, "F"), fun);
     m->env = env_bind(&m->heap, m->env, named(m, "N"), heap_atom(&m->heap, (const char *)node.at, node.size));
-    value made = call_make_fun(m, stand_in_clauses(m, arity), VALUE_NONE);
+    value made = call_make_fun(m, proxy_clauses(m, arity), VALUE_NONE);
     m->env = env;
     return made;
 }
@@ -84,7 +84,7 @@ static value reads_fields(struct machine *m, value fun) {
     if (!copy)
         return VALUE_NONE;
     memcpy(copy + 1, value_words(fun), FUN_FIELDS * sizeof *copy);
-    value apply = stand_in(m, heap_export(&m->heap, A(erlang), A(apply), value_of_small(3)), 3);
+    value apply = make_proxy(m, heap_export(&m->heap, A(erlang), A(apply), value_of_small(3)), 3);
     copy[1 + FUN_ENV] = env_bind(&m->heap, copy[1 + FUN_ENV], named(m, APPLY), apply);
     copy[1 + FUN_CLAUSES] = with_calls_here(m, value_words(fun)[FUN_CLAUSES], 0);
     copy[1 + FUN_SOURCE] = VALUE_NONE;
@@ -99,5 +99,5 @@ value travel_fun(void *machine, value fun) {
     if (value_is(fun, KIND_EXT) || !m->origin) /* an encoded fun has its captured values in its bytes */
         return VALUE_NONE;
     value reads = value_is(fun, KIND_FUN) ? reads_fields(m, fun) : VALUE_NONE;
-    return reads ? reads : stand_in(m, fun, (size_t)value_small(value_is(fun, KIND_FUN) ? words[FUN_ARITY] : words[2]));
+    return reads ? reads : make_proxy(m, fun, (size_t)value_small(value_is(fun, KIND_FUN) ? words[FUN_ARITY] : words[2]));
 }

@@ -2,14 +2,14 @@
 
 #include <string.h>
 
-#include "base/child_fall.h"
+#include "base/child_crash.h"
 #include "nif/abi.h"
 #include "nif/fatal.h"
 
 /* A scheduler has a stack of 1 MiB, and a glibc thread usually 8 MiB. Untouched pages cost nothing. */
 enum { STACK_BYTES = 8 << 20 };
 
-struct lane {
+struct job_queue {
     struct job *first, *last;
     unsigned queued, running, limit;
 };
@@ -17,11 +17,11 @@ struct lane {
 static struct {
     pthread_mutex_t lock;
     pthread_cond_t has_work, drained;
-    struct lane lanes[JOB_KINDS];
+    struct job_queue queues[JOB_KINDS];
     unsigned spare; /* threads that neither read nor run a job */
     bool has_reader, is_draining;
     struct job *(*read_job)(void);
-} pool = {.lock = PTHREAD_MUTEX_INITIALIZER, .has_work = PTHREAD_COND_INITIALIZER, .drained = PTHREAD_COND_INITIALIZER, .lanes[JOB_NORMAL].limit = 1};
+} pool = {.lock = PTHREAD_MUTEX_INITIALIZER, .has_work = PTHREAD_COND_INITIALIZER, .drained = PTHREAD_COND_INITIALIZER, .queues[JOB_NORMAL].limit = 1};
 
 static _Thread_local int thread_type = ERL_NIF_THR_UNDEFINED;
 
@@ -43,29 +43,29 @@ int jobs_create_thread(pthread_t *thread, size_t stack_bytes, void *(*run)(void 
 
 /* ---- the caller holds the lock ---- */
 
-static void lane_add(struct job *job) {
-    struct lane *lane = &pool.lanes[job->kind];
+static void queue_add(struct job *job) {
+    struct job_queue *queue = &pool.queues[job->kind];
     job->next = NULL;
-    if (lane->first)
-        lane->last->next = job;
+    if (queue->first)
+        queue->last->next = job;
     else
-        lane->first = job;
-    lane->last = job;
-    lane->queued++;
+        queue->first = job;
+    queue->last = job;
+    queue->queued++;
 }
 
-static unsigned lane_startable(const struct lane *lane) {
-    unsigned unused = lane->limit > lane->running && !pool.is_draining ? lane->limit - lane->running : 0;
-    return lane->queued < unused ? lane->queued : unused;
+static unsigned queue_startable(const struct job_queue *queue) {
+    unsigned unused = queue->limit > queue->running && !pool.is_draining ? queue->limit - queue->running : 0;
+    return queue->queued < unused ? queue->queued : unused;
 }
 
 static struct job *pool_take(void) {
-    for (struct lane *lane = pool.lanes; lane < pool.lanes + JOB_KINDS; lane++) {
-        if (lane_startable(lane)) {
-            struct job *job = lane->first;
-            lane->first = job->next;
-            lane->queued--;
-            lane->running++;
+    for (struct job_queue *queue = pool.queues; queue < pool.queues + JOB_KINDS; queue++) {
+        if (queue_startable(queue)) {
+            struct job *job = queue->first;
+            queue->first = job->next;
+            queue->queued--;
+            queue->running++;
             return job;
         }
     }
@@ -75,10 +75,10 @@ static struct job *pool_take(void) {
 static void *pool_thread(void *unused);
 
 /* Wakes or starts a thread for each job that may start, and one thread to read frames. Releases the lock. */
-static void pool_staff_and_unlock(void) {
+static void pool_wake_and_unlock(void) {
     unsigned wanted = !pool.has_reader;
     for (int kind = 0; kind < JOB_KINDS; kind++)
-        wanted += lane_startable(&pool.lanes[kind]);
+        wanted += queue_startable(&pool.queues[kind]);
     unsigned missing = wanted > pool.spare ? wanted - pool.spare : 0;
     pool.spare += missing;
     pthread_mutex_unlock(&pool.lock);
@@ -95,11 +95,11 @@ static void pool_staff_and_unlock(void) {
 /* Runs one step of a job that is counted as running. The lock is released during the step. Returns whether the job has another step. */
 static bool pool_step(struct job *job) {
     enum job_kind kind = job->kind;
-    pool_staff_and_unlock();
+    pool_wake_and_unlock();
     thread_type = ERL_NIF_THR_NORMAL_SCHEDULER + (int)kind;
     bool goes_on = job->run(job);
     pthread_mutex_lock(&pool.lock);
-    pool.lanes[kind].running--;
+    pool.queues[kind].running--;
     if (pool.is_draining)
         pthread_cond_broadcast(&pool.drained);
     return goes_on;
@@ -108,7 +108,7 @@ static bool pool_step(struct job *job) {
 static void pool_run(struct job *job) {
     pool.spare--;
     if (pool_step(job))
-        lane_add(job);
+        queue_add(job);
     pool.spare++;
 }
 
@@ -120,11 +120,11 @@ static void pool_read(void) {
     pthread_mutex_lock(&pool.lock);
     pool.has_reader = false;
     pool.spare++;
-    lane_add(job);
+    queue_add(job);
 }
 
 static void *pool_thread(void *unused) {
-    child_fall_watch_thread();
+    child_crash_watch_thread();
     pthread_mutex_lock(&pool.lock);
     for (;;) {
         struct job *job = pool_take();
@@ -143,41 +143,41 @@ static void *pool_thread(void *unused) {
 void jobs_start(struct job *(*read_job)(void)) {
     pthread_mutex_lock(&pool.lock);
     pool.read_job = read_job;
-    pool_staff_and_unlock();
+    pool_wake_and_unlock();
 }
 
 void jobs_set_limit(enum job_kind kind, unsigned limit) {
     pthread_mutex_lock(&pool.lock);
-    pool.lanes[kind].limit = limit ? limit : 1;
-    pool_staff_and_unlock();
+    pool.queues[kind].limit = limit ? limit : 1;
+    pool_wake_and_unlock();
 }
 
 void jobs_add(struct job *job) {
     pthread_mutex_lock(&pool.lock);
-    lane_add(job);
-    pool_staff_and_unlock();
+    queue_add(job);
+    pool_wake_and_unlock();
 }
 
 void jobs_run(struct job *job) {
     pthread_mutex_lock(&pool.lock);
     for (;;) {
-        struct lane *lane = &pool.lanes[job->kind];
-        if (lane->queued || lane->running >= lane->limit || pool.is_draining) {
-            lane_add(job);
+        struct job_queue *queue = &pool.queues[job->kind];
+        if (queue->queued || queue->running >= queue->limit || pool.is_draining) {
+            queue_add(job);
             break;
         }
-        lane->running++;
+        queue->running++;
         if (!pool_step(job))
             break;
     }
-    pool_staff_and_unlock();
+    pool_wake_and_unlock();
 }
 
 void jobs_drain(void) {
     pthread_mutex_lock(&pool.lock);
     pool.is_draining = true;
     for (int kind = 0; kind < JOB_KINDS; kind++)
-        while (pool.lanes[kind].running)
+        while (pool.queues[kind].running)
             pthread_cond_wait(&pool.drained, &pool.lock);
     pthread_mutex_unlock(&pool.lock);
 }

@@ -2,7 +2,7 @@
 
 #include <poll.h>
 
-#include "base/child_fall.h"
+#include "base/child_crash.h"
 #include "base/child_life.h"
 #include "base/shared_page.h"
 #include "nif/calls.h"
@@ -24,7 +24,7 @@ static void serve(void) {
 }
 
 static void *shared_thread(void *unused) {
-    child_fall_watch_thread();
+    child_crash_watch_thread();
     do {
         while (shared_end_await(&end, true))
             serve();

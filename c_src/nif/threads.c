@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/child_fall.h"
+#include "base/child_crash.h"
 #include "nif/abi.h"
 #include "nif/fatal.h"
 #include "nif/jobs.h"
@@ -235,7 +235,7 @@ void enif_thread_opts_destroy(ErlNifThreadOpts *options) {
 
 static void *thread_run(void *tid) {
     own_tid = tid;
-    child_fall_watch_thread();
+    child_crash_watch_thread();
     return own_tid->run(own_tid->argument);
 }
 

@@ -1,7 +1,7 @@
 /*
  * Prints one line per frame, the innermost first. If the stack is corrupt, unwinding may crash too; we then print the frames found so far.
  */
-#include "base/child_fall.h"
+#include "base/child_crash.h"
 
 #include <dlfcn.h>
 #include <pthread.h>
@@ -31,7 +31,7 @@ static int first;               /* the signal of that crash */
 static void *place;             /* where the signal occurred; NULL on an unsupported architecture */
 static bool called;             /* `place` is a return address */
 static void *frames[FRAMES];
-static bool told;
+static bool has_reported;
 
 /* A call to an invalid address is undone, so that the crash is attributed to the caller. */
 static void find_place(const siginfo_t *info, struct platform_registers *registers) {
@@ -42,9 +42,9 @@ static void find_place(const siginfo_t *info, struct platform_registers *registe
     memcpy(&place, &registers->place, sizeof place);
 }
 
-static void tell(void) {
+static void report(void) {
     int count = 0, begin = 0;
-    told = true;
+    has_reported = true;
     while (count < FRAMES && frames[count])
         count++;
     while (begin < count && frames[begin] != place)
@@ -73,13 +73,13 @@ static void end_with(int number) {
     raise(number);
 }
 
-static void on_fall(int number, siginfo_t *info, void *context) {
+static void on_crash(int number, siginfo_t *info, void *context) {
     uintptr_t nobody = 0, self = (uintptr_t)pthread_self();
     if (!atomic_compare_exchange_strong(&thread, &nobody, self)) {
         while (nobody != self)
             pause(); /* another thread has crashed first, and is about to end the process */
-        if (!told)
-            tell();
+        if (!has_reported)
+            report();
         end_with(first);
     }
     first = number;
@@ -90,7 +90,7 @@ static void on_fall(int number, siginfo_t *info, void *context) {
         platform_set_registers(context, &registers);
     }
     platform_backtrace(frames, FRAMES);
-    tell();
+    report();
     platform_set_registers(context, &before);
     /* Raises the signal again, because we cannot tell whether it was sent or will recur by itself. It stays pending until this handler has returned, so a
      * core dump shows the place of the crash. */
@@ -102,10 +102,10 @@ static void on_fall(int number, siginfo_t *info, void *context) {
     raise(number);
 }
 
-void child_fall_forget(void) {
+void child_crash_forget(void) {
     for (size_t i = 0; i < sizeof fatal / sizeof *fatal; i++) {
         struct sigaction action;
-        if (sigaction(fatal[i], NULL, &action) == 0 && action.sa_sigaction == on_fall)
+        if (sigaction(fatal[i], NULL, &action) == 0 && action.sa_sigaction == on_crash)
             signal(fatal[i], SIG_DFL);
     }
 }
@@ -115,7 +115,7 @@ static void free_thread_stack(void *stack) {
     free(stack);
 }
 
-void child_fall_watch_thread(void) {
+void child_crash_watch_thread(void) {
     void *stack = has_thread_stacks ? malloc(STACK_BYTES) : NULL;
     if (stack && pthread_setspecific(thread_stack, stack) == 0)
         sigaltstack(&(stack_t){.ss_sp = stack, .ss_size = STACK_BYTES}, NULL);
@@ -123,7 +123,7 @@ void child_fall_watch_thread(void) {
         free(stack);
 }
 
-void child_fall_watch(int fd, const char *heading) {
+void child_crash_watch(int fd, const char *heading) {
     static char stack[STACK_BYTES];
     if (dlsym(RTLD_DEFAULT, "__asan_init"))
         return;
@@ -132,7 +132,7 @@ void child_fall_watch(int fd, const char *heading) {
     has_thread_stacks = pthread_key_create(&thread_stack, free_thread_stack) == 0;
     platform_backtrace_load();
     sigaltstack(&(stack_t){.ss_sp = stack, .ss_size = sizeof stack}, NULL);
-    struct sigaction action = {.sa_sigaction = on_fall, .sa_flags = SA_SIGINFO | SA_ONSTACK | SA_NODEFER};
+    struct sigaction action = {.sa_sigaction = on_crash, .sa_flags = SA_SIGINFO | SA_ONSTACK | SA_NODEFER};
     sigemptyset(&action.sa_mask);
     for (size_t i = 0; i < sizeof fatal / sizeof *fatal; i++)
         sigaction(fatal[i], &action, NULL);

@@ -1,18 +1,18 @@
 /*
- * base/child_fall: prints a backtrace when the process crashes.
+ * base/child_crash: prints a backtrace when the process crashes.
  */
-#ifndef HM_BASE_CHILD_FALL_H
-#define HM_BASE_CHILD_FALL_H
+#ifndef HM_BASE_CHILD_CRASH_H
+#define HM_BASE_CHILD_CRASH_H
 
 /*
  * Installs handlers for the crash signals, and an alternate stack for them on this thread. Does nothing under AddressSanitizer, whose report says more. A
  * crash writes the heading to fd, and then a backtrace in the format of backtrace_symbols_fd. The backtrace begins with the function that crashed. Then
  * the signal ends the process. The heading must stay valid.
  */
-void child_fall_watch(int fd, const char *heading);
+void child_crash_watch(int fd, const char *heading);
 /* Gives this thread an alternate stack for the handlers, until it exits. Without one, a stack overflow produces no backtrace. */
-void child_fall_watch_thread(void);
+void child_crash_watch_thread(void);
 /* Removes the handlers. Call it in a forked process. Async-signal-safe. */
-void child_fall_forget(void);
+void child_crash_forget(void);
 
 #endif
