@@ -56,7 +56,7 @@ void log_write(const struct log *log, enum log_level level, const char *id, cons
     int used = vsnprintf(text, sizeof text, format, arguments);
     va_end(arguments);
     if (left_out && used >= 0 && (size_t)used < sizeof text)
-        snprintf(text + used, sizeof text - (size_t)used, " (%u lines like this were left out)", left_out);
+        snprintf(text + used, sizeof text - (size_t)used, " (%u similar lines were dropped)", left_out);
     /* Here, since many lines have a plain %s for what peers say. One that was cut may end in a part of a character, and has no room for that. */
     text_show_line(bytes_of(text, strlen(text)), line, sizeof line - (used >= (int)sizeof text ? 4 : 0));
     log->write(log->arg, level, id, line);

@@ -20,7 +20,7 @@ static bool put_atom(struct parser *p, struct bytes text, const char *start) {
     size_t characters;
     if (!utf8_valid(text.at, text.size, &characters) || characters > ETF_ATOM_CHARACTERS) {
         p->at = start;
-        return parse_fail(p, "an atom has at most 255 characters, of UTF-8");
+        return parse_fail(p, "an atom must be at most 255 characters of UTF-8");
     }
     hm_put_atom_n(p->build, (const char *)text.at, text.size);
     return true;
@@ -200,7 +200,7 @@ static bool refuse_duplicates(struct parser *p, struct build_mark mark) {
         return true;
     if (hm_term_print(key, p->elixir ? HM_SYNTAX_ELIXIR : HM_SYNTAX_ERLANG, 60, &text) != HM_OK)
         return parse_fail_memory(p);
-    parse_fail(p, "the key %s stands twice in the map that ends", text);
+    parse_fail(p, "the key %s occurs twice in the map that ends", text);
     free(text);
     return false;
 }
@@ -266,7 +266,7 @@ static bool parse_pid(struct parser *p) {
                       (uint32_t)numbers[2]);
         } else {
             p->at = start;
-            parsed = parse_fail(p, "the name of a node has at most 255 characters, of UTF-8");
+            parsed = parse_fail(p, "a node name must be at most 255 characters of UTF-8");
         }
     }
     writer_fini(&node);
@@ -355,7 +355,7 @@ static bool word_is(struct bytes word, const char *text) {
 
 /* #PID<0.1.0>, <0.1.0>, #Ref<...>: what the shells print for eyes only. */
 static bool fail_opaque(struct parser *p) {
-    return parse_fail(p, "this says too little to be read (a pid is written <\"node@host\".Id.Serial.Creation>)");
+    return parse_fail(p, "this printed form cannot be parsed (a pid is written <\"node@host\".Id.Serial.Creation>)");
 }
 
 static bool parse_erlang(struct parser *p) {
@@ -378,7 +378,7 @@ static bool parse_erlang(struct parser *p) {
         return put_atom(p, word, start);
     }
     if (words_is_upper(*p->at) || *p->at == '_' || letter_size(p, p->at, false))
-        return parse_fail(p, "a variable is no term (write the value, or quotes around an atom)");
+        return parse_fail(p, "a variable is not a term (write the value, or quotes around an atom)");
     return parse_fail_expected(p, "a term");
 }
 
@@ -396,7 +396,7 @@ static bool parse_elixir(struct parser *p) {
             p->at += 2;
             return parse_text(p, TEXT_CHARLIST);
         }
-        return parse_fail(p, "of the sigils only ~c\"...\" is known");
+        return parse_fail(p, "only the sigil ~c\"...\" is supported");
     default: break;
     }
     if (words_is_upper(*p->at))
@@ -408,7 +408,7 @@ static bool parse_elixir(struct parser *p) {
         if (word_is(word, "nil") || word_is(word, "true") || word_is(word, "false"))
             return put_atom(p, word, start);
         p->at = start;
-        return parse_fail(p, "a variable is no term (an atom is :%.*s)", word.size > 40 ? 40 : (int)word.size,
+        return parse_fail(p, "a variable is not a term (an atom is :%.*s)", word.size > 40 ? 40 : (int)word.size,
                           start);
     }
     return parse_fail_expected(p, "a term");

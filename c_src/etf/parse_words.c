@@ -194,10 +194,10 @@ bool parse_quoted(struct parser *p, enum parse_quoted kind, struct writer *out) 
         writer_put(out, plain, (size_t)(p->at - plain));
         if (!*p->at) {
             p->at = opening;
-            return parse_fail(p, "the closing quote is missing of the text that begins");
+            return parse_fail(p, "no closing quote for the text that begins");
         }
         if (*p->at == '#')
-            return parse_fail(p, "nothing can be interpolated (write \\#)");
+            return parse_fail(p, "interpolation is not supported (write \\#)");
         if (*p->at == '\\') {
             uint32_t code;
             bool raw;
@@ -325,7 +325,7 @@ bool parse_uint(struct parser *p, uint64_t max, uint64_t *value) {
         *value = *value * 10 + (uint64_t)(*p->at - '0');
         if (*value > max) {
             p->at = start;
-            return parse_fail(p, "this number is at most %llu, so there is a mistake",
+            return parse_fail(p, "the number must be at most %llu",
                               (unsigned long long)max);
         }
     }

@@ -72,7 +72,7 @@ void questions_take_answer(struct link_frame *frame) {
     pthread_mutex_lock(&questions.lock);
     DL_SEARCH_SCALAR(questions.waiting, question, id, id);
     if (!question)
-        nif_fatal("the VM has answered a question that nobody has asked");
+        nif_fatal("the VM has answered a question that was not asked");
     question->answer = link_take_term(frame, question->env);
     pthread_cond_signal(&question->answered);
     pthread_mutex_unlock(&questions.lock);

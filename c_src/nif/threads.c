@@ -259,7 +259,7 @@ int enif_thread_join(ErlNifTid tid, void **result) {
 
 void enif_thread_exit(void *result) {
     if (!own_tid)
-        nif_fatal("enif_thread_exit in a thread that enif_thread_create has not made");
+        nif_fatal("enif_thread_exit was called in a thread that enif_thread_create did not start");
     pthread_exit(result);
 }
 

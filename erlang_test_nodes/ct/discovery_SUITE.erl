@@ -589,7 +589,7 @@ cpu_ms(#{ospid := Pid}) ->
 
 %% The log has 50 of a second at most, and says how many more there were.
 dials(T) ->
-    lists:sum([case re:run(L, "\\((\\d+) lines like this were left out\\)", [{capture, all_but_first, list}]) of
+    lists:sum([case re:run(L, "\\((\\d+) similar lines were dropped\\)", [{capture, all_but_first, list}]) of
                    {match, [N]} -> 1 + list_to_integer(N);
                    nomatch -> 1
                end || L <- target:lines(T), re:run(L, "peer.dial_failed") =/= nomatch]).

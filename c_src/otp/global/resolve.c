@@ -85,7 +85,7 @@ static void settle(struct global_member *m, struct resolution *resolution, hm_te
     }
     if (!result.size || hm_match(result, "{badrpc, _}")) {
         put_insert(resolution, false);
-        log_outcome(m, resolution, "nobody could be asked, so the other one keeps it");
+        log_outcome(m, resolution, "the resolve function gave no result, so the other one keeps it");
         return;
     }
     put_delete(resolution);

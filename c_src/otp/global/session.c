@@ -158,7 +158,7 @@ static void tell_apart(struct global_member *m, const hm_node_name *node) {
 
 /* Members of a protocol without tags and acknowledgements (before OTP 25) are told that all is well, and left alone. */
 static void leave_alone(struct global_member *m, struct other *other, int64_t version) {
-    log_info(m->config.log, "global.old", "%s speaks version %lld of global's protocol, and we %d: its names are not shared",
+    log_info(m->config.log, "global.old", "%s speaks version %lld of global's protocol, but this node speaks %d: its names are not shared",
              hm_node_name_text(other->name), (long long)version, GLOBAL_VERSION);
     session_cancel(m, other, other->my_tag, NULL);
     session_reset(other);

@@ -153,7 +153,7 @@ static void wait_for_input(struct hm_io_server *server, struct job *job, hm_term
     if (!kept) {
         if (job->hidden)
             io_serve_echo(server, server->options.echo);
-        io_serve_refuse(server, job, "too many wait for input");
+        io_serve_refuse(server, job, "too many requests wait for input");
         finish(server, job, message);
         return;
     }
@@ -312,7 +312,7 @@ static void wake(struct hm_io_server *server) {
     struct message *message = message_new(MESSAGE_CALL, (hm_term){0}, NULL);
     if (!message) {
         log_error(&server->self->node->log, "io.memory",
-                  "%s: no memory for news of the device; they wait for the next",
+                  "%s: no memory to handle an event of the device; it waits for the next one",
                   process_label(server->self).text);
         return;
     }

@@ -87,7 +87,7 @@ static void ask_later(struct pg_scope *scope) {
 static struct pg_peer *add(struct pg_scope *scope, hm_pid pid) {
     if (scope->peer_count >= scope->watchers.max) {
         log_warn(log_of(scope), "pg.limit",
-                 "scope %s has %u peers already: one of %s is left out (--max-pg-monitors)", name_of(scope),
+                 "scope %s already has %u peers: a peer on %s is ignored (--max-pg-monitors)", name_of(scope),
                  scope->peer_count, hm_node_name_text(pid.node));
         return NULL;
     }
@@ -304,7 +304,7 @@ static void report_limit(struct pg_scope *scope, struct pg_peer *peer, int error
 static bool is_too_large(struct pg_scope *scope, const struct pg_peer *peer, hm_term group) {
     if (group.size <= PG_GROUP_BYTES)
         return false;
-    log_warn(log_of(scope), "pg.limit", "scope %s: the name of a group of %s takes %zu bytes; it is left out",
+    log_warn(log_of(scope), "pg.limit", "scope %s: a group name from %s has %zu bytes; the group is ignored",
              name_of(scope), node_of(peer), group.size);
     return true;
 }

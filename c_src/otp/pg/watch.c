@@ -154,7 +154,7 @@ void pg_watchers_tell(struct pg_watchers *watchers, struct pg_group *group, bool
     error |= tell(watchers, watch, group, joined, node, members, count);
     if (error != HM_OK)
         log_error(&watchers->scope->node->log, "pg.memory",
-                  "no memory to tell all who watch a group that it changed");
+                  "no memory to notify all watchers of a changed group");
 }
 
 void pg_watchers_fini(struct pg_watchers *watchers) {

@@ -101,7 +101,7 @@ static int take_function(const struct target_reader *reader) {
     reader->target->kind = TRACE_FUNCTION;
     if (is_exported(reader))
         return HM_OK;
-    return refuse(reader, HM_ENOENT, "no function of this node that others can call is %s",
+    return refuse(reader, HM_ENOENT, "this node has no callable function %s",
                   log_escape(bytes_of(target->text, strlen(target->text))).text);
 }
 
@@ -205,7 +205,7 @@ static const char *find_divide(const char *text, const char *slash) {
 
 static int bad_text(const struct target_reader *reader, const char *text) {
     return refuse(reader, HM_EINVAL,
-                  "%s is no target: give NAME, NAME:TAG/ARITY, MODULE:FUNCTION/ARITY, <0.ID.SERIAL>, peer:NODE or processes",
+                  "%s is not a target: give NAME, NAME:TAG/ARITY, MODULE:FUNCTION/ARITY, <0.ID.SERIAL>, peer:NODE or processes",
                   log_escape(bytes_of(text, strlen(text))).text);
 }
 
@@ -277,9 +277,9 @@ static int read_who(const struct target_reader *reader, hm_term term) {
     struct trace_target *target = reader->target;
     if (hm_term_type(term) == HM_TYPE_PID) {
         if (!pid_decode(reader->node->names, term, &target->pid))
-            return refuse(reader, HM_EINVAL, "the pid is of a node that is not known here");
+            return refuse(reader, HM_EINVAL, "the pid belongs to an unknown node");
         if (target->pid.node != reader->node->name)
-            return refuse(reader, HM_EINVAL, "the pid is of %s: trace it there", hm_node_name_text(target->pid.node));
+            return refuse(reader, HM_EINVAL, "the pid belongs to %s: trace it there", hm_node_name_text(target->pid.node));
     } else if (!get_name(term, target->name)) {
         return bad_term(reader);
     }
@@ -327,7 +327,7 @@ static int read_term(const struct target_reader *reader, hm_term term) {
         return get_arity(parts[2], &target->arity) ? read_function(reader, parts[0], parts[1]) : bad_term(reader);
     if (hm_term_type(term) == HM_TYPE_FUN && view_fun(term.bytes, &fun)) {
         if (!fun.external)
-            return refuse(reader, HM_EINVAL, "a closure cannot be traced: give fun M:F/A (&M.f/a)");
+            return refuse(reader, HM_EINVAL, "an anonymous function cannot be traced: give fun M:F/A (&M.f/a)");
         target->arity = (long)fun.arity;
         return read_function(reader, term_at(fun.module), term_at(fun.function));
     }
@@ -353,7 +353,7 @@ int trace_target_read(struct hm_node *node, hm_term term, struct trace_target *t
     enum hm_type type = hm_term_type(term);
     if (type == HM_TYPE_BINARY || type == HM_TYPE_LIST) {
         if (!hm_get_text(term, text, sizeof text, &size) || size == 0 || strlen(text) != size)
-            return refuse(&reader, HM_EINVAL, "the text of a target has 1 to %d bytes of UTF-8", TRACE_TEXT_BYTES - 1);
+            return refuse(&reader, HM_EINVAL, "the text of a target must be 1 to %d bytes of UTF-8", TRACE_TEXT_BYTES - 1);
         snprintf(target->text, sizeof target->text, "%s", log_escape(bytes_of(text, size)).text);
         return read_text(&reader, text);
     }

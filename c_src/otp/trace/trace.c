@@ -249,7 +249,7 @@ int hm_trace_start(hm_process *self, const struct hm_trace *options, uint64_t *i
     uint32_t most = or_default(node->tracing.max, TRACE_DEFAULT_MAX);
     if (tracing->running >= most) {
         otp_of(node)->counters.traces_refused++;
-        return refuse(HM_ELIMIT, why, capacity, "%u traces run already", most);
+        return refuse(HM_ELIMIT, why, capacity, "%u traces are already running", most);
     }
     struct trace *trace = calloc(1, sizeof *trace);
     error = trace ? trace_target_read(node, options->target, &trace->target, why, capacity) : HM_ENOMEM;

@@ -64,7 +64,7 @@ static void one_id_cannot_flood_and_others_are_not_held_back(void **state) {
         limits.places[i].second--; /* the next second */
     log_info(&log, "flood", "again");
     assert_non_null(strstr(lines.text, "again ("));
-    assert_non_null(strstr(lines.text, "were left out)"));
+    assert_non_null(strstr(lines.text, "similar lines were dropped)"));
 }
 
 /* ---- levels of modules ---- */
