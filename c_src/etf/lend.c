@@ -6,9 +6,9 @@
 #include "etf/tags.h"
 
 enum {
-    HEAD = 5,              /* of a binary */
+    HEAD = 5,              /* the size of a binary's header */
     LENT_LEAST = 4 * 1024, /* below this size, copying is cheaper than tracking a loan */
-    AWAY_LEAST = 64 * 1024 + 1, /* a message that goes in fragments; a smaller one is sent faster as one piece */
+    AWAY_LEAST = 64 * 1024 + 1, /* from this size on a message is fragmented; a smaller one is sent faster in one piece */
 };
 
 static bool make_room(struct loans *loans) {
@@ -74,7 +74,7 @@ void loans_move(hm_build *build, size_t from, ptrdiff_t by) {
 }
 
 /* Returns the first loan that ends after this offset in the output, or the number of loans if there is none. */
-static size_t first_behind(const struct loans *loans, size_t at) {
+static size_t first_after(const struct loans *loans, size_t at) {
     size_t low = 0, high = loans->count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
@@ -93,7 +93,7 @@ static bool has_no_loan_in_keys(void *arg, hm_term rest) {
     hm_term key, value;
     hm_map_begin(rest, &map);
     while (hm_map_next(&map, &key, &value)) {
-        size_t begin = (size_t)(key.bytes - build->out.at), first = first_behind(loans, begin);
+        size_t begin = (size_t)(key.bytes - build->out.at), first = first_after(loans, begin);
         if (first < loans->count && loans->items[first].at <= begin + key.size)
             return false;
     }
@@ -134,7 +134,7 @@ bool build_join(hm_build *build) {
 }
 
 hm_term build_give_away(hm_build *build, struct block **shared) {
-    bool failed = hm_build_error(build) != HM_OK; /* which may join */
+    bool failed = hm_build_error(build) != HM_OK; /* hm_build_error may call build_join */
     struct loans loans = build->loans;
     if (!loans.count || failed || build->out.size + loans.bytes < AWAY_LEAST)
         return build_give(build, shared);

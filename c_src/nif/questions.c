@@ -5,7 +5,7 @@
 
 #include "nif/fatal.h"
 
-/* On the stack of the thread that waits. */
+/* Lives on the stack of the waiting thread. */
 struct question {
     uint64_t id;
     ErlNifEnv *env;
@@ -65,14 +65,14 @@ void question_tell(const char *what, ERL_NIF_TERM argument) {
     question_write(0, what, argument);
 }
 
-/* The reader decodes the answer, since a later frame may release a handle in it. */
+/* The reader thread decodes the answer, because a later frame may release a handle in it. */
 void questions_take_answer(struct link_frame *frame) {
     uint64_t id = reader_u64(&frame->rest);
     struct question *question;
     pthread_mutex_lock(&questions.lock);
     DL_SEARCH_SCALAR(questions.waiting, question, id, id);
     if (!question)
-        nif_fatal("the VM has answered a question that nobody has asked");
+        nif_fatal("the VM has answered a question that was not asked");
     question->answer = link_take_term(frame, question->env);
     pthread_cond_signal(&question->answered);
     pthread_mutex_unlock(&questions.lock);

@@ -2,7 +2,7 @@
 
 #include <poll.h>
 
-#include "base/child_fall.h"
+#include "base/child_crash.h"
 #include "base/child_life.h"
 #include "base/shared_page.h"
 #include "nif/calls.h"
@@ -17,14 +17,14 @@ static void serve(void) {
     if (!frame.memory)
         nif_fatal("out of memory for a frame of %zu bytes", request.size);
     frame.rest = reader_of(bytes_of(memcpy(frame.memory->bytes, request.at, request.size), request.size));
-    reader_u8(&frame.rest); /* the letter of a call */
+    reader_u8(&frame.rest); /* skip the frame's type, which is always a call */
     struct job *job = calls_new_job(&frame, true);
     counted_release(&frame.memory->counted);
     jobs_run(job);
 }
 
 static void *shared_thread(void *unused) {
-    child_fall_watch_thread();
+    child_crash_watch_thread();
     do {
         while (shared_end_await(&end, true))
             serve();

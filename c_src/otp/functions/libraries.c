@@ -5,7 +5,7 @@
 
 #include "otp/otp.h"
 
-/* How a peer asked for what this node does not have. */
+/* How a peer asked for something that this node lacks. */
 enum request { REQUEST_NAME, REQUEST_LOOKUP, REQUEST_MODULE };
 
 static const char *const REQUEST_WORDS[] = {
@@ -14,7 +14,7 @@ static const char *const REQUEST_WORDS[] = {
     [REQUEST_MODULE] = "asked for the module",
 };
 
-/* A library is known by the first parts of an atom or, where the application chooses those, by the last part. Parts are separated by dots. */
+/* A library is recognized by the first parts of an atom. If the application chooses those, it is recognized by the last part. Dots separate the parts. */
 static const struct library {
     const char *name;
     enum request request;
@@ -58,7 +58,7 @@ static void libraries_notice(struct hm_node *node, const hm_node_name *peer, enu
         if (library->request != request || (otp->libraries_noticed & bit) || !library_matches(library, atom))
             continue;
         otp->libraries_noticed |= bit;
-        log_warn(&node->log, "peer.library", "node=%s %s %s: %s there seems to take this node for one of its own. %s (docs/cluster.md)",
+        log_warn(&node->log, "peer.library", "node=%s %s %s: %s there seems to mistake this node for one of its own. %s (docs/cluster.md)",
                  log_escape(node_name_bytes(peer)).text, REQUEST_WORDS[request], log_escape(atom).text, library->name, library->advice);
     }
 }
