@@ -32,11 +32,14 @@ defmodule Hermod.Socket do
     * `:name` - the name to register, which you pass to `--channels-socket`. Defaults to the socket's module
   """
 
+  @typedoc "An option of `child_spec/1` and `start_link/1`. See [Options](#module-options)."
+  @type option :: {:socket, module()} | {:endpoint, module()} | {:name, atom()}
+
   @doc "Returns a child specification for a supervisor. Raises `ArgumentError` for invalid options."
-  @spec child_spec([:hermod_socket.option()]) :: Supervisor.child_spec()
+  @spec child_spec([option()]) :: Supervisor.child_spec()
   defdelegate child_spec(options), to: :hermod_socket
 
   @doc "Starts the process that accepts browser connections from Hermod nodes."
-  @spec start_link([:hermod_socket.option()]) :: {:ok, pid()} | {:error, term()} | :ignore
+  @spec start_link([option()]) :: {:ok, pid()} | {:error, term()} | :ignore
   defdelegate start_link(options), to: :hermod_socket
 end

@@ -7,10 +7,10 @@
 -define(TRANSPORT, 'Elixir.Phoenix.Socket.Transport').
 -define(WEBSOCKET, 'Elixir.Phoenix.Transports.WebSocket').
 -define(CONN, 'Elixir.Plug.Conn').
--define(TOKEN, "base64url.bearer.phx."). % phoenix.js gives its authToken as a subprotocol
+-define(TOKEN, "base64url.bearer.phx."). % phoenix.js sends its authToken as a subprotocol
 
-%% The argument of Phoenix.Socket.Transport.connect/1; error: the query makes no sense, or the application lets no pages of this origin in.
-%% unmounted: the endpoint has no WebSocket of this socket at this path.
+%% Returns the argument of Phoenix.Socket.Transport.connect/1. Returns error if the query is malformed or the application does not allow the origin. Returns
+%% unmounted if the endpoint does not mount this socket's WebSocket at this path.
 -spec connection(map(), hermod_socket:config()) -> {ok, map()} | error | unmounted.
 connection(Request = #{path := Path, query := Query}, Config = #{socket := Socket, endpoint := Endpoint}) ->
     case {mount(Endpoint:'__sockets__'(), segments(Path)), params(Query)} of
@@ -23,10 +23,12 @@ connection(Request, Given, Params, #{socket := Socket, endpoint := Endpoint}) ->
     Options = options(Given),
     case ?TRANSPORT:check_origin(conn(Request, Params, Options), Socket, Endpoint, Options, fun(Unsent) -> Unsent end) of
         #{halted := true} -> error;
-        Conn -> {ok, #{endpoint => Endpoint, transport => websocket, options => Options, params => Params, connect_info => connect_info(Conn, Endpoint, Options)}}
+        Conn ->
+            Info = connect_info(Conn, Endpoint, Options),
+            {ok, #{endpoint => Endpoint, transport => websocket, options => Options, params => Params, connect_info => Info}}
     end.
 
-%% check_csrf is of Phoenix 1.8.
+%% Phoenix 1.8 added check_csrf.
 connect_info(Conn, Endpoint, Options) ->
     Keys = proplists:get_value(connect_info, Options, []),
     case erlang:function_exported(?TRANSPORT, connect_info, 4) of
@@ -36,7 +38,7 @@ connect_info(Conn, Endpoint, Options) ->
 
 %% ---- the options of `socket "/socket", MyAppWeb.UserSocket, websocket: ...'
 
-%% The first line that serves a WebSocket at this path: its socket, its options, and the params in the path ("/team/:id").
+%% Finds the endpoint's first `socket' line that serves a WebSocket at this path. Returns its socket, its options, and the params in the path ("/team/:id").
 -spec mount([{binary(), module(), list()}], [binary()]) -> {module(), list(), map()} | false.
 mount([], _) ->
     false;
@@ -47,7 +49,7 @@ mount([{Mount, Socket, Given} | Others], Path) ->
         Params -> {Socket, Given, Params}
     end.
 
-%% The options of the line's WebSocket; false or nil when it has none.
+%% Returns the WebSocket options of a `socket' line, or false or nil if the line has no WebSocket.
 -spec websocket(list()) -> list() | false | nil.
 websocket(Given) ->
     case proplists:get_value(websocket, Given, true) of
@@ -117,7 +119,7 @@ address(#{address := Text}) ->
     {ok, Address} = inet:parse_address(unicode:characters_to_list(Text)),
     Address.
 
-%% What Plug.Conn.get_peer_data/1 asks the adapter for. Behind a proxy nobody knows the port: it is 0.
+%% The adapter callback behind Plug.Conn.get_peer_data/1. Behind a proxy the port is unknown, and is given as 0.
 -spec get_peer_data(map()) -> map().
 get_peer_data(Request = #{port := Port}) -> #{address => address(Request), port => Port, ssl_cert => nil}.
 

@@ -10,12 +10,12 @@
 -export([start_link/2, connect/3, late/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
--define(MOMENT_MS, 2).
--define(QUIET, 2).          % moments in which nobody says anything, when few members are missing: who sent it, and who has left
--define(VERY_QUIET, 20).    % when many are: they will have heard it, too
--define(PATIENCE_MS, 50).   % when others go on talking
--define(UNUSED_MS, 60000).  % the set of a topic in which nothing is broadcast
--define(RECENT, 32).        % broadcasts of a topic
+-define(TICK_MS, 2).
+-define(QUIET, 2).          % ticks without a report to wait if few members are missing: probably the sender, and those that have left
+-define(VERY_QUIET, 20).    % the same wait if many are missing: their reports are probably on the way
+-define(MAX_WAIT_MS, 50).   % the wait if other messages keep arriving; it grows by 1 ms for every 10 members
+-define(UNUSED_MS, 60000).  % a topic without broadcasts for this long is forgotten
+-define(RECENT, 32).        % how many sent broadcasts a topic remembers
 
 -type id() :: non_neg_integer().
 -type ids() :: #{id() => []}.
@@ -23,35 +23,35 @@
 %% The known recipients of a topic's broadcasts.
 -record(topic, {
     members = #{} :: ids(),
-    number :: pos_integer() | undefined,    % of the node's set
-    fresh = [] :: [id()],                   % members that are not in it yet
-    recent = [] :: [reference()],           % broadcasts that went out: who heard them late is not all there is
-    version = 0 :: non_neg_integer(),       % of the members
+    number :: pos_integer() | undefined,    % identifies the set on the Hermod node
+    fresh = [] :: [id()],                   % members that the node's set lacks so far
+    recent = [] :: [reference()],           % sent broadcasts; a late report of one does not replace the members
+    version = 0 :: non_neg_integer(),       % counts the changes of the members
     used = 0 :: integer()
 }).
 
 %% A broadcast that has not been sent yet.
--record(telling, {
+-record(broadcast, {
     ref :: reference(), topic :: binary(), kind :: text | binary, data :: binary(), since :: integer(),
-    heard = #{} :: ids(),
-    served = [] :: [id()],                  % have it already
-    known = 0 :: non_neg_integer(),         % of those who heard it: members, of this version
+    recipients = #{} :: ids(),              % the browsers whose sessions have reported it
+    served = [] :: [id()],                  % recipients to which it has been sent already
+    known = 0 :: non_neg_integer(),         % how many recipients are members, at this version of the members
     version = -1 :: integer()
 }).
 
 -record(state, {
-    node :: pid(),                          % the process `channels' there
+    node :: pid(),                          % the process `channels' on the Hermod node
     config :: hermod_socket:config(),
     sessions = #{} :: #{pid() => {id(), gen_server:from() | in}},
-    pids = #{} :: #{id() => pid()},         % of the sessions
-    places = #{} :: #{id() => [binary()]},  % topics of which it is a member
+    pids = #{} :: #{id() => pid()},         % each browser's session
+    memberships = #{} :: #{id() => [binary()]},  % the topics of which each browser is a member
     topics = #{} :: #{binary() => #topic{}},
-    tellings = [] :: [#telling{}],          % the oldest first
-    quiet = 0 :: non_neg_integer(),         % moments
+    pending = [] :: [#broadcast{}],         % the oldest first
+    quiet = 0 :: non_neg_integer(),         % ticks since the last message
     numbers = 0 :: non_neg_integer()
 }).
 
-%% At normal priority this process could never keep up with the thousands of sessions that send to it. It does no work except theirs.
+%% At normal priority this process could never keep up with the thousands of sessions that send to it. It only does work for them.
 -spec start_link(pid(), hermod_socket:config()) -> {ok, pid()}.
 start_link(Node, Config) ->
     {ok, _} = gen_server:start_link(?MODULE, {Node, Config}, [{spawn_opt, [{priority, high}, {message_queue_data, off_heap}]}]).
@@ -90,8 +90,8 @@ handle_cast(_, S) ->
     go_on(S).
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}} | {noreply, #state{}, timeout()} | {stop, term(), #state{}}.
-handle_info({tell, Id, Ref, Topic, Kind, Data}, S) ->
-    go_on(hear(Id, Ref, Topic, Kind, Data, S));
+handle_info({broadcast, Id, Ref, Topic, Kind, Data}, S) ->
+    go_on(on_report(Id, Ref, Topic, Kind, Data, S));
 handle_info({push, Id, Kind, Data}, S) ->
     S1 = serve(Id, S),
     to_node({socket_push, Id, Kind, Data}, S1),
@@ -117,7 +117,7 @@ handle_info({Refusal, Session}, S) when Refusal =:= refused; Refusal =:= unmount
 handle_info({'EXIT', Pid, Reason}, S) ->
     case take_session(Pid, S) of
         {{Id, in}, S1} ->
-            to_node({socket_close, Id, 1011}, S), % unless it is closed already
+            to_node({socket_close, Id, 1011}, S), % has no effect if the socket is already closed
             go_on(leave(Id, S1));
         {{_, From}, S1} ->
             gen_server:reply(From, {error, crashed}),
@@ -128,11 +128,11 @@ handle_info({'EXIT', Pid, Reason}, S) ->
             {stop, Reason, S} % our parent
     end;
 handle_info({'DOWN', _, process, Node, _}, S = #state{node = Node, sessions = Sessions}) ->
-    [Session ! {browser, closed} || Session <- maps:keys(Sessions)], % their channels hear that the browser has gone, as they always do
+    [Session ! {browser, closed} || Session <- maps:keys(Sessions)], % their channels stop as after any disconnect
     {stop, normal, S};
 handle_info(timeout, S = #state{quiet = Quiet}) ->
-    case has_mail_after_others() of
-        true -> {noreply, S, ?MOMENT_MS};
+    case has_messages_after_yield() of
+        true -> {noreply, S, ?TICK_MS};
         false -> wait(S#state{quiet = Quiet + 1})
     end;
 handle_info(sweep, S) ->
@@ -151,26 +151,26 @@ to_node(Message, #state{node = Node}) ->
     Node ! Message,
     ok.
 
-go_on(S = #state{tellings = []}) -> {noreply, S};
+go_on(S = #state{pending = []}) -> {noreply, S};
 go_on(S) -> wait(S#state{quiet = 0}).
 
 %% A pause counts only if the sessions have been scheduled in the meantime.
--spec has_mail_after_others() -> boolean().
-has_mail_after_others() ->
+-spec has_messages_after_yield() -> boolean().
+has_messages_after_yield() ->
     Own = process_flag(priority, normal),
     erlang:yield(),
     process_flag(priority, Own),
     process_info(self(), message_queue_len) =/= {message_queue_len, 0}.
 
-wait(S = #state{tellings = [T = #telling{since = Since} | _], quiet = Quiet}) ->
-    {Missing, All} = missing(T, S),
+wait(S = #state{pending = [B = #broadcast{since = Since} | _], quiet = Quiet}) ->
+    {Missing, All} = missing(B, S),
     Enough = if Missing * 50 < All; Missing < 3 -> ?QUIET; true -> ?VERY_QUIET end,
-    case Quiet >= Enough orelse now_ms() - Since > ?PATIENCE_MS + All div 10 of
-        true -> {noreply, tell_all(S)};
-        false -> {noreply, S, ?MOMENT_MS}
+    case Quiet >= Enough orelse now_ms() - Since > ?MAX_WAIT_MS + All div 10 of
+        true -> {noreply, send_all(S)};
+        false -> {noreply, S, ?TICK_MS}
     end.
 
-missing(#telling{topic = Name, known = Known, version = V}, #state{topics = Topics}) ->
+missing(#broadcast{topic = Name, known = Known, version = V}, #state{topics = Topics}) ->
     case Topics of
         #{Name := #topic{members = Members, version = V}} -> {map_size(Members) - Known, map_size(Members)};
         #{} -> {0, 0}
@@ -180,138 +180,139 @@ now_ms() -> erlang:monotonic_time(millisecond).
 
 %% ---- the recipients of a broadcast
 
-hear(Id, Ref, Topic, Kind, Data, S = #state{tellings = Tellings}) ->
-    case overtakes(Id, Ref, Tellings) of
-        false -> note(Id, Ref, Topic, Kind, Data, S);
-        Before -> note(Id, Ref, Topic, Kind, Data, tell_until(Before, S))
+on_report(Id, Ref, Topic, Kind, Data, S = #state{pending = Pending}) ->
+    case overtakes(Id, Ref, Pending) of
+        false -> add_report(Id, Ref, Topic, Kind, Data, S);
+        Before -> add_report(Id, Ref, Topic, Kind, Data, send_until(Before, S))
     end.
 
 %% A slow session may report a broadcast while a later one is already pending. Its earlier broadcasts must be sent first. Returns the last of those.
 overtakes(_, _, []) -> false;
-overtakes(Id, Ref, [#telling{ref = Ref} | After]) ->
-    lists:foldl(fun(#telling{ref = Later, heard = Heard}, Acc) -> case Heard of #{Id := _} -> Later; #{} -> Acc end end, false, After);
+overtakes(Id, Ref, [#broadcast{ref = Ref} | After]) ->
+    lists:foldl(fun(#broadcast{ref = Later, recipients = Recipients}, Acc) -> case Recipients of #{Id := _} -> Later; #{} -> Acc end end, false, After);
 overtakes(Id, Ref, [_ | After]) -> overtakes(Id, Ref, After).
 
-note(Id, Ref, Topic, Kind, Data, S = #state{tellings = Tellings, topics = Topics}) ->
+add_report(Id, Ref, Topic, Kind, Data, S = #state{pending = Pending, topics = Topics}) ->
     Of = maps:get(Topic, Topics, #topic{}),
-    Telling = case lists:keyfind(Ref, #telling.ref, Tellings) of
-        false -> #telling{ref = Ref, topic = Topic, kind = Kind, data = Data, since = now_ms()};
+    Broadcast = case lists:keyfind(Ref, #broadcast.ref, Pending) of
+        false -> #broadcast{ref = Ref, topic = Topic, kind = Kind, data = Data, since = now_ms()};
         Found -> Found
     end,
-    New = count(Id, Telling, Of),
-    S1 = S#state{tellings = lists:keystore(Ref, #telling.ref, Tellings, New)},
-    case New#telling.known =:= map_size(Of#topic.members) andalso New#telling.known > 0 of
-        true -> tell_until(Ref, S1);
+    New = count(Id, Broadcast, Of),
+    S1 = S#state{pending = lists:keystore(Ref, #broadcast.ref, Pending, New)},
+    case New#broadcast.known =:= map_size(Of#topic.members) andalso New#broadcast.known > 0 of
+        true -> send_until(Ref, S1);
         false -> S1
     end.
 
-count(Id, T = #telling{heard = Heard, known = Known, version = V}, #topic{version = V, members = Members}) ->
-    T#telling{heard = Heard#{Id => []}, known = Known + case Members of #{Id := _} -> 1; #{} -> 0 end};
-count(Id, T = #telling{heard = Heard}, #topic{version = V, members = Members}) ->
-    Now = Heard#{Id => []},
-    T#telling{heard = Now, version = V, known = length([Each || Each <- maps:keys(Now), is_map_key(Each, Members)])}.
+count(Id, B = #broadcast{recipients = Recipients, known = Known, version = V}, #topic{version = V, members = Members}) ->
+    B#broadcast{recipients = Recipients#{Id => []}, known = Known + case Members of #{Id := _} -> 1; #{} -> 0 end};
+count(Id, B = #broadcast{recipients = Recipients}, #topic{version = V, members = Members}) ->
+    Now = Recipients#{Id => []},
+    B#broadcast{recipients = Now, version = V, known = length([Each || Each <- maps:keys(Now), is_map_key(Each, Members)])}.
 
 %% Other output has arrived for this browser. Its pending broadcasts are sent first.
-serve(_, S = #state{tellings = []}) -> S;
-serve(Id, S = #state{tellings = Tellings}) ->
-    S#state{tellings = [serve_one(Id, Telling, S) || Telling <- Tellings]}.
+serve(_, S = #state{pending = []}) -> S;
+serve(Id, S = #state{pending = Pending}) ->
+    S#state{pending = [serve_one(Id, Broadcast, S) || Broadcast <- Pending]}.
 
-serve_one(Id, T = #telling{heard = Heard, served = Served, kind = Kind, data = Data}, S) ->
-    case is_map_key(Id, Heard) andalso not lists:member(Id, Served) of
+serve_one(Id, B = #broadcast{recipients = Recipients, served = Served, kind = Kind, data = Data}, S) ->
+    case is_map_key(Id, Recipients) andalso not lists:member(Id, Served) of
         true ->
             to_node({socket_push, Id, Kind, Data}, S),
-            T#telling{served = [Id | Served]};
+            B#broadcast{served = [Id | Served]};
         false ->
-            T
+            B
     end.
 
 %% ---- sending a broadcast
 
-tell_all(S = #state{tellings = []}) -> S;
-tell_all(S = #state{tellings = [T | Left]}) -> tell_all(tell(T, S#state{tellings = Left})).
+send_all(S = #state{pending = []}) -> S;
+send_all(S = #state{pending = [B | Left]}) -> send_all(send(B, S#state{pending = Left})).
 
 %% Earlier broadcasts are sent first.
-tell_until(Ref, S = #state{tellings = [T = #telling{ref = Ref} | Left]}) -> tell(T, S#state{tellings = Left});
-tell_until(Ref, S = #state{tellings = [T | Left]}) -> tell_until(Ref, tell(T, S#state{tellings = Left})).
+send_until(Ref, S = #state{pending = [B = #broadcast{ref = Ref} | Left]}) -> send(B, S#state{pending = Left});
+send_until(Ref, S = #state{pending = [B | Left]}) -> send_until(Ref, send(B, S#state{pending = Left})).
 
-tell(T = #telling{topic = Name, ref = Ref}, S = #state{topics = Topics}) ->
+send(B = #broadcast{topic = Name, ref = Ref}, S = #state{topics = Topics}) ->
     Topic = maps:get(Name, Topics, #topic{}),
     {Topic1, S1} = case lists:member(Ref, Topic#topic.recent) of
-        true -> tell_late(T, Topic, S);
-        false -> tell_members(T, Topic, S)
+        true -> send_late(B, Topic, S);
+        false -> send_to_members(B, Topic, S)
     end,
     Recent = lists:sublist([Ref | lists:delete(Ref, Topic1#topic.recent)], ?RECENT),
     Topic2 = Topic1#topic{recent = Recent, used = now_ms()},
     S1#state{topics = (S1#state.topics)#{Name => Topic2}}.
 
 %% The other members have received the broadcast, and stay members.
-tell_late(T = #telling{heard = Heard}, Topic = #topic{members = Members, fresh = Fresh}, S) ->
-    tell_some(T, S),
-    New = [Id || Id <- maps:keys(Heard), not is_map_key(Id, Members)],
-    {changed(Topic, maps:merge(Members, Heard), New ++ Fresh), enter(New, T#telling.topic, S)}.
+send_late(B = #broadcast{recipients = Recipients}, Topic = #topic{members = Members, fresh = Fresh}, S) ->
+    send_to_some(B, S),
+    New = [Id || Id <- maps:keys(Recipients), not is_map_key(Id, Members)],
+    {changed(Topic, maps:merge(Members, Recipients), New ++ Fresh), add_memberships(New, B#broadcast.topic, S)}.
 
-tell_some(#telling{heard = Heard, served = Served, kind = Kind, data = Data}, S) ->
-    case maps:keys(maps:without(Served, Heard)) of
+send_to_some(#broadcast{recipients = Recipients, served = Served, kind = Kind, data = Data}, S) ->
+    case maps:keys(maps:without(Served, Recipients)) of
         [] -> ok;
         [Id] -> to_node({socket_push, Id, Kind, Data}, S);
         Ids -> to_node({socket_some, list(Ids), Kind, Data}, S)
     end.
 
 %% The recipients of this broadcast become the members.
-tell_members(T = #telling{heard = Heard}, Topic = #topic{number = undefined}, S) when map_size(Heard) =:= 1 ->
-    tell_some(T, S),
-    {Gone, New} = compare(T, Topic),
-    {changed(Topic, Heard, maps:keys(Heard)), enter(New, T#telling.topic, part(Gone, T#telling.topic, S))};
-tell_members(T = #telling{heard = Heard, served = Served, kind = Kind, data = Data, topic = Name}, Topic, S) ->
-    {Gone, New} = compare(T, Topic),
+send_to_members(B = #broadcast{recipients = Recipients}, Topic = #topic{number = undefined}, S) when map_size(Recipients) =:= 1 ->
+    send_to_some(B, S),
+    {Gone, New} = compare(B, Topic),
+    {changed(Topic, Recipients, maps:keys(Recipients)), add_memberships(New, B#broadcast.topic, remove_memberships(Gone, B#broadcast.topic, S))};
+send_to_members(B = #broadcast{recipients = Recipients, served = Served, kind = Kind, data = Data, topic = Name}, Topic, S) ->
+    {Gone, New} = compare(B, Topic),
     {Number, Add, S1} = case Topic of
-        #topic{number = undefined} -> {S#state.numbers + 1, maps:keys(Heard), S#state{numbers = S#state.numbers + 1}};
-        #topic{number = Old, fresh = Fresh} -> {Old, New ++ [Id || Id <- Fresh, is_map_key(Id, Heard)], S}
+        #topic{number = undefined} -> {S#state.numbers + 1, maps:keys(Recipients), S#state{numbers = S#state.numbers + 1}};
+        #topic{number = Old, fresh = Fresh} -> {Old, New ++ [Id || Id <- Fresh, is_map_key(Id, Recipients)], S}
     end,
     to_node({socket_tell, self(), {Number, list(Add), list(Gone), list(Served)}, Kind, Data}, S1),
     Topic1 = case {Gone, New} of
         {[], []} -> Topic#topic{fresh = []};
-        _ -> changed(Topic, Heard, [])
+        _ -> changed(Topic, Recipients, [])
     end,
-    {Topic1#topic{number = Number}, enter(New, Name, part(Gone, Name, S1))}.
+    {Topic1#topic{number = Number}, add_memberships(New, Name, remove_memberships(Gone, Name, S1))}.
 
 %% The members that are not recipients, and the recipients that are not members yet.
-compare(#telling{heard = Heard, known = Known, version = V}, #topic{members = Members, version = V}) when Known =:= map_size(Members), Known =:= map_size(Heard) ->
+compare(#broadcast{recipients = Recipients, known = Known, version = V}, #topic{members = Members, version = V})
+  when Known =:= map_size(Members), Known =:= map_size(Recipients) ->
     {[], []};
-compare(#telling{heard = Heard}, #topic{members = Members}) ->
-    {[Id || Id <- maps:keys(Members), not is_map_key(Id, Heard)], [Id || Id <- maps:keys(Heard), not is_map_key(Id, Members)]}.
+compare(#broadcast{recipients = Recipients}, #topic{members = Members}) ->
+    {[Id || Id <- maps:keys(Members), not is_map_key(Id, Recipients)], [Id || Id <- maps:keys(Recipients), not is_map_key(Id, Members)]}.
 
 changed(Topic = #topic{version = V}, Members, Fresh) ->
     Topic#topic{members = Members, fresh = Fresh, version = V + 1}.
 
 list(Ids) -> << <<Id:64>> || Id <- Ids >>.
 
-%% ---- members come and go
+%% ---- memberships
 
-enter(Ids, Name, S = #state{places = Places}) ->
-    S#state{places = lists:foldl(fun(Id, Acc) -> Acc#{Id => [Name | maps:get(Id, Acc, [])]} end, Places, Ids)}.
+add_memberships(Ids, Name, S = #state{memberships = Memberships}) ->
+    S#state{memberships = lists:foldl(fun(Id, Acc) -> Acc#{Id => [Name | maps:get(Id, Acc, [])]} end, Memberships, Ids)}.
 
-part(Ids, Name, S = #state{places = Places}) ->
-    S#state{places = lists:foldl(fun(Id, Acc) ->
+remove_memberships(Ids, Name, S = #state{memberships = Memberships}) ->
+    S#state{memberships = lists:foldl(fun(Id, Acc) ->
         case lists:delete(Name, maps:get(Id, Acc, [])) of
-            [] -> maps:remove(Id, Acc); % who has gone may have been told to be a member after that
+            [] -> maps:remove(Id, Acc); % the browser may have disconnected before it was made a member
             Left -> Acc#{Id := Left}
         end
-    end, Places, Ids)}.
+    end, Memberships, Ids)}.
 
 %% The Hermod node needs no message about a browser that has disconnected.
-leave(Id, S = #state{places = Places, topics = Topics}) ->
+leave(Id, S = #state{memberships = Memberships, topics = Topics}) ->
     Left = lists:foldl(fun(Name, Acc) ->
         #{Name := Topic = #topic{members = Members, fresh = Fresh}} = Acc,
         Acc#{Name := changed(Topic, maps:remove(Id, Members), lists:delete(Id, Fresh))}
-    end, Topics, maps:get(Id, Places, [])),
-    S#state{places = maps:remove(Id, Places), topics = Left}.
+    end, Topics, maps:get(Id, Memberships, [])),
+    S#state{memberships = maps:remove(Id, Memberships), topics = Left}.
 
 sweep(S = #state{topics = Topics}) ->
     Before = now_ms() - ?UNUSED_MS,
     maps:fold(fun
         (Name, #topic{used = Used, number = Number, members = Members}, Acc) when Used < Before ->
             Number =:= undefined orelse to_node({socket_forget, self(), Number}, Acc),
-            part(maps:keys(Members), Name, Acc#state{topics = maps:remove(Name, Acc#state.topics)});
+            remove_memberships(maps:keys(Members), Name, Acc#state{topics = maps:remove(Name, Acc#state.topics)});
         (_, _, Acc) -> Acc
     end, S, Topics).

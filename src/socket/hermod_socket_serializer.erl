@@ -9,7 +9,7 @@
 -define(IS_HIGH(C), (C =:= $8 orelse C =:= $9 orelse C =:= $a orelse C =:= $b orelse C =:= $A orelse C =:= $B)).
 -define(IS_LOW(C), (C >= $c andalso C =< $f orelse C >= $C andalso C =< $F)).
 
-%% The serializers of a socket. Others than Phoenix's are taken as they are, and their broadcasts go to each browser by itself.
+%% Replaces Phoenix's serializer in a socket's list. Other serializers stay unchanged, and their broadcasts are sent to each browser separately.
 -spec wrap([{module(), binary()}]) -> [{module(), binary()}].
 wrap(Serializers) -> [{case Module of ?PHOENIX -> ?MODULE; _ -> Module end, Versions} || {Module, Versions} <- Serializers].
 
@@ -21,7 +21,7 @@ wrap(Serializers) -> [{case Module of ?PHOENIX -> ?MODULE; _ -> Module end, Vers
 -spec 'encode!'(map()) -> {socket_push, text | binary, iodata()}.
 'encode!'(Message) -> ?PHOENIX:'encode!'(Message).
 
-%% Throws {hermod_socket, unreadable, Answer}, with the reply to it if it wants one.
+%% Throws {hermod_socket, unreadable, Answer} if the message can't be decoded. Answer is an error reply, or none if the message has no readable ref.
 -spec 'decode!'(binary(), [{opcode, text | binary}]) -> map().
 'decode!'(Raw, Options) ->
     try ?PHOENIX:'decode!'(Raw, Options)
@@ -29,21 +29,21 @@ wrap(Serializers) -> [{case Module of ?PHOENIX -> ?MODULE; _ -> Module end, Vers
     end.
 
 decode_again(Raw, [{opcode, text}] = Options) ->
-    try ?PHOENIX:'decode!'(whole(Raw, <<>>), Options)
+    try ?PHOENIX:'decode!'(fix_surrogates(Raw, <<>>), Options)
     catch error:_ -> throw({hermod_socket, unreadable, refusal(Raw)})
     end;
 decode_again(_, _) ->
     throw({hermod_socket, unreadable, none}).
 
-%% Half an emoji, as JavaScript cuts them, becomes U+FFFD.
-whole(<<"\\u", D, B, C1, C2, "\\u", E, F, C3, C4, Rest/binary>>, Acc) when ?IS_D(D), ?IS_HIGH(B), ?IS_D(E), ?IS_LOW(F) ->
-    whole(Rest, <<Acc/binary, "\\u", D, B, C1, C2, "\\u", E, F, C3, C4>>);
-whole(<<"\\u", D, B, _, _, Rest/binary>>, Acc) when ?IS_D(D), ?IS_HIGH(B) orelse ?IS_LOW(B) -> whole(Rest, <<Acc/binary, "\\ufffd">>);
-whole(<<"\\", C, Rest/binary>>, Acc) -> whole(Rest, <<Acc/binary, "\\", C>>);
-whole(<<C, Rest/binary>>, Acc) -> whole(Rest, <<Acc/binary, C>>);
-whole(<<>>, Acc) -> Acc.
+%% Replaces each unpaired surrogate with U+FFFD. JavaScript produces one when it cuts a string in the middle of an emoji.
+fix_surrogates(<<"\\u", D, B, C1, C2, "\\u", E, F, C3, C4, Rest/binary>>, Acc) when ?IS_D(D), ?IS_HIGH(B), ?IS_D(E), ?IS_LOW(F) ->
+    fix_surrogates(Rest, <<Acc/binary, "\\u", D, B, C1, C2, "\\u", E, F, C3, C4>>);
+fix_surrogates(<<"\\u", D, B, _, _, Rest/binary>>, Acc) when ?IS_D(D), ?IS_HIGH(B) orelse ?IS_LOW(B) -> fix_surrogates(Rest, <<Acc/binary, "\\ufffd">>);
+fix_surrogates(<<"\\", C, Rest/binary>>, Acc) -> fix_surrogates(Rest, <<Acc/binary, "\\", C>>);
+fix_surrogates(<<C, Rest/binary>>, Acc) -> fix_surrogates(Rest, <<Acc/binary, C>>);
+fix_surrogates(<<>>, Acc) -> Acc.
 
-%% Its references and topic are JSON already.
+%% Builds the error reply. The refs and the topic are copied from the message, so they are JSON already.
 refusal(Raw) ->
     Text = "\"(?:[^\"\\\\]|\\\\.)*+\"",
     case re:run(Raw, ["^\\s*\\[\\s*(null|", Text, ")\\s*,\\s*(", Text, ")\\s*,\\s*(", Text, ")\\s*,"], [{capture, all_but_first, binary}]) of

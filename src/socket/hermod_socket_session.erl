@@ -8,11 +8,11 @@
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(IDLE_MS, 15000).
--define(TAKEN, 64). % messages, of which the node is then told that they were looked at
+-define(TAKEN, 64). % the Hermod node gets one acknowledgement for this many processed messages
 
 -record(session, {link :: pid(), id :: non_neg_integer(), socket :: module(), state :: term(), taken = 0 :: non_neg_integer()}).
 
-%% Says {accepted, Session}, {refused, Session} or {unmounted, Session} to the link.
+%% The new process sends {accepted, Session}, {refused, Session} or {unmounted, Session} to the link.
 -spec start_link(pid(), map(), hermod_socket:config()) -> pid().
 start_link(Link, Request, Config) ->
     proc_lib:spawn_link(?MODULE, connect, [Link, Request, Config]).
@@ -33,9 +33,9 @@ decide({ok, Connection}, Socket) ->
         _ -> refused
     end;
 decide(unmounted, _) -> unmounted;
-decide(error, _) -> refused. % a stranger must not be able to fill the log with crashes
+decide(error, _) -> refused. % an untrusted client must not be able to fill the log with crashes
 
-%% init/1 may push or stop like any other callback. The node takes frames only for a browser that is accepted.
+%% init/1 may push or stop like any other callback. The Hermod node drops frames for a browser that is not accepted yet.
 -spec accept(tuple(), #session{}) -> no_return().
 accept(Result, S = #session{link = Link, id = Id, socket = Socket}) ->
     _ = erlang:function_exported(Socket, handle_control, 2) andalso (Link ! {controls, Id}),
@@ -49,7 +49,7 @@ accept(Result, S = #session{link = Link, id = Id, socket = Socket}) ->
     end.
 
 -spec init(term()) -> ignore.
-init(_) -> ignore. % it enters the loop by itself
+init(_) -> ignore. % unused: accept/2 calls gen_server:enter_loop/3
 
 -spec handle_call(term(), gen_server:from(), #session{}) -> {noreply, #session{}}.
 handle_call(_, _, S) -> {noreply, S}.
@@ -80,7 +80,7 @@ take(S = #session{link = Link, id = Id}) ->
     Link ! {taken, Id, ?TAKEN},
     S#session{taken = 0}.
 
-%% The results are those of WebSock.
+%% Handles a callback's result, which has one of the forms that WebSock defines.
 done({ok, State}, S) -> {noreply, S#session{state = State}};
 done({reply, _, Frames, State}, S) -> done({push, Frames, State}, S);
 done({push, Frames, State}, S) -> push_frames(Frames, S), {noreply, S#session{state = State}};
@@ -91,7 +91,7 @@ done({stop, Reason, Code, State}, S = #session{link = Link, id = Id}) ->
     Link ! {close, Id, Code},
     {stop, Reason, S#session{state = State}}.
 
-%% phoenix.js connects again after all but 1000.
+%% phoenix.js reconnects after every close code except 1000.
 code(normal) -> 1000;
 code({shutdown, restart}) -> 1012;
 code(_) -> 1011.
@@ -100,9 +100,9 @@ code(_) -> 1011.
 push_frames({Kind, Data}, S) -> push(Kind, Data, S);
 push_frames(Frames, S) -> lists:foreach(fun({Kind, Data}) -> push(Kind, Data, S) end, Frames).
 
-%% A broadcast is the same for all who hear it, so the link sends it once.
+%% A broadcast is the same for all recipients, so the link sends it once.
 push(Kind, {hermod_broadcast, Ref, Topic, Data}, #session{link = Link, id = Id}) ->
-    Link ! {tell, Id, Ref, Topic, Kind, Data},
+    Link ! {broadcast, Id, Ref, Topic, Kind, Data},
     ok;
 push(Kind, nil, S) ->
     push(Kind, <<>>, S);

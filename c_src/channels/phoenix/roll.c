@@ -1,7 +1,11 @@
 /*
- * Who is there, for `new Presence(channel)' of phoenix.js. When thousands join at once, one list is made for all who wait, and the next one after a pause that
- * grows with the time that it took; so lists never take more than a part of the time. Whose list does not come joins again: phoenix.js keeps all later
- * changes aside until it has one.
+ * Sends the presence list of a topic to browsers, for `new Presence(channel)' of phoenix.js. A `roll' is one tracker's list for one topic, with the channels
+ * that wait for it. An `audience' is the topic's subscribers.
+ *
+ * When thousands of browsers join at once, one list is built for all that wait. The next list is built after a pause that grows with the time the last one
+ * took, so lists take only a part of the node's time.
+ *
+ * If a transient error keeps a browser from getting its list, the browser must join again: phoenix.js holds back all later changes until it has a list.
  */
 #include "channels/private.h"
 
@@ -13,19 +17,19 @@ enum {
     ASK_MS = 5000,
     PAUSE = 4,          /* the pause, as a multiple of the time that a list took */
     PAUSE_MAX_MS = 500,
-    KEEP_MS = 1000,     /* a list that nobody wants */
+    KEEP_MS = 1000,     /* how long an unused list is kept */
 };
 
 struct roll {
     TAILQ_ENTRY(roll) link; /* in all->rolls */
     LIST_ENTRY(roll) in_audience;
     struct channels *all;
-    struct audience *audience; /* NULL: nobody is in it any more */
+    struct audience *audience; /* NULL: the topic has no subscribers left */
     struct channel_list waiting;
-    struct block *frame; /* as long as nothing has changed */
+    struct block *frame; /* the encoded list; NULL once the presences have changed */
     struct mono begun, next, used; /* next: the earliest time to ask again */
     bool asking;
-    struct hm_text topic; /* after the tracker's name */
+    struct hm_text topic; /* stored after the tracker's name */
     char tracker[];
 };
 
@@ -73,7 +77,7 @@ void roll_forget(struct channel *channel) {
 /* ---- time ---- */
 
 /* Schedules rolls_go_on for that time or earlier. */
-static void call_in(struct channels *all, int64_t ms) {
+static void schedule(struct channels *all, int64_t ms) {
     struct mono then = mono_after_ms(mono_now(), ms);
     unsigned char room[HM_ATOM_ROOM];
     if (all->rolls_due.ns && all->rolls_due.ns <= then.ns)
@@ -85,16 +89,16 @@ static void call_in(struct channels *all, int64_t ms) {
 /* ---- the list ---- */
 
 static void complain(const struct roll *roll, const char *why) {
-    hm_log(roll->all->self, HM_LOG_WARN, "channels.presence", "browsers are not told who is in %s: %s",
+    hm_log(roll->all->self, HM_LOG_WARN, "channels.presence", "browsers get no presence list for %s: %s",
            log_escape(bytes_of(roll->topic.at, roll->topic.size)).text, why);
 }
 
 /* Errors that are worth a retry. */
-static bool is_passing(int error) {
+static bool is_transient(int error) {
     return error == HM_ETIMEOUT || error == HM_ENOMEM || error == HM_ELIMIT || error == HM_EEXIT;
 }
 
-/* Removing the last one frees the audience and its roll. */
+/* Removing the last subscriber frees the audience and its roll, so the waiting channels are first moved to a local list. */
 static void fail(struct roll *roll, int error) {
     struct channel_list waiting = TAILQ_HEAD_INITIALIZER(waiting);
     struct channel *channel;
@@ -104,13 +108,13 @@ static void fail(struct roll *roll, int error) {
         channel->roll = NULL;
     while ((channel = TAILQ_FIRST(&waiting))) {
         TAILQ_REMOVE(&waiting, channel, in_roll);
-        if (is_passing(error))
+        if (is_transient(error))
             channel_join_again(channel, "no_presence");
     }
 }
 
 /* Every browser gets the same bytes, without a join_ref, like a broadcast. The list includes the held-back changes, so they are not sent after it. */
-static void tell(struct roll *roll) {
+static void send_list(struct roll *roll) {
     struct channel *channel;
     roll->used = mono_now();
     audience_tell_held(roll->audience);
@@ -133,36 +137,36 @@ static enum hm_verdict on_list(hm_process *self, void *arg, int error, hm_term p
     if (!error && hm_term_type(presences) != HM_TYPE_MAP)
         error = HM_EBADTERM;
     if (!error && !(roll->frame = message_frame(roll->all, &message, NULL)))
-        error = HM_ENOENT; /* the log has said why */
+        error = HM_ENOENT; /* message_frame has logged the reason */
     int64_t pause = PAUSE * mono_ms_between(roll->begun, mono_now());
     roll->next = mono_after_ms(mono_now(), pause < PAUSE_MAX_MS ? pause : PAUSE_MAX_MS);
-    call_in(roll->all, KEEP_MS);
+    schedule(roll->all, KEEP_MS);
     if (error)
         fail(roll, error);
     else
-        tell(roll);
+        send_list(roll);
     return HM_CONTINUE;
 }
 
-/* From the replica here, so that it is in step with the presence_diffs that follow. */
+/* Asks the local replica, so the list is consistent with the presence_diffs that follow. */
 static void ask(struct roll *roll) {
     hm_build *build = roll->all->made;
     hm_build_reset(build);
     hm_put_format(build, "{presences, ~b}", roll->topic.at, roll->topic.size);
     roll->begun = mono_now();
     roll->asking = !hm_build_error(build) && hm_call(roll->all->self, hm_to_name(roll->tracker, NULL), hm_build_term(build), ASK_MS, on_list, roll) == 0;
-    if (!roll->asking) /* there was no memory */
+    if (!roll->asking) /* out of memory */
         roll->next = mono_after_ms(roll->begun, PAUSE_MAX_MS);
 }
 
-/* ---- who wants it ---- */
+/* ---- channels that want the list ---- */
 
-static void go_on(struct roll *roll) {
+static void ask_when_due(struct roll *roll) {
     int64_t wait = mono_ms_between(mono_now(), roll->next);
     if (wait <= 0)
         ask(roll);
     if (!roll->asking)
-        call_in(roll->all, mono_ms_between(mono_now(), roll->next));
+        schedule(roll->all, mono_ms_between(mono_now(), roll->next));
 }
 
 void roll_want(struct channel *channel, struct hm_text tracker) {
@@ -178,9 +182,9 @@ void roll_want(struct channel *channel, struct hm_text tracker) {
     channel->roll = roll;
     TAILQ_INSERT_TAIL(&roll->waiting, channel, in_roll);
     if (roll->frame)
-        tell(roll);
+        send_list(roll);
     else if (!roll->asking && TAILQ_FIRST(&roll->waiting) == channel)
-        go_on(roll);
+        ask_when_due(roll);
 }
 
 void rolls_go_on(struct channels *all) {
@@ -190,11 +194,11 @@ void rolls_go_on(struct channels *all) {
     for (roll = TAILQ_FIRST(&all->rolls); roll; roll = next) {
         next = TAILQ_NEXT(roll, link);
         if (!TAILQ_EMPTY(&roll->waiting) && !roll->asking)
-            go_on(roll);
+            ask_when_due(roll);
         else if (!roll->asking && mono_ms_between(roll->used, now) >= KEEP_MS)
             drop(roll);
         else if (!roll->asking)
-            call_in(all, KEEP_MS);
+            schedule(all, KEEP_MS);
     }
 }
 

@@ -7,7 +7,7 @@
 #include "channels/websocket/upgrade.h"
 
 enum {
-    UNTAKEN_MAX = 256,   /* unprocessed messages of one browser before backpressure starts */
+    UNPROCESSED_MAX = 256,   /* unprocessed messages of one browser before backpressure starts */
     HEARTBEAT_MAX = 200, /* bytes */
     COMPLAIN_MS = 1000,
 };
@@ -21,7 +21,7 @@ static void free_seat(struct seat *seat) {
 
 /* ---- the decision ---- */
 
-/* For ten thousand browsers that find the application away one line is enough. */
+/* Logs at most one line a second: ten thousand browsers may find the application unavailable at once. */
 static void complain(struct seat *seat, int error, hm_term answer) {
     struct seats *seats = &seat->all->seats;
     struct mono now = mono_now();
@@ -43,7 +43,7 @@ static hm_address asked(const struct seat *seat) {
     return channel_route_address(&options->socket_routes[(seat->first + seat->tried - 1) % options->socket_count], seat->all->node);
 }
 
-/* Below the path of a route there may be more: `websocket: [path: "/:org/ws"]'. The application knows. */
+/* A socket's path may extend the route's path, as in `websocket: [path: "/:org/ws"]'. The application checks the rest. */
 static bool is_for_route(const struct seat *seat, const struct channel_route *route) {
     if (!route->size)
         return true;
@@ -67,11 +67,11 @@ static int ask(struct seat *seat) {
     return error;
 }
 
-static bool is_away(int error) {
+static bool is_unavailable(int error) {
     return error == HM_ENOPROC || error == HM_ENOCONNECTION || error == HM_EEXIT;
 }
 
-/* The browser disconnected while the application decided. */
+/* Frees the seat. If the application has started a session, tells it that the browser is gone. */
 static void dismiss(struct seat *seat) {
     if (seat->session.node)
         (void)hm_sendf(seat->all->self, hm_to_pid(seat->session), "{browser, closed}");
@@ -83,18 +83,18 @@ static enum hm_verdict on_decision(hm_process *self, void *arg, int error, hm_te
     struct websocket *socket = seat->socket;
     hm_term link, session;
     seat->asking = false;
-    bool is_taken = !error && hm_match(answer, "{ok, ~t, ~t}", &link, &session) && hm_get_pid(hm_node_of(self), session, &seat->session);
-    if (error == HM_ETIMEOUT) /* it may still say yes, and would keep the browser's session */
+    bool is_accepted = !error && hm_match(answer, "{ok, ~t, ~t}", &link, &session) && hm_get_pid(hm_node_of(self), session, &seat->session);
+    if (error == HM_ETIMEOUT) /* the application may still accept the browser, and would then keep its session */
         (void)hm_castf(self, asked(seat), "{late, ~p, ~u}", hm_self(self), seat->id);
     if (!socket) {
         dismiss(seat);
         return HM_CONTINUE;
     }
     bool is_unmounted = !error && hm_is_atom(answer, "unmounted");
-    seat->missed = seat->missed || is_away(error);
-    if ((is_away(error) || is_unmounted) && ask(seat) == 0)
+    seat->missed = seat->missed || is_unavailable(error);
+    if ((is_unavailable(error) || is_unmounted) && ask(seat) == 0)
         return HM_CONTINUE;
-    if (is_taken)
+    if (is_accepted)
         error = seat_link_join(seat, link);
     else if (!error && hm_is_atom(answer, "refused"))
         error = HM_EINVAL;
@@ -187,10 +187,10 @@ static void forward(struct seat *seat, const char *kind, struct bytes message) {
     hm_build_reset(build);
     hm_put_format(build, "{browser, ~a, ~b}", kind, message.at, message.size);
     if (hm_build_error(build) || hm_send(seat->all->self, hm_to_pid(seat->session), hm_build_term(build))) {
-        websocket_close(seat->socket, SEAT_COMES_BACK); /* or it would wait for an answer to what is lost */
+        websocket_close(seat->socket, SEAT_RECONNECT); /* otherwise the browser would wait for a reply to the lost message */
         return;
     }
-    if (++seat->untaken < UNTAKEN_MAX || seat->paused)
+    if (++seat->unprocessed < UNPROCESSED_MAX || seat->paused)
         return;
     seat->paused = true;
     websocket_pause(seat->socket, true);

@@ -1,25 +1,25 @@
 /*
- * channels/proxy/seat: browsers whose whole socket an application holds: its Phoenix.Socket, through Hermod.Socket (src/socket/hermod_socket.erl).
- * Frames pass unchanged in both directions; the application handles topics, channels and JSON.
+ * channels/proxy/seat: proxied sockets. A `seat' is the state of one browser whose whole socket is handled by an application's Phoenix.Socket, through
+ * Hermod.Socket (src/socket/hermod_socket.erl). Frames pass unchanged in both directions; the application handles topics, channels and JSON.
  *
- * The application's end is a link: one process for all browsers of this node, so that what it sends keeps its order, and a broadcast for ten thousand of them
- * comes once.
+ * The application's end is a link: one process for all browsers of this node. A single process keeps the output in order, and sends a broadcast for ten
+ * thousand browsers only once.
  *
  *     to its server        call {connect, #{id, path, query, headers, address, port, secure}}: {ok, Link, Session}; refused; unmounted
- *                          cast {late, Channels, Id}: there is no answer yet, and the browser is told to come back
+ *                          cast {late, Channels, Id}: the call has timed out, and the browser is told to try again
  *     to the session       {browser, Kind, Data}, {browser, closed}
  *     from the link, to the process `channels'
  *                          {socket_push, Id, Kind, Data}, {socket_close, Id, Code}
  *                          {socket_taken, Id, Count}                                       that many messages were processed
  *                          {socket_controls, Id}                                           the session wants pings and pongs, too
- *                          {socket_some, Ids, Kind, Data}                                  the same for several
- *                          {socket_tell, Link, {Set, Add, Drop, Spare}, Kind, Data}        and for a set of them that is kept here
+ *                          {socket_some, Ids, Kind, Data}                                  a push to several browsers
+ *                          {socket_tell, Link, {Set, Add, Drop, Spare}, Kind, Data}        changes a set that is stored here, and pushes to all in it but Spare
  *                          {socket_forget, Link, Set}
  *
- * Kind is text, binary, ping or pong. Ids are numbers of 64 bits; several are a binary of them, big-endian.
+ * Kind is text, binary, ping or pong. An Id is a 64-bit number. Ids, Add, Drop and Spare are binaries of such numbers, big-endian.
  *
  *     seat.c        a browser: the application accepts or refuses it, receives its frames, and learns when it closes
- *     seat_link.c   what comes from the application, and the sets of browsers to which its broadcasts go
+ *     seat_link.c   messages from the application, and the sets of browsers to which its broadcasts go
  */
 #ifndef HM_CHANNELS_PROXY_SEAT_H
 #define HM_CHANNELS_PROXY_SEAT_H
@@ -41,44 +41,44 @@ struct seat_member;
 
 /* The common head of the per-browser state that the WebSocket server holds. */
 struct visitor {
-    bool has_seat; /* it is a struct seat, else a struct browser */
+    bool has_seat; /* true: a struct seat; false: a struct browser */
 };
 
 struct seat {
     struct visitor visitor;
-    bool lost; /* the table had no memory for it */
+    bool lost; /* uthash could not add it: out of memory */
     bool asking, paused;
     bool missed;   /* a server that might have its path could not be asked */
     bool controls; /* its session wants pings and pongs */
-    bool exact;    /* topics are served at its path, unless a --channels-socket names just this path or none */
+    bool exact;    /* this node serves topics at this path, so only a --channels-socket with exactly this path, or with no path, applies */
     UT_hash_handle hh;
     uint64_t id; /* unique among all browsers of this process */
     struct channels *all;
-    struct websocket *socket; /* NULL: it has gone while the application decided */
-    struct seat_link *link;   /* NULL: the application has not decided yet, or has gone */
-    hm_pid session;           /* there */
+    struct websocket *socket; /* NULL: the browser disconnected while the application decided */
+    struct seat_link *link;   /* NULL: the application has not decided yet, or its link is down */
+    hm_pid session;           /* the browser's process in the application */
     LIST_ENTRY(seat) in_link;
     LIST_HEAD(, seat_member) sets;
-    uint32_t untaken; /* messages that the application has not processed */
-    uint64_t spared;  /* the last round that was not for it */
-    size_t first, tried; /* of the servers that could be asked */
-    hm_term request;     /* until they have decided; a copy */
+    uint32_t unprocessed; /* messages that the application has not processed */
+    uint64_t marked;      /* the last round in which mark() marked it */
+    size_t first, tried; /* the index of the first server to ask, and how many have been tried */
+    hm_term request;     /* a copy of the connect request, to send to each server */
     size_t path_size;
     char path[];
 };
 
-/* In struct channels. */
+/* All proxied sockets. Part of struct channels. */
 struct seats {
     struct seat *by_id;
     LIST_HEAD(, seat_link) links;
     uint64_t last_id, round;
-    size_t turn; /* who is asked first */
+    size_t turn; /* rotates the server that is asked first */
     struct mono complained;
 };
 
 /* ---- seat.c ---- */
 
-/* As on_open of struct websocket_events; HM_ENOENT: no application has sockets of this path. */
+/* Works like on_open of struct websocket_events. Returns HM_ENOENT if no application has a socket at this path. */
 int seat_open(struct channels *all, struct websocket *socket, const struct websocket_request *request, void **visitor);
 void seat_hear(struct seat *seat, bool binary, struct bytes message);
 void seat_hear_control(struct seat *seat, bool pong, struct bytes payload);
@@ -88,14 +88,14 @@ void seats_end(struct channels *all);
 
 /* ---- seat_link.c ---- */
 
-enum { SEAT_COMES_BACK = 1012 }; /* a close code after which phoenix.js connects again */
+enum { SEAT_RECONNECT = 1012 }; /* a close code after which phoenix.js connects again */
 
-/* The application has taken it. HM_ENOMEM. */
+/* Adds a browser that the application has accepted to its link. Returns HM_OK or HM_ENOMEM. */
 int seat_link_join(struct seat *seat, hm_term link);
 void seat_link_leave(struct seat *seat);
-/* false: the message is not from a link. */
+/* Handles a message from a link. Returns false for any other message. */
 bool seat_link_hear(struct channels *all, hm_term message);
-/* false: this monitor belongs to no link. */
+/* Handles the 'DOWN' of a link. Returns false if the monitor does not belong to a link. */
 bool seat_link_lose(struct channels *all, const hm_ref *monitor);
 void seat_links_end(struct channels *all);
 

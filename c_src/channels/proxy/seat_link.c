@@ -4,7 +4,7 @@
 #include "channels/proxy/seat.h"
 
 enum {
-    UNTAKEN_FEW = 128, /* a browser that had to wait may go on */
+    UNPROCESSED_LOW = 128, /* a paused browser resumes at this many unprocessed messages */
     ID_BYTES = 8,
 };
 
@@ -36,7 +36,7 @@ static struct seat *find(const struct seats *seats, uint64_t id) {
     return seat;
 }
 
-/* Takes the next id from *ids; the seat is NULL if that browser has gone. false: there are no more. */
+/* Takes the next id from *ids, and sets *seat to NULL if that browser has disconnected. Returns false if no id is left. */
 static bool next_of(const struct seats *seats, struct hm_text *ids, struct seat **seat) {
     struct reader reader = reader_of(bytes_of(ids->at, ids->size));
     uint64_t id = reader_u64(&reader);
@@ -78,23 +78,23 @@ static void forget_set(struct seat_link *link, struct seat_set *set) {
     free(set);
 }
 
-/* They are marked with a round of their own. */
+/* Starts a new round, and marks these browsers with it. */
 static void mark(struct seats *seats, struct hm_text ids) {
     struct seat *seat;
     seats->round++;
     while (next_of(seats, &ids, &seat))
         if (seat)
-            seat->spared = seats->round;
+            seat->marked = seats->round;
 }
 
-/* false without memory. */
+/* Adds and removes members. Returns false when out of memory. */
 static bool change(struct seats *seats, struct seat_set *set, struct hm_text add, struct hm_text drop) {
     struct seat_member *member, *next;
     struct seat *seat;
     mark(seats, drop);
     for (member = drop.size ? LIST_FIRST(&set->members) : NULL; member; member = next) {
         next = LIST_NEXT(member, in_set);
-        if (member->seat->spared == seats->round)
+        if (member->seat->marked == seats->round)
             leave_set(member);
     }
     while (next_of(seats, &add, &seat)) {
@@ -154,13 +154,13 @@ void seat_link_leave(struct seat *seat) {
     seat->link = NULL;
 }
 
-/* phoenix.js connects again, and finds the application elsewhere, or back. */
+/* Closes the link's browsers. phoenix.js reconnects, and reaches another node of the application, or the same one after its restart. */
 static void end_link(struct seat_link *link) {
     struct seat_set *set, *next;
     struct seat *seat;
     while ((seat = LIST_FIRST(&link->seats))) {
         seat_link_leave(seat);
-        websocket_close(seat->socket, SEAT_COMES_BACK);
+        websocket_close(seat->socket, SEAT_RECONNECT);
     }
     HASH_ITER(hh, link->sets, set, next)
         forget_set(link, set);
@@ -198,7 +198,7 @@ static void send_frame(const struct seat *seat, struct block *frame) {
     if (frame)
         websocket_send(seat->socket, frame);
     else
-        websocket_close(seat->socket, SEAT_COMES_BACK);
+        websocket_close(seat->socket, SEAT_RECONNECT);
 }
 
 static void send_to_some(const struct seats *seats, struct hm_text ids, struct block *frame) {
@@ -207,34 +207,34 @@ static void send_to_some(const struct seats *seats, struct hm_text ids, struct b
         send_frame(seat, frame);
 }
 
-struct telling {
+struct set_broadcast {
     uint64_t set;
     struct hm_text add, drop, spare;
 };
 
-static void send_to_set(struct seats *seats, struct seat_link *link, const struct telling *telling, struct block *frame) {
-    struct seat_set *set = hold_set(link, telling->set);
+static void send_to_set(struct seats *seats, struct seat_link *link, const struct set_broadcast *broadcast, struct block *frame) {
+    struct seat_set *set = hold_set(link, broadcast->set);
     const struct seat_member *member;
-    if (!set || !change(seats, set, telling->add, telling->drop)) {
-        end_link(link); /* the application thinks that it knows who is in it */
+    if (!set || !change(seats, set, broadcast->add, broadcast->drop)) {
+        end_link(link); /* otherwise the application's copy of the set would differ from ours */
         return;
     }
-    mark(seats, telling->spare);
+    mark(seats, broadcast->spare);
     LIST_FOREACH(member, &set->members, in_set)
-        if (member->seat->spared != seats->round) /* NOLINT: those that were freed are in no list */
+        if (member->seat->marked != seats->round) /* NOLINT: freed members are not in any list */
             send_frame(member->seat, frame);
 }
 
-static void take(struct seat *seat, uint64_t count) {
-    seat->untaken -= count < seat->untaken ? (uint32_t)count : seat->untaken;
-    if (!seat->paused || seat->untaken > UNTAKEN_FEW)
+static void acknowledge(struct seat *seat, uint64_t count) {
+    seat->unprocessed -= count < seat->unprocessed ? (uint32_t)count : seat->unprocessed;
+    if (!seat->paused || seat->unprocessed > UNPROCESSED_LOW)
         return;
     seat->paused = false;
     websocket_pause(seat->socket, false);
 }
 
-/* About one browser, which may have gone meanwhile. */
-static bool hear_of_one(const struct seats *seats, hm_term message) {
+/* Handles a message about one browser, which may have disconnected meanwhile. */
+static bool handle_for_one(const struct seats *seats, hm_term message) {
     struct hm_text data;
     hm_term kind;
     uint64_t id, number;
@@ -255,26 +255,26 @@ static bool hear_of_one(const struct seats *seats, hm_term message) {
         return false;
     struct seat *seat = find(seats, id);
     if (seat && seat->link && closes)
-        websocket_close(seat->socket, number >= 1000 && number < 5000 ? (uint16_t)number : SEAT_COMES_BACK);
+        websocket_close(seat->socket, number >= 1000 && number < 5000 ? (uint16_t)number : SEAT_RECONNECT);
     else if (seat && seat->link)
-        take(seat, number);
+        acknowledge(seat, number);
     return true;
 }
 
 bool seat_link_hear(struct channels *all, hm_term message) {
-    struct telling telling;
+    struct set_broadcast broadcast;
     struct hm_text ids, data;
     hm_term pid, kind;
-    if (hear_of_one(&all->seats, message))
+    if (handle_for_one(&all->seats, message))
         return true;
-    if (hm_match(message, "{socket_forget, ~t, ~u}", &pid, &telling.set)) {
+    if (hm_match(message, "{socket_forget, ~t, ~u}", &pid, &broadcast.set)) {
         struct seat_link *link = find_link(all, pid);
-        struct seat_set *set = link ? hold_set(link, telling.set) : NULL;
+        struct seat_set *set = link ? hold_set(link, broadcast.set) : NULL;
         if (set)
             forget_set(link, set);
         return true;
     }
-    bool is_set = hm_match(message, "{socket_tell, ~t, {~u, ~b, ~b, ~b}, ~t, ~b}", &pid, &telling.set, &telling.add, &telling.drop, &telling.spare,
+    bool is_set = hm_match(message, "{socket_tell, ~t, {~u, ~b, ~b, ~b}, ~t, ~b}", &pid, &broadcast.set, &broadcast.add, &broadcast.drop, &broadcast.spare,
                            &kind, &data);
     if (!is_set && !hm_match(message, "{socket_some, ~b, ~t, ~b}", &ids, &kind, &data))
         return false;
@@ -282,7 +282,7 @@ bool seat_link_hear(struct channels *all, hm_term message) {
     struct block *frame = frame_of(kind, data);
     all->broadcasts++;
     if (link)
-        send_to_set(&all->seats, link, &telling, frame);
+        send_to_set(&all->seats, link, &broadcast, frame);
     else if (!is_set)
         send_to_some(&all->seats, ids, frame);
     block_release(frame);

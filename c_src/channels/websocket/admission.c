@@ -1,9 +1,9 @@
 /*
- * The request with which a WebSocket begins stays in the input until it is answered, and is read again then.
+ * The upgrade request stays in the input buffer until it is answered, and is parsed again then.
  *
- * A browser that reconnects after a network failure may find its dead connection still counted. So a full server pings all connections
- * and lets the new ones wait for the result, instead of refusing the people to whom its connections belong. It is full, too, when the system gives it no more
- * descriptors: then they wait in the kernel.
+ * A browser that reconnects after a network failure may find its dead connection still counted. So a full server does not refuse new connections at once: it
+ * pings all open connections, and the new ones wait for the result. The server also counts as full when it runs out of file descriptors. New connections then
+ * wait in the kernel.
  */
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
@@ -16,42 +16,43 @@
 
 enum {
     SILENT_MS = 35000, /* phoenix.js has a heartbeat every 30 s */
-    SIGN_MS = 3000,    /* for the answer to a ping */
-    AGAIN_MS = 10000,  /* between two of them */
+    PONG_MS = 3000,    /* how long the answer to a ping may take */
+    PING_MS = 10000,  /* the shortest time between two rounds of pings */
     FILES_AT_ONCE = 256,
 };
 
-/* ---- room ---- */
+/* ---- capacity ---- */
 
-enum room { ROOM, ROOM_SOON, ROOM_NONE };
+enum capacity { CAPACITY_FREE, CAPACITY_SOON, CAPACITY_NONE };
 
-static void ask_for_signs(struct websocket_server *server) {
+static void ping_all(struct websocket_server *server) {
     struct client *client;
-    if (server->probed.ns && mono_ms_between(server->probed, mono_now()) < AGAIN_MS)
+    if (server->probed.ns && mono_ms_between(server->probed, mono_now()) < PING_MS)
         return;
     server->probed = mono_now();
     TAILQ_FOREACH(client, &server->clients[CLIENT_OPEN], link)
         websocket_ping(&client->socket);
 }
 
-/* A connection that died silently; NULL: none is known. */
-static struct client *find_gone(const struct websocket_server *server) {
+/* Returns a connection that has died silently, or NULL if none is known. */
+static struct client *find_dead(const struct websocket_server *server) {
     struct client *first = client_overdue(server, CLIENT_OPEN, SILENT_MS);
-    if (first || !server->probed.ns || mono_ms_between(server->probed, mono_now()) < SIGN_MS)
+    if (first || !server->probed.ns || mono_ms_between(server->probed, mono_now()) < PONG_MS)
         return first;
     first = TAILQ_FIRST(&server->clients[CLIENT_OPEN]);
     return first && first->since.ns < server->probed.ns ? first : NULL;
 }
 
-/* All at once: one by one, each would be told that the others have left, and the kernel would keep gigabytes for them. Returns whether there were any. */
-static bool dismiss_gone(struct websocket_server *server) {
+/* Resets all dead connections at once, and returns whether there were any. If they were closed one by one, each would be sent the departure of the others,
+ * and the kernel would buffer gigabytes for them. */
+static bool reset_dead(struct websocket_server *server) {
     static const struct linger reset = {.l_onoff = 1};
     struct client *client;
     bool any = false;
-    char sign;
-    while ((client = find_gone(server))) {
+    char byte;
+    while ((client = find_dead(server))) {
         int fd = bufferevent_getfd(client->stream);
-        if (recv(fd, &sign, 1, MSG_PEEK | MSG_DONTWAIT) > 0) { /* this node is late, not the browser */
+        if (recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) > 0) { /* the browser has sent something that this node has not read yet */
             client_enter(client, CLIENT_OPEN);
             continue;
         }
@@ -62,14 +63,14 @@ static bool dismiss_gone(struct websocket_server *server) {
     return any;
 }
 
-static enum room find_room(struct websocket_server *server) {
+static enum capacity find_capacity(struct websocket_server *server) {
     struct client *first;
-    if (server->counts[CLIENT_OPEN] + server->counts[CLIENT_DECIDED] < server->options.max_connections || dismiss_gone(server))
-        return ROOM;
-    ask_for_signs(server);
+    if (server->counts[CLIENT_OPEN] + server->counts[CLIENT_DECIDED] < server->options.max_connections || reset_dead(server))
+        return CAPACITY_FREE;
+    ping_all(server);
     first = TAILQ_FIRST(&server->clients[CLIENT_OPEN]);
     bool all_live = !first || first->since.ns >= server->probed.ns;
-    return all_live || server->counts[CLIENT_HELD] > server->options.max_connections ? ROOM_NONE : ROOM_SOON;
+    return all_live || server->counts[CLIENT_HELD] > server->options.max_connections ? CAPACITY_NONE : CAPACITY_SOON;
 }
 
 bool admission_free_files(void *arg) {
@@ -78,9 +79,9 @@ bool admission_free_files(void *arg) {
     size_t freed = 0;
     for (; freed < FILES_AT_ONCE && (client = TAILQ_FIRST(&server->clients[CLIENT_LEAVING])); freed++)
         client_drop(client);
-    if (freed || dismiss_gone(server)) /* these leave, and go the next time */
+    if (freed || reset_dead(server)) /* the descriptors of dead connections are freed by the next call */
         return true;
-    ask_for_signs(server);
+    ping_all(server);
     return false;
 }
 
@@ -122,7 +123,7 @@ static void let_in(struct client *client, const struct upgrade *upgrade) {
     log_debug(server->options.log, "channels.open", "from=%s", client_address(client));
     if (!answered)
         websocket_finish(&client->socket, WEBSOCKET_MEMORY, 0);
-    else if (evbuffer_get_length(bufferevent_get_input(client->stream)) > 0) /* there should be nothing yet */
+    else if (evbuffer_get_length(bufferevent_get_input(client->stream)) > 0) /* the browser should not have sent anything yet */
         bufferevent_trigger(client->stream, EV_READ, BEV_TRIG_DEFER_CALLBACKS);
 }
 
@@ -133,7 +134,7 @@ static void settle(struct client *client, struct upgrade *upgrade, int error) {
         let_in(client, upgrade);
         return;
     }
-    upgrade->origin.at = NULL; /* it is not for that */
+    upgrade->origin.at = NULL; /* so that refuse() does not blame the origin */
     if (error == HM_EINVAL)
         upgrade_refuse(upgrade, 403, "The application does not let this browser in.");
     else if (error == WEBSOCKET_UNKNOWN_PATH)
@@ -157,7 +158,7 @@ static uint16_t port_of(const struct client *client) {
     return getpeername(bufferevent_getfd(client->stream), &address.any, &size) == 0 ? http_address_port(&address) : 0;
 }
 
-/* Whether a proxy has connected. With several header lines, the last comes from the last proxy. */
+/* Finds the browser's address. Returns true if a trusted proxy has forwarded it. Of several header lines, the last comes from the last proxy. */
 static bool find_address(struct client *client, struct hm_text headers) {
     const struct websocket_options *options = &client->server->options;
     struct hm_text name, value;
@@ -190,13 +191,13 @@ static void ask_owner(struct client *client, struct upgrade *upgrade) {
 
 static void decide(struct client *client, struct upgrade *upgrade) {
     struct websocket_server *server = client->server;
-    enum room room = upgrade->status == 101 ? find_room(server) : ROOM;
+    enum capacity capacity = upgrade->status == 101 ? find_capacity(server) : CAPACITY_FREE;
     if (upgrade->status != 101) {
         refuse(client, upgrade);
         turn_away(client, upgrade);
-    } else if (room == ROOM) {
+    } else if (capacity == CAPACITY_FREE) {
         ask_owner(client, upgrade);
-    } else if (room == ROOM_SOON) {
+    } else if (capacity == CAPACITY_SOON) {
         if (client->state != CLIENT_HELD)
             wait_for(client, CLIENT_HELD);
     } else {
@@ -208,7 +209,7 @@ static void decide(struct client *client, struct upgrade *upgrade) {
     }
 }
 
-/* false: it is not complete; or there is no memory, and the connection is gone. */
+/* Returns false if the request is incomplete. When out of memory, drops the connection and returns false. */
 static bool read_request(struct client *client, struct upgrade *upgrade) {
     struct evbuffer *input = bufferevent_get_input(client->stream);
     size_t size = evbuffer_get_length(input);
@@ -231,7 +232,7 @@ void admission_go_on(struct websocket_server *server) {
     for (size_t left = server->counts[CLIENT_HELD]; left && (client = TAILQ_FIRST(&server->clients[CLIENT_HELD])); left--) {
         admission_read(client);
         if (TAILQ_FIRST(&server->clients[CLIENT_HELD]) == client)
-            return; /* nor is there room for those after it */
+            return; /* still full, so the later ones must wait too */
     }
 }
 

@@ -1,10 +1,10 @@
 /*
- * channels/websocket/client: what the files of the WebSocket server share: one connection, from its first byte to its last.
+ * channels/websocket/client: the state of one connection, which the files of the WebSocket server share.
  *
  *     server.c      listens, reads from connections, closes them, and checks timeouts
- *     admission.c   answers the request with which a WebSocket begins: at once, or when there is room and its owner has decided
+ *     admission.c   answers the upgrade request: at once, or when a slot is free and the server's owner has decided
  *
- * Each connection is in the list of its state, after those that came to that state before it.
+ * Each state has a list of its connections, in the order in which they entered that state.
  */
 #ifndef HM_CHANNELS_WEBSOCKET_CLIENT_H
 #define HM_CHANNELS_WEBSOCKET_CLIENT_H
@@ -20,23 +20,23 @@
 
 enum client_state {
     CLIENT_ASKING,  /* its request is not complete */
-    CLIENT_HELD,    /* there is no room, but maybe soon: the other connections were pinged */
-    CLIENT_DECIDED, /* its owner decides, and says so with websocket_admit */
+    CLIENT_HELD,    /* the server is full, and has pinged the other connections to free a slot */
+    CLIENT_DECIDED, /* waits for the server's owner to call websocket_admit */
     CLIENT_OPEN,
-    CLIENT_ENDED,   /* its owner does not know yet */
+    CLIENT_ENDED,   /* it has ended, and the owner has not been told yet */
     CLIENT_LEAVING, /* the last output is queued, and waits to be read */
     CLIENT_STATES,
 };
 
 struct client {
-    struct websocket socket; /* first, so that it is the client; zeroed until it is open */
+    struct websocket socket; /* must be first: it is cast to the client. Zeroed until the connection is open */
     TAILQ_ENTRY(client) link, in_unsent;
     struct websocket_server *server;
     struct bufferevent *stream;
     void *browser;
-    struct mono since; /* in its state; when it is open: silent */
+    struct mono since; /* when it entered its state; when open, the last sign of life */
     enum client_state state;
-    bool unsent; /* it is in that list */
+    bool unsent; /* it is in the server's unsent list */
     char address[INET6_ADDRSTRLEN]; /* "": not known yet */
 };
 TAILQ_HEAD(clients, client);
@@ -46,14 +46,14 @@ struct websocket_server {
     struct upgrade_rules rules;
     struct websocket_family family;
     struct listeners listeners;
-    struct event *sweep; /* while there are clients */
-    struct event *bury;  /* when some have ended */
+    struct event *sweep; /* runs while there are clients */
+    struct event *bury;  /* runs when some clients have ended */
     struct clients clients[CLIENT_STATES];
     size_t counts[CLIENT_STATES];
-    struct clients unsent; /* there is output for them, which goes out at the end of this turn */
+    struct clients unsent; /* clients with output, which is written at the end of this turn */
     struct mono unsent_since;
     struct event *send;
-    struct writers *writers; /* NULL: it writes alone */
+    struct writers *writers; /* NULL: the node's thread does all writes */
     struct mono probed; /* when all were last pinged */
 };
 
@@ -62,19 +62,19 @@ struct websocket_server {
 void client_enter(struct client *client, enum client_state state);
 /* The client's address, or the one that a trusted proxy forwarded. */
 const char *client_address(struct client *client);
-/* Its last output is queued. */
+/* Call it once the client's last output is queued. */
 void client_leave(struct client *client);
 void client_drop(struct client *client);
-/* The first of this state, when it has been there for that long. */
+/* Returns the oldest client in this state, if it has been in it for ms. Otherwise returns NULL. */
 struct client *client_overdue(const struct websocket_server *server, enum client_state state, int64_t ms);
 
 /* ---- admission.c ---- */
 
-/* There is more of its request; it may be gone afterwards. */
+/* Call it when more of the request has arrived. It may free the client. */
 void admission_read(struct client *client);
-/* Its request did not come, or nobody has decided about it, in time. */
+/* Refuses a client whose request, or the decision about it, has timed out. */
 void admission_give_up(struct client *client);
-/* As free_files of http/listeners.h, for a struct websocket_server. */
+/* The free_files callback of http/listeners.h. arg is a struct websocket_server. */
 bool admission_free_files(void *arg);
 /* Called periodically for the connections that wait for a free slot. */
 void admission_go_on(struct websocket_server *server);

@@ -95,8 +95,8 @@ static bool take_last(struct hm_text *list, char address[INET6_ADDRSTRLEN]) {
 }
 
 bool forwarded_resolve(const char *const *proxies, size_t count, struct hm_text list, char address[INET6_ADDRSTRLEN]) {
-    bool speaks = false;
+    bool is_forwarded = false;
     while (list.size && is_proxy(proxies, count, address) && take_last(&list, address))
-        speaks = true;
-    return speaks;
+        is_forwarded = true;
+    return is_forwarded;
 }

@@ -276,7 +276,7 @@ static void judge(const struct request *request, const struct upgrade_rules *rul
         upgrade_refuse(upgrade, 405, "A WebSocket begins with GET.");
     else if (!is(request->version, "HTTP/1.1") || !request->connection_upgrade || !request->upgrade_websocket)
         upgrade_refuse(upgrade, 426, "This is for WebSockets, which need HTTP/1.1 and the headers `Connection: Upgrade' and `Upgrade: websocket'. "
-                                     "Is there a proxy that leaves them out?");
+                                     "Does a proxy drop them?");
     else if (!is(request->websocket_version, "13"))
         upgrade_refuse(upgrade, 426, "Only version 13 of WebSockets is spoken here (RFC 6455).");
     else if (!request->host.at || !is_key(request->key))

@@ -14,10 +14,10 @@ struct writers {
     pthread_t thread;
     pthread_mutex_t lock;
     pthread_cond_t wake, done;
-    struct write *writes; /* under lock; NULL: there are none, or the last was taken */
+    struct write *writes; /* under lock; NULL: no write is left to take */
     size_t count;
-    atomic_size_t next;   /* to be taken */
-    bool helps, stopping; /* under lock */
+    atomic_size_t next;   /* the index of the next write to take */
+    bool is_writing, stopping; /* under lock */
 };
 
 static void write_one(struct write *write) {
@@ -31,7 +31,7 @@ static void take(struct writers *writers, struct write *writes, size_t count) {
         write_one(&writes[at]);
 }
 
-static void *help(void *arg) {
+static void *run_thread(void *arg) {
     struct writers *writers = arg;
     pthread_mutex_lock(&writers->lock);
     while (!writers->stopping) {
@@ -41,11 +41,11 @@ static void *help(void *arg) {
             pthread_cond_wait(&writers->wake, &writers->lock);
             continue;
         }
-        writers->helps = true;
+        writers->is_writing = true;
         pthread_mutex_unlock(&writers->lock);
         take(writers, writes, count);
         pthread_mutex_lock(&writers->lock);
-        writers->helps = false;
+        writers->is_writing = false;
         writers->writes = NULL;
         pthread_cond_signal(&writers->done);
     }
@@ -68,19 +68,19 @@ void writers_write(struct writers *writers, struct write *writes, size_t count) 
     take(writers, writes, count);
     pthread_mutex_lock(&writers->lock);
     writers->writes = NULL;
-    while (writers->helps)
+    while (writers->is_writing)
         pthread_cond_wait(&writers->done, &writers->lock);
     pthread_mutex_unlock(&writers->lock);
 }
 
-/* ---- life ---- */
+/* ---- start and stop ---- */
 
-/* Signals stay with the node's thread. */
+/* The new thread blocks all signals, so that they keep going to the node's thread. */
 static bool start(struct writers *writers) {
     sigset_t all, before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    bool started = pthread_create(&writers->thread, NULL, help, writers) == 0;
+    bool started = pthread_create(&writers->thread, NULL, run_thread, writers) == 0;
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return started;
 }

@@ -1,8 +1,8 @@
 /*
- * channels/websocket/writers: writes to many sockets at once, on two processors: what a browser is sent takes the kernel longer than all that is
- * done for it before.
+ * channels/websocket/writers: writes to many sockets at once, on two processors. The kernel takes longer to send a message to a browser than the node takes to
+ * prepare it.
  *
- * The other thread sees descriptors and bytes, and nothing of the node, which waits for the last of them. No write blocks.
+ * The second thread sees only descriptors and bytes. The node's thread waits until all writes are done. No write blocks.
  */
 #ifndef HM_CHANNELS_WEBSOCKET_WRITERS_H
 #define HM_CHANNELS_WEBSOCKET_WRITERS_H
@@ -15,15 +15,15 @@ enum { WRITE_PARTS = 8 };
 struct write {
     int fd, count;
     struct iovec parts[WRITE_PARTS]; /* borrowed */
-    ssize_t written;                 /* -1: nothing, for whatever reason */
+    ssize_t written;                 /* -1: nothing was written, for whatever reason */
 };
 
 struct writers;
 
-/* NULL without memory, or when there is one processor. */
+/* Returns NULL when out of memory, or if the machine has only one processor. */
 struct writers *writers_new(void);
 void writers_free(struct writers *writers); /* NULL is allowed */
-/* Does all writes, in any order. With NULL for the writers, the calling thread does them one by one. */
+/* Does all writes, in any order. If writers is NULL, the calling thread does them one by one. */
 void writers_write(struct writers *writers, struct write *writes, size_t count);
 
 #endif

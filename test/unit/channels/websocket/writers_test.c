@@ -11,7 +11,7 @@
 
 enum { COUNT = 300, GONE = 7 };
 
-/* Each gets its own, whoever writes it; one whose other end has gone is no trouble for the rest. */
+/* Each socket gets its own bytes, whichever thread writes them. A socket whose other end is closed does not affect the rest. */
 static void each_gets_its_own(void **state) {
     static struct write writes[COUNT];
     static int other[COUNT];
