@@ -16,7 +16,7 @@ bool cookie_find(const char *home, const char *config, char *path, size_t capaci
 
 /* Converts a cookie from the command line or the environment as a BEAM does: one byte per character in a UTF-8 locale, otherwise unchanged.
  * Returns HM_EINVAL for a character above U+00FF, with which no BEAM connects. Returns HM_ELIMIT if the cookie does not fit. */
-#define COOKIE_STRANGE "a letter that no BEAM can have in one: use those of ISO 8859-1, best of ASCII"
+#define COOKIE_STRANGE "a character that a BEAM's cookie cannot contain: use only ISO 8859-1, preferably ASCII"
 int cookie_take(const char *text, char *cookie, size_t capacity);
 
 #endif

@@ -34,13 +34,13 @@ static const char help[] =
     "Starts an Erlang node with the servers and functions of this program. It runs until it gets SIGTERM or SIGINT (Ctrl-C); a second one ends it "
     "at once.\n"
     "\n"
-    "  NAME             of the node: \"%s\" when none is given. A host may follow, as in %s@vm. One with a dot is a long name:\n"
-    "                   %s@vm.example.org, as of erl -name; other nodes must have long names then, too\n"
-    "  COOKIE           of the cluster; others on this machine can read it here. Else $HERMOD_COOKIE, else what ~/.erlang.cookie holds\n"
-    "  --argument TEXT  for the program's own start function, as TEXT of `hermod start --load FILE.so:TEXT`\n"
+    "  NAME             the node's name; \"%s\" by default. A host may follow, as in %s@vm. A host with a dot makes a long name:\n"
+    "                   %s@vm.example.org, as with erl -name. The other nodes must then have long names, too\n"
+    "  COOKIE           the cluster's cookie; other users of this machine can read it here. Default: $HERMOD_COOKIE, else ~/.erlang.cookie\n"
+    "  --argument TEXT  passed to the program's start function, like the TEXT of `hermod start --load FILE.so:TEXT`\n"
     "  --help           this text\n"
     "\n"
-    "$ERL_EPMD_PORT and $ERL_EPMD_ADDRESS say where epmd is, when it is not where it always is.\n";
+    "$ERL_EPMD_PORT and $ERL_EPMD_ADDRESS say where epmd is, if it does not use its default port or address.\n";
 
 /* ---- the command line and the environment ---- */
 
@@ -49,7 +49,7 @@ static const char *environment(const char *name) {
     return value && *value ? value : NULL;
 }
 
-/* my.server is called my_server. */
+/* A program file called my.server gives the name my_server. */
 static void name_after_file(struct program *program, const char *path) {
     const char *slash = path ? strrchr(path, '/') : NULL;
     const char *file = slash ? slash + 1 : path;
@@ -64,7 +64,7 @@ static int refuse(const struct program *program, const char *what, const char *w
     return USAGE;
 }
 
-/* false: the program is to end with program->status. */
+/* Returns false if the program must exit now, with program->status. */
 static bool read_arguments(struct program *program, int argc, char **argv) {
     int count = 0;
     bool options = true;
@@ -105,7 +105,7 @@ static bool read_cookie(struct program *program) {
         int error = cookie_take(program->cookie, program->loaded_cookie, sizeof program->loaded_cookie);
         program->cookie = program->loaded_cookie;
         if (error)
-            fprintf(stderr, "%s: the cookie has %s\n", program->own_name, error == HM_ELIMIT ? "more than 256 letters" : COOKIE_STRANGE);
+            fprintf(stderr, "%s: the cookie has %s\n", program->own_name, error == HM_ELIMIT ? "more than 256 characters" : COOKIE_STRANGE);
         return !error;
     }
     if (!cookie_find(environment("HOME"), environment("XDG_CONFIG_HOME"), path, sizeof path)) {
@@ -219,7 +219,7 @@ int hm_main(int argc, char **argv, hm_load_function *start) {
 
     program.base = event_base_new();
     if (!program.base) {
-        fprintf(stderr, "%s: an event loop cannot be made\n", program.own_name);
+        fprintf(stderr, "%s: cannot create an event loop\n", program.own_name);
         return FAILED;
     }
     if (hm_node_new(program.base, &options, &node, why, sizeof why) != HM_OK) {

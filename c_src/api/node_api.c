@@ -84,10 +84,10 @@ static int full_name(const struct hm_options *options, char *name, size_t capaci
     bool bracketed = strchr(host, ':') != NULL; /* an IPv6 address */
     if (!is_alive_name(options->name, alive))
         return explain(why, why_capacity, HM_ENAME,
-                       "\"%s\" is no node name: it takes the form name@host, and name has letters, digits, _ and - only", options->name);
+                       "\"%s\" is not a node name: the form is name@host, and name may have only letters, digits, _ and -", options->name);
     if ((!bracketed && !is_plain(host, strlen(host))) || alive + strlen(host) > 250)
         return explain(why, why_capacity, HM_ENAME,
-                       "\"%s\" is no node name: it takes the form name@host, in printable ASCII without spaces, of 250 characters at most",
+                       "\"%s\" is not a node name: the form is name@host, in printable ASCII without spaces, with at most 250 characters",
                        options->name);
     if ((size_t)snprintf(name, capacity, "%.*s@%s", (int)alive, options->name, host) >= capacity)
         return explain(why, why_capacity, HM_ENAME, "the node name %s is too long", options->name);
@@ -142,7 +142,7 @@ static int set_tls(struct hm_node *node, const struct hm_options *options, char 
         return explain(why, capacity, HM_EINVAL, "%s", "a node that speaks TLS needs a certificate (--tls-cert)");
     if (!files.authorities && dialled)
         return explain(why, capacity, HM_EINVAL, "%s",
-                       "a node that speaks TLS needs to know who signs the certificates of others (--tls-ca)");
+                       "a node that speaks TLS needs the CA that signs its peers' certificates (--tls-ca)");
     int error = tls_new(&files, dialled, all, &node->log, &node->dist.tls, text, sizeof text);
     return error == HM_OK ? HM_OK : explain(why, capacity, error, "%s", text);
 }

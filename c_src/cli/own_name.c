@@ -17,7 +17,7 @@ static bool is_ready(int fd, short events, int ms) {
     return poll(&ready, 1, ms) == 1;
 }
 
-static int dial(const char *host, uint16_t port, int ms) {
+static int connect_to(const char *host, uint16_t port, int ms) {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *found;
     char service[8];
     int fd = -1;
@@ -41,7 +41,7 @@ static int dial(const char *host, uint16_t port, int ms) {
     return fd;
 }
 
-/* One message, without its length. Its size, or -1. */
+/* Reads one handshake message, without its length prefix. Returns its size, or -1. */
 static ssize_t read_message(int fd, uint8_t *message, size_t capacity, int ms) {
     uint8_t length[2];
     size_t used = 0, size = sizeof length;
@@ -78,7 +78,7 @@ bool own_name_ask(const char *host, uint16_t port, const char *from, int ms, cha
     struct bytes unused;
     uint32_t creation;
     size_t used = 0;
-    int fd = dial(host, port, ms);
+    int fd = connect_to(host, port, ms);
     if (fd < 0)
         return false;
     ssize_t size = introduce(fd, from) ? read_message(fd, message, sizeof message, ms) : -1;

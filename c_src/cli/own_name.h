@@ -9,8 +9,8 @@
 #include <stdint.h>
 
 /*
- * Asks the node behind this port: begins a handshake as `from` and leaves when it has introduced itself, before cookies play a part. Waits, at most ms for
- * each step. false: it does not say (it speaks TLS, hangs, or refuses).
+ * Begins a handshake as `from` with the node on this port, and disconnects once the node has sent its name, before cookies are checked. Blocks for at most `ms`
+ * in each step. Returns false if the node sends no name: it uses TLS, hangs, or refuses.
  */
 bool own_name_ask(const char *host, uint16_t port, const char *from, int ms, char *name, size_t capacity);
 

@@ -32,13 +32,13 @@ static int show_place(const char *text, const char *error, const char *language,
     size_t column = column_of(error), size = strlen(text);
     char strange[80];
     if (written_strange(text, strange, sizeof strange))
-        return complain(HM_ESYNTAX, why, capacity, "this is no %s term: %s; there is %s in it", language, error, strange);
+        return complain(HM_ESYNTAX, why, capacity, "this is not an %s term: %s; there is %s in it", language, error, strange);
     if (column == 0 || column > size + 1 || !is_plain(text))
-        return complain(HM_ESYNTAX, why, capacity, "this is no %s term: %s", language, error);
+        return complain(HM_ESYNTAX, why, capacity, "this is not an %s term: %s", language, error);
     size_t from = column > SHOWN ? column - SHOWN : 0;
     const char *dots = from ? "..." : "";
     size_t left = size - from < 2 * SHOWN ? size - from : 2 * SHOWN;
-    return complain(HM_ESYNTAX, why, capacity, "this is no %s term: %s\n  %s%.*s\n  %*s", language, error,
+    return complain(HM_ESYNTAX, why, capacity, "this is not an %s term: %s\n  %s%.*s\n  %*s", language, error,
                     dots, (int)left, text + from, (int)(strlen(dots) + column - from), "^");
 }
 

@@ -29,7 +29,7 @@ static void on_datagram(void *arg, struct bytes data, const char *from) {
     if (!is_ours && gossip_is_foreign(data, gossip->has_key))
         discovery_foreign(gossip->discovery, from, "a heartbeat with another secret, or with one where the other side has none");
     else if (!is_ours)
-        discovery_junk(gossip->discovery, from, "no heartbeat");
+        discovery_junk(gossip->discovery, from, "not a heartbeat");
     else if (!discovery_heard(gossip->discovery, bytes_of(name, size)))
         discovery_junk(gossip->discovery, from, "an invalid node name");
 }

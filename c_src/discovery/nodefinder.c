@@ -33,7 +33,7 @@ static void on_datagram(void *arg, struct bytes data, const char *from) {
             why = "an invalid node name";
         break;
     case NODEFINDER_JUNK:
-        why = "none of nodefinder's packets";
+        why = "not a nodefinder packet";
         break;
     case NODEFINDER_COOKIE:
         discovery_foreign(finder->discovery, from, "made with another cookie");

@@ -118,7 +118,7 @@ static void fire(struct link *link, hm_term reason) {
         signal->from = link->told.from;
     } else {
         if (!reason_known(reason))
-            log_error(&process->node->log, "link.memory", "no memory for an exit reason of %zu bytes; it is left out", reason.size);
+            log_error(&process->node->log, "link.memory", "no memory for an exit reason of %zu bytes; the reason is dropped", reason.size);
         signal = &link->told;
         signal->term = reason_term(reason_nearest(reason));
     }

@@ -49,7 +49,7 @@ static const struct hm_metric NUMBER[NUMBERS] = {
     [PROCESSES] = {"hermod_processes", HM_GAUGE, "Processes that are alive", {0}},
     [PROCESSES_STARTED] = {"hermod_processes_started_total", HM_COUNTER, "Processes started", {0}},
     [SPAWNS] = {"hermod_spawn_requests_total", HM_COUNTER, "Processes that other nodes asked for, calls of rpc among them", {0}},
-    [RUN_QUEUE] = {"hermod_run_queue", HM_GAUGE, "Processes with mail", {0}},
+    [RUN_QUEUE] = {"hermod_run_queue", HM_GAUGE, "Processes with messages to handle", {0}},
     [HANDLED] = {"hermod_messages_handled_total", HM_COUNTER, "Messages that processes have handled", {0}},
     [LOCAL] = {"hermod_messages_local_total", HM_COUNTER, "Messages sent within the node", {0}},
     [FROM_PEERS] = {"hermod_messages_received_total", HM_COUNTER, "Control messages from other nodes", {0}},
@@ -65,7 +65,7 @@ static const struct hm_metric NUMBER[NUMBERS] = {
     [POOL_THREADS_NOW] = {"hermod_worker_threads", HM_GAUGE, "Threads for long work", {0}},
     [POOL_WAITING] = {"hermod_worker_jobs_pending", HM_GAUGE, "Long work that waits or runs", {0}},
     [POOL_JOBS] = {"hermod_worker_jobs_total", HM_COUNTER, "Long work begun", {0}},
-    [LOG_LEFT_OUT] = {"hermod_log_lines_left_out_total", HM_COUNTER, "Log lines left out because there were too many alike", {0}},
+    [LOG_LEFT_OUT] = {"hermod_log_lines_left_out_total", HM_COUNTER, "Log lines dropped because there were too many alike", {0}},
 };
 
 static void count_runnable(void *arg, hm_process *process) {

@@ -45,14 +45,14 @@ static enum hm_verdict on_mark(hm_process *self, struct message *message) {
     return HM_CONTINUE;
 }
 
-static bool has_mail(const hm_process *process) {
+static bool has_messages(const hm_process *process) {
     return process->mailbox.count || process->deferred_count || process->running;
 }
 
 void old_mail_mark(struct peer *peer) {
     struct mail_reader *reader;
     LIST_FOREACH(reader, &peer_node(peer)->mail_readers, link) {
-        struct mail_mark *mark = has_mail(reader->process) ? malloc(sizeof *mark) : NULL;
+        struct mail_mark *mark = has_messages(reader->process) ? malloc(sizeof *mark) : NULL;
         if (!mark)
             continue;
         *mark = (struct mail_mark){.message = {.kind = MESSAGE_CALL, .run = on_mark, .arg = mark}, .peer = peer, .reader = reader->process->pid};

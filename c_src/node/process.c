@@ -133,7 +133,7 @@ static enum hm_verdict handle_exit(hm_process *process, struct message *message)
     /* Who traps exits counts on them: most need no memory, and without it for a large reason another one stands in. */
     unsigned char room[EXIT_ROOM], *larger = NULL;
     if (exit_size(message) > sizeof room && !(larger = malloc(exit_size(message)))) {
-        log_error(&process->node->log, "process.memory", "no memory for an exit reason of %zu bytes; it is left out", message->term.size);
+        log_error(&process->node->log, "process.memory", "no memory for an exit reason of %zu bytes; the reason is dropped", message->term.size);
         message->term = reason_term(reason_nearest(message->term));
     }
     hm_term term = put_exit(message, larger ? larger : room);

@@ -5,7 +5,7 @@
 struct ready_wait {
     struct message message; /* must be first: it is freed as a message */
     STAILQ_ENTRY(ready_wait) link;
-    hm_pid pid; /* the process may end before */
+    hm_pid pid; /* not a pointer, because the process may exit first */
     hm_peer_ready *ready;
     void *arg;
 };
@@ -15,7 +15,7 @@ static enum hm_verdict run(hm_process *self, struct message *message) {
     return self ? wait->ready(self, wait->arg) : HM_CONTINUE;
 }
 
-static void tell(const struct hm_node *node, struct ready_wait *wait) {
+static void notify(const struct hm_node *node, struct ready_wait *wait) {
     hm_process *process = process_lookup(node, wait->pid);
     if (process)
         process_deliver(process, &wait->message);
@@ -23,23 +23,23 @@ static void tell(const struct hm_node *node, struct ready_wait *wait) {
         message_free(&wait->message);
 }
 
-static void tell_all(const struct hm_node *node, struct ready_waits *waits) {
+static void notify_all(const struct hm_node *node, struct ready_waits *waits) {
     struct ready_wait *wait;
     while ((wait = STAILQ_FIRST(waits))) {
         STAILQ_REMOVE_HEAD(waits, link);
-        tell(node, wait);
+        notify(node, wait);
     }
 }
 
 void ready_tell(struct peer *peer) {
-    tell_all(peer_node(peer), &peer_relations(peer)->ready_waits);
+    notify_all(peer_node(peer), &peer_relations(peer)->ready_waits);
 }
 
 void ready_tell_room(struct peer *peer) {
-    tell_all(peer_node(peer), &peer_relations(peer)->room_waits);
+    notify_all(peer_node(peer), &peer_relations(peer)->room_waits);
 }
 
-/* waits NULL: for nothing. */
+/* If waits is NULL, the process is notified at once. */
 static int wait_in(struct ready_waits *waits, const hm_process *self, hm_peer_ready *ready, void *arg) {
     struct ready_wait *wait = malloc(sizeof *wait);
     if (!wait)
@@ -48,7 +48,7 @@ static int wait_in(struct ready_waits *waits, const hm_process *self, hm_peer_re
     if (waits)
         STAILQ_INSERT_TAIL(waits, wait, link);
     else
-        tell(self->node, wait);
+        notify(self->node, wait);
     return HM_OK;
 }
 

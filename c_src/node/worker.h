@@ -2,8 +2,8 @@
  * node/worker: a node that runs the native code of an application, and has that application's VM as its only peer.
  *
  * The VM gives each call a number, and cancels a call by that number. The cancellation does not come over the connection, because a function may block the
- * thread that reads it. Another thread of the program stores the number, and hm_work_is_wanted compares it with that of the asking thread's call.
- * That thread also passes on the demand for the items of a stream.
+ * thread that reads the connection. Instead, the thread that reads the VM's orders stores the number, and hm_work_is_wanted compares it with the number of the
+ * calling thread's call. The orders thread also passes on the demand for the items of a stream.
  * dist/connection/channel_worker.c has the flow control.
  */
 #ifndef HM_NODE_WORKER_H
@@ -28,18 +28,18 @@ struct worker_orders {
 };
 #define WORKER_ORDERS_INIT {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER}
 
-/* For that thread. */
+/* The thread that reads the VM's orders calls these two. */
 void worker_cancel(struct worker_orders *orders, uint64_t call_id);
 void worker_demand(struct worker_orders *orders, uint64_t call_id);
 
 /* Makes the node a worker, before it starts. Borrows the orders and the shared memory, which may be NULL, for the life of the node. */
 void worker_begin(struct hm_node *node, struct worker_orders *orders, struct shared_end *shared);
-/* A peer has connected. A worker stops listening then. */
+/* Call it when a peer has connected. A worker then stops listening. */
 void worker_on_connected(struct hm_node *node);
 
-/* The number of the call in the reference of a spawn request. 0: it is no call of a worker's VM. */
+/* Returns the number of the call from the reference of a spawn request. Returns 0 if the request is not a call from a worker's VM. */
 uint64_t worker_call_id(const struct hm_node *node, const hm_ref *request);
-/* Around the handlers of a process that has a call_id. In between, what it sends is written at once. */
+/* Call these before and after the handlers of a process that has a call_id. In between, what the process sends is written at once. */
 void worker_enter_call(hm_process *process);
 void worker_leave_call(hm_process *process);
 
@@ -47,7 +47,7 @@ void worker_leave_call(hm_process *process);
 void worker_set_call(const struct hm_node *node, uint64_t call_id);
 /* Whether the VM has cancelled the call that this thread works for. Any thread. */
 bool worker_is_cancelled(void);
-/* From now on each cancellation of this thread's call runs the hook, on another thread. NULL: no longer; that waits for a hook that is running. */
+/* From now on each cancellation of this thread's call runs the hook, on another thread. NULL removes the hook, and waits if it is running. */
 void worker_on_cancel(const struct hm_node *node, void (*hook)(void *arg), void *arg);
 /* Waits until the stream of this thread's call may send its item with this number, from 1. Returns false if the call is cancelled. */
 bool worker_await_demand(const struct hm_node *node, uint64_t item);

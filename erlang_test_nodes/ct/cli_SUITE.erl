@@ -167,7 +167,7 @@ cookie_from_environment(C) ->
     {?FINE, _, ""} = hermod(["ping", node_of(C)], #{env => [{"HERMOD_COOKIE", target:cookie()}]}),
     refused(?COOKIE, hermod(["ping", node_of(C)], #{env => [{"HERMOD_COOKIE", "other"}]})),
     [says(refused(?COOKIE, hermod(["ping", node_of(C)], #{env => [{"HERMOD_COOKIE", Before ++ target:cookie() ++ After}]})), Cause)
-     || {Before, After, Cause} <- [{"", " ", "a blank.*counts"}, {"", "\n", "a line end"}, {"\"", "\"", "in quotes"}, {"", "x", "the same cookie$"}]],
+     || {Before, After, Cause} <- [{"", " ", "whitespace.*cookie"}, {"", "\n", "whitespace"}, {"\"", "\"", "in quotes"}, {"", "x", "the same cookie$"}]],
     %% what is on the command line goes before it
     {?FINE, _, ""} = hermod(["ping", "--cookie", target:cookie(), node_of(C)], #{env => [{"HERMOD_COOKIE", "other"}]}).
 

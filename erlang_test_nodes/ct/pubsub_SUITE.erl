@@ -593,7 +593,7 @@ tool_errors(C) ->
          ?assertMatch({match, _}, re:run(Says, Why), Says)
      end || {Status, Args, Why} <- [
          {1, ["sub", Node, "a.>.b"], "invalid_pattern"},
-         {2, ["sub", Node, "{a"], "no Erlang term"},
+         {2, ["sub", Node, "{a"], "not an Erlang term"},
          {2, ["sub", "--hermes", "--phoenix", "A", Node, "a"], "give one of them"},
          {3, ["sub", "no_such_node", "a"], "no connection"},
          {5, ["sub", atom_to_list(maps:get(node, given:peer(C))), "a"], "no process named pubsub"},
@@ -602,7 +602,7 @@ tool_errors(C) ->
          %% A worker of Phoenix.PubSub that is sent such a topic ends.
          {2, ["pub", "--phoenix", "No.PubSub", Node, "{a, b}", "m"], "is text"},
          {2, ["sub", "--phoenix", "No.PubSub", Node, ":a"], "is text"},
-         {2, ["pub", Node, "a", "{b"], "no Erlang term"}]].
+         {2, ["pub", Node, "a", "{b"], "not an Erlang term"}]].
 
 %% ---- <hermod/pubsub.h>
 

@@ -247,7 +247,7 @@ options_that_make_no_sense(C) ->
          ?assertNotEqual(nomatch, re:run(Text, Expected), {Args, Text})
      end || {Args, Expected} <- [
          {["--tls-ca", file(C, "ours")], "needs a certificate"},
-         {["--tls-cert", Node], "who signs the certificates of others .--tls-ca."},
+         {["--tls-cert", Node], "the CA that signs its peers' certificates .--tls-ca."},
          {["--tls-cert", "/no/such/file", "--tls-ca", file(C, "ours")], "/no/such/file cannot be read: No such file"},
          {["--tls-cert", file(C, "ours"), "--tls-ca", file(C, "ours")], "no private key"},
          {["--tls-cert", Node, "--tls-key", file(C, "foreign"), "--tls-ca", file(C, "ours")], "no private key for the certificate"},

@@ -37,7 +37,7 @@ int child_settings(struct settings *settings, char *why, size_t capacity) {
     int error = 0;
     for (size_t i = 0; !error && i < sizeof given / sizeof *given; i++)
         error = set(settings, given[i].name, given[i].value, SOURCE_DEFAULT, why, capacity);
-    /* As many as were given already, and all the others. */
+    /* Turns off every service. Using the source of an earlier --without appends to its list. */
     for (const char *const *service = services_names(); !error && *service; service++)
         error = set(settings, "without", *service, option_source(settings, "without"), why, capacity);
     return error;
@@ -45,22 +45,22 @@ int child_settings(struct settings *settings, char *why, size_t capacity) {
 
 /* ---- the parent ---- */
 
-/* A process has one parent, and the thread that reads its orders runs until the end. */
+/* Static, because a process has one parent, and the thread that reads the parent's orders runs until the process exits. */
 static struct {
     bool is_watchdog;
     struct worker_orders orders;
     struct shared_end shared;
 } parent = {.orders = WORKER_ORDERS_INIT};
 
-/* Once: a second SIGTERM would end the program at once. */
+/* Sends SIGTERM only once: a second one would end the program immediately. */
 static void stop_gracefully(bool *is_stopping) {
     if (!*is_stopping)
         kill(getpid(), SIGTERM);
     *is_stopping = true;
 }
 
-/* A thread of its own: the event loop reads nothing while a handler runs, and some never return. How long a stop may take is up to the parent, as long as
- * there is one. */
+/* Runs on its own thread, because the event loop reads nothing while a handler runs, and some handlers never return. While the parent lives, it decides how
+ * long a stop may take. */
 static void *obey(void *arg) {
     bool is_stopping = false;
     uint64_t number = 0;
@@ -75,7 +75,7 @@ static void *obey(void *arg) {
             worker_demand(&parent.orders, number);
         number = order >= '0' && order <= '9' ? 10 * number + (uint64_t)(order - '0') : 0;
     }
-    if (parent.is_watchdog) /* it was killed, so nobody else ends the process group */
+    if (parent.is_watchdog) /* the watchdog was killed, so nobody else will kill the process group */
         kill(-getpid(), SIGKILL);
     if (order == CHILD_PARENT_GONE) {
         stop_gracefully(&is_stopping);

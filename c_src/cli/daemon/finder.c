@@ -75,9 +75,9 @@ static void drop(struct finder *finder, struct wanted *wanted) {
 /* Room comes back when other names are lost, and memory may. */
 static bool refuse(struct finder *finder, const char *name, int error, bool again) {
     if (!again && error == HM_ENOMEM)
-        say(finder, HM_LOG_ERROR, "discovery.memory", "node=%s is not dialled: no memory; trying again", name);
+        say(finder, HM_LOG_ERROR, "discovery.memory", "node=%s cannot be connected to: out of memory; trying again", name);
     else if (!again)
-        say(finder, HM_LOG_WARN, "discovery.dial", "node=%s cannot be dialled: there are too many names (--max-names); trying again", name);
+        say(finder, HM_LOG_WARN, "discovery.dial", "node=%s cannot be connected to: there are too many names (--max-names); trying again", name);
     return false;
 }
 
@@ -95,7 +95,7 @@ static bool on_found(void *arg, const struct discovery *discovery, const char *n
     bool is_ours = can_be_dialled(finder, name);
     int error = HM_OK;
     if (!again && !is_ours)
-        say(finder, HM_LOG_INFO, "discovery.name", "node=%s found by %s is not dialled: it has a %s name, and this node a %s one",
+        say(finder, HM_LOG_INFO, "discovery.name", "node=%s found by %s is skipped: it has a %s name, and this node a %s one",
             name, kind, finder->long_names ? "short" : "long", finder->long_names ? "long" : "short");
     else if (!again)
         say(finder, HM_LOG_INFO, "discovery.found", "node=%s by %s", name, kind);
@@ -110,9 +110,9 @@ static bool on_found(void *arg, const struct discovery *discovery, const char *n
         return refuse(finder, name, error, again);
     }
     if (error)
-        say(finder, HM_LOG_WARN, "discovery.dial", "node=%s cannot be dialled: %s", name, hm_strerror(error));
+        say(finder, HM_LOG_WARN, "discovery.dial", "node=%s cannot be connected to: %s", name, hm_strerror(error));
     else if (again)
-        say(finder, HM_LOG_INFO, "discovery.dial", "node=%s is dialled now: the limit allows it again", name);
+        say(finder, HM_LOG_INFO, "discovery.dial", "node=%s is being connected to now: the limit allows it again", name);
     return true;
 }
 

@@ -26,7 +26,7 @@ static const hm_node_name *check_connected(hm_process *self, const char *name) {
     return search.found;
 }
 
-/* false also for a remote shell or a command, which runs no application. */
+/* Also returns false for a remote shell or a command, since those run no application. */
 static bool check_read_name(hm_term atom, char name[HM_ATOM_BYTES]) {
     size_t size;
     return hm_get_text(atom, name, HM_ATOM_BYTES, &size) && strncmp(name, "remsh", strlen("remsh")) != 0 && strncmp(name, "rem-", strlen("rem-")) != 0;
@@ -57,7 +57,7 @@ static enum hm_verdict check_on_info(hm_process *self, hm_term message) {
         if (check_read_name(atom, name))
             hm_send_after(self, SETTLE_MS, atom, NULL);
     } else if (check_read_name(message, name)) {
-        const hm_node_name *peer = check_connected(self, name); /* a question to one that has gone would connect again */
+        const hm_node_name *peer = check_connected(self, name); /* a call to a disconnected peer would connect again */
         struct hm_rpc call = HM_RPC(peer, "erlang", "nodes", ((hm_term){NO_ARGUMENTS, sizeof NO_ARGUMENTS}), ANSWER_MS);
         if (peer)
             hm_rpc_call(self, &call, check_on_nodes, NULL);

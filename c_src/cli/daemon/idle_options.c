@@ -11,10 +11,10 @@
 #include "cli/program/suggest.h"
 #include "otp/functions/mfa.h"
 
-extern char **environ; /* no header has it everywhere (environ(7)) */
+extern char **environ; /* not every system declares it in a header (environ(7)) */
 
-/* Shared files and environments may have more than this node uses, so they are no mistake; but whoever set them may think that they count. */
-static void tell_unused(hm_node *node, const struct settings *settings) {
+/* An unused option is not an error, because several nodes may share a file or an environment. But the user may expect it to have an effect. */
+static void warn_unused(hm_node *node, const struct settings *settings) {
     static const char *const pairs[][2] = {{"metrics-token", "metrics"}, {"metrics-cert", "metrics"},  {"metrics-key", "metrics"},
                                            {"channels-cert", "channels"}, {"channels-key", "channels"}, {"channels-origin", "channels"},
                                            {"channels-proxy", "channels"}, {"channels-socket", "channels"}};
@@ -24,7 +24,7 @@ static void tell_unused(hm_node *node, const struct settings *settings) {
 }
 
 /* Other programs' variables may have our prefix, so only names that are one typo away from an option are reported. */
-static void tell_misspelt_variables(hm_node *node) {
+static void warn_misspelt_variables(hm_node *node) {
     for (char **variable = environ; *variable; variable++) {
         char typed[64], name[64];
         size_t size = strcspn(*variable, "=");
@@ -59,7 +59,7 @@ static void look_at_function(void *arg, const struct mfa_row *row) {
 }
 
 /* A rule with a typo refuses nothing. Any name is valid, since anonymous functions belong to their module; only near misses are reported. */
-static void tell_slips(hm_node *node, const struct text_list *rules, const char *option) {
+static void warn_misspelt_rules(hm_node *node, const struct text_list *rules, const char *option) {
     for (size_t i = 0; i < rules->count; i++) {
         const char *colon = strrchr(rules->items[i], ':');
         struct rule_module wanted = {.name = colon ? colon + 1 : rules->items[i]};
@@ -75,9 +75,9 @@ static void tell_slips(hm_node *node, const struct text_list *rules, const char 
 }
 
 void idle_options_tell(hm_node *node, const struct settings *settings) {
-    tell_unused(node, settings);
-    if (!settings->child) /* whose environment is that of another program */
-        tell_misspelt_variables(node);
-    tell_slips(node, &settings->allow_rpc, "allow-rpc");
-    tell_slips(node, &settings->deny_rpc, "deny-rpc");
+    warn_unused(node, settings);
+    if (!settings->child) /* a child's environment belongs to another program */
+        warn_misspelt_variables(node);
+    warn_misspelt_rules(node, &settings->allow_rpc, "allow-rpc");
+    warn_misspelt_rules(node, &settings->deny_rpc, "deny-rpc");
 }

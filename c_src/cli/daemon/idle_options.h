@@ -1,5 +1,5 @@
 /*
- * cli/daemon/idle_options: options that were given and do nothing, which whoever gave them may not know.
+ * cli/daemon/idle_options: warns about options that were given but have no effect.
  */
 #ifndef HM_CLI_DAEMON_IDLE_OPTIONS_H
 #define HM_CLI_DAEMON_IDLE_OPTIONS_H
@@ -8,7 +8,7 @@
 
 #include "cli/program/options.h"
 
-/* A line in the log for each. When all servers and functions are there, and before the node can be reached. */
+/* Logs a line for each such option. Call it after all servers and functions are registered, and before the node can be reached. */
 void idle_options_tell(hm_node *node, const struct settings *settings);
 
 #endif

@@ -18,6 +18,6 @@ struct event *orphans_reap(struct event_base *base) {
         event_free(event);
         return NULL;
     }
-    orphans_on_exit(SIGCHLD, EV_SIGNAL, NULL); /* those that an entry script has left */
+    orphans_on_exit(SIGCHLD, EV_SIGNAL, NULL); /* reaps the zombies that an entry script has left */
     return event;
 }

@@ -9,7 +9,7 @@
 struct event;
 struct event_base;
 
-/* Reaps every child that exits, so nobody else in this process may need an exit status. The caller frees the event. NULL if it cannot be added. */
+/* Reaps every child that exits, so no other code in this process can wait for an exit status. The caller frees the event. Returns NULL on failure. */
 struct event *orphans_reap(struct event_base *base);
 
 #endif

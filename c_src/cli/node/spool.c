@@ -18,8 +18,8 @@ struct spool {
     const struct spool_events *events;
     void *arg;
     size_t limit_bytes;   /* 0: none */
-    size_t longest_bytes; /* of the lines since the buffer was last empty */
-    uint64_t dropped;     /* in the present gap */
+    size_t longest_bytes; /* the longest line since the buffer was last empty */
+    uint64_t dropped;     /* lines dropped in the current gap */
     int error;
 };
 

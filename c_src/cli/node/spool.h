@@ -1,5 +1,5 @@
 /*
- * cli/node/spool: output of a command that must keep reading its connections while nobody reads what it prints.
+ * cli/node/spool: buffers the output of a command, which must keep reading its connections even while nobody reads what it prints.
  *
  * A BEAM suspends every process that sends to a node which does not read. So the spool never blocks: it buffers what the descriptor does not take, and
  * the event loop writes that later. A bounded spool that is full drops whole lines until half of it is free again.
@@ -25,7 +25,7 @@ struct spool *spool_new(struct event_base *base, int fd, const struct spool_even
 void spool_bound(struct spool *spool, size_t limit_bytes);
 /* Writes, buffers or drops the text, as a whole. */
 void spool_put(struct spool *spool, const char *text, size_t size);
-/* The same for a short message to the user, which a full spool still takes, up to 64 KiB over its bound. */
+/* Like spool_put, for a short message to the user. A full spool still takes it, up to 64 KiB over its bound. */
 void spool_put_notice(struct spool *spool, const char *text, size_t size);
 /* Blocks until everything is written. Returns 0, or the errno of the write that failed, now or earlier. */
 int spool_flush(struct spool *spool);

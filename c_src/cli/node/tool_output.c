@@ -1,4 +1,4 @@
-/* Standard output and standard error of a tool, which never make it wait while it is connected. */
+/* Standard output and standard error of a tool. Writing to them never blocks while the tool is connected. */
 #include <errno.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -23,7 +23,7 @@ static void output_on_failed(void *arg) {
     tool_finish(arg, EXIT_FAILED);
 }
 
-/* A terminal, or a pipe behind 2>&1: with two spools, a message could land in the middle of a line. */
+/* True for a terminal, or a pipe with 2>&1. With two spools, a message could then land in the middle of a line. */
 static bool output_has_one_reader(void) {
     struct stat out, errors;
     return fstat(STDOUT_FILENO, &out) == 0 && fstat(STDERR_FILENO, &errors) == 0 && !S_ISREG(out.st_mode) && out.st_dev == errors.st_dev &&

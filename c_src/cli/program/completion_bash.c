@@ -6,7 +6,7 @@
 #include "cli/program/help.h"
 #include "discovery/discovery.h"
 
-/* A function that prints how a KIND[:OPTIONS] may go on. */
+/* Prints a shell function that lists the completions of a KIND[:OPTIONS]. */
 static void put_discover(FILE *out) {
     fputs("__hermod_discover() {\n"
           "    local key keys base=${1%\"${1##*[:,]}\"}\n"
@@ -37,7 +37,7 @@ static void put_cases(FILE *out, const struct command *command) {
     fputs("' ;;\n", out);
 }
 
-/* How many arguments that are no options stand before the cursor. */
+/* Prints shell code that counts the arguments before the cursor, without options. */
 static void put_count_operands(FILE *out) {
     fputs("    for word in \"${all[@]:2}\"; do\n"
           "        if [ -n \"$skip\" ]; then\n"
@@ -56,7 +56,7 @@ static void put_count_operands(FILE *out) {
           "    done\n", out);
 }
 
-/* Those whose first argument is a node. */
+/* Prints the commands whose first argument is a node. */
 static void put_node_commands(FILE *out) {
     const char *sep = "";
     for (size_t i = 0; commands[i]; i++)

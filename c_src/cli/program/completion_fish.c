@@ -14,7 +14,7 @@ static void put_functions(FILE *out) {
           "    set -l all (commandline -opc)\n"
           "    set -q all[2]; and contains -- $all[2] $argv\n"
           "end\n\n"
-          "# Whether it is, and no argument stands before the cursor.\n"
+          "# Whether the command is one of these, and has no argument before the cursor.\n"
           "function __hermod_first_in\n"
           "    __hermod_in $argv; or return\n"
           "    set -l skip\n"
@@ -58,7 +58,7 @@ static void put_functions(FILE *out) {
           out);
 }
 
-/* The commands after which it is offered. */
+/* Prints the start of a `complete' line that applies to the commands in `bits`. */
 static void put_condition(FILE *out, const char *function, unsigned bits) {
     fprintf(out, "complete -c hermod -n '%s", function);
     for (size_t i = 0; commands[i]; i++)

@@ -10,7 +10,7 @@
 #include "base/written.h"
 #include "cli/program/complain.h"
 
-static char *skip_blanks(char *text) {
+static char *skip_whitespace(char *text) {
     size_t size;
     for (enum written_kind kind; (kind = written_look(text, &size)) == WRITTEN_BLANK || kind == WRITTEN_UNSEEN;)
         text += size;
@@ -29,7 +29,7 @@ char *value_comment(char *text) {
     return NULL;
 }
 
-/* A quote at one end that has none at the other. */
+/* Whether one end of the text has a quote that the other end lacks. */
 static bool is_half_quoted(const char *text) {
     size_t size, first, singles = 0, doubles = 0;
     enum written_kind begin = written_look(text, &first), last = WRITTEN_OTHER;
@@ -41,18 +41,18 @@ static bool is_half_quoted(const char *text) {
     return begin == WRITTEN_SINGLE || begin == WRITTEN_DOUBLE || (last == WRITTEN_SINGLE && singles % 2) || (last == WRITTEN_DOUBLE && doubles % 2);
 }
 
-/* The text between quotes around all of it, ignoring a comment; else NULL. */
+/* Returns the text inside quotes that enclose the whole value, ignoring a comment after them. Returns NULL if there are no such quotes. */
 static char *quoted_value(char *text) {
-    char *inside, *behind;
-    if (!written_quoted(text, &inside, &behind))
+    char *inside, *after;
+    if (!written_quoted(text, &inside, &after))
         return NULL;
-    behind = skip_blanks(behind);
-    return *behind && *behind != '#' ? NULL : inside;
+    after = skip_whitespace(after);
+    return *after && *after != '#' ? NULL : inside;
 }
 
 int value_read(const struct option *option, char *text, char **value, const char *label, char *why, size_t capacity) {
     char strange[80];
-    char *begin = skip_blanks(text);
+    char *begin = skip_whitespace(text);
     size_t size = strlen(begin);
     char *copy = strdup(begin);
     if (!copy)
@@ -79,9 +79,9 @@ int value_read(const struct option *option, char *text, char **value, const char
 }
 
 char *value_unquoted(char *text) {
-    char *inside, *behind;
+    char *inside, *after;
     char *copy = strdup(text);
-    if (copy && written_quoted(copy, &inside, &behind) && !*behind)
+    if (copy && written_quoted(copy, &inside, &after) && !*after)
         strcpy(text, inside);
     free(copy);
     return text;

@@ -1,17 +1,17 @@
 /*
- * cli/program/value: the value of an option as people write it into a file or a variable, with quotes, blanks and comments around it.
+ * cli/program/value: reads an option's value as people write it in a file or a variable, with quotes, whitespace and comments around it.
  */
 #ifndef HM_CLI_PROGRAM_VALUE_H
 #define HM_CLI_PROGRAM_VALUE_H
 
 #include "cli/program/options.h"
 
-/* Where a comment begins: at a # that is the first character, or has a blank before it. NULL: there is none. */
+/* Finds the start of a comment: a # that is the first character or follows whitespace. Returns NULL if there is no comment. */
 char *value_comment(char *text);
 
 /*
- * Of a configuration file: sets *value to what is meant in text, which is changed. Quotes around the whole value are quotes; what cannot be meant is
- * HM_EINVAL with the option and the character. In a cookie, which may be any characters that a machine came up with, a ' or " that is no such quote stays.
+ * Reads a value from a configuration file. Changes `text`, and points *value into it. Quotes around the whole value are removed. An unmatched quote or an
+ * unusual character gives HM_EINVAL, with a message that names the option. A secret such as a cookie may contain any character, so other quotes stay in it.
  */
 int value_read(const struct option *option, char *text, char **value, const char *label, char *why, size_t capacity);
 

@@ -146,7 +146,7 @@ static void put_services(hm_term metrics) {
         {"global names", "hermod_global_names"},
         {"global locks", "hermod_global_locks"},
         {"nodes found by --discover", "hermod_discovery_nodes"},
-        {"evaluations of closures that run", "hermod_evaluations_running"},
+        {"running anonymous functions", "hermod_evaluations_running"},
         {"functions called from outside", "hermod_function_calls_total"},
         {"long work that waits or runs", "hermod_worker_jobs_pending"},
     };
@@ -215,7 +215,7 @@ static void put_troubles(hm_term metrics) {
         {"hermod_busy_times_total", "times that a node was busy"},
         {"hermod_missed_ticks_total", "tick intervals in which a node was silent"},
         {"hermod_function_calls_denied_total", "function calls denied"},
-        {"hermod_log_lines_left_out_total", "log lines left out"},
+        {"hermod_log_lines_left_out_total", "log lines dropped"},
     };
     struct trouble trouble = {0};
     for (size_t i = 0; i < sizeof LABELLED / sizeof *LABELLED; i++) {

@@ -255,7 +255,7 @@ static int run(const struct settings *settings, int count, char **arguments) {
     if (settings->trace_dbg)
         return run_client(settings, count);
     if (count == 0)
-        return give_up(EXIT_USAGE, "say whom and what to trace: hermod trace NODE TARGET, or hermod trace --dbg HOST:PORT");
+        return give_up(EXIT_USAGE, "say what to trace: hermod trace NODE TARGET, or hermod trace --dbg HOST:PORT");
     struct trace_tool trace = {.target = count > 1 ? arguments[1] : NULL};
     int code = check(settings, &trace);
     return code ? code : tool_run(settings, "trace", arguments[0], start, &trace);

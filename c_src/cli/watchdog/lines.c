@@ -4,7 +4,7 @@
 
 #include "cli/watchdog/report.h"
 
-/* After such a pause a line that was cut counts as ended. Binary output has no line end, and would swallow the next message. */
+/* After such a pause, a line that was cut counts as ended. Binary output has no line end, and would otherwise swallow the next message. */
 enum { PAUSE_MS = 100 };
 
 void line_reader_add(struct line_reader *reader, const char *bytes, size_t size, line_handler *handler, void *arg) {

@@ -1,5 +1,5 @@
 /*
- * cli/watchdog/lines: cuts what a worker writes into lines, and passes on as many as the VM takes. It never makes the worker wait, and allocates nothing.
+ * cli/watchdog/lines: splits a worker's output into lines, and forwards them to the VM up to a rate limit. It never blocks the worker, and allocates nothing.
  */
 #ifndef HM_CLI_WATCHDOG_LINES_H
 #define HM_CLI_WATCHDOG_LINES_H
@@ -16,7 +16,7 @@ enum {
 
 /* All zero at first. */
 struct line_reader {
-    bool is_skipping; /* the rest of a line that was cut */
+    bool is_skipping; /* the rest of a line that was cut is being skipped */
     size_t size;
     char text[LINE_BYTES];
 };
@@ -31,10 +31,10 @@ struct output_lines {
     FILE *vm;
     uint64_t per_second;
     struct line_reader reader;
-    int64_t now_ms;             /* of the last bytes */
+    int64_t now_ms;             /* when the last bytes came */
     int64_t second_ends_ms;     /* a second begins with its first line */
     uint64_t passed, dropped;   /* in this second */
-    uint64_t count;             /* of all lines */
+    uint64_t count;             /* all lines so far */
     struct {
         size_t size;
         char text[LAST_LINE_BYTES];

@@ -1,7 +1,7 @@
 /*
  * cli/watchdog/report: what the watchdog tells the VM. A report is one line: the byte 1, a letter and a text.
  *
- * The first byte tells reports from what the dynamic linker prints when the watchdog itself cannot start.
+ * The first byte distinguishes reports from what the dynamic linker prints when the watchdog itself cannot start.
  */
 #ifndef HM_CLI_WATCHDOG_REPORT_H
 #define HM_CLI_WATCHDOG_REPORT_H
@@ -10,18 +10,18 @@
 #include <stdio.h>
 
 enum report_kind {
-    REPORT_PID = 'P',     /* of the worker; the first report */
+    REPORT_PID = 'P',     /* the worker's pid; the first report */
     REPORT_READY = 'R',   /* the worker listens */
     REPORT_LINE = 'O',    /* a line of its output */
     REPORT_CUT = 'C',     /* the beginning of a line that is too long */
     REPORT_DROPPED = 'D', /* how many lines were dropped */
     REPORT_FRAME = 'F',   /* a line of the backtrace of a crash */
-    REPORT_LAST = 'L',    /* one of its last lines once more, dropped or not; after it has ended */
+    REPORT_LAST = 'L',    /* after the worker has exited: one of its last lines again, even if it was dropped */
     REPORT_MISSING = 'M', /* what the system lacks for a sandbox; the worker runs only if that is optional */
-    REPORT_MISTAKE = 'E', /* in the options of the sandbox; the worker does not run */
+    REPORT_MISTAKE = 'E', /* a mistake in the sandbox's options; the worker does not run */
     REPORT_DENIAL = 'N',  /* what the sandbox has denied, as a sentence without a subject; each text once */
     REPORT_STATUS = 'X',  /* its exit status; the last report */
-    REPORT_SIGNAL = 'S',  /* instead of that: the name of the signal that ended it, or the number of one without a name */
+    REPORT_SIGNAL = 'S',  /* instead of REPORT_STATUS: the name of the signal that killed it, or its number if it has no name */
 };
 
 /* The text has no line end. */

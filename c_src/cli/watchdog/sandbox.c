@@ -47,7 +47,7 @@ static void append(char **list, char *item) {
     *list = item;
 }
 
-/* "NAME=VALUE", or NULL. */
+/* Returns "NAME=VALUE" from the environment, or NULL. */
 static char *find_variable(const char *name) {
     size_t size = strlen(name);
     for (char **variable = environ; *variable; variable++)

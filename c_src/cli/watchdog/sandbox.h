@@ -3,7 +3,7 @@
  *
  *     --sandbox required|optional    comes first; with `optional` the worker also runs where the system cannot enforce all of it
  *     --read PATH, --write PATH      a file or a folder
- *     --memory BYTES                 of address space
+ *     --memory BYTES                 the limit of the address space
  *     --library FILE                 a shared object that the worker will load
  *     --keep NAME                    an environment variable that the worker gets; it gets no others
  */
@@ -12,7 +12,8 @@
 
 #include "base/platform_sandbox.h"
 
-/* arguments: from --sandbox on, ending with NULL. Returns the worker's command, which follows the options. NULL: they are wrong, or memory is short. */
+/* `arguments` starts at --sandbox and ends with NULL. Returns the worker's command, which follows the options. Returns NULL if the options are wrong or
+ * memory runs out. */
 char **sandbox_parse(char **arguments, struct sandbox_options *options);
 
 #endif

@@ -19,10 +19,10 @@
 #include "cli/watchdog/sandbox.h"
 
 enum {
-    ORPHAN_MS = 2000,     /* for a worker to stop gracefully after its VM has gone */
+    ORPHAN_MS = 2000,     /* how long a worker may take to stop gracefully after its VM has gone */
     MAX_FRAMES = 100,     /* lines of backtraces that reach the VM */
     READ_BYTES = 64 * 1024,
-    LAST_READS = 32,      /* of what is left in a pipe; a process that has escaped may write for ever */
+    LAST_READS = 32,      /* reads from a pipe after the worker's exit; a process that has escaped may write for ever */
     EXIT_CANNOT_RUN = 127 /* as in a shell */
 };
 
@@ -85,7 +85,7 @@ static bool is_page(const char *path) {
     return stat(path, &status) == 0 && status.st_size == sizeof(struct shared_page);
 }
 
-/* Before any other descriptor is opened. A sandbox would keep the worker from opening these itself. Without them the VM uses the connection. */
+/* Call it before any other descriptor is opened. A sandboxed worker could not open these files itself. Without them the VM uses the connection. */
 static bool open_shared_memory(void) {
     const char *paths = getenv(SHARED_PAGE_VARIABLE);
     char page[64], wake[64];
@@ -117,7 +117,7 @@ static _Noreturn void become_worker(int control, int output, char **command, con
     _exit(EXIT_CANNOT_RUN);
 }
 
-/* false, with errno: the watchdog exits then, which closes what was opened. */
+/* Returns false and sets errno on failure. The watchdog then exits, which closes what was opened. */
 static bool start_worker(struct watchdog *watchdog, char **command) {
     int control[2], output[2], signals = watch_signals();
     if (signals < 0 || socketpair(AF_UNIX, SOCK_STREAM, 0, control) != 0 || !keep_private(control) || pipe(output) != 0 || !keep_private(output))
@@ -129,7 +129,7 @@ static bool start_worker(struct watchdog *watchdog, char **command) {
         return false;
     if (watchdog->worker == 0)
         become_worker(control[1], output[1], command, watchdog->sandbox);
-    setpgid(watchdog->worker, watchdog->worker); /* both do, so the group exists whichever runs first */
+    setpgid(watchdog->worker, watchdog->worker); /* parent and child both call it, so the group exists whichever runs first */
     close(control[1]);
     close(output[1]);
     report_number(stdout, REPORT_PID, (uint64_t)watchdog->worker);
@@ -148,7 +148,7 @@ static void kill_worker(const struct watchdog *watchdog) {
     kill(watchdog->worker, SIGKILL);
 }
 
-/* Does not wait: a worker that reads no orders is killed when the VM loses patience. */
+/* Does not block. If the worker reads no orders, the VM has it killed after a timeout. */
 static void pass_orders(const struct watchdog *watchdog, const char *orders, size_t size) {
     if (memchr(orders, 'k', size))
         kill_worker(watchdog);
@@ -195,7 +195,7 @@ static void on_bytes(struct watchdog *watchdog, enum source source, const char *
                 stop_without_vm(watchdog);
 }
 
-/* false: there was nothing to read. */
+/* Returns false if there was nothing to read. */
 static bool read_source(struct watchdog *watchdog, enum source source) {
     char bytes[READ_BYTES];
     ssize_t size = read(watchdog->sources[source].fd, bytes, sizeof bytes);
@@ -260,7 +260,7 @@ static void watch_worker(struct watchdog *watchdog) {
 
 /* ---- the end ---- */
 
-/* Each child that dies hands its own children over to the watchdog. */
+/* The watchdog inherits the children of each child that dies, so it repeats until none is left. */
 static void kill_orphans(void) {
     pid_t reaped;
     while ((reaped = waitpid(-1, NULL, WNOHANG)) >= 0) {
@@ -284,7 +284,7 @@ static void end_worker(struct watchdog *watchdog) {
     report_end(stdout, status);
 }
 
-/* An order that found no reader would close the VM's port, and the last reports would be lost. */
+/* Waits until the VM closes the port. An order that found no reader would close the port early, and the last reports would be lost. */
 static void await_close(const struct watchdog *watchdog) {
     char orders[64];
     fflush(stdout);

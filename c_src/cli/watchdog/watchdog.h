@@ -20,7 +20,7 @@
 
 #include "base/child_life.h"
 
-/* The arguments behind --watchdog. Returns the watchdog's own exit code when the worker has ended and the VM has closed the port. */
+/* `arguments` are those after --watchdog. Returns the watchdog's own exit code, once the worker has exited and the VM has closed the port. */
 int watchdog_run(int count, char **arguments);
 
 #endif

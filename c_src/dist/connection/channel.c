@@ -26,7 +26,7 @@ static const struct {
     [DOWN_FLAGS] = {"flags", "missing distribution flags", HM_EFLAGS},
     [DOWN_NAME] = {"name", "wrong node name", HM_ENAME},
     [DOWN_NOT_ALLOWED] = {"not_allowed", "not allowed", HM_ENOCONNECTION},
-    [DOWN_SIMULTANEOUS] = {"simultaneous", "both dialled", HM_ENOCONNECTION},
+    [DOWN_SIMULTANEOUS] = {"simultaneous", "both sides connected at once", HM_ENOCONNECTION},
     [DOWN_ALIVE] = {"alive", "connected already", HM_ENOCONNECTION},
     [DOWN_TICK] = {"tick", "net_tick_timeout", HM_ENOCONNECTION},
     [DOWN_PROTOCOL] = {"protocol", "protocol error", HM_ENOCONNECTION},
@@ -246,7 +246,7 @@ static void on_tick(struct channel *channel) {
     channel->stats.ticks_missed += !channel->tick.was_read;
     switch (channel->dist->is_worker ? TICK_NOTHING : tick_fire(&channel->tick, pending, mono_now())) {
     case TICK_DOWN:
-        channel_down(channel, DOWN_TICK, "nothing was heard for net_ticktime");
+        channel_down(channel, DOWN_TICK, "nothing was received for net_ticktime");
         return;
     case TICK_SEND:
         channel_put_tick(channel);

@@ -12,7 +12,7 @@
 
 #include "dist/connection/channel_private.h"
 
-enum { WRITE_BYTES = 1024 * 1024 }; /* then the others have their turn */
+enum { WRITE_BYTES = 1024 * 1024 }; /* written to one peer before the others get their turn */
 
 static bool discard_input(int fd) {
     char bytes[16 * 1024];
@@ -20,7 +20,7 @@ static bool discard_input(int fd) {
     return n > 0 || (n < 0 && (errno == EAGAIN || errno == EINTR));
 }
 
-/* false: there is nothing more to wait for. */
+/* Returns false when there is nothing more to wait for. */
 static bool leave_step(struct channel *channel, struct pollfd *watch) {
     if ((watch->revents & ~POLLOUT) && !discard_input(watch->fd))
         return false;

@@ -116,7 +116,7 @@ static void tell(struct channel *channel, const struct control *control, hm_term
 static void log_too_deep(struct channel *channel) {
     if (!channel->depth_logged)
         log_warn(channel->dist->log, "peer.too_deep",
-                 "node=%s sends terms that are nested too deep, or have too many parts; they are left out, and calls with them answered "
+                 "node=%s sends terms that are nested too deep, or have too many parts; they are dropped, and calls with them are answered with "
                  "{error,system_limit} (max-depth)",
                  log_escape(node_name_bytes(channel->peer)).text);
     channel->depth_logged = true;
@@ -147,7 +147,7 @@ static void log_left_out(struct channel *channel, const struct excess *excess, b
         log_too_deep(channel);
         return;
     }
-    log_warn(dist->log, "peer.too_large", "node=%s sends a message of about %llu bytes: it is left out%s (%s)", log_escape(node_name_bytes(channel->peer)).text,
+    log_warn(dist->log, "peer.too_large", "node=%s sends a message of about %llu bytes: it is dropped%s (%s)", log_escape(node_name_bytes(channel->peer)).text,
              (unsigned long long)excess->size, answered ? ", and a waiting caller gets system_limit" : "", reason);
 }
 
@@ -255,7 +255,7 @@ static __attribute__((noinline)) void on_fragment(struct channel *channel, const
     result = fragments_add(&channel->fragments, frame, control_size, &message);
     if (result == HM_ELIMIT) {
         channel->dist->counters.over_fragments++;
-        channel_down(channel, DOWN_LIMIT, "too many unfinished messages, also of those that are left out (max-fragments)");
+        channel_down(channel, DOWN_LIMIT, "too many unfinished messages, including dropped ones (max-fragments)");
         return;
     }
     if (result < 0)

@@ -8,7 +8,7 @@
 #include "dist/connection/channel_private.h"
 #include "etf/tags.h"
 
-enum { CALLS_IN_A_ROW = 256, LARGE_REQUEST = 16 * 1024 }; /* after so many calls the loop looks at its other events */
+enum { CALLS_IN_A_ROW = 256, LARGE_REQUEST = 16 * 1024 }; /* after CALLS_IN_A_ROW calls the event loop handles its other events */
 
 /* The request is copied, because the answer overwrites it. */
 static void serve(struct channel *channel) {
@@ -36,14 +36,14 @@ static void on_wake(evutil_socket_t fd, short what, void *arg) {
         }
         turn_enter(dist->turn);
         serve(channel);
-        turn_leave(dist->turn); /* which answers, and may free the channel */
+        turn_leave(dist->turn); /* sends the answer, and may free the channel */
     }
 }
 
 void shared_start(struct channel *channel) {
     struct dist *dist = channel->dist;
     dist->shared_channel = channel;
-    dist->linger_us = 0; /* it would keep the worker from looking at the page */
+    dist->linger_us = 0; /* lingering would keep the worker from polling the page */
     event_assign(&channel->shared_event, dist->base, SHARED_WAKE_FD, EV_READ | EV_PERSIST, on_wake, channel);
     evtimer_assign(&channel->shared_timer, dist->base, on_wake, channel);
     if (event_add(&channel->shared_event, NULL) != 0)

@@ -1,8 +1,8 @@
 /*
  * The connection of a worker to its VM has flow control in two steps. The other end is src/native/hermod_connection.erl.
  *
- * Credit is for senders that ask (hm_has_room). The frame <<'C', Offset:64>> invites output up to that byte of the connection. The VM withholds credit
- * while receivers have many unread messages, and it still reads what others send.
+ * Credit is for senders that ask (hm_has_room). The frame <<'C', Offset:64>> allows output up to that byte of the connection. The VM withholds credit while
+ * receivers have many unread messages, but still reads the output of senders that do not ask.
  *
  * A sender that does not ask is made to wait. The VM stops reading, and the thread blocks here until the socket takes more. A function always waits until
  * its message is written, since the event loop does not run before the function returns. Nothing is read meanwhile, so no handler is re-entered.
@@ -13,7 +13,7 @@
 
 enum { CREDIT = 'C', CREDIT_BYTES = 9, CALL_CREATION = 1, CALL_WORDS = 3 };
 
-/* No running node has this creation. */
+/* The VM marks the references of calls with a creation that no running node has. */
 bool worker_is_call(const hm_ref *reference) {
     return reference->creation == CALL_CREATION && reference->words == CALL_WORDS;
 }
@@ -23,7 +23,7 @@ bool worker_on_frame(struct channel *channel, struct bytes body) {
         return false;
     channel->credit = get_be64(body.at + 1);
     if (channel->wants_room)
-        channel_write_later(channel); /* which notifies the senders that wait for capacity */
+        channel_write_later(channel); /* the write notifies the senders that wait for capacity */
     return true;
 }
 
@@ -31,7 +31,7 @@ bool worker_has_credit(const struct channel *channel) {
     return !channel->dist->is_worker || channel->stats.bytes_out + output_pending(&channel->output) < channel->credit;
 }
 
-/* A server may queue twice output_high, so that one which asks hm_is_busy never blocks. A failed write is found again by the flush at the turn's end. */
+/* A server may queue twice output_high, so one that checks hm_is_busy never blocks. The flush at the end of the turn detects a failed write again. */
 void worker_wait_for_vm(struct channel *channel) {
     struct dist *dist = channel->dist;
     size_t allowed = dist->writes_at_once ? 0 : 2 * dist->output_high;

@@ -14,7 +14,7 @@
 
 enum {
     RUN_BYTES = 64 * 1024,    /* a run of this size is complete */
-    FLOOD_BYTES = 384 * 1024, /* more than a sender queues if it obeys hm_has_room (ROOM_BYTES) */
+    BURST_BYTES = 384 * 1024, /* more than a sender queues if it obeys hm_has_room (ROOM_BYTES) */
 };
 
 /* A message in fragments (block), or a run of frames that are ready and wait for their sender. */
@@ -22,11 +22,11 @@ struct bulk {
     STAILQ_ENTRY(bulk) link;
     struct chunk *run;
     struct block *block;
-    size_t from, left; /* of the payload, in the block */
+    size_t from, left; /* the unsent part of the payload, in the block */
     uint64_t sequence, fragments_left;
     bool started;
     size_t held;
-    size_t size; /* of own: the control tuple */
+    size_t size; /* the size of `own`, which holds the control tuple */
     uint8_t own[];
 };
 
@@ -35,7 +35,7 @@ struct sender {
     bool lost;
     TAILQ_ENTRY(sender) link;
     hm_pid pid;
-    const struct block *last; /* that was queued */
+    const struct block *last; /* the block that it queued last */
     struct chunk *run;        /* at the end of the queue, or NULL */
     STAILQ_HEAD(, bulk) queue;
 };
@@ -141,7 +141,7 @@ static size_t move_run(struct output *output, struct sender *sender) {
 
 bool output_hold_back(struct output *output, hm_pid from, size_t size) {
     output->fanned_out += size;
-    return output->fanned_out >= FLOOD_BYTES && output->wire_bytes >= FLOOD_BYTES && !find_sender(output, from) && new_sender(output, from);
+    return output->fanned_out >= BURST_BYTES && output->wire_bytes >= BURST_BYTES && !find_sender(output, from) && new_sender(output, from);
 }
 
 void output_let_go(struct output *output, hm_pid from) {
@@ -232,7 +232,7 @@ static bool move_fragment(struct output *output, struct sender *sender) {
     return true;
 }
 
-/* ---- all of them ---- */
+/* ---- all queues ---- */
 
 bool output_bulk_give(struct output *output) {
     struct sender *sender = TAILQ_FIRST(&output->bulk);

@@ -157,7 +157,7 @@ static void take_answer(struct registration *registration) {
     if (complete == 0)
         return;
     if (complete < 0) {
-        snprintf(why, sizeof why, "port %u answers, but is no epmd", (unsigned)registration->dist->epmd.port);
+        snprintf(why, sizeof why, "port %u answers, but is not an epmd", (unsigned)registration->dist->epmd.port);
         retry(registration, HM_EEPMD, why);
     } else if (result != 0) {
         if (wait_for_name(registration))

@@ -1,4 +1,4 @@
-/* Backpressure for senders that ask (hm_has_room), and the writes of a channel as dist/flow/pacer.h times them. */
+/* Applies the pacer (dist/flow/pacer.h) to a channel's writes, and gives backpressure to senders that ask (hm_has_room). */
 #include "dist/connection/channel_private.h"
 
 static void on_next_batch(struct alarm *alarm) {
@@ -18,7 +18,7 @@ void pace_end(struct channel *channel) {
     channel->pacer = (struct pacer){0};
 }
 
-/* When the system no longer tells what is unread, pacing ends. */
+/* Pacing ends if the system no longer reports how much the peer has not read. */
 static bool may_send_batch(struct channel *channel, struct mono now) {
     size_t unread;
     if (!pacer_wants_look(&channel->pacer, now))
@@ -29,7 +29,7 @@ static bool may_send_batch(struct channel *channel, struct mono now) {
     return false;
 }
 
-/* Writes the small messages, and a batch of bulk data if it may. */
+/* Writes the small messages, and with `with_batch` one batch of bulk data. */
 static enum output_result write_shared(struct channel *channel, bool with_batch, size_t budget, size_t *written) {
     struct output *output = &channel->output;
     struct pacer *pacer = &channel->pacer;

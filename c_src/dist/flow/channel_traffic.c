@@ -1,4 +1,4 @@
-/* Tells the layer above when a BEAM's socket should be set up for the traffic that it has. */
+/* Tells the layer above when a BEAM's socket options should be tuned for the connection's traffic. */
 #include "dist/connection/channel_private.h"
 
 enum { MUCH_BYTES = 1024 * 1024 };

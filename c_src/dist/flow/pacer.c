@@ -5,9 +5,9 @@
 enum {
     MUCH_SMALLER = 16,
     MUCH_UNREAD = 32 * 1024,
-    LEFT_OVER = 128 * 1024,   /* may be unread when the next batch comes, so that the peer does not wait */
+    LEFT_OVER = 128 * 1024,   /* may be unread when the next batch is sent, so the peer never waits */
     LATELY = 2 * PACER_BATCH,
-    BYTES_PER_NS = 2,         /* that a BEAM reads. Measuring the rate gains nothing, since a look that comes too early is repeated */
+    BYTES_PER_NS = 2,         /* the rate at which a BEAM reads. Measuring it gains nothing, since a check that comes too early is repeated */
     SHORTEST_NS = 20 * 1000,  /* below this a timer costs more than it gains */
     LONGEST_NS = 1000 * 1000,
 };

@@ -21,8 +21,8 @@
 #include <hermod/term.h>
 
 enum {
-    /* It is the size of a fragment, too. A BEAM takes half the time for fragments of this size that it takes for 64 KiB. On a network, other messages would
-     * wait too long for one. */
+    /* A batch is also the size of a fragment. A BEAM receives fragments of this size in half the time it needs for fragments of 64 KiB. On a network, other
+     * messages would wait too long for such a fragment. */
     PACER_BATCH = 256 * 1024,
     PACER_MESSAGE_WORK = 5 * 1024,
     PACER_HOLD_MS = 250,
@@ -51,14 +51,14 @@ void pacer_streams(struct pacer *pacer, hm_pid sender);
 /* Counts a small message against the allowance, while the pacer is pacing. */
 void pacer_spend(struct pacer *pacer, size_t size);
 
-/* Whether the next write needs to know what the peer has not read. */
+/* Whether the next write needs to know how much the peer has not read. */
 bool pacer_wants_look(const struct pacer *pacer, struct mono now);
 /* Records how many bytes the peer has not read. `are_small` says that the bulk data consists of small messages. Returns whether a batch may be
  * sent now. */
 bool pacer_look(struct pacer *pacer, size_t unread, bool are_small, struct mono now);
-/* Before a write. has_bulk: bulk data waits. Returns whether the connection is shared. */
+/* Call it before a write. `has_bulk` says that bulk data is waiting. Returns whether the connection is shared. */
 bool pacer_begin_write(struct pacer *pacer, bool has_bulk, struct mono now);
-/* After a write on a shared connection. granted: the allowance that senders got with it. */
+/* Call it after a write on a shared connection. `granted` is the allowance that senders got with this write. */
 void pacer_wrote(struct pacer *pacer, size_t size, size_t granted);
 
 #endif

@@ -26,10 +26,10 @@ enum {
 };
 
 struct read_size {
-    size_t bytes, middle_bytes, messages; /* of the window */
+    size_t bytes, middle_bytes, messages; /* counted in the current window */
     struct mono window_start;
-    struct mono narrow_until; /* changes cost the BEAM, too */
-    struct mono wide_until;   /* unless more medium messages follow */
+    struct mono narrow_until; /* the buffer stays small until then, because each change costs the BEAM time */
+    struct mono wide_until;   /* the buffer stays large until then, or longer if more medium messages follow */
     bool is_wide;
 };
 

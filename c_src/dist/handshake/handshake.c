@@ -85,7 +85,7 @@ static void fail_cookie(struct handshake *h, const char *what) {
     const char *cookie = cookie_of(h), *note = "";
     size_t size = strlen(cookie);
     if (size && (strchr(" \t\r\n", cookie[0]) || strchr(" \t\r\n", cookie[size - 1])))
-        note = " (ours begins or ends with a blank or a line end, which counts)";
+        note = " (ours begins or ends with whitespace, which is part of the cookie)";
     else if (size > 1 && strchr("\"'", cookie[0]) && cookie[size - 1] == cookie[0])
         note = " (ours stands in quotes, which count)";
     fail(h, DOWN_COOKIE, "hs.cookie", "%s; start both nodes with the same cookie%s", what, note);
@@ -213,7 +213,7 @@ static void answer_name(struct handshake *h, enum name_verdict verdict, struct w
         break;
     case NAME_NOK:
         write_status(out, STATUS_NOK);
-        fail(h, DOWN_SIMULTANEOUS, NULL, "both sides dialled; our own attempt goes on");
+        fail(h, DOWN_SIMULTANEOUS, NULL, "both sides connected at once; our attempt continues");
         break;
     case NAME_NOT_ALLOWED:
         write_status(out, STATUS_NOT_ALLOWED);
@@ -340,12 +340,12 @@ static void on_status(struct handshake *h, struct bytes message, struct writer *
     case STATUS_NOK:
         /* dist_util would wait here for the peer's own attempt; it comes as an accepted channel all the
          * same. */
-        fail(h, DOWN_SIMULTANEOUS, NULL, "both sides dialled; the peer's attempt goes on");
+        fail(h, DOWN_SIMULTANEOUS, NULL, "both sides connected at once; the peer's attempt continues");
         break;
     case STATUS_NOT_ALLOWED:
         fail(h, DOWN_NOT_ALLOWED, "hs.not_allowed",
              "does not let us connect: it wants other distribution flags, "
-             "or its net_kernel:allow leaves us out");
+             "or its net_kernel:allow does not list us");
         break;
     case STATUS_NAMED:
     case STATUS_TRUE:
@@ -463,6 +463,6 @@ void handshake_broken(struct handshake *h, const char *why) {
 
 void handshake_timeout(struct handshake *h) {
     fail(h, DOWN_SETUP_TIMEOUT, "hs.timeout",
-         "said nothing for %u ms in the handshake (%s): is it overloaded, or not a node?",
+         "sent nothing for %u ms in the handshake (%s): is it overloaded, or not a node?",
          (unsigned)h->dist->setup_ms, handshake_state_name(h->state));
 }

@@ -19,7 +19,7 @@
 #include "base/platform.h"
 #include "dist/lookup/dns_libc.h"
 
-enum { PATIENCE_MS = 1000, TIMEOUT_MAX_S = 30, ROUNDS = 2, DATAGRAM_BYTES = 4096, SERVERS = 3, PORT = 53, SETTINGS_BYTES = 8192, INTERNET = 1 };
+enum { TIMEOUT_MS = 1000, TIMEOUT_MAX_S = 30, ROUNDS = 2, DATAGRAM_BYTES = 4096, SERVERS = 3, PORT = 53, SETTINGS_BYTES = 8192, INTERNET = 1 };
 
 union server {
     struct sockaddr any;
@@ -27,7 +27,7 @@ union server {
     struct sockaddr_in6 in6;
 };
 
-/* Where TCP is blocked, a query for the whole answer gets nothing. */
+/* WHOLE repeats a truncated query over TCP. That gets no answer where TCP is blocked, so PART accepts the truncated answer. */
 enum way { WHOLE, PART };
 
 struct watch { /* a socket */
@@ -36,26 +36,26 @@ struct watch { /* a socket */
     ares_socket_t fd;
 };
 
-/* Each question has a channel of its own. From 1.31 on a channel caches answers, and later releases also shorten its timeouts after fast answers. */
-struct line {
+/* A c-ares channel. Each query has its own, because from 1.31 on a channel caches answers, and later releases also shorten its timeouts after fast answers. */
+struct resolver {
     struct dns *dns;
     ares_channel channel;
     struct event *timer;
     LIST_HEAD(, watch) watches;
     union server servers[SERVERS];
     int count;
-    int patience_ms; /* for the first answer of each server */
+    int timeout_ms; /* for the first query to each server */
 };
 
 struct dns {
     struct event_base *base;
     struct dns_libc *libc; /* NULL: not needed yet */
-    union server named; /* without a family: use the machine's servers */
+    union server named; /* the server that was given; if it has no family, the machine's servers are used */
 };
 
 struct dns_ask {
     struct dns *dns;
-    struct line *line; /* NULL: not asked yet */
+    struct resolver *resolver; /* NULL: the query has not been sent yet */
     struct event *soon;
     dns_each *each;
     dns_done *done;
@@ -67,7 +67,7 @@ struct dns_ask {
     char name[];
 };
 
-/* ---- sockets: c-ares's own raise SIGPIPE, and know no interfaces for link-local addresses ---- */
+/* ---- sockets: those of c-ares raise SIGPIPE, and cannot name the interface of a link-local address ---- */
 
 static ares_socket_t open_socket(int family, int type, int protocol, void *arg) {
     (void)arg;
@@ -80,14 +80,14 @@ static int close_socket(ares_socket_t fd, void *arg) {
 }
 
 static int connect_socket(ares_socket_t fd, const struct sockaddr *address, ares_socklen_t size, void *arg) {
-    const struct line *line = arg;
+    const struct resolver *resolver = arg;
     struct sockaddr_in6 in6;
     if (address->sa_family != AF_INET6)
         return connect(fd, address, size);
     memcpy(&in6, address, sizeof in6);
-    for (int i = 0; i < line->count; i++)
-        if (line->servers[i].any.sa_family == AF_INET6 && memcmp(&line->servers[i].in6.sin6_addr, &in6.sin6_addr, sizeof in6.sin6_addr) == 0)
-            in6.sin6_scope_id = line->servers[i].in6.sin6_scope_id;
+    for (int i = 0; i < resolver->count; i++)
+        if (resolver->servers[i].any.sa_family == AF_INET6 && memcmp(&resolver->servers[i].in6.sin6_addr, &in6.sin6_addr, sizeof in6.sin6_addr) == 0)
+            in6.sin6_scope_id = resolver->servers[i].in6.sin6_scope_id;
     return connect(fd, (struct sockaddr *)&in6, sizeof in6);
 }
 
@@ -104,51 +104,51 @@ static ares_ssize_t send_parts(ares_socket_t fd, const struct iovec *parts, int 
 
 static const struct ares_socket_functions sockets = {open_socket, close_socket, connect_socket, receive, send_parts};
 
-/* ---- lines ---- */
+/* ---- resolvers ---- */
 
-static void free_line(struct line *line) {
-    if (!line)
+static void free_resolver(struct resolver *resolver) {
+    if (!resolver)
         return;
-    if (line->channel)
-        ares_destroy(line->channel); /* closes its sockets, and each question that is left is called back */
-    if (line->timer)
-        event_free(line->timer);
-    free(line);
+    if (resolver->channel)
+        ares_destroy(resolver->channel); /* closes its sockets, and calls back every unanswered query */
+    if (resolver->timer)
+        event_free(resolver->timer);
+    free(resolver);
 }
 
-/* After each call of c-ares but those from within its callbacks. */
-static void settle(struct line *line) {
+/* Call it after each call into c-ares, except from within its callbacks. */
+static void update_timer(struct resolver *resolver) {
     struct timeval pause;
-    if (ares_timeout(line->channel, NULL, &pause))
-        event_add(line->timer, &pause);
+    if (ares_timeout(resolver->channel, NULL, &pause))
+        event_add(resolver->timer, &pause);
     else
-        event_del(line->timer);
+        event_del(resolver->timer);
 }
 
 static void on_socket(evutil_socket_t fd, short what, void *arg) {
-    struct line *line = arg;
-    ares_process_fd(line->channel, what & EV_READ ? fd : ARES_SOCKET_BAD, what & EV_WRITE ? fd : ARES_SOCKET_BAD);
-    settle(line);
+    struct resolver *resolver = arg;
+    ares_process_fd(resolver->channel, what & EV_READ ? fd : ARES_SOCKET_BAD, what & EV_WRITE ? fd : ARES_SOCKET_BAD);
+    update_timer(resolver);
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *arg) {
-    struct line *line = arg;
+    struct resolver *resolver = arg;
     (void)fd;
     (void)what;
-    ares_process_fd(line->channel, ARES_SOCKET_BAD, ARES_SOCKET_BAD);
-    settle(line);
+    ares_process_fd(resolver->channel, ARES_SOCKET_BAD, ARES_SOCKET_BAD);
+    update_timer(resolver);
 }
 
 /* c-ares wants to read or write a socket, or has closed it. If allocation fails, that server appears silent. */
 static void watch_socket(void *arg, ares_socket_t fd, int reads, int writes) {
-    struct line *line = arg;
+    struct resolver *resolver = arg;
     struct watch *watch;
-    LIST_FOREACH(watch, &line->watches, next)
+    LIST_FOREACH(watch, &resolver->watches, next)
         if (watch->fd == fd)
             break;
     if (!watch && (reads || writes) && (watch = calloc(1, sizeof *watch))) {
         watch->fd = fd;
-        LIST_INSERT_HEAD(&line->watches, watch, next);
+        LIST_INSERT_HEAD(&resolver->watches, watch, next);
     }
     if (!watch)
         return;
@@ -156,7 +156,7 @@ static void watch_socket(void *arg, ares_socket_t fd, int reads, int writes) {
         event_free(watch->event);
     watch->event = NULL;
     if (reads || writes) {
-        watch->event = event_new(line->dns->base, fd, (short)(EV_PERSIST | (reads ? EV_READ : 0) | (writes ? EV_WRITE : 0)), on_socket, line);
+        watch->event = event_new(resolver->dns->base, fd, (short)(EV_PERSIST | (reads ? EV_READ : 0) | (writes ? EV_WRITE : 0)), on_socket, resolver);
         if (watch->event)
             event_add(watch->event, NULL);
         return;
@@ -169,22 +169,22 @@ static bool read_server(const char *text, union server *server) {
     int size = sizeof *server;
     if (evutil_parse_sockaddr_port(text, &server->any, &size))
         return false;
-    if (!server->in.sin_port) /* at the same place in IPv6 */
+    if (!server->in.sin_port) /* sin6_port is at the same offset */
         server->in.sin_port = htons(PORT);
     return true;
 }
 
-/* As glibc reads it: "options ndots:2 timeout:3". */
-static void read_patience(struct line *line, const char *options) {
+/* Reads the timeout from a line such as "options ndots:2 timeout:3", as glibc does. */
+static void read_timeout(struct resolver *resolver, const char *options) {
     static const char TIMEOUT[] = "timeout:";
     const char *found = strstr(options, TIMEOUT);
     long seconds = found ? strtol(found + strlen(TIMEOUT), NULL, 10) : 0;
     if (seconds > 0)
-        line->patience_ms = (int)(seconds < TIMEOUT_MAX_S ? seconds : TIMEOUT_MAX_S) * 1000;
+        resolver->timeout_ms = (int)(seconds < TIMEOUT_MAX_S ? seconds : TIMEOUT_MAX_S) * 1000;
 }
 
 /* c-ares reads the file, too. But it drops servers with an interface (fe80::1%eth0), and 1.18 ignores the timeout. */
-static void read_settings(struct line *line) {
+static void read_settings(struct resolver *resolver) {
     char settings[SETTINGS_BYTES], address[128], *rest = settings;
     FILE *file = fopen("/etc/resolv.conf", "re");
     if (!file)
@@ -193,16 +193,16 @@ static void read_settings(struct line *line) {
     fclose(file);
     for (char *text; (text = strsep(&rest, "\n"));)
         if (strncmp(text, "options", strlen("options")) == 0)
-            read_patience(line, text);
-        else if (line->count < SERVERS && sscanf(text, "nameserver %127s", address) == 1 && read_server(address, &line->servers[line->count]))
-            line->count++;
+            read_timeout(resolver, text);
+        else if (resolver->count < SERVERS && sscanf(text, "nameserver %127s", address) == 1 && read_server(address, &resolver->servers[resolver->count]))
+            resolver->count++;
 }
 
-static int set_servers(struct line *line) {
+static int set_servers(struct resolver *resolver) {
     struct ares_addr_port_node nodes[SERVERS] = {0};
-    for (int i = 0; i < line->count; i++) {
-        const union server *server = &line->servers[i];
-        nodes[i].next = i + 1 < line->count ? &nodes[i + 1] : NULL;
+    for (int i = 0; i < resolver->count; i++) {
+        const union server *server = &resolver->servers[i];
+        nodes[i].next = i + 1 < resolver->count ? &nodes[i + 1] : NULL;
         nodes[i].family = server->any.sa_family;
         nodes[i].udp_port = nodes[i].tcp_port = ntohs(server->in.sin_port);
         if (server->any.sa_family == AF_INET)
@@ -210,38 +210,38 @@ static int set_servers(struct line *line) {
         else
             memcpy(&nodes[i].addr.addr6, &server->in6.sin6_addr, sizeof nodes[i].addr.addr6);
     }
-    return line->count ? ares_set_servers_ports(line->channel, nodes) : ARES_SUCCESS;
+    return resolver->count ? ares_set_servers_ports(resolver->channel, nodes) : ARES_SUCCESS;
 }
 
-static struct line *open_line(struct dns *dns, enum way way) {
-    struct line *line = calloc(1, sizeof *line);
+static struct resolver *open_resolver(struct dns *dns, enum way way) {
+    struct resolver *resolver = calloc(1, sizeof *resolver);
     struct ares_options options = {
         .flags = ARES_FLAG_EDNS | (way == PART ? ARES_FLAG_IGNTC : 0),
         .tries = way == PART ? 1 : ROUNDS,
         .ednspsz = DATAGRAM_BYTES,
         .sock_state_cb = watch_socket,
-        .sock_state_cb_data = line,
+        .sock_state_cb_data = resolver,
     };
     int given = ARES_OPT_FLAGS | ARES_OPT_TIMEOUTMS | ARES_OPT_TRIES | ARES_OPT_EDNSPSZ | ARES_OPT_SOCK_STATE_CB;
-    if (!line)
+    if (!resolver)
         return NULL;
-    line->dns = dns;
-    line->patience_ms = PATIENCE_MS;
+    resolver->dns = dns;
+    resolver->timeout_ms = TIMEOUT_MS;
     if (dns->named.any.sa_family)
-        line->servers[line->count++] = dns->named;
+        resolver->servers[resolver->count++] = dns->named;
     else
-        read_settings(line);
-    options.timeout = line->patience_ms;
+        read_settings(resolver);
+    options.timeout = resolver->timeout_ms;
 #ifdef ARES_OPT_MAXTIMEOUTMS /* 5 s otherwise */
-    options.maxtimeout = line->patience_ms * ROUNDS;
+    options.maxtimeout = resolver->timeout_ms * ROUNDS;
     given |= ARES_OPT_MAXTIMEOUTMS;
 #endif
-    line->timer = evtimer_new(dns->base, on_timer, line);
-    if (line->timer && ares_init_options(&line->channel, &options, given) == ARES_SUCCESS && set_servers(line) == ARES_SUCCESS) {
-        ares_set_socket_functions(line->channel, &sockets, line);
-        return line;
+    resolver->timer = evtimer_new(dns->base, on_timer, resolver);
+    if (resolver->timer && ares_init_options(&resolver->channel, &options, given) == ARES_SUCCESS && set_servers(resolver) == ARES_SUCCESS) {
+        ares_set_socket_functions(resolver->channel, &sockets, resolver);
+        return resolver;
     }
-    free_line(line);
+    free_resolver(resolver);
     return NULL;
 }
 
@@ -307,7 +307,7 @@ static bool is_truncated(const struct dns_ask *ask) {
 }
 
 static void free_ask(struct dns_ask *ask) {
-    free_line(ask->line); /* first: it may call on_answer */
+    free_resolver(ask->resolver); /* first: it may call on_answer */
     event_free(ask->soon);
     free(ask->answer);
     free(ask);
@@ -324,7 +324,7 @@ static void finish(struct dns_ask *ask) {
     done(arg, outcome);
 }
 
-/* ---- questions ---- */
+/* ---- queries ---- */
 
 /* c-ares may call this at any time. Do not call c-ares from here. */
 static void on_answer(void *arg, int status, int timeouts, unsigned char *answer, int size) {
@@ -340,29 +340,29 @@ static void on_answer(void *arg, int status, int timeouts, unsigned char *answer
     event_active(ask->soon, EV_TIMEOUT, 0);
 }
 
-static void put(struct dns_ask *ask, enum way way) {
-    free_line(ask->line);
+static void send_query(struct dns_ask *ask, enum way way) {
+    free_resolver(ask->resolver);
     free(ask->answer);
     ask->answer = NULL;
     ask->way = way;
-    ask->line = open_line(ask->dns, way);
-    if (!ask->line) {
+    ask->resolver = open_resolver(ask->dns, way);
+    if (!ask->resolver) {
         ask->status = ARES_ENOMEM;
         finish(ask);
         return;
     }
-    ares_query(ask->line->channel, ask->name, INTERNET, (int)ask->type, on_answer, ask);
-    settle(ask->line);
+    ares_query(ask->resolver->channel, ask->name, INTERNET, (int)ask->type, on_answer, ask);
+    update_timer(ask->resolver);
 }
 
 static void go_on(evutil_socket_t fd, short what, void *arg) {
     struct dns_ask *ask = arg;
     (void)fd;
     (void)what;
-    if (!ask->line)
-        put(ask, WHOLE);
+    if (!ask->resolver)
+        send_query(ask, WHOLE);
     else if (ask->way == WHOLE && (ask->status == ARES_ETIMEOUT || ask->status == ARES_ECONNREFUSED))
-        put(ask, PART);
+        send_query(ask, PART);
     else
         finish(ask);
 }

@@ -19,14 +19,14 @@ struct event_base;
 enum dns_type { DNS_A = 1, DNS_AAAA = 28, DNS_SRV = 33 };
 
 enum dns_outcome {
-    DNS_ANSWERED,  /* with records, or with none: there is no such name, or it has no such records */
+    DNS_ANSWERED,  /* with or without records; none means that the name does not exist, or has no records of this type */
     DNS_TRUNCATED, /* some of the records */
-    DNS_FAILED,    /* no server answers, or none can */
+    DNS_FAILED,    /* no server answers, or all answer with an error */
 };
 
-/* server: "10.0.0.53" or "10.0.0.53:5353"; NULL: those of this machine. HM_EINVAL, HM_ENOMEM. */
+/* `server` is "10.0.0.53" or "10.0.0.53:5353", or NULL for this machine's servers. Returns HM_OK, HM_EINVAL or HM_ENOMEM. */
 int dns_new(struct event_base *base, const char *server, struct dns **dns);
-/* After the last question was answered or cancelled. NULL is allowed. */
+/* Call it after the last query was answered or cancelled. NULL is allowed. */
 void dns_free(struct dns *dns);
 /* Created on first use and freed with dns. NULL without memory or file descriptors. */
 struct dns_libc *dns_libc_of(struct dns *dns);

@@ -10,7 +10,7 @@
 
 #include "base/platform.h"
 
-/* One call of getaddrinfo. Its holders are the list of look-ups, its thread, and each question. The last one frees it. */
+/* One call of getaddrinfo. Its holders are the list of look-ups, its thread, and each query. The last one frees it. */
 struct lookup {
     pthread_mutex_t lock; /* for the next four fields */
     unsigned holders;
@@ -96,7 +96,7 @@ static bool lookup_start(struct dns_libc *libc, struct lookup *lookup) {
     return true;
 }
 
-/* Takes it off the list, and lets its questions call back. */
+/* Removes the look-up from the list, and schedules the callbacks of its queries. */
 static void lookup_end(struct dns_libc *libc, struct lookup *lookup) {
     struct dns_libc_ask *ask;
     pthread_mutex_lock(&lookup->lock);
@@ -117,7 +117,7 @@ static bool lookup_has_returned(struct lookup *lookup) {
     return has_returned;
 }
 
-/* If the system refuses a thread, a look-up waits for one that runs. If none runs, it fails. */
+/* If no thread can be started, a look-up waits for a running thread to finish. If none is running, the look-up fails. */
 static void lookups_start_queued(struct dns_libc *libc) {
     for (struct lookup *lookup = TAILQ_FIRST(&libc->lookups), *later; lookup && libc->threads < DNS_LIBC_THREADS; lookup = later) {
         later = TAILQ_NEXT(lookup, next);
@@ -183,9 +183,9 @@ void dns_libc_free(struct dns_libc *libc) {
     free(libc);
 }
 
-/* ---- questions ---- */
+/* ---- queries ---- */
 
-/* The caller takes over the question's hold on its look-up. */
+/* The caller takes over the query's hold on its look-up. */
 static struct lookup *ask_free(struct dns_libc_ask *ask) {
     struct lookup *lookup = ask->lookup;
     LIST_REMOVE(ask, next);

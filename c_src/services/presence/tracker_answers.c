@@ -120,7 +120,7 @@ static const struct hm_metric metrics[METRICS] = {
     [METRIC_PRESENCES] = {"hermod_presence_entries", HM_GAUGE, "Presences of all replicas", {"tracker"}},
     [METRIC_TRACKED] = {"hermod_presence_tracked", HM_GAUGE, "Processes tracked on this node", {"tracker"}},
     [METRIC_REPLICAS] = {"hermod_presence_replicas", HM_GAUGE, "Other replicas of a shard, summed up over the shards", {"tracker", "state"}},
-    [METRIC_LEFT_OUT] = {"hermod_presence_left_out_total", HM_COUNTER, "Presences and replicas left out (--presence-max)", {"tracker"}},
+    [METRIC_LEFT_OUT] = {"hermod_presence_left_out_total", HM_COUNTER, "Presences and replicas dropped (--presence-max)", {"tracker"}},
     [METRIC_MALFORMED] = {"hermod_presence_malformed_total", HM_COUNTER, "Messages among replicas that made no sense", {"tracker"}},
 };
 

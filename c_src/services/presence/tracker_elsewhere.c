@@ -1,14 +1,14 @@
 /*
- * Detects whether other nodes have more shards. Then most topics are in other shards there than here, and look empty to both sides.
+ * Detects whether other nodes have more shards than this one. Most topics then belong to different shards on the two sides, and look empty to both.
  *
- * Replicas do not report their shard count, but each shard broadcasts on a topic of its own. So this process is subscribed to those of the next shards that it
- * does not have, too: enough for the numbers that people choose.
+ * Replicas do not report their shard count, but each shard broadcasts on its own topic. So this process also subscribes to the topics of the next MORE shards,
+ * which it does not have. That covers the usual shard counts.
  */
 #include <stdlib.h>
 
 #include "services/presence/tracker_private.h"
 
-enum { MORE = 15, QUIET_TICKS = 1 /* shards that were started together speak in the same period */ };
+enum { MORE = 15, QUIET_TICKS = 1 /* shards that were started together broadcast in the same period */ };
 
 void tracker_elsewhere_subscribe(struct tracker_process *server) {
     struct tracker_elsewhere *elsewhere = &server->elsewhere;

@@ -68,7 +68,7 @@ static int set(struct tracker *tracker, bool *down_given, const char *text, size
         return HM_EINVAL;
     }
     snprintf(why, capacity,
-             "\"%.*s\" is none of pubsub=NAME, shards=N, broadcast_period=MS, max_silent_periods=N, down_period=MS, permdown_period=MS, "
+             "\"%.*s\" is not one of pubsub=NAME, shards=N, broadcast_period=MS, max_silent_periods=N, down_period=MS, permdown_period=MS, "
              "clock_sample_periods=N", (int)(size < 60 ? size : 60), text);
     return HM_EINVAL;
 }

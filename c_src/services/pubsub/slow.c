@@ -10,22 +10,22 @@
 
 enum {
     PIECES = 256,        /* messages to one node in one handler */
-    AGAIN_MS = 100,      /* after something for which there was no memory */
-    MISSED_TOPICS = 256, /* told of one subscriber; of further ones only the counter knows */
+    AGAIN_MS = 100,      /* the delay before a retry after memory ran out */
+    MISSED_TOPICS = 256, /* the most topics whose losses are reported to one subscriber; further losses are only counted */
 };
 
 /* A node with subscribers. */
-struct place {
+struct target {
     UT_hash_handle hh;
     struct slow *slow;
     const hm_node_name *node;
     uint32_t subscribers;
     TAILQ_HEAD(, backlog) backlogs;
-    unsigned left; /* of PIECES, in this publication */
-    bool busy;     /* when it began */
-    bool called;   /* it will be told when it is ready, and stays until then */
-    bool told;     /* the log line of its slowness is written */
-    bool lost;     /* the table had no memory for it */
+    unsigned left; /* how many of PIECES may still be sent during this publication */
+    bool busy;     /* it was busy when this publication began */
+    bool awaited;   /* on_ready will be called for it, so it must not be freed yet */
+    bool logged;     /* its slowness has been logged */
+    bool lost;     /* uthash could not add it: out of memory */
 };
 
 struct waiting {
@@ -55,10 +55,10 @@ struct slow {
     hm_process *self;
     struct slow_limits limits;
     struct slow_counters counters;
-    struct place *places; /* by node */
-    size_t memory;        /* of all that waits and was missed */
-    hm_build *again;      /* our own message to ourselves */
-    hm_ref own;           /* in it */
+    struct target *targets; /* by node */
+    size_t memory;        /* used by all waiting messages and all counts of missed ones */
+    hm_build *again;      /* the retry message that the process sends to itself */
+    hm_ref own;           /* the reference in that message */
     bool timer;
 };
 
@@ -79,14 +79,14 @@ struct slow *slow_new(hm_process *self, const struct slow_limits *limits) {
 }
 
 void slow_free(struct slow *slow) {
-    struct place *next;
+    struct target *next;
     if (!slow)
         return;
-    struct place *place = slow->places;
-    HASH_CLEAR(hh, slow->places);
-    for (; place; place = next) {
-        next = place->hh.next;
-        free(place);
+    struct target *target = slow->targets;
+    HASH_CLEAR(hh, slow->targets);
+    for (; target; target = next) {
+        next = target->hh.next;
+        free(target);
     }
     hm_build_free(slow->again);
     free(slow);
@@ -94,35 +94,35 @@ void slow_free(struct slow *slow) {
 
 /* ---- nodes ---- */
 
-static struct place *hold_place(struct slow *slow, const hm_node_name *node) {
-    struct place *place;
-    HASH_FIND_PTR(slow->places, &node, place);
-    if (!place) {
-        place = calloc(1, sizeof *place);
-        if (!place)
+static struct target *hold_target(struct slow *slow, const hm_node_name *node) {
+    struct target *target;
+    HASH_FIND_PTR(slow->targets, &node, target);
+    if (!target) {
+        target = calloc(1, sizeof *target);
+        if (!target)
             return NULL;
-        place->slow = slow;
-        place->node = node;
-        TAILQ_INIT(&place->backlogs);
-        HASH_ADD_PTR(slow->places, node, place);
-        if (place->lost) {
-            free(place);
+        target->slow = slow;
+        target->node = node;
+        TAILQ_INIT(&target->backlogs);
+        HASH_ADD_PTR(slow->targets, node, target);
+        if (target->lost) {
+            free(target);
             return NULL;
         }
     }
-    place->subscribers++;
-    return place;
+    target->subscribers++;
+    return target;
 }
 
-static void free_idle_place(struct place *place) {
-    if (place->subscribers || place->called)
+static void free_idle_target(struct target *target) {
+    if (target->subscribers || target->awaited)
         return;
-    HASH_DEL(place->slow->places, place);
-    free(place);
+    HASH_DEL(target->slow->targets, target);
+    free(target);
 }
 
-static bool is_busy(const struct slow *slow, const struct place *place) {
-    return hm_is_busy(hm_node_of(slow->self), place->node);
+static bool is_busy(const struct slow *slow, const struct target *target) {
+    return hm_is_busy(hm_node_of(slow->self), target->node);
 }
 
 /* ---- backlogs ---- */
@@ -161,7 +161,7 @@ static struct backlog *backlog_of(struct reader *reader) {
     backlog->reader = reader;
     STAILQ_INIT(&backlog->waiting);
     STAILQ_INIT(&backlog->missed);
-    TAILQ_INSERT_TAIL(&reader->place->backlogs, backlog, link);
+    TAILQ_INSERT_TAIL(&reader->target->backlogs, backlog, link);
     reader->backlog = backlog;
     return backlog;
 }
@@ -174,23 +174,23 @@ static void drop_backlog(struct slow *slow, struct reader *reader) {
         free(take_oldest(slow, backlog));
     while (!STAILQ_EMPTY(&backlog->missed))
         forget_missed(slow, backlog);
-    TAILQ_REMOVE(&reader->place->backlogs, backlog, link);
+    TAILQ_REMOVE(&reader->target->backlogs, backlog, link);
     free(backlog);
     reader->backlog = NULL;
 }
 
 int slow_add(struct slow *slow, struct reader *reader, hm_pid pid) {
-    *reader = (struct reader){.pid = pid, .place = hold_place(slow, pid.node)};
-    return reader->place ? HM_OK : HM_ENOMEM;
+    *reader = (struct reader){.pid = pid, .target = hold_target(slow, pid.node)};
+    return reader->target ? HM_OK : HM_ENOMEM;
 }
 
 void slow_remove(struct slow *slow, struct reader *reader) {
     drop_backlog(slow, reader);
-    reader->place->subscribers--;
-    free_idle_place(reader->place);
+    reader->target->subscribers--;
+    free_idle_target(reader->target);
 }
 
-/* ---- while it is slow ---- */
+/* ---- while a node is slow ---- */
 
 static bool has_room(const struct slow *slow, size_t memory) {
     return slow->memory + memory <= slow->limits.kept_memory;
@@ -201,7 +201,7 @@ static void count_missed(struct slow *slow, struct backlog *backlog, hm_term top
     bool room;
     slow->counters.dropped++;
     if (!backlog)
-        return; /* no memory: the counter has it */
+        return; /* out of memory: the loss is only counted */
     STAILQ_FOREACH (missed, &backlog->missed, link)
         if (missed->size == topic.size && memcmp(missed->topic, topic.bytes, topic.size) == 0) {
             missed->count++;
@@ -254,51 +254,51 @@ static void keep(struct slow *slow, struct backlog *backlog, hm_term topic, hm_t
     slow->counters.kept++;
 }
 
-static void disconnect(struct slow *slow, const struct place *place) {
+static void disconnect(struct slow *slow, const struct target *target) {
     slow->counters.disconnected++;
     hm_log(slow->self, HM_LOG_WARN, "pubsub.disconnect", "node=%s does not read, and a subscriber there asked for a disconnect in that case",
-           hm_node_name_text(place->node));
-    hm_disconnect(hm_node_of(slow->self), place->node);
+           hm_node_name_text(target->node));
+    hm_disconnect(hm_node_of(slow->self), target->node);
 }
 
-static void drain_place(struct slow *slow, struct place *place);
+static void drain_target(struct slow *slow, struct target *target);
 
 static enum hm_verdict on_ready(hm_process *self, void *arg) {
-    struct place *place = arg;
+    struct target *target = arg;
     (void)self;
-    place->called = false;
-    drain_place(place->slow, place);
-    free_idle_place(place);
+    target->awaited = false;
+    drain_target(target->slow, target);
+    free_idle_target(target);
     return HM_CONTINUE;
 }
 
-/* Without memory for it, the next publication sees to it. */
-static void wait_for(struct slow *slow, struct place *place) {
-    if (!place->called)
-        place->called = !hm_when_ready(slow->self, place->node, on_ready, place);
+/* If memory runs out, the next publication tries again. */
+static void wait_for(struct slow *slow, struct target *target) {
+    if (!target->awaited)
+        target->awaited = !hm_when_ready(slow->self, target->node, on_ready, target);
 }
 
 void slow_keep(struct slow *slow, struct reader *reader, enum slow_policy policy, hm_term topic, hm_term message) {
-    struct place *place = reader->place;
-    if (!place->told) {
-        place->told = true;
+    struct target *target = reader->target;
+    if (!target->logged) {
+        target->logged = true;
         hm_log(slow->self, HM_LOG_WARN, "pubsub.slow",
                "node=%s does not read fast enough: subscribers there miss messages (a higher --output-high takes larger bursts)",
-               hm_node_name_text(place->node));
+               hm_node_name_text(target->node));
     }
-    if (policy == SLOW_DISCONNECT && place->busy) {
-        if (is_busy(slow, place)) /* not again for its next subscriber */
-            disconnect(slow, place);
+    if (policy == SLOW_DISCONNECT && target->busy) {
+        if (is_busy(slow, target)) /* disconnect only once, not again for each subscriber there */
+            disconnect(slow, target);
         return;
     }
     if (policy == SLOW_DROP_OLDEST)
         keep(slow, backlog_of(reader), topic, message);
     else
         count_missed(slow, backlog_of(reader), topic);
-    wait_for(slow, place);
+    wait_for(slow, target);
 }
 
-/* ---- when it is ready again ---- */
+/* ---- when a node is ready again ---- */
 
 enum progress { DONE, BUSY, ENOUGH, FAILED };
 
@@ -309,14 +309,14 @@ static enum progress drain_reader(struct slow *slow, struct reader *reader, unsi
     struct missed *missed;
     hm_address to = hm_to_pid(reader->pid);
     for (; (missed = STAILQ_FIRST(&backlog->missed)); --*left) {
-        if (!*left || is_busy(slow, reader->place))
+        if (!*left || is_busy(slow, reader->target))
             return *left ? BUSY : ENOUGH;
         if (hm_sendf(slow->self, to, "{pubsub_dropped, ~t, ~u}", (hm_term){missed->topic, missed->size}, missed->count))
             return FAILED;
         forget_missed(slow, backlog);
     }
     for (; (waiting = STAILQ_FIRST(&backlog->waiting)); --*left) {
-        if (!*left || is_busy(slow, reader->place))
+        if (!*left || is_busy(slow, reader->target))
             return *left ? BUSY : ENOUGH;
         if (hm_send(slow->self, to, (hm_term){waiting->bytes + waiting->topic_size, waiting->size}))
             return FAILED;
@@ -326,16 +326,16 @@ static enum progress drain_reader(struct slow *slow, struct reader *reader, unsi
     return DONE;
 }
 
-static void drain_place(struct slow *slow, struct place *place) {
+static void drain_target(struct slow *slow, struct target *target) {
     struct backlog *backlog;
     enum progress progress = DONE;
     unsigned left = PIECES;
-    while (progress == DONE && (backlog = TAILQ_FIRST(&place->backlogs)))
+    while (progress == DONE && (backlog = TAILQ_FIRST(&target->backlogs)))
         progress = drain_reader(slow, backlog->reader, &left);
     if (progress == DONE)
-        place->told = false;
+        target->logged = false;
     else if (progress != FAILED)
-        wait_for(slow, place);
+        wait_for(slow, target);
     else if (!slow->timer)
         slow->timer = !hm_send_after(slow->self, AGAIN_MS, hm_build_term(slow->again), NULL);
 }
@@ -346,9 +346,9 @@ bool slow_info(struct slow *slow, hm_term message) {
     if (!hm_match(message, "{~t, again}", &term) || !hm_get_ref(hm_node_of(slow->self), term, &ref) || !hm_ref_equal(&ref, &slow->own))
         return false;
     slow->timer = false;
-    for (struct place *place = slow->places; place; place = place->hh.next)
-        if (!place->called && !TAILQ_EMPTY(&place->backlogs))
-            drain_place(slow, place);
+    for (struct target *target = slow->targets; target; target = target->hh.next)
+        if (!target->awaited && !TAILQ_EMPTY(&target->backlogs))
+            drain_target(slow, target);
     return true;
 }
 
@@ -356,21 +356,21 @@ bool slow_info(struct slow *slow, hm_term message) {
 
 bool slow_look(struct slow *slow) {
     bool any = false;
-    for (struct place *place = slow->places; place; place = place->hh.next) {
-        bool waits = !TAILQ_EMPTY(&place->backlogs);
-        place->busy = is_busy(slow, place);
-        place->left = PIECES;
-        any |= place->busy || waits;
+    for (struct target *target = slow->targets; target; target = target->hh.next) {
+        bool waits = !TAILQ_EMPTY(&target->backlogs);
+        target->busy = is_busy(slow, target);
+        target->left = PIECES;
+        any |= target->busy || waits;
         if (waits)
-            wait_for(slow, place); /* for which there may have been no memory */
+            wait_for(slow, target); /* an earlier attempt may have run out of memory */
     }
     return any;
 }
 
 bool slow_takes(struct slow *slow, struct reader *reader) {
-    if (reader->place->busy)
+    if (reader->target->busy)
         return false;
-    return !reader->backlog || drain_reader(slow, reader, &reader->place->left) == DONE;
+    return !reader->backlog || drain_reader(slow, reader, &reader->target->left) == DONE;
 }
 
 const struct slow_counters *slow_counters(const struct slow *slow) {

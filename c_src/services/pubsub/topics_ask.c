@@ -49,7 +49,7 @@ void topics_match(struct topics *topics, hm_term term, void (*each)(void *arg, c
     struct segments segments;
     for (int form = 0; form < TOPIC_FORMS; form++) {
         uint32_t number = topics_find(topics, hash, term, form);
-        /* A message for "a.*" itself is found through the trie, as every other that this pattern matches. */
+        /* A message for "a.*" itself is found through the trie, like every other message that this pattern matches. */
         if (number && !topic_at(topics, number)->end)
             emit(&matching, number);
     }
@@ -61,7 +61,7 @@ uint32_t topics_position(struct topics *topics, const struct topic_match *match,
     uint32_t topic = subscription_at(topics, match->numbers[0])->topic;
     uint32_t number = topics_find_pair(topics, topic, topics_find_subscriber(topics, pid));
     size_t first = (size_t)(match->pids - pids_of(topic_at(topics, topic)));
-    size_t at = number ? subscription_at(topics, number)->at - first : match->count; /* before the first: a number without end */
+    size_t at = number ? subscription_at(topics, number)->at - first : match->count; /* wraps to a huge number if it is before the first */
     return at < match->count ? (uint32_t)at : match->count;
 }
 
@@ -73,7 +73,7 @@ uint32_t topics_options(const struct topics *topics, const struct topic_match *m
     return subscription_at(topics, match->numbers[position])->options;
 }
 
-/* ---- asking ---- */
+/* ---- queries ---- */
 
 struct subscriber *topics_subscriber(struct topics *topics, hm_pid pid) {
     uint32_t number = topics_find_subscriber(topics, pid);
@@ -95,8 +95,8 @@ void topics_each_pid(struct topics *topics, hm_term term, void (*each)(void *arg
     }
 }
 
-/* Somebody is subscribed, and it is the first of its forms: each topic is reported once. */
-static bool is_told(const struct topics *topics, const struct topic *topic, uint32_t hash) {
+/* True if the topic has a subscriber and this is the first of its forms, so that each topic is reported once. */
+static bool is_reported(const struct topics *topics, const struct topic *topic, uint32_t hash) {
     for (int form = 0; form < (int)topic->form; form++)
         if (topics_find(topics, hash, key_term(topic), form))
             return false;
@@ -108,16 +108,16 @@ void topics_each(struct topics *topics, bool (*each)(void *arg, hm_term topic), 
     for (uint32_t i = 0; i < topics->by_term.capacity; i++) {
         const struct record_slot *slot = &topics->by_term.slots[i];
         const struct topic *topic = slot->number ? topic_at(topics, slot->number) : NULL;
-        if (topic && is_told(topics, topic, slot->hash) && !each(arg, key_term(topic)))
+        if (topic && is_reported(topics, topic, slot->hash) && !each(arg, key_term(topic)))
             return;
     }
 }
 
-/* By number, which a topic keeps; its place in the index changes with others. A record without members does not count. */
+/* Walks by record number, which a topic keeps; its position in the index changes as other topics come and go. Skips records without members. */
 bool topics_walk(struct topics *topics, uint32_t *place, uint32_t most, void (*each)(void *arg, hm_term topic), void *arg) {
     for (; most && ++*place < topics->topics.made; most--) {
         const struct topic *topic = topic_at(topics, *place);
-        if (topic->count && is_told(topics, topic, fold(hm_term_hash(key_term(topic)))))
+        if (topic->count && is_reported(topics, topic, fold(hm_term_hash(key_term(topic)))))
             each(arg, key_term(topic));
     }
     return *place < topics->topics.made;

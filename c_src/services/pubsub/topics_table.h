@@ -1,8 +1,8 @@
 /*
  * services/pubsub/topics_table: the records behind topics.h, for topics.c, which changes them, and topics_ask.c, which does not.
  *
- * Three kinds, each found through an index: topics by (term, form), subscribers by pid, subscriptions by (topic, subscriber). A subscription knows its
- * place in the topic's array, and the last of the array moves into the place of one that ends; so every change is O(1), however large the topic.
+ * There are three kinds of record, each with an index: topics by (term, form), subscribers by pid, subscriptions by (topic, subscriber). A subscription knows
+ * its position in the topic's array. When it ends, the last element moves into that position. So every change is O(1), however large the topic.
  */
 #ifndef HM_SERVICES_PUBSUB_TOPICS_TABLE_H
 #define HM_SERVICES_PUBSUB_TOPICS_TABLE_H
@@ -20,14 +20,14 @@ struct topic {
     struct key *key;
     void *members; /* capacity pids, then the numbers of their subscriptions */
     uint32_t count, capacity;
-    uint32_t end; /* of a pattern: where it stands in the trie */
+    uint32_t end; /* a pattern's position in the trie */
     enum topic_form form;
 };
 
 struct subscription {
     uint32_t topic, subscriber;
-    uint32_t at;             /* in the topic's members */
-    uint32_t next, previous; /* of its subscriber */
+    uint32_t at;             /* its position in the topic's members */
+    uint32_t next, previous; /* the list of its subscriber's subscriptions */
     uint32_t options;
 };
 
@@ -40,7 +40,7 @@ struct topics {
     struct patterns trie;
     uint32_t patterns;
     uint32_t gone, gone_count; /* subscribers that have left and still have subscriptions: the last one, and through next_gone the others */
-    size_t room;               /* of all members */
+    size_t room;               /* bytes allocated for all members */
     uint64_t topics_refused, subscriptions_refused;
 };
 
@@ -78,18 +78,19 @@ static inline uint32_t *numbers_of(const struct topic *topic) {
     return (uint32_t *)(void *)(pids_of(topic) + topic->capacity);
 }
 
-/* Numbers of records; 0: there is none. hash: of the term, folded; all forms of a topic have one, so that a publication hashes once. */
+/* These return the number of a record, or 0 if there is none. `hash` is the folded hash of the term. All forms of a topic share it, so a publication hashes
+ * once. */
 uint32_t topics_find(const struct topics *topics, uint32_t hash, hm_term term, enum topic_form form);
 uint32_t topics_find_subscriber(const struct topics *topics, hm_pid pid);
 uint32_t topics_find_pair(const struct topics *topics, uint32_t topic, uint32_t subscriber);
 
-/* Whether this subscription is one of somebody who has left. */
+/* Whether this subscription belongs to a subscriber that has left. */
 static inline bool topics_is_gone(const struct topics *topics, uint32_t subscription) {
     return subscriber_at(topics, subscription_at(topics, subscription)->subscriber)->gone;
 }
 /* How many of a topic's members have left. */
 uint32_t topics_count_gone(const struct topics *topics, uint32_t number);
-/* Subscribers of all forms. */
+/* Counts the subscribers of all forms of a topic. */
 uint32_t topics_count_hashed(const struct topics *topics, uint32_t hash, hm_term term);
 
 #endif

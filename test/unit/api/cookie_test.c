@@ -1,4 +1,4 @@
-/* Where cookies are, and the bytes that a BEAM makes of one that somebody typed. */
+/* Finding the cookie file, and converting a typed cookie to the bytes that a BEAM uses. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,7 +21,7 @@ static void a_letter_is_a_byte_where_texts_are_utf8(void **state) {
     setenv("LC_ALL", "C.UTF-8", 1);
     assert_int_equal(cookie_take("grüße", cookie, sizeof cookie), HM_OK);
     assert_string_equal(cookie, "gr\xfc\xdf" "e");
-    assert_int_equal(cookie_take("gr\xfc\xdf" "e", cookie, sizeof cookie), HM_OK); /* as somebody's old file had it */
+    assert_int_equal(cookie_take("gr\xfc\xdf" "e", cookie, sizeof cookie), HM_OK); /* ISO 8859-1, as in an old file */
     assert_string_equal(cookie, "gr\xfc\xdf" "e");
     assert_int_equal(cookie_take("żółć", cookie, sizeof cookie), HM_EINVAL);
     assert_int_equal(cookie_take("üüüüüüü", cookie, sizeof cookie), HM_OK);
@@ -52,7 +52,7 @@ static void the_home_directory_comes_first(void **state) {
     assert_non_null(mkdtemp(home));
     snprintf(config, sizeof config, "%s/.config", home);
     assert_int_equal(mkdir(config, 0700), 0);
-    expect_path(home, NULL, home, "/.erlang.cookie"); /* to be made */
+    expect_path(home, NULL, home, "/.erlang.cookie"); /* the path at which to create it */
     snprintf(config, sizeof config, "%s/.config/erlang", home);
     assert_int_equal(mkdir(config, 0700), 0);
     touch(config, "/.erlang.cookie");

@@ -1,5 +1,5 @@
 /*
- * hm_main as a program: each case is a process of its own, with an epmd that says yes to everybody.
+ * hm_main as a program: each case runs in its own OS process, with an epmd that accepts every registration.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -39,7 +39,7 @@ static void terminate(hm_process *self, hm_term reason) {
     (void)reason;
     say("terminate\n");
     while (hm_data(self))
-        pause(); /* it hangs, and signals go by unless they end it */
+        pause(); /* hangs until a signal kills it */
 }
 
 static int init(hm_process *self, void *argument) {
@@ -58,7 +58,7 @@ static int start(hm_node *node, const char *argument) {
     return hm_server_start(node, &server, NULL, strcmp(argument, "hang") == 0 ? &hangs : NULL, NULL);
 }
 
-/* ---- around it ---- */
+/* ---- helpers ---- */
 
 static void run(struct run *run, int argc, const char *const arguments[]) {
     int ends[2];
@@ -86,7 +86,7 @@ static void run(struct run *run, int argc, const char *const arguments[]) {
         run(run_, (int)(sizeof arguments_ / sizeof *arguments_), arguments_); \
     } while (0)
 
-/* Reads on until it has printed that; false: it ended without. */
+/* Reads until the program has printed the text. Returns false if it exits first. */
 static bool prints(struct run *run, const char *text) {
     ssize_t got = 1;
     while (!strstr(run->text, text) && got > 0) {
@@ -105,7 +105,7 @@ static void assert_prints(struct run *run, const char *text) {
 static int end_of(struct run *run) {
     int status;
     while (prints(run, "\xff"))
-        ; /* all that it has to say */
+        ; /* reads all of its output */
     assert_int_equal(waitpid(run->pid, &status, 0), run->pid);
     close(run->output);
     return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
@@ -152,11 +152,11 @@ static void runs_until_a_signal(void **state) {
     }
 }
 
-/* What the kernel sends for a line of the log that nobody will read, or that a file has no room for. */
+/* The kernel sends these signals when the log has no reader, or its file is too large. */
 static void outlives_its_log(void **state) {
     struct run program;
     (void)state;
-    signal(SIGPIPE, SIG_DFL); /* whatever started this test */
+    signal(SIGPIPE, SIG_DFL); /* whatever started this test may have ignored it */
     signal(SIGXFSZ, SIG_DFL);
     RUN(&program, "server", "shop@localhost");
     int registered = serve_epmd();
@@ -221,7 +221,7 @@ static void mistakes_have_a_sentence(void **state) {
         {2, {"shop", "--nope"}, "shop: there is no option --nope; see shop --help\n"},
         {2, {"shop", "a", "b", "c"}, "shop: one argument too many: c; see shop --help\n"},
         {2, {"shop", "--argument"}, "shop: --argument needs a text; see shop --help\n"},
-        {1, {"shop", "no name"}, "shop: \"no name\" is no node name"},
+        {1, {"shop", "no name"}, "shop: \"no name\" is not a node name"},
         {1, {"shop", "a@localhost", "--argument=fail"}, "a@localhost cannot start: "},
     };
     (void)state;

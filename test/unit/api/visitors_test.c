@@ -1,4 +1,4 @@
-/* Nodes that come once, each with a name of its own, as pods and shells do: what came with them goes with them. */
+/* Nodes that connect once, each with its own name, as pods and shells do. Their state is freed when they disconnect. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -49,7 +49,7 @@ static enum hm_verdict on_answer(hm_process *self, void *arg, int error, hm_term
     return HM_CONTINUE;
 }
 
-/* Watches, is watched, is linked, and asks. */
+/* The visitor monitors the host and calls it. The host monitors the visitor and links to it. */
 static int visit(hm_process *self, void *argument) {
     const hm_node_name *host = hm_node_find(hm_node_of(self), argument);
     assert_int_equal(hm_monitor(self, hm_to_name("host", host), NULL), HM_OK);

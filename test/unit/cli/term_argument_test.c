@@ -53,10 +53,10 @@ static void complains(const char *text, int flags, const char *begin, const char
 
 static void a_caret_below_the_mistake(void **state) {
     complains("{connect, <<\"john\"", 0,
-              "this is no Erlang term: ", "\n  {connect, <<\"john\"\n                    ^");
-    complains("{:a, b c}", 0, "this is no Elixir term: ", "^");
-    complains("{:a}", ERLANG, "this is no Erlang term: ", "\n  {:a}\n   ^");
-    complains("{a", ELIXIR, "this is no Elixir term: ", "^");
+              "this is not an Erlang term: ", "\n  {connect, <<\"john\"\n                    ^");
+    complains("{:a, b c}", 0, "this is not an Elixir term: ", "^");
+    complains("{:a}", ERLANG, "this is not an Erlang term: ", "\n  {:a}\n   ^");
+    complains("{a", ELIXIR, "this is not an Elixir term: ", "^");
 }
 
 static void a_long_term_is_cut_around_the_mistake(void **state) {

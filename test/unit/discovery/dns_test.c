@@ -1,4 +1,4 @@
-/* --discover dns beside a server that answers in part: who is named by what was not answered stays. */
+/* --discover dns with a server that answers only in part: nodes known from the unanswered queries stay. */
 #include "discovery_fixture.h"
 
 #include "dist/lookup/dns.h"

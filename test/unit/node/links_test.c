@@ -1,4 +1,4 @@
-/* What is left of a link that broke: nothing, once it was taken back. Links among living processes: process_test.c; to other nodes: the suites. */
+/* A broken link leaves nothing behind once it is unlinked. Links among living processes: process_test.c; to other nodes: the suites. */
 #include "node_fixture.h"
 
 #include "node/links.h"
@@ -49,7 +49,7 @@ static void an_unlink_takes_back_the_exit_that_waits(void **state) {
     assert_true(LIST_EMPTY(&a->links));
 }
 
-/* Of several that would end it, one is taken back. */
+/* Several exit signals would kill the process, and one of their links is removed. */
 static void the_other_links_stay(void **state) {
     (void)state;
     hm_pid first = {node->name, 77, 0, 7}, second = {node->name, 78, 0, 7};
@@ -60,7 +60,7 @@ static void the_other_links_stay(void **state) {
     assert_string_equal(a_seen.ended, "noproc");
 }
 
-/* The news of the first link are those of a link that was there. */
+/* The first link broke before the second was made, so its exit signal is still delivered. */
 static void linked_anew_it_hears_of_both(void **state) {
     (void)state;
     hm_pid nobody = {node->name, 77, 0, 7};
@@ -76,7 +76,7 @@ static void linked_anew_it_hears_of_both(void **state) {
     assert_int_equal(a_seen.count, 3);
 }
 
-/* The signals that nobody has read go with the process, and leave no entry in the table (fixture_free looks). */
+/* Unread signals are freed with the process, and leave no entry in the table (fixture_free checks that). */
 static void an_end_with_signals_that_wait_leaves_nothing(void **state) {
     (void)state;
     a->trap_exit = true;

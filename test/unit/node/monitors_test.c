@@ -1,9 +1,9 @@
-/* What watchers on other nodes are sent. */
+/* What monitoring processes on other nodes receive. */
 #include "neighbour_fixture.h"
 
 enum { SIZE = 2 * 1000 * 1000 }; /* more than a socket takes at once */
 
-/* Ends with a reason that lies in a block. */
+/* Exits with a reason that is stored in a block. */
 static enum hm_verdict receive(hm_process *self, hm_term message) {
     (void)message;
     process_take_reason(self, block_hold(self->data));
@@ -38,7 +38,7 @@ static void a_large_reason_leaves_from_where_it_lies(void **state) {
     fixture_tell(process, "go");
     while (process_lookup(them.node, pid))
         event_base_loop(fixture_base, EVLOOP_ONCE | EVLOOP_NONBLOCK); /* one round */
-    assert_true(reason->references > 1); /* by what waits for the socket */
+    assert_true(reason->references > 1); /* the queued output holds it */
     them.other.controls = 0;
     while (!them.other.controls)
         event_base_loop(fixture_base, EVLOOP_ONCE);

@@ -1,4 +1,4 @@
-/* Whether mail from before the end of a connection dials that node again. */
+/* Whether handling a message that was queued before a disconnect reconnects to that node. */
 #include "neighbour_fixture.h"
 
 static struct neighbours them;
@@ -10,7 +10,7 @@ static bool is_dialled(void) {
     return peer && !peer_is_up(peer) && peer_takes_signals(peer);
 }
 
-/* A dial is counted and taken back before it comes to a socket. */
+/* A connection attempt is counted, and cancelled before it opens a socket. */
 static enum hm_verdict receive(hm_process *self, hm_term message) {
     hm_address there = hm_to_name("somebody", them.peer);
     if (hm_is_atom(message, "stop"))

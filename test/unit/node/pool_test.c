@@ -1,4 +1,4 @@
-/* Work on other threads, and how it learns that nobody waits for it any more. The work here ends when it is unwanted: a test that is wrong hangs. */
+/* Work on other threads, and how it learns that nobody waits for it any more. The work here ends only when it is unwanted, so a failing test hangs. */
 #include "node_fixture.h"
 
 #include <sched.h>
@@ -103,7 +103,7 @@ static void is_cancelled_by_its_argument(void **state) {
     seen_clear(&seen);
 }
 
-/* What waits for a thread is called all the same: it may have to free something. */
+/* Work that still waits for a thread is called anyway, because it may have to free something. */
 static void begins_also_when_nobody_wants_it(void **state) {
     (void)state;
     struct hm_node *node = fixture_new();
@@ -135,7 +135,7 @@ static void is_unwanted_when_the_caller_gives_up(void **state) {
     for (int i = 0; i < 2; i++)
         assert_int_equal(pool_work(server, &caller, work_until_unwanted, done, &errands[i]), HM_OK);
     assert_int_equal(hm_work(server, work_until_unwanted, done, &errands[2]), HM_OK);
-    assert_true(LIST_EMPTY(&server->watching)); /* his monitor tells enough */
+    assert_true(LIST_EMPTY(&server->watching)); /* the existing monitor is enough */
     hm_demonitor(client, &caller.monitor);
     await_done(&errands[0], server);
     await_done(&errands[1], server);
@@ -194,7 +194,7 @@ static void is_unwanted_when_nobody_watches_who_is_awaited(void **state) {
     seen_clear(&client_seen);
 }
 
-/* pool_free waits for what runs: a node that ends lets it know first. */
+/* pool_free waits for running work, so a stopping node first tells that work that it is unwanted. */
 static void ends_with_the_node(void **state) {
     (void)state;
     struct hm_node *node = fixture_new();

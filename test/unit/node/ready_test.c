@@ -1,4 +1,4 @@
-/* Who waits until a peer may be sent to again. */
+/* Processes that wait for a peer's backpressure to end. */
 #include "neighbour_fixture.h"
 
 enum { LARGE = 2 * 1024 * 1024 }; /* more than the mark, and than a socket takes */
@@ -61,7 +61,7 @@ static void hears_when_less_waits(void **state) {
     assert_int_equal(told, 2);
 }
 
-/* Busy and free again before anybody was told that it is busy. */
+/* The peer becomes busy and free again before any process learns that it was busy. */
 static void hears_when_all_of_it_was_written_at_once(void **state) {
     (void)state;
     them.node->dist.output_high = 1000;

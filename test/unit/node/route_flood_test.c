@@ -1,4 +1,4 @@
-/* Who may pass a flood of messages to many on its way to a peer. */
+/* Which messages may overtake a large broadcast on its way to a peer. */
 #include "neighbour_fixture.h"
 
 enum { FLOOD = 20000 };
@@ -6,7 +6,7 @@ enum { FLOOD = 20000 };
 static struct neighbours them;
 static struct seen flooder_saw, other_saw;
 static hm_process *flooder, *other;
-static int before_other; /* messages that the peer had when that of the other came */
+static int before_other; /* how many messages the peer had when the other sender's message came */
 
 static void on_control(struct side *side, struct channel *channel, const struct control *control, hm_term payload) {
     (void)channel;

@@ -1,4 +1,4 @@
-/* A message to many of a peer, whose frames are made from each other: each has its own receiver and all of the payload. */
+/* A message to many processes of one peer. Each frame is derived from another, yet has its own receiver and the whole payload. */
 #include "neighbour_fixture.h"
 
 #include "dist/handshake/flags.h"

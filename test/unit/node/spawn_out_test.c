@@ -1,4 +1,4 @@
-/* What another node made for a process that has ended meanwhile. */
+/* What happens to a process that another node has spawned for a process that has exited meanwhile. */
 #include "neighbour_fixture.h"
 
 #include "node/spawn_out.h"

@@ -116,7 +116,7 @@ static hm_pid remote(void) {
     return pid;
 }
 
-/* What is copied is released at once, while most of it has still to be written. */
+/* Memory that is copied is released at once, before most of it is written. */
 static void it_is_sent_from_where_it_is(void) {
     assert_int_equal(released, 0);
     run_until(&released, 1);

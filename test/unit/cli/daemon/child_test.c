@@ -75,7 +75,7 @@ static void the_environment_gives_a_cookie_only(void **state) {
     settings_fini(&s);
 }
 
-/* A daemon does not become one by a variable that was left over. */
+/* A leftover variable does not turn a daemon into a child. */
 static void only_the_command_line_makes_a_child(void **state) {
     struct settings s;
     assert_int_equal(settings_init(&s), 0);

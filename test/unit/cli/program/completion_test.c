@@ -1,4 +1,4 @@
-/* The completion of fish and of zsh, in these shells themselves: what each offers behind a line. That of bash is in help_test.c. */
+/* The completion of fish and of zsh, in these shells themselves: what each offers at the end of a line. Bash is tested in help_test.c. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -44,7 +44,7 @@ static void write_file(const char *name, const char *text, void (*print)(FILE *o
     assert_int_equal(fclose(file), 0);
 }
 
-/* The lines that a command prints, a blank between them. */
+/* The lines that a command prints, joined by spaces. */
 static char *run(const char *command) {
     static char words[4096];
     FILE *shell = popen(command, "r");
@@ -70,7 +70,7 @@ static char *zsh_offers(const char *line) {
 
 static void both_offer(void **state) {
     static const struct {
-        const char *line, *zsh, *fish; /* fish NULL: the same */
+        const char *line, *zsh, *fish; /* fish is NULL if it offers the same as zsh */
     } rows[] = {
         {"hermod sta", "start status", NULL},
         {"hermod start --family in", "inet inet6", NULL},

@@ -1,4 +1,4 @@
-/* The last words of a node, to peers that the test plays. traffic_SUITE has a BEAM that sends meanwhile. */
+/* The last messages of a stopping node, to peers that the test simulates. traffic_SUITE has a BEAM that sends meanwhile. */
 #include "unit/dist/dist_cmocka.h"
 
 #include <errno.h>
@@ -24,7 +24,7 @@ static void expect_last_words(int fd) {
     assert_int_equal(recv(fd, bytes, sizeof bytes, 0), 0);
 }
 
-/* This one never closes, and is not waited for for ever. */
+/* This peer never closes, and the node does not wait for it for ever. */
 static void a_beam_reads_the_end_and_may_still_write(void **state) {
     (void)state;
     struct pair *pair = pair_new();

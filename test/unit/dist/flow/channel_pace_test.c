@@ -1,4 +1,4 @@
-/* The fragments that a BEAM on this machine gets. Only of a TCP socket the system tells what is unread. */
+/* The fragments that a BEAM on this machine gets. The system reports unread bytes only for TCP sockets. */
 #include "unit/dist/dist_cmocka.h"
 
 #include <fcntl.h>
@@ -35,7 +35,7 @@ static void send_large(struct pair *pair) {
     pair_settle(pair);
 }
 
-/* Reads one message: how many fragments it had. */
+/* Reads one message, and returns its number of fragments. */
 static int take_fragments(struct pair *pair, int fd) {
     static uint8_t frame[2 * LARGE];
     int count = 0;

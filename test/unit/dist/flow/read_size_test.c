@@ -23,7 +23,7 @@ static void send_one(struct stream *stream, size_t size, int64_t after_us) {
         stream->changes += read_size_judge(&stream->read, stream->now);
 }
 
-/* The buffer after so many, one each 10 µs. */
+/* Returns the buffer size after this many messages, one every 10 µs. */
 static int send_fast(struct stream *stream, size_t size, int count) {
     for (int i = 0; i < count; i++)
         send_one(stream, size, 10);

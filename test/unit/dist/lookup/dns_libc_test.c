@@ -90,7 +90,7 @@ static int set_up(void **state) {
     return 0;
 }
 
-/* The node goes first: it waits for no thread, and each thread frees its own result. */
+/* The node is freed first: it waits for no thread, and each thread frees its own result. */
 static int tear_down(void **state) {
     struct fixture *f = *state;
     dist_fini(&f->dist);

@@ -1,4 +1,4 @@
-/* Questions to a DNS server of this test's own, on a loopback port of the same loop. */
+/* Queries to a DNS server of this test's own, on a loopback port of the same loop. */
 #include "unit/dist/dist_cmocka.h"
 
 #include <event2/event.h>
