@@ -257,7 +257,7 @@ who_left_with_a_broadcast_is_forgotten(C) ->
         {ok, Link} = hermod_socket_link:start_link(self(), #{socket => ?SOCKET, endpoint => ?ENDPOINT, name => ?SOCKET}),
         Hear = fun(Ids) ->
             Ref = make_ref(),
-            [Link ! {tell, Id, Ref, <<"t">>, text, <<>>} || Id <- Ids],
+            [Link ! {broadcast, Id, Ref, <<"t">>, text, <<>>} || Id <- Ids],
             receive {socket_tell, Link, _, text, <<>>} -> ok end
         end,
         Hear([1, 2, 3]),
