@@ -71,7 +71,7 @@ static int read_value(struct bytes text, size_t flags, struct json_value **root,
         snprintf(why, capacity, "%s", hm_strerror(HM_ENOMEM));
         return HM_ENOMEM;
     }
-    snprintf(why, capacity, "no JSON: %s", log_escape(bytes_of(error.text, strlen(error.text))).text);
+    snprintf(why, capacity, "not JSON: %s", log_escape(bytes_of(error.text, strlen(error.text))).text);
     return HM_ESYNTAX;
 }
 

@@ -83,7 +83,7 @@ exceptions_keep_the_worker(_) ->
     OsPid = value(getpid, []),
     [?assertEqual([{general, <<"no such argument">>}], problem(fun() -> call(Function, [argument]) end)) || Function <- [fail, fail_ok, fail_in_c]],
     [?assertError({failed, <<"100% too far">>}, call(Function, [range])) || Function <- [fail, fail_in_c]],
-    ?assertError({failed, <<"the function threw an exception that is no std::exception">>}, call(fail, [other])),
+    ?assertError({failed, <<"the function threw an exception that is not a std::exception">>}, call(fail, [other])),
     ?assertEqual([{error, <<"100% too far">>}, {ok, 0}], [value(fail_ok, [How]) || How <- [range, not_at_all]]),
     ?assertError({failed, <<"cannot be made">>}, call(fail_to_read, [[[]]])),
     ?assertEqual(OsPid, value(getpid, [])).

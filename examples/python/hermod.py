@@ -52,7 +52,7 @@ def _encode(value):
     for kind, encode in _ENCODE.items():
         if isinstance(value, kind):
             return encode(value)
-    raise TypeError(f"a {type(value).__name__} is no Erlang term: {value!r:.100}")
+    raise TypeError(f"a {type(value).__name__} is not an Erlang term: {value!r:.100}")
 
 _ENCODE = {  # the first type that fits; as in https://www.erlang.org/doc/apps/erts/erl_ext_dist.html
     Atom: lambda v: _pack("BH", 118, len(v.text.encode())) + v.text.encode(),
@@ -124,7 +124,7 @@ class _Term(_struct(bytes=c_void_p, size=c_size_t)):
     def of(cls, value):
         term, data = cls(), _encode(value)
         if _lib.hm_term_check(data, len(data), True, None, byref(term)):
-            raise ValueError(f"no Erlang term: {value!r:.100}")
+            raise ValueError(f"not an Erlang term: {value!r:.100}")
         term.data = data  # which the struct points to
         return term
 

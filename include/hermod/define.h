@@ -149,7 +149,7 @@ inline void fail_with_exception() {
     } catch (const std::exception &exception) {
         hm_fail("%s", exception.what());
     } catch (...) {
-        hm_fail("the function threw an exception that is no std::exception");
+        hm_fail("the function threw an exception that is not a std::exception");
     }
 }
 } // namespace hermod

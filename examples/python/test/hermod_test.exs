@@ -48,9 +48,9 @@ defmodule HermodTest do
 
   test "what is no term is an error with its reason", %{node: node} do
     for {code, reason} <- [
-          {"{1}", "TypeError: a set is no Erlang term: {1}"},
-          {"float('nan')", "ValueError: no Erlang term: nan"},
-          {"Atom('a' * 256)", "ValueError: no Erlang term: Atom("},
+          {"{1}", "TypeError: a set is not an Erlang term: {1}"},
+          {"float('nan')", "ValueError: not an Erlang term: nan"},
+          {"Atom('a' * 256)", "ValueError: not an Erlang term: Atom("},
           {"'\\ud800'", "UnicodeEncodeError: "}
         ] do
       error = assert_raise ErlangError, fn -> :erpc.call(node, Terms, :made, [code]) end

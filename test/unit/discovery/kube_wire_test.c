@@ -102,11 +102,11 @@ static void no_lists(void **state) {
         int error;
         const char *says;
     } files[] = {
-        {"no_json", HM_ESYNTAX, "no JSON"},           {"cut", HM_ESYNTAX, "no JSON"},
+        {"no_json", HM_ESYNTAX, "not JSON"},           {"cut", HM_ESYNTAX, "not JSON"},
         {"status_forbidden", HM_EBADTERM, "no list"}, {"items_object", HM_EBADTERM, "no list"},
         {"no_kind", HM_EBADTERM, "no list"},          {"kind_number", HM_EBADTERM, "no list"},
         {"continue_number", HM_EBADTERM, "continue"}, {"continue_long", HM_EBADTERM, "continue"},
-        {"nul", HM_ESYNTAX, "no JSON"},               {"deep", HM_ESYNTAX, "no JSON"},
+        {"nul", HM_ESYNTAX, "not JSON"},               {"deep", HM_ESYNTAX, "not JSON"},
     };
     (void)state;
     for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
@@ -114,7 +114,7 @@ static void no_lists(void **state) {
         expect_refused(body, files[i].error, files[i].says);
         corpus_free(body);
     }
-    expect_refused(bytes_of("", 0), HM_ESYNTAX, "no JSON");
+    expect_refused(bytes_of("", 0), HM_ESYNTAX, "not JSON");
 }
 
 static void too_many_values(void **state) {
@@ -132,7 +132,7 @@ static void every_prefix(void **state) {
     for (size_t size = 0; size + 2 < body.size; size++) { /* without the brace and the end of the line */
         uint8_t *cut = malloc(size ? size : 1);
         memcpy(cut, body.at, size);
-        expect_refused(bytes_of(cut, size), HM_ESYNTAX, "no JSON");
+        expect_refused(bytes_of(cut, size), HM_ESYNTAX, "not JSON");
         free(cut);
     }
     corpus_free(body);

@@ -296,7 +296,7 @@ static void pages(void **state) {
     assert_string_equal(world.fixture.log, "");
     /* a second page that never comes takes nobody away */
     world.body = "{";
-    RUN_UNTIL(&world.fixture, was_logged(&world, "no JSON"));
+    RUN_UNTIL(&world.fixture, was_logged(&world, "not JSON"));
     RUN_UNTIL(&world.fixture, discovery_counters(world.fixture.discovery)->failed > 1);
     assert_int_equal(world.fixture.lost, 1);
     close_world(&world);
