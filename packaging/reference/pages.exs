@@ -8,13 +8,22 @@ c_page = fn header ->
   "c/" <> (header |> Path.basename() |> String.replace("_", "__") |> String.replace(".", "_8")) <> ".html"
 end
 
+# In the anchor of a heading, Git hosts drop punctuation. ExDoc replaces it with a hyphen.
+ex_doc_anchor = fn file, anchor ->
+  Enum.find_value(Regex.scan(~r/^#+ (.*)$/m, String.downcase(File.read!(file))), anchor, fn [_, heading] ->
+    if heading |> String.replace(~r/[^\w -]/u, "") |> String.replace(" ", "-") == anchor,
+      do: heading |> String.replace(~r/\W+/u, "-") |> String.trim("-")
+  end)
+end
+
 relink = fn page, text, target ->
   [path | anchor] = String.split(target, "#", parts: 2)
-  file = path |> Path.expand(Path.dirname(page)) |> Path.relative_to_cwd()
+  file = if path == "", do: page, else: path |> Path.expand(Path.dirname(page)) |> Path.relative_to_cwd()
 
   cond do
-    path == "" or path =~ ~r/^[a-z]+:/ -> "[#{text}](#{target})"
-    file in pages or file in pictures -> "[#{text}](#{Enum.join([Path.basename(file) | anchor], "#")})"
+    path =~ ~r/^[a-z]+:/ -> "[#{text}](#{target})"
+    file in pages and anchor != [] -> "[#{text}](#{Path.basename(file)}##{ex_doc_anchor.(file, hd(anchor))})"
+    file in pages or file in pictures -> "[#{text}](#{Path.basename(file)})"
     file in headers -> "[#{text}](#{c_page.(file)})"
     file == "include/hermod" -> "[#{text}](c-api.md)"
     String.contains?(text, file) -> text
