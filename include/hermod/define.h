@@ -45,6 +45,8 @@
     }                                                                                     \
     __attribute__((unused)) static const struct hm_codec hm_codec_##name = {              \
         HM_CODEC_HANDLE, #name, sizeof(void *), 0, 0, #ctype, hm_destroy_##name, HM_SIGNATURE "HANDLE(" #name ", \"" #ctype "\")", 0, 0};
+
+/* The `destroy` of HM_HANDLE for an object that its parent owns. It frees nothing. */
 #define HM_BORROWED(object) (object)
 
 /* Calls `cancel` when a call with such a handle, or with a handle made from it, is cancelled. It
@@ -77,8 +79,8 @@
     static const struct hm_field hm_fields_##name[] = {{"", &hm_codec_##type, offsetof(struct name, value)}}; \
     HM_CODEC(name, HM_CODEC_OPTIONAL, sizeof(struct name), 0, "OPTIONAL(" #name ", " #type ")")
 
-/* The following have up to 32 members, each a pair (TYPE, NAME). */
-
+/* A tuple. Like HM_STRUCT and HM_KEYWORDS, it has up to 32 members, each a pair
+ * (TYPE, NAME). */
 #define HM_TUPLE(name, ...) HM_RECORD(name, HM_CODEC_TUPLE, 0, "TUPLE(" #name ", " #__VA_ARGS__ ")", __VA_ARGS__)
 
 /* An Elixir struct of a module such as "MyApp.Point". With "" it is a map with atoms as keys. */
