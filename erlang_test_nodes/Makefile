@@ -1,7 +1,10 @@
-# Builds what the suites need into OUT (a directory of the caller's, outside of the tree):
-# ebin/ with every BEAM module, and for `hermod start --load' subject.so, the subject in C, and native.so, unruly.so and typed.so, the native code of applications.
-# probe_nif.so is an ordinary NIF library, and the refused_*.so cannot be loaded.
-# cxx.so, native code in C++, takes longer and has a target of its own. Used by ./run.
+# Builds what the suites need into OUT, a directory outside the tree that the caller names. ./run uses this file.
+#   ebin/                           every BEAM module
+#   subject.so                      the subject in C, for `hermod start --load'
+#   native.so, unruly.so, typed.so  the native code of applications
+#   probe_nif.so                    an ordinary NIF library
+#   refused_*.so                    NIF libraries that cannot be loaded
+#   cxx.so                          native code in C++; it takes longer, so it has a target of its own
 OUT ?= $(error say where to build: make OUT=dir)
 ROOT := $(abspath $(dir $(lastword $(MAKEFILE_LIST)))/..)
 HERE := $(ROOT)/erlang_test_nodes
@@ -13,13 +16,13 @@ beams: $(OUT)/ebin/.erlang $(OUT)/ebin/.elixir $(OUT)/lib/hermod/ebin/.erlang
 cxx: $(OUT)/cxx.so
 subject: $(OUT)/subject.so $(OUT)/native.so $(OUT)/unruly.so $(OUT)/typed.so $(OUT)/probe_nif.so $(patsubst %,$(OUT)/refused_%.so,version symbol duplicate function)
 
-# Those that changed, or all when a header did.
+# Compiles the modules that changed, or all of them when a header changed.
 $(OUT)/ebin/.erlang: $(wildcard $(HERE)/src/*.erl $(HERE)/src/*.hrl $(HERE)/ct/*.erl $(ROOT)/src/native/*.hrl)
 	@mkdir -p $(OUT)/ebin
 	erlc -Werror +nowarn_deprecated_catch +debug_info -I $(HERE)/src -o $(OUT)/ebin $(if $(filter %.hrl,$?),$(filter %.erl,$^),$(filter %.erl,$?))
 	@touch $@
 
-# What an application has of this tree, as its dependency.
+# This tree's Erlang code, as an application gets it from its dependency.
 $(OUT)/lib/hermod/ebin/.erlang: $(wildcard $(ROOT)/src/*.erl $(ROOT)/src/*/*.[eh]rl)
 	@mkdir -p $(@D)
 	rm -f $(@D)/*.beam
@@ -31,7 +34,7 @@ $(OUT)/ebin/.elixir: $(wildcard $(HERE)/lib/*.ex) $(ROOT)/examples/user_list/use
 	elixirc --warnings-as-errors -o $(OUT)/ebin $^
 	@touch $@
 
-# The same compiler warnings as the tree: the subject is also an example of a user's server.
+# The compiler warnings are those of the tree, because the subject is also an example of a user's server.
 $(OUT)/subject.so: $(wildcard $(HERE)/c_src/*.c $(HERE)/c_src/*.h) $(wildcard $(ROOT)/include/hermod/*.h)
 	@mkdir -p $(OUT)
 	$(CC) -std=gnu11 $(CFLAGS) -Wall -Wextra -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $(wildcard $(HERE)/c_src/*.c)
@@ -60,7 +63,7 @@ $(OUT)/refused_%.so: $(HERE)/c_src/nif/refused.c
 	@mkdir -p $(OUT)
 	$(CC) $(NIF_CFLAGS) -DREFUSED_$* -o $@ $<
 
-# With the C++ runtime inside, since ./interop runs it where there may be none. Without optimization it compiles in a third of the time.
+# The C++ runtime is linked statically, since ./interop may run where there is none. Without optimization, compiling takes a third of the time.
 $(OUT)/cxx.so: $(HERE)/c_src/cxx/cxx.cpp $(wildcard $(ROOT)/include/hermod/*.h*)
 	@mkdir -p $(OUT)
 	$(CXX) -std=c++17 -O0 -g1 -Wall -Wextra -pedantic -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $< \

@@ -16,7 +16,7 @@ static void work(void *arg) {
 
 static enum hm_outcome toil(struct hm_function_call *call) {
     work(NULL);
-    hm_put_atom(call->result, "tired"); /* an error would end a caller who is linked, and only stopped waiting */
+    hm_put_atom(call->result, "tired"); /* an error would kill a linked caller that has only stopped waiting */
     return HM_VALUE;
 }
 

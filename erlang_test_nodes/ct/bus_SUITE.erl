@@ -1,5 +1,5 @@
-%% Hermod in the publish/subscribe of others: Hermes, a design of one's own, and Phoenix.PubSub; two Hermod nodes and two BEAM peers,
-%% all connected with each other.
+%% Hermod as a member of other publish/subscribe systems: Hermes, a custom design, and Phoenix.PubSub.
+%% Two Hermod nodes and two BEAM peers are all connected to each other.
 -module(bus_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -34,7 +34,7 @@ init_per_suite(C) ->
     end.
 end_per_suite(C) -> given:no_nodes(C).
 
-%% A coordinator on each BEAM peer; they know all four.
+%% Each BEAM peer runs a coordinator, and both know all four members.
 init_per_group(hermes, C) ->
     [target:on(given:peer(I, C), fun() -> register(the_coordinator, keep(fun coordinator:hermes/0)) end) || I <- [1, 2]],
     [target:on(given:peer(I, C), fun() -> target:wait(fun() -> 4 =:= length(pg:get_members({hermes, 'Elixir.Hermes.PubSub'})) end) end) || I <- [1, 2]],
@@ -53,7 +53,7 @@ end_per_group(_, C) ->
     end) || I <- [1, 2]],
     ok.
 
-%% The name the_coordinator: a process that knows the pid; the coordinator itself has its protocol's name.
+%% the_coordinator names a process that holds the coordinator's pid. The coordinator itself has the name that its protocol requires.
 keep(Start) ->
     Us = self(),
     Keeper = spawn(fun() -> Pid = Start(), Us ! started, (fun Loop() -> receive {give, Who} -> Who ! {coordinator, Pid}, Loop() end end)() end),
@@ -78,17 +78,17 @@ hearer(Name, Subscribe) ->
     end),
     receive {ready, Pid} -> Pid after 30000 -> error(not_ready) end.
 
-%% Subscribers everywhere: on this BEAM and on the two Hermods.
+%% Starts subscribers on this BEAM and on both Hermod nodes.
 hearers(Topic, S, Other) ->
     hearer(beam, fun() -> coordinator:subscribe(Topic) end),
     [hearer(Name, fun() -> call(X, {subscribe, Topic}) end) || {Name, X} <- [{here, S}, {there, Other}]],
-    %% Nobody may miss anything because the other does not know yet.
+    %% Waits until both nodes know both subscriptions, so that no message is missed.
     case S of
         {pubsub, _} -> target:wait(fun() -> 2 =:= call(S, {subscriber_count, Topic}) andalso 2 =:= call(Other, {subscriber_count, Topic}) end);
         _ -> ok
     end.
 
-%% Each of them gets these messages and then, sent after those by all ways, the last one; nothing in between.
+%% Each subscriber receives exactly these messages, and then the final message, which is sent after them on every path.
 exactly(Names, Messages) ->
     [[?EXPECT({Name, M}) || M <- Messages] || Name <- Names],
     receive M -> error({unexpected, M}) after 0 -> ok end.
@@ -119,7 +119,7 @@ hidden(_) ->
     [target:stop(X) || X <- [A, P]],
     ok.
 
-%% It is connected to one of two nodes.
+%% The hidden node is connected to only one of two nodes.
 hidden_with_a_part(_) ->
     Peers = [#{node := N1} = P1, #{node := N2}] = [target:start_peer() || _ <- [1, 2]],
     true = ?ON(P1, net_kernel:connect_node(N2)),
@@ -137,7 +137,7 @@ in_the_group(C) ->
         ?assert(is_pid(erpc:call(element(2, here(C)), erlang, whereis, ['Elixir.Hermes.PGServer'])))
     end).
 
-%% The second round would show what came twice: a publisher's messages keep their order on every way.
+%% The second round would reveal duplicates, because a publisher's messages keep their order on every path.
 beam_to_all(C) ->
     {S, Other} = {here(C), there(C)},
     ?ON(given:peer(C), begin
@@ -176,7 +176,7 @@ order(C) ->
          || Name <- [beam, here, there], Who <- [a, b]]
     end).
 
-%% The one on the second peer ends while messages are on their way to it.
+%% The coordinator on the second peer exits while messages are on their way to it.
 coordinator_ends(C) ->
     {S, Other, Node2} = {here(C), there(C), maps:get(node, given:peer(2, C))},
     ?ON(given:peer(C), begin
@@ -193,7 +193,7 @@ coordinator_ends(C) ->
         target:wait(fun() -> 4 =:= length(pg:get_members(Group)) end)
     end).
 
-%% The coordinators are still those of the beginning: nothing that they do not know was sent to them.
+%% The original coordinators are still running, so they were sent no unknown message.
 nothing_else(C) ->
     S = here(C),
     ?ON(given:peer(C), begin
@@ -242,7 +242,7 @@ from_the_shell(C, Option, Members) ->
 shell_sub(C) -> to_the_shell(C, ["--hermes"], fun(T, M) -> coordinator:publish(hermes, T, M) end).
 shell_phoenix_sub(C) -> to_the_shell(C, ["--phoenix", "My.PubSub"], fun broadcast/2).
 
-%% What both BEAMs publish, once each; and their scopes live on when the tool is gone.
+%% The tool prints each message of both BEAMs once. Their pg scopes survive the tool's exit.
 to_the_shell(C, Option, Publish) ->
     T = topic(),
     Peers = [given:peer(I, C) || I <- [1, 2]],
@@ -266,8 +266,8 @@ dropped_and_counted({Numbers, Said}) ->
     ?assertMatch([<<"standard output is not read fast enough", _/binary>>, _], Said),
     ?assertEqual(iolist_to_binary(io_lib:format("dropped ~b lines of output", [100 - length(Numbers)])), lists:last(Said)).
 
-%% Count broadcasts of 1 MB for a `hermod sub' whose reader starts only when the command has left the cluster; it gets a Ctrl-Z, too.
-%% Returns the numbers of the messages that it printed, and what else it said.
+%% Sends Count broadcasts of 1 MB to a `hermod sub' whose output is read only after the command has left the cluster. It also gets a Ctrl-Z.
+%% Returns the numbers of the messages that it printed, and its other output.
 unread(C, Count, Redirect) ->
     #{node := Node} = Peer = given:peer(C),
     {T, Name} = {topic(), target:unique("unread")},
@@ -295,7 +295,7 @@ unread(C, Count, Redirect) ->
     {[_], Said} = lists:partition(fun(L) -> string:prefix(L, "not stopping") =/= nomatch end, [L || <<"hermod: ", L/binary>> <- Lines]),
     {[element(1, string:to_integer(L)) || <<"[", L/binary>> <- Lines], Said}.
 
-%% ---- a design of one's own
+%% ---- a custom design
 
 own_in(C) ->
     {S, Node} = {here(C), given:target(C)},
@@ -354,7 +354,7 @@ broadcast_out(C) ->
         exactly([], [])
     end).
 
-%% An application with three workers; the others have one, so broadcasts go on using the first group.
+%% One application has three workers. The others have one, so broadcasts keep using the first group.
 larger_pool_elsewhere(C) ->
     {S, Other} = {pool(C), pool_there(C)},
     New = target:start_peer(),
@@ -437,7 +437,7 @@ channels(C) ->
         exactly([], [])
     end).
 
-%% What their workers could not take is answered with an error and not sent; what ours cannot take does nothing.
+%% A request that would crash Phoenix's workers gets an error and is not sent. Hermod's workers ignore messages that they cannot handle.
 workers_never_crash(C) ->
     {S, Node} = {pool(C), given:target(C)},
     ?ON(given:peer(C), begin

@@ -1,5 +1,5 @@
-%% Browsers on Hermod (docs/channels.md): what they may join and what they hear, the server on a BEAM that answers them, and browsers that are hostile, slow,
-%% silent or many. On a BEAM this is a Phoenix application.
+%% Browsers on Hermod (docs/channels.md): what they may join, what they receive, and the server on a BEAM that answers them.
+%% Some browsers are hostile, slow, silent or numerous. On a BEAM, a Phoenix application does this job.
 -module(channels_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -15,7 +15,7 @@ all() ->
      who_joins_again_closes_the_first, what_was_meant_for_the_first_is_ignored, a_heartbeat_is_answered,
      events_behind_a_join_wait_for_it, events_behind_a_refused_join_are_refused, a_leave_waits_behind_early_events, long_requests_are_served,
      only_paths_of_phoenix_js_have_topics,
-     %% what is asked
+     %% requests
      each_answer_has_its_reply, events_arrive_in_order, json_is_the_documented_terms, terms_are_json, binaries_pass_both_ways, the_socket_says_who_it_is,
      a_token_is_no_parameter,
      %% the process of a channel
@@ -24,17 +24,17 @@ all() ->
      %% the server
      a_killed_server_is_an_error_until_it_is_back, a_node_that_goes_is_an_error_until_it_is_back, a_crash_is_an_error_for_its_own_browsers,
      a_slow_server_keeps_nobody_else_waiting, an_answer_that_is_none_is_an_error, a_browser_may_go_while_it_is_answered,
-     %% what is heard
+     %% broadcasts and presence
      all_who_joined_hear_in_order_and_once, a_phoenix_application_is_heard, what_was_broadcast_before_the_end_is_heard, one_can_be_left_out,
      what_is_no_json_is_not_sent, who_comes_and_goes_is_heard, what_is_no_json_hides_nobody_else, many_come_at_once, who_waits_for_the_list_is_spared_changes,
      who_comes_while_one_joins_is_known, pubsub_may_be_killed, phoenix_pubsub_may_be_killed,
      a_topic_is_no_pattern, two_hundred_browsers_hear_the_same,
-     %% limits, and strangers
+     %% limits, and untrusted clients
      only_known_pages_connect, too_many_connections_are_refused, too_large_a_message_ends_its_connection, who_is_silent_is_closed, who_does_not_read_is_closed,
      frames_that_no_browser_sends, messages_that_phoenix_js_does_not_send, requests_for_something_else, other_versions_are_refused, with_a_certificate,
      who_is_there_when_the_node_stops_comes_back, dead_connections_make_room, dead_connections_give_up_their_descriptors].
 
-%% The node `away' is started by the case that is about it.
+%% The case that needs the node `away' starts it.
 init_per_suite(C) ->
     case target:kind() of
         hermod ->
@@ -58,13 +58,13 @@ init_per_suite(C) ->
     end.
 end_per_suite(C) -> given:no_nodes(C).
 
-%% Also after a case that failed while there was no server.
+%% Restarts the server if a case failed while the server was down.
 init_per_testcase(_, C) ->
     ?ON(given:peer(C), whereis(rooms) =/= undefined orelse rooms:start({local, rooms})),
     C.
 end_per_testcase(_, _) -> ok.
 
-%% The server `rooms' of that node, as the option has it.
+%% Returns the server `rooms' of that node, in the option's syntax.
 at(#{node := Node}) -> lists:flatten(io_lib:format("{rooms, '~s'}", [Node])).
 
 listens(T, Scheme) ->
@@ -72,27 +72,27 @@ listens(T, Scheme) ->
     list_to_integer(Port).
 port(C) -> proplists:get_value(port, C).
 
-%% On a peer: the Hermod is a member of our PubSub.
+%% Runs on a peer. Waits until the Hermod node is a member of the peer's PubSub.
 member() -> target:wait(fun() -> 2 =:= length(pg:get_members('Elixir.Phoenix.PubSub', 'Elixir.MyApp.PubSub.Adapter')) end).
 
-%% Another Hermod whose rooms are those of the peer. Fun(Node, Port)
+%% Starts another Hermod node that uses the peer's rooms, and calls Fun(Node, Port).
 node_with(C, Args, Fun) ->
     T = target:start(#{subject => false, args => ["--channels", "0", "--channel", "room:*=" ++ at(given:peer(C)) | Args]}),
     try Fun(T, listens(T, "wss?")) after target:stop(T) end.
 
-%% ---- what a test has
+%% ---- helpers
 
 browser(C) -> browser(port(C), #{}).
 browser(Port, Options) -> {ok, B} = browser:connect(Port, Options), B.
 
-%% A topic of its own; Fun answers what browsers ask there (src/rooms.erl).
+%% Returns a new topic. Fun answers the browsers' requests in it (src/rooms.erl).
 room() -> <<"room:", (list_to_binary(target:unique("r")))/binary>>.
 room(C, Fun) ->
     T = room(),
     ?ON(given:peer(C), ok = rooms:serve(rooms, T, Fun)),
     T.
 
-%% A browser that has joined, and the process that stands for it.
+%% Returns a browser that has joined, and its proxy process.
 joined(C, T) -> joined(C, port(C), T).
 joined(C, Port, T) ->
     B = browser(Port, #{}),
@@ -100,21 +100,21 @@ joined(C, Port, T) ->
     {B, channel(C, T)}.
 channel(C, T) -> ?ON(given:peer(C), rooms:channel(rooms, T)).
 
-%% Why this channel has ended, as the server is told that monitors it.
+%% Returns the channel's exit reason, as seen by the server that monitors it.
 fate(C, Pid) -> ?ON(given:peer(C), target:wait(fun() -> case rooms:fate(rooms, Pid) of {gone, Why} -> {true, Why}; here -> false end end)).
 
 publish(C, T, Event, Payload) -> publish_on(given:target(C), C, T, {Event, Payload}).
 publish_on(N, C, T, Message) -> ?ON(given:peer(C), gen_server:call({pubsub, N}, {publish, T, Message})).
 
-%% As MyAppWeb.Endpoint.broadcast does.
+%% Broadcasts as MyAppWeb.Endpoint.broadcast does.
 endpoint(C, T, Event, Payload) ->
     Broadcast = #{'__struct__' => 'Elixir.Phoenix.Socket.Broadcast', topic => T, event => Event, payload => Payload},
     ?ON(given:peer(C), coordinator:publish(phoenix, {?PUBSUB, 1, 'Elixir.Phoenix.Channel.Server'}, T, Broadcast)).
 
-%% The next that this browser hears; nothing came before it.
+%% Asserts what this browser receives next.
 -define(HEARS(B, Expected), ?assertMatch(Expected, browser:next(B))).
 
-%% Nothing more has come: what is asked last is answered last.
+%% Asserts that nothing else has arrived. The last request is answered last.
 silent(B, T) ->
     {ok, #{<<"last">> := true}} = browser:push(B, T, <<"echo">>, #{last => true}),
     receive {browser, B, _, _} = M -> error({unexpected, M}); {browser, B, _, _, _} = M -> error({unexpected, M}) after 0 -> ok end.
@@ -139,7 +139,7 @@ a_server_may_refuse(C) ->
     publish(C, T, <<"n">>, #{}),
     ?HEARS(B, {T, <<"n">>, _}).
 
-%% A browser that has sent a join and these events, all of which the node has read. The server has not answered the join.
+%% Returns a browser that has sent a join and these events. The node has read them all, and the server has not answered the join.
 behind_a_join(C, Events) ->
     T = room(C, fun({join, _, _, _}) -> later; ({handle_in, _, Payload, _}) -> {reply, {ok, Payload}} end),
     B = browser(C),
@@ -182,7 +182,7 @@ only_paths_of_phoenix_js_have_topics(C) ->
 other_topics_do_not_match(C) ->
     B = browser(C),
     [{error, #{<<"reason">> := <<"unmatched topic">>}} = browser:join(B, T) || T <- [<<"kitchen:1">>, <<"room">>, <<"Room:1">>, <<>>, <<"phoenix">>]],
-    {error, #{<<"reason">> := <<"unmatched topic">>}} = browser:push(B, room(), <<"echo">>, #{}), % that it has not joined
+    {error, #{<<"reason">> := <<"unmatched topic">>}} = browser:push(B, room(), <<"echo">>, #{}), % a topic that it has not joined
     {ok, _} = browser:leave(B, room()).
 
 %% room:quiet:* has no server, room:* has one.
@@ -203,7 +203,7 @@ a_topic_without_a_server_is_only_heard(C) ->
     publish(C, <<"news:1">>, <<"headline">>, #{text => <<"hi">>}),
     ?HEARS(B, {<<"news:1">>, <<"headline">>, #{<<"text">> := <<"hi">>}}).
 
-%% Globally, and in the syntax of Elixir.
+%% The server has a global name, written in Elixir syntax.
 a_server_is_named_as_in_a_call(C) ->
     B = browser(C),
     [begin
@@ -212,7 +212,7 @@ a_server_is_named_as_in_a_call(C) ->
          ?ON(given:peer(C), [{join, T, _, _}, {handle_in, _, _, _}] = rooms:asked(Rooms, T))
      end || {T, Rooms} <- [{<<"hall:1">>, {global, rooms}}, {<<"iex:1">>, rooms}]].
 
-%% A name that nobody has on this node, and a node that is not there.
+%% The server is an unregistered name on this node, or is on a node that does not exist.
 nobody_joins_where_nobody_is(C) ->
     B = browser(C),
     [{error, #{<<"reason">> := _}} = browser:join(B, T) || T <- [<<"nobody:1">>, <<"away:nobody">>]],
@@ -240,7 +240,7 @@ who_joins_again_closes_the_first(C) ->
     ?HEARS(B, {T, <<"once">>, _}),
     silent(B, T).
 
-%% phoenix.js numbers from 1, and a channel has the number of its join.
+%% phoenix.js numbers its messages from 1, and a channel has the number of its join.
 what_was_meant_for_the_first_is_ignored(C) ->
     T = room(),
     {B, _} = joined(C, T),
@@ -256,7 +256,7 @@ a_heartbeat_is_answered(C) ->
     ok = browser:frame(B, 9, <<"are you there?">>),
     ?HEARS(B, {pong, <<"are you there?">>}).
 
-%% ---- asking
+%% ---- requests
 
 each_answer_has_its_reply(C) ->
     T = room(C, fun
@@ -298,11 +298,11 @@ json_is_the_documented_terms(C) ->
                 <<"list">> => [[], [1, [2]]], <<"map">> => #{<<>> => #{}, <<"a b">> => #{<<"c">> => 1}}},
     {ok, Payload} = browser:push(B, T, <<"echo">>, Payload),
     ?ON(given:peer(C), [_, {handle_in, <<"echo">>, Payload, _}] = rooms:asked(rooms, T)),
-    %% As it may be written, too.
+    %% JSON may also be written like this.
     ok = browser:frame(B, 1, <<" [ \"1\" , \"77\" , \"", T/binary, "\" , \"other\" , {\"a\" : \"\\u00f6\\ud83d\\ude00\\/\", \"b\":1E2, \"a b\":[ ]} ] ">>),
     ?HEARS(B, {stray, [_, <<"77">>, T, <<"phx_reply">>, #{<<"response">> := #{<<"a">> := <<"\x{f6}\x{1f600}/"/utf8>>, <<"b">> := 100.0, <<"a b">> := []}}]}).
 
-%% What an application answers, as it would with Phoenix.
+%% An application answers with the same terms as it would with Phoenix.
 terms_are_json(C) ->
     T = room(C, fun({join, _, _, _}) -> {ok, #{atom => some, nil => nil, 1 => [true, #{<<"x">> => 1.5}], <<"b">> => <<"text">>}} end),
     B = browser(C),
@@ -348,9 +348,9 @@ a_channel_ends_when_the_browser_leaves(C) ->
     ?assertEqual(here, ?ON(given:peer(C), rooms:fate(rooms, Pid))),
     {ok, _} = browser:leave(B, T),
     fate(C, Pid),
-    {ok, _} = browser:join(B, T). % it is still there itself
+    {ok, _} = browser:join(B, T). % the browser is still connected
 
-%% In order, and without a word.
+%% The browser closes gracefully, or disappears without a close frame.
 a_channel_ends_with_its_browser(C) ->
     [begin
          T = room(),
@@ -405,7 +405,7 @@ the_reason_of_its_end_is_what_the_browser_sees(C) ->
 
 %% ---- the server
 
-%% Who is in a room of another server notices nothing.
+%% Browsers in a room of another server are not affected.
 a_killed_server_is_an_error_until_it_is_back(C) ->
     {T, Hall} = {room(), <<"hall:killed">>},
     Both = [begin {B, _} = joined(C, T), {ok, _} = browser:join(B, Hall), B end || _ <- [1, 2]],
@@ -432,7 +432,7 @@ a_node_that_goes_is_an_error_until_it_is_back(C) ->
         silent(B, T)
     after target:stop(Second) end.
 
-%% In a call of its browser's; the one that is asked for is answered.
+%% The server crashes during a browser's call. That push still gets a reply.
 a_crash_is_an_error_for_its_own_browsers(C) ->
     {T, Hall} = {room(C, fun({join, _, _, _}) -> ok end), <<"hall:crash">>},
     {B, _} = joined(C, T),
@@ -445,7 +445,7 @@ a_crash_is_an_error_for_its_own_browsers(C) ->
     {ok, _} = browser:join(B, T),
     silent(B, T).
 
-%% It is not asked for ever; what it answers after that is for nobody.
+%% The request times out, and the server's late answer is dropped.
 a_slow_server_keeps_nobody_else_waiting(C) ->
     T = room(C, fun({handle_in, <<"slow">>, _, _}) -> later; ({handle_in, _, P, _}) -> {reply, {ok, P}}; (_) -> ok end),
     [{Slow, _}, {Other, _}] = [joined(C, T) || _ <- [1, 2]],
@@ -479,7 +479,7 @@ an_answer_that_is_none_is_an_error(C) ->
     [{error, #{}} = browser:push(B, T, integer_to_binary(I), #{}) || I <- [1, 2, 3, 4, 5]],
     silent(B, T).
 
-%% While it joins, and while it asks.
+%% The browser disconnects during its join, and during a request.
 a_browser_may_go_while_it_is_answered(C) ->
     T = room(C, fun(_) -> later end),
     B = browser(C),
@@ -504,7 +504,7 @@ still_serves(C) ->
     silent(B, T),
     browser:close(B).
 
-%% ---- what is heard
+%% ---- broadcasts and presence
 
 all_who_joined_hear_in_order_and_once(C) ->
     {T, N} = {room(), given:target(C)},
@@ -539,7 +539,7 @@ what_is_no_json_is_not_sent(C) ->
     target:await_line(proplists:get_value(target, C), "m in " ++ binary_to_list(T) ++ " is not sent to browsers"),
     ?assertEqual(here, ?ON(P, rooms:fate(rooms, Pid))).
 
-%% Tracked by the application, as MyAppWeb.Presence.track(socket.channel_pid, ...) does, and through the Hermod.
+%% Presences are tracked by the application, as MyAppWeb.Presence.track(socket.channel_pid, ...) does, and through the Hermod node.
 who_comes_and_goes_is_heard(C) ->
     {T, P, N} = {room(), given:peer(C), given:target(C)},
     Shard = list_to_atom(atom_to_list(?PRESENCE) ++ "_shard0"),
@@ -564,7 +564,7 @@ who_comes_and_goes_is_heard(C) ->
     silent(Hears, T),
     ?ON(P, tracker_replica:stop(Shard)).
 
-%% Of who is tracked here, the one who tracks learns it; elsewhere, where nobody asks us, only those are missing of whom browsers can't be told.
+%% Tracking a presence that is not JSON on Hermod returns an error. If another node tracks one, browsers miss only that presence.
 what_is_no_json_hides_nobody_else(C) ->
     {T, P, N} = {room(), given:peer(C), given:target(C)},
     Shard = list_to_atom(atom_to_list(?PRESENCE) ++ "_shard0"),
@@ -592,7 +592,7 @@ what_is_no_json_hides_nobody_else(C) ->
     ?assertEqual([<<"bob">>, <<"dan">>], Seen()),
     ?ON(P, tracker_replica:stop(Shard)).
 
-%% All know all in the end, from one list for everybody and the changes since; and nobody hears of each by itself.
+%% Every browser learns every presence, from one shared list and the changes since then. No browser gets one diff per presence.
 many_come_at_once(C) ->
     {T, P, N} = {room(), given:peer(C), given:target(C)},
     Names = [integer_to_binary(I) || I <- lists:seq(1, 250)],
@@ -605,7 +605,7 @@ many_come_at_once(C) ->
     ?assert(lists:max(Heard) < 100),
     [browser:close(B) || {B, _, _} <- All].
 
-%% As `new Presence' of phoenix.js has it: how many diffs it took.
+%% Applies updates as `new Presence' of phoenix.js does. Returns the number of diffs that it took.
 who_is_there(_, _, Known, Count, Diffs) when map_size(Known) =:= Count -> Diffs;
 who_is_there(B, T, Known, Count, Diffs) ->
     case browser:next(B) of
@@ -629,7 +629,7 @@ who_waits_for_the_list_is_spared_changes(C) ->
     endpoint(C, T, <<"presence_diff">>, #{joins => #{}, leaves => #{}}),
     ?HEARS(B, {T, <<"presence_diff">>, _}).
 
-%% Who is there is asked for while the server has not answered yet, and somebody comes before it does.
+%% The presence list is requested before the server answers the join, and a presence is added before that answer.
 who_comes_while_one_joins_is_known(C) ->
     {T, P, N} = {room(C, fun(_) -> later end), given:peer(C), given:target(C)},
     Track = fun(Pid, Name) -> {ok, _} = gen_server:call({?PRESENCE, N}, {track, Pid, T, Name, #{}}) end,
@@ -644,13 +644,13 @@ who_comes_while_one_joins_is_known(C) ->
         Track(whereis(rooms), <<"bob">>),
         rooms:answer(rooms, T, ok)
     end),
-    ?HEARS(B, {stray, [_, _, T, <<"phx_reply">>, #{<<"status">> := <<"ok">>}]}), % to the join
+    ?HEARS(B, {stray, [_, _, T, <<"phx_reply">>, #{<<"status">> := <<"ok">>}]}), % the reply to the join
     ?HEARS(B, {T, <<"presence_state">>, #{<<"ann">> := #{<<"metas">> := [_]}, <<"bob">> := #{<<"metas">> := [_]}}}).
 
 pubsub_may_be_killed(C) -> may_be_killed(C, pubsub, fun publish/4).
 phoenix_pubsub_may_be_killed(C) -> may_be_killed(C, ?PUBSUB, fun endpoint/4).
 
-%% Who has joined hears again, once, what is said when the service is back.
+%% After the service has restarted, a joined browser again receives each message once.
 may_be_killed(C, Name, Publish) ->
     {T, N} = {room(), given:target(C)},
     {B, Pid} = joined(C, T),
@@ -675,7 +675,7 @@ one_can_be_left_out(C) ->
     ?HEARS(Hears, {T, <<"typing">>, #{<<"who">> := <<"ann">>}}),
     [silent(B, T) || B <- [Says, Hears]].
 
-%% Although the answer that ends a channel comes a shorter way.
+%% The broadcast arrives first, although the answer that closes the channel takes a shorter path.
 what_was_broadcast_before_the_end_is_heard(C) ->
     N = given:target(C),
     Endpoint = fun(T, I) ->
@@ -695,7 +695,7 @@ what_was_broadcast_before_the_end_is_heard(C) ->
          ?assertEqual(Reason, fate(C, Pid))
      end || _ <- lists:seq(1, 20), Publish <- [Endpoint, Pubsub], Reason <- [normal, {shutdown, over}]].
 
-%% `pubsub' has patterns (docs/pubsub.md), browsers have none. So they don't hear there what is published to such a topic itself.
+%% `pubsub' has patterns (docs/pubsub.md), but browsers have none. A browser that joins such a topic does not even receive what is published to it.
 a_topic_is_no_pattern(C) ->
     T = room(),
     [begin
@@ -716,7 +716,7 @@ two_hundred_browsers_hear_the_same(C) ->
 
 %% ---- limits
 
-%% Those of this host, those that are named, and who is no page.
+%% Allowed: pages of this host, the listed origins, and clients that are not pages.
 only_known_pages_connect(C) ->
     From = fun(Port, Page) -> case browser:connect(Port, #{origin => Page}) of {ok, B} -> browser:close(B); {error, {Status, _}} -> Status end end,
     Own = fun(Port) -> "http://127.0.0.1:" ++ integer_to_list(Port) end,
@@ -750,7 +750,7 @@ dead_connections_give_up_their_descriptors(C) ->
         end)
     end).
 
-%% So many browsers go without a word and come back. One has stayed, and is not taken for dead.
+%% Count browsers disappear without closing, and reconnect. One browser stays, and is not mistaken for dead.
 break_link(Port, Count, Meanwhile) ->
     Stays = browser(Port, #{}),
     Dead = [begin
@@ -762,7 +762,7 @@ break_link(Port, Count, Meanwhile) ->
     end || _ <- lists:seq(1, Count)],
     Meanwhile(),
     First = browser(Port, #{}),
-    [closed = read_to_end(Socket) || Socket <- Dead], % all at once, and not one for each who comes
+    [closed = read_to_end(Socket) || Socket <- Dead], % all at once, not one per new connection
     Others = [browser(Port, #{}) || _ <- tl(Dead)],
     [{ok, _} = browser:heartbeat(B) || B <- [Stays, First | Others]].
 
@@ -772,7 +772,7 @@ read_to_end(Socket) ->
         {error, Why} -> gen_tcp:close(Socket), Why
     end.
 
-%% In one frame, in several, and one that has only said how large it will be.
+%% The message is one frame, several frames, or only a header that announces its size.
 too_large_a_message_ends_its_connection(C) ->
     node_with(C, ["--channels-max-message", "20000"], fun(_, Port) ->
         T = room(),
@@ -789,7 +789,7 @@ too_large_a_message_ends_its_connection(C) ->
         silent(Other, T)
     end).
 
-%% phoenix.js comes back after every code but 1000.
+%% phoenix.js reconnects after every close code except 1000.
 who_is_silent_is_closed(C) ->
     node_with(C, ["--channels-timeout", "1"], fun(_, Port) ->
         T = room(),
@@ -806,7 +806,7 @@ who_is_silent_is_closed(C) ->
         _ = rest(Half)
     end).
 
-%% What waits for it has a bound, and nobody waits for it.
+%% The browser's output queue is bounded, and the browser delays nobody else.
 who_does_not_read_is_closed(C) ->
     node_with(C, ["--channels-output", "1000000"], fun(#{node := N}, Port) ->
         T = room(),
@@ -827,12 +827,12 @@ who_does_not_read_is_closed(C) ->
         silent(Reads, T)
     end).
 
-%% ---- strangers
+%% ---- untrusted clients
 
 dial(Port) ->
     {ok, S} = gen_tcp:connect({127, 0, 0, 1}, Port, [binary, {active, false}, {nodelay, true}], ?PATIENCE),
     S.
-%% Everything until the server closes.
+%% Reads until the server closes.
 rest(S) -> rest(S, <<>>).
 rest(S, Acc) ->
     case gen_tcp:recv(S, 0, ?PATIENCE) of
@@ -840,7 +840,7 @@ rest(S, Acc) ->
         {error, Why} when Why =/= timeout -> gen_tcp:close(S), Acc
     end.
 
-%% Each ends its own connection, with the code that RFC 6455 has for it (1005: none) unless that was lost with what we still sent.
+%% Each frame closes its own connection, with the code from RFC 6455 (1005: none). The code may be lost if the test was still sending.
 frames_that_no_browser_sends(C) ->
     T = room(),
     {Other, _} = joined(C, T),
@@ -864,7 +864,7 @@ frames_that_no_browser_sends(C) ->
          {half_a_code, 1002, browser:mask({1, 0, 8, <<3>>})},
          {no_code, 1002, browser:mask({1, 0, 8, <<999:16>>})}]].
 
-%% Whoever sends them may be closed; nobody else notices.
+%% The sender's connection may be closed. Nobody else is affected.
 messages_that_phoenix_js_does_not_send(C) ->
     T = room(),
     {Other, _} = joined(C, T),
@@ -919,7 +919,7 @@ with_a_certificate(C) ->
         Url = "wss://localhost:" ++ integer_to_list(Port) ++ "/socket",
         {ok, B} = browser:connect(Url, #{cacertfile => Ca, origin => "https://localhost"}),
         {ok, _} = browser:join(B, T),
-        Large = binary:copy(<<"x">>, 50000), % more than a record has
+        Large = binary:copy(<<"x">>, 50000), % larger than a TLS record
         {ok, #{<<"text">> := Large}} = browser:push(B, T, <<"echo">>, #{text => Large}),
         publish_on(N, C, T, {<<"m">>, #{text => Large}}),
         ?HEARS(B, {T, <<"m">>, #{<<"text">> := Large}}),

@@ -1,5 +1,5 @@
-%% `hermod chat' as somebody at a terminal sees it, against a room: the exercise's own server on a BEAM (target
-%% beam) or the message_server of Hermod (target hermod).
+%% `hermod chat' as a user at a terminal sees it. The room is the exercise's own server on a BEAM (target beam),
+%% or Hermod's message_server (target hermod).
 -module(chat_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -42,7 +42,7 @@ room(Name) ->
 
 room_of(C) -> atom_to_list(maps:get(node, proplists:get_value(room, C))).
 
-%% ---- somebody at a terminal: a process that owns the port and keeps what is printed
+%% ---- a user at a terminal: a process that owns the port and collects the output
 
 enter(C, Nick) -> enter(C, Nick, []).
 enter(C, Nick, Args) ->
@@ -51,7 +51,7 @@ enter(C, Nick, Args) ->
     Env = [{"HERMOD_COOKIE", target:cookie()}, {"TERM", "xterm"}, {"HOME", target:log_dir()}],
     {Program, All} = case proplists:get_value(terminal, C, false) of
         true ->
-            %% script runs a shell that runs the program; the words need no quotes
+            %% script runs a shell, which runs the program. The arguments need no quotes.
             {os:find_executable("script"), ["-qfec", lists:append(lists:join(" ", ["exec", target:hermod() | Command])), "/dev/null"]};
         false -> {target:hermod(), Command}
     end,
@@ -71,15 +71,14 @@ terminal(Port, Seen, Status) ->
         {Port, {data, D}} -> terminal(Port, <<Seen/binary, D/binary>>, Status);
         {Port, {exit_status, S}} -> terminal(Port, Seen, S);
         {type, Text} -> catch port_command(Port, [Text, $\n]), terminal(Port, Seen, Status);
-        {'DOWN', _, process, _, _} -> exit(the_test_is_over); % takes the port along, which is the end of the input
+        {'DOWN', _, process, _, _} -> exit(the_test_is_over); % closes the port, which ends the input
         {raw, Text} -> catch port_command(Port, Text), terminal(Port, Seen, Status);
         {seen, From} -> From ! {seen, self(), Seen, Status}, terminal(Port, Seen, Status)
     end.
 
 types(#{pid := Pid}, Text) -> Pid ! {type, unicode:characters_to_binary(Text)}, ok.
 
-%% What is on the screen, without the escape sequences of line editing; where the cursor goes back to the
-%% beginning of a line, what follows is taken for another line.
+%% Returns the screen without the escape sequences of line editing. Text after a carriage return counts as a new line.
 screen(#{pid := Pid}) ->
     Pid ! {seen, self()},
     {Raw, Status} = ?EXPECT({seen, Pid, S, St}, {S, St}),
@@ -188,7 +187,7 @@ end_of_input(C) ->
     case proplists:get_value(terminal, C, false) of
         true -> end_of(C, fun(#{pid := Pid}) -> Pid ! {raw, <<4>>} end);
         false ->
-            %% all of the input is there at once, and all of it is done before the end
+            %% all input is available at once, and the command handles all of it before it exits
             [A, B] = [nick(N) || N <- ["ann", "bob"]],
             Bob = joined(C, B),
             {0, Out, _} = target:run(target:hermod(), ["chat", "--server", room_of(C), "--nick", A, "--sname", target:unique("chat")],
@@ -196,7 +195,7 @@ end_of_input(C) ->
             {match, _} = re:run(Out, "\\* Joined the chatroom \\*"),
             {match, _} = re:run(Out, line(C, "server", "users: (" ++ A ++ ", " ++ B ++ "|" ++ B ++ ", " ++ A ++ ")"), [multiline]),
             [sees(Bob, line(C, A, Said)) || Said <- ["one", "two", star(A, "left")]],
-            %% as other commands have it: the node as an argument, and who one is without a word
+            %% as with other commands, the node is an argument; the nick defaults to $USER
             {0, _, _} = target:run(target:hermod(), ["chat", room_of(C), "--sname", target:unique("chat")],
                                    #{stdin => "three\n", env => [{"HERMOD_COOKIE", target:cookie()}, {"USER", A}]}),
             sees(Bob, line(C, A, "three")),
@@ -243,7 +242,7 @@ wrong_cookie(C) ->
     {ended, 4} = gone(Lost),
     sees(Lost, "cookie").
 
-%% The room goes away and comes back: the client is in it again by itself.
+%% The room stops and restarts. The client joins again by itself.
 comes_back(C) ->
     T = #{name := Name} = proplists:get_value(room, C),
     [A, B] = [nick(N) || N <- ["ann", "bob"]],
@@ -266,7 +265,7 @@ comes_back(C) ->
     [quit(W) || W <- [Ann, Bob]],
     [target:stop(X) || X <- [T2, P]].
 
-%% The input ends while the room is away.
+%% The input ends while the room is down.
 nothing_more_to_say(_) ->
     Room = #{node := Node} = room(target:unique("room")),
     End = filename:join(target:log_dir(), target:unique("end")),
@@ -280,7 +279,7 @@ nothing_more_to_say(_) ->
     3 = target:await_exit(T),
     target:await_line(T, "nothing more to say").
 
-%% The client registers message_handler: anybody's cast is printed; and what it says reaches an Elixir client.
+%% The client registers message_handler, so any process's cast is printed. The client's own messages reach an Elixir client.
 elixir_client_hears(C) ->
     Room = maps:get(node, proplists:get_value(room, C)),
     P = given:peer(C),
@@ -306,7 +305,7 @@ elixir_client_hears(C) ->
         ok = 'Elixir.Conformance.Chat.Client':disconnect(Eve)
     end).
 
-%% On a terminal: a message that comes while one types does not lose what was typed.
+%% On a terminal, a message that arrives while the user types does not erase the typed text.
 prompt_survives(C) ->
     [A, B] = [nick(N) || N <- ["ann", "bob"]],
     [Ann, Bob] = [joined(C, N) || N <- [A, B]],

@@ -1,4 +1,4 @@
-%% `hermod start --child': a program that belongs to this test and ends with it, whatever it does. Its native code is c_src/native/native.c.
+%% `hermod start --child': an OS process that belongs to this test and exits with it, whatever it is doing. Its native code is c_src/native/native.c.
 -module(child_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -33,7 +33,7 @@ open(Opts) ->
 
 places() -> #{program => target:hermod(), native => filename:join(filename:dirname(os:getenv("TEST_SUBJECT")), "native.so")}.
 
-%% The next line in which this stands.
+%% Waits for the next line that contains Text.
 await(Port, Text) ->
     Line = ?EXPECT({Port, {data, {eol, L}}}, L),
     ct:log("~ts", [Line]),
@@ -42,7 +42,7 @@ await(Port, Text) ->
         _ -> Line
     end.
 
-%% The lines until its end, and its exit status.
+%% Returns the child's exit status and its remaining lines.
 the_end(Port) -> the_end(Port, []).
 the_end(Port, Lines) ->
     receive
@@ -50,7 +50,7 @@ the_end(Port, Lines) ->
         {Port, {exit_status, Status}} -> ct:log("~b~n~ts", [Status, lists:join("\n", lists:reverse(Lines))]), {Status, lists:reverse(Lines)}
     after ?PATIENCE -> error({does_not_end, lists:reverse(Lines)}) end.
 
-%% Nobody may be there to collect the exit status of a program whose parent was killed.
+%% A child whose parent was killed may stay a zombie, if no process collects its exit status.
 gone(OsPid) ->
     target:wait(fun() ->
         case file:read_file("/proc/" ++ integer_to_list(OsPid) ++ "/stat") of
@@ -66,7 +66,7 @@ hermod(#{listens := Number}, [Command | Args], Cookie) ->
     ct:log("~p -> ~p~n~ts~n~ts", [Args, Status, Out, Err]),
     {Status, Out, Err}.
 
-%% For what gets no answer.
+%% Runs a command that gets no answer, in another process.
 hermod_aside(Child, Args) -> spawn(fun() -> hermod(Child, Args) end).
 
 occupy(_, idle) -> ok;
@@ -87,7 +87,7 @@ ready_line(_) ->
     port_command(Port, "q"),
     ?assertEqual({0, []}, the_end(Port)).
 
-%% Nor does it leave anything behind where it could.
+%% The child also creates no files in its home directory.
 takes_nothing_meant_for_a_daemon(_) ->
     Home = filename:join(target:log_dir(), target:unique("home")),
     ok = file:make_dir(Home),
@@ -112,7 +112,7 @@ refuses_other_cookies(_) ->
     port_close(maps:get(port, C)),
     gone(maps:get(os_pid, C)).
 
-%% ---- how it ends
+%% ---- how it exits
 
 stops_when_told(_) ->
     [begin
@@ -145,7 +145,7 @@ ends_with_its_input(_) ->
          gone(maps:get(os_pid, C))
      end || Doing <- [idle, busy, hung]].
 
-%% The peer has no time for last words.
+%% The peer is killed, so it cannot tell the child to stop.
 ends_with_its_parent(_) ->
     Places = places(),
     [begin
@@ -161,7 +161,7 @@ ends_with_its_parent(_) ->
          gone(maps:get(os_pid, C))
      end || Doing <- [idle, hung]].
 
-%% Nobody is answered any more.
+%% Returns whether the child has stopped answering.
 is_hung(C) ->
     {Status, _, _} = hermod(C, ["ping", "--timeout", "100"]),
     Status =/= 0.
@@ -197,8 +197,8 @@ says_which_name_is_taken(_) ->
     {1, Lines} = the_end(open(#{args => ["--load", Native ++ ":other"]})),
     ?assertMatch([_], [L || L <- Lines, re:run(L, "native\\.start .*Elixir\\.Native\\.Counter.*taken") =/= nomatch]).
 
-%% The exit status tells the signal, and the first line of native.so the function. AddressSanitizer tells nothing of an abort, and does not know who
-%% called nowhere.
+%% The exit status gives the signal, and the first line that names native.so gives the function.
+%% AddressSanitizer reports nothing for an abort, and cannot name the caller of an invalid address.
 says_where_it_fell(_) ->
     Pattern = case is_sanitized() of true -> "^ *#0 .* in ~s "; false -> "^/.*/native\\.so\\(~s\\+0x[0-9a-f]+\\) ?\\[0x[0-9a-f]+\\]$" end,
     [begin

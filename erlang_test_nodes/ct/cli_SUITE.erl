@@ -1,4 +1,4 @@
-%% The commands of the hermod program against the target, whichever it is: outputs and exit codes.
+%% The output and exit codes of the hermod commands, against either kind of target.
 %% The group `start' is about `hermod start' itself and so needs no target.
 -module(cli_SUITE).
 -include("conformance.hrl").
@@ -39,7 +39,7 @@ hermod(Args, Opts) ->
     ct:log("hermod ~p -> ~p~n~ts~n~ts", [Args, Status, Out, Err]),
     {Status, unicode:characters_to_list(Out), unicode:characters_to_list(Err)}.
 
-%% A message for a human was given, and nothing that could be taken for an answer.
+%% The command printed an error message, and nothing on standard output.
 refused(Status, {Status, "", [_ | _] = Err}) -> Err;
 refused(Status, Got) -> error({expected_exit_code, Status, got, Got}).
 
@@ -58,7 +58,7 @@ ping(C) ->
     %% NODE without @ is on this machine
     [Name, _] = string:split(node_of(C), "@"),
     {?FINE, _, ""} = hermod(["ping", Name]),
-    %% from inside a container, where the variable that names the node is around its tools
+    %% inside a container, the tools inherit the variable that names the node
     {?FINE, _, ""} = hermod(["ping", Name], #{env => [{"HERMOD_SNAME", Name}, {"HERMOD_COOKIE", target:cookie()}]}).
 
 ping_fails(_) ->
@@ -79,7 +79,7 @@ call_elixir(C) ->
         [{":hello", ":hello"}, {"{:connect, \"john\"}", "{:connect, \"john\"}"}, {"[1, 2.5, -3]", "[1, 2.5, -3]"},
          {"%{a: 1}", "%{a: 1}"}, {"nil", "nil"}, {"[a: 1, b: 2]", "[a: 1, b: 2]"}, {"My.Module", "My.Module"},
          {":\"with space\"", ":\"with space\""}]],
-    %% where it can only be Elixir it needs no option, and answers in the same syntax
+    %% text that can only be Elixir needs no option, and the answer has the same syntax
     {?FINE, "{:ok, \"x\"}\n", ""} = call(C, "{:echo, {:ok, \"x\"}}"),
     {?FINE, "{ok,<<\"x\">>}\n", ""} = call(C, "{echo, {ok, <<\"x\">>}}").
 
@@ -139,7 +139,7 @@ cast(C) ->
     {?FINE, "", ""} = hermod(["cast", node_of(C), "cast_here", "{add, <<\"x\">>}"]),
     {?FINE, "", ""} = hermod(["cast", "--elixir", node_of(C), "cast_here", "{:add, \"y\"}"]),
     [{cast, {add, <<"x">>}}, {cast, {add, <<"y">>}}] = ?ON(given:peer(C), given:call(Sub, events)),
-    %% as on a BEAM nobody is told that nobody is there
+    %% as on a BEAM, a cast to an unknown name gives no error
     {?FINE, "", ""} = hermod(["cast", node_of(C), "nobody", "x"]).
 
 send(C) ->
@@ -154,7 +154,7 @@ names(C) ->
     {?FINE, Out, ""} = hermod(["names"]),
     says(Out, "(?m)^" ++ Name ++ "@\\S+ at port " ++ integer_to_list(Port) ++ "$"),
     {?FINE, Out2, ""} = hermod(["names", "127.0.0.1"]),
-    %% with TLS nobody tells a stranger
+    %% with TLS, a node tells an untrusted peer nothing
     says(Out2, case os:getenv("TEST_TLS") of false -> "(?m)^" ++ node_of(C) ++ " at port "; _ -> Name end),
     {?FINE, Json, ""} = hermod(["names", "--json"]),
     says(Json, "^\\[.*\\{\"node\":\"" ++ Name ++ "@[^\"]+\",\"port\":" ++ integer_to_list(Port) ++ "\\}.*\\]\n$").
@@ -168,7 +168,7 @@ cookie_from_environment(C) ->
     refused(?COOKIE, hermod(["ping", node_of(C)], #{env => [{"HERMOD_COOKIE", "other"}]})),
     [says(refused(?COOKIE, hermod(["ping", node_of(C)], #{env => [{"HERMOD_COOKIE", Before ++ target:cookie() ++ After}]})), Cause)
      || {Before, After, Cause} <- [{"", " ", "whitespace.*cookie"}, {"", "\n", "whitespace"}, {"\"", "\"", "in quotes"}, {"", "x", "the same cookie$"}]],
-    %% what is on the command line goes before it
+    %% the command line takes precedence over the environment
     {?FINE, _, ""} = hermod(["ping", "--cookie", target:cookie(), node_of(C)], #{env => [{"HERMOD_COOKIE", "other"}]}).
 
 home() ->
@@ -198,7 +198,7 @@ long_names(_) ->
     os:getenv("TEST_TLS") =/= false orelse says(Names, "(?m)^" ++ atom_to_list(N) ++ " at port "),
     target:stop(T).
 
-%% Nobody but the node that was asked sees a tool come and go, and that one as hidden.
+%% Only the node that a tool talks to sees it connect and disconnect, and sees it as hidden.
 tools_are_hidden(C) ->
     N = given:target(C),
     Sub = ?ON(given:peer(C), begin
@@ -223,7 +223,7 @@ many_at_once(C) ->
             end) || I <- lists:seq(1, 20)],
     [?EXPECT({done, P}) || P <- Pids].
 
-%% A ping takes milliseconds, connection and all: the best of some, since others use this machine.
+%% A ping takes milliseconds, including the connection. The best of several counts, since the machine is shared.
 short_of_time(C) ->
     Times = [begin
                  {?FINE, Json, ""} = hermod(["ping", "--json", node_of(C)]),
@@ -231,7 +231,7 @@ short_of_time(C) ->
                  list_to_float(Ms)
              end || _ <- lists:seq(1, 20)],
     ct:pal("ping: best ~p ms", [lists:min(Times)]),
-    %% TLS takes a handshake on both sides, and OpenSSL to be loaded.
+    %% TLS needs a handshake on both sides, and OpenSSL must be loaded.
     Most = case os:getenv("TEST_TLS") of false -> 10; _ -> 100 end,
     ?assert(lists:min(Times) < Most, Times).
 
@@ -253,7 +253,7 @@ stray_word(_) ->
 
 %% ---- start
 
-%% One line on standard output, the log on standard error.
+%% The node prints one line on standard output, and its log on standard error.
 ready_line(_) ->
     Name = target:unique("ready"),
     Out = filename:join(target:log_dir(), Name ++ ".out"),
@@ -284,7 +284,7 @@ terminal_hints(_) ->
     target:await_line(T, "iex.*--cookie|iex.*--sname"),
     target:stop(T).
 
-%% Without a cookie anywhere ~/.erlang.cookie is made, for the owner only, as erl makes it; a BEAM takes it from there.
+%% If there is no cookie, Hermod creates ~/.erlang.cookie for the owner only, as erl does. A BEAM then reads it from there.
 cookie_is_made(_) ->
     Home = home(),
     File = filename:join(Home, ".erlang.cookie"),
@@ -334,7 +334,7 @@ no_epmd_to_use(_) ->
     ?assert(is_integer(Status) andalso Status =/= 0),
     says(Text, "epmd").
 
-%% As erl does; the daemon outlives the node, so it is told to end here.
+%% Hermod starts epmd, as erl does. epmd outlives the node, so the test stops it.
 starts_epmd(_) ->
     Port = target:free_port(),
     T = #{name := Name} = target:start(hermod, #{epmd_port => Port, start_epmd => true, subject => false}),
@@ -352,7 +352,7 @@ fixed_port(_) ->
     {Name, Port} = lists:keyfind(Name, 1, target:epmd_names()),
     target:stop(T).
 
-%% No epmd at all: a BEAM that is told the port finds it.
+%% Without epmd, a BEAM that is given the port finds the node.
 without_epmd(_) ->
     Port = target:free_port(),
     Nobody = target:free_port(),
@@ -365,18 +365,18 @@ without_epmd(_) ->
     end),
     {?FINE, "here\n", ""} = hermod(["call", "--dial-port", integer_to_list(Port), atom_to_list(N), "subject", "{echo, here}"],
                                    #{env => [{"HERMOD_COOKIE", target:cookie()}, {"ERL_EPMD_PORT", integer_to_list(Nobody)}]}),
-    %% another node than the one that was meant; nobody
+    %% the port belongs to a different node; then nothing listens on the port
     says(refused(?NO_CONNECTION, hermod(["ping", "--dial-port", integer_to_list(Port), "another"])), atom_to_list(N)),
     says(refused(?NO_CONNECTION, hermod(["ping", "--dial-port", integer_to_list(Nobody), "another"])), "port " ++ integer_to_list(Nobody)),
     [target:stop(X) || X <- [T, P]].
 
-%% The ready line tells which, and that is enough.
+%% The ready line gives the port, which is enough to connect.
 any_port_without_epmd(_) ->
     Nodes = [target:start(hermod, #{subject => false, epmd_port => target:free_port(), args => ["--no-epmd"]}) || _ <- [1, 2]],
     [{?FINE, _, ""} = hermod(["ping", "--dial-port", integer_to_list(Port), atom_to_list(N)]) || #{node := N, port := Port} <- Nodes],
     [target:stop(T) || T <- Nodes].
 
-%% As a service manager does it: the end of the first is hardly over when the second begins.
+%% The next node starts right after the previous one exits, as under a service manager.
 restarted_at_once(_) ->
     Name = target:unique("again"),
     [begin
@@ -384,7 +384,7 @@ restarted_at_once(_) ->
          ?assertEqual(0, target:shutdown(T))
      end || _ <- lists:seq(1, 10)].
 
-%% The second of a range when the first is taken; one address only.
+%% The node takes the second port of a range when the first is in use, and listens on one address only.
 port_range_and_address(_) ->
     {ok, Taken} = gen_tcp:listen(0, [{ip, {0, 0, 0, 0}}]),
     {ok, First} = inet:port(Taken),
@@ -422,7 +422,7 @@ signals(_) ->
          ?assertEqual(0, target:await_exit(T), Signal)
      end || Signal <- ["TERM", "INT"]].
 
-%% Sent to services so that they read their files again, mostly by those who rotate logs.
+%% Services get SIGHUP so that they read their files again, usually from log rotation.
 hangup(_) ->
     T = #{node := N} = target:start(hermod, #{}),
     os:cmd("kill -HUP " ++ integer_to_list(maps:get(ospid, T))),
@@ -430,7 +430,7 @@ hangup(_) ->
     {?FINE, _, _} = hermod(["ping", atom_to_list(N)]),
     target:stop(T).
 
-%% The same signal when the terminal is gone: whoever sat there is, too.
+%% SIGHUP also comes when the terminal closes. Then the node stops, since its user is gone.
 terminal_closed(_) ->
     Name = target:unique("terminal"),
     Line = lists:append(["exec ", target:hermod(), " start --sname ", Name, " --cookie c"]),
@@ -439,7 +439,7 @@ terminal_closed(_) ->
     target:kill(T), % the terminal
     target:wait(fun() -> not lists:keymember(Name, 1, target:epmd_names()) end).
 
-%% Whoever set them may think that they count.
+%% Options without effect are reported, because the user may think that they apply.
 idle_options(_) ->
     {?USAGE, Text} = fails_to_start(#{args => ["--channels", "0", "--channel", "room:*", "--channel", "room:staff=Auth"]}),
     says(Text, "room:staff=Auth never applies, because room:\\* comes before it"),

@@ -1,5 +1,5 @@
-%% Nodes that find each other: broadcast and multicast across links between network namespaces that the suite makes, with the
-%% originals (announcer.erl) on BEAM nodes; and what is Hermod's own. Namespaces need root: without, those cases are skipped.
+%% Nodes that find each other. Broadcast and multicast cross links between network namespaces that the suite creates, and BEAM nodes run the
+%% original protocols (announcer.erl). Other cases cover Hermod's own strategies. Namespaces need root: without it, those cases are skipped.
 -module(discovery_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -44,7 +44,7 @@ make_network(Net) ->
                 ["ip -n ", Hub, " link add ", Leg, " type veth peer name eth0 netns ", Ns],
                 ["ip -n ", Hub, " link set ", Leg, " master bridge up"],
                 ["ip -n ", Ns, " address add ", address(I), "/24 brd + dev eth0"], ["ip -n ", Ns, " link set eth0 up"],
-                %% the originals send where the default route goes
+                %% the original protocols send along the default route
                 ["ip -n ", Ns, " route add default dev eth0"]]
            end || I <- [1, 2, 3]])).
 
@@ -52,7 +52,7 @@ remove_network(Net) ->
     [begin end_processes(Net, I), os:cmd("ip netns del " ++ ns(Net, I) ++ " 2>&1") end || I <- [1, 2, 3, 0]],
     ok.
 
-%% By id: those that are in the namespace, among them an epmd.
+%% Kills the processes in the namespace, including an epmd, by their ids.
 end_processes(Net, I) ->
     Pids = string:lexemes(os:cmd("ip netns pids " ++ ns(Net, I) ++ " 2>/dev/null"), "\n"),
     [os:cmd("kill -KILL " ++ Pid) || Pid <- Pids],
@@ -82,7 +82,7 @@ run_inside(Net, I, Program, Args) ->
     {Sh, All} = inside(Net, I, Program, Args),
     open_port({spawn_executable, Sh}, [{args, All}, stderr_to_stdout, {line, 1000}, exit_status, binary]).
 
-%% Who this node is connected to; no_answer while it is not there.
+%% Returns the nodes that this node is connected to, or no_answer while it is not running.
 nodes_of(Net, I, Name) ->
     {Sh, All} = inside(Net, I, target:hermod(), ["rpc", "--timeout", "2000", "--cookie", target:cookie(), "--name",
                                                  target:unique("ask") ++ "@" ++ address(I), Name, "erlang", "nodes"]),
@@ -91,7 +91,7 @@ nodes_of(Net, I, Name) ->
         {_, _, _} -> no_answer
     end.
 
-%% In each namespace a BEAM with the original, and a target.
+%% Each namespace has a target, and a BEAM that runs the original protocol.
 names() ->
     [{I, Kind, atom_to_list(Role) ++ "@" ++ address(I)} || I <- [1, 2, 3], {Role, Kind} <- [{b, beam}, {t, target:kind()}]].
 
@@ -116,7 +116,7 @@ gossip_secret(C) -> ?assert(find_each_other(C, "gossip", ["secret=s3cret"]) < 50
 gossip_broadcast_only(C) -> ?assert(find_each_other(C, "gossip", ["secret=s3cret", "broadcast-only"]) < 5000).
 nodefinder(C) -> ?assert(find_each_other(C, "nodefinder", []) < 5000).
 
-%% Two clusters on one network; the third node proves that the others were heard.
+%% Two clusters share one network. The third node proves that the others' announcements arrived.
 secrets_differ(C) ->
     Net = ?config(net, C),
     [A, B, X] = [atom_to_list(R) ++ "@" ++ address(I) || {R, I} <- [{t, 1}, {b, 2}, {t, 3}]],
@@ -127,7 +127,7 @@ secrets_differ(C) ->
     await_port(Port, "discovery.foreign"),
     ?assertEqual([], nodes_of(Net, 3, X)).
 
-%% One in the middle, on two networks: it finds and is found on both, though its default route is one of them; unless told to keep to one.
+%% The middle node is on two networks. It finds and is found on both, whatever its default route, unless it is restricted to one interface.
 two_networks(C) ->
     Net = ?config(net, C),
     [Hub, Middle, Far] = [ns(Net, I) || I <- [0, 2, 3]],
@@ -153,7 +153,7 @@ both_are_found(Net, Kind) ->
     start_inside(Net, 2, {hermod, Middle}, Kind, []),
     target:wait(fun() -> nodes_of(Net, 2, Middle) =:= [Near, Far] end),
     end_processes(Net, 2),
-    %% Broadcast speaks most often: what is heard of the far one has been sent by the near one, too.
+    %% Broadcast announces most often, so by the time the far node is found, the near node has announced itself too.
     Kind =:= "broadcast" andalso begin
         Port = run_inside(Net, 2, target:hermod(), ["start", "--name", Middle, "--cookie", target:cookie(), "--connect-all", "false",
                                                     "--discover", Kind ++ ":if=eth1,interval=0.2"]),
@@ -164,7 +164,7 @@ both_are_found(Net, Kind) ->
     end,
     [end_processes(Net, I) || I <- [1, 2, 3]].
 
-%% ---- the article "Overengineered #001: Hello World": alice, bob and a third in networks of their own, with nothing but its two servers
+%% ---- the article "Overengineered #001: Hello World": alice, bob and a third node on separate networks, with only the article's two servers
 
 -define(GREETER, 'Elixir.Conformance.Greeter').
 
@@ -183,7 +183,7 @@ hello_world(_) ->
 all_greet(Net) ->
     [Alice, Bob, Third] = All = [hello(Net, I) || I <- [1, 2, 3]],
     [greeted(T, From, 1) || T <- All, From <- All, T =/= From],
-    %% Who is killed and comes back greets and is greeted, by the two that stayed once more.
+    %% A node that is killed and restarted greets the other two, and they greet it again.
     target:kill(Third),
     ThirdAgain = hello(Net, 3),
     [begin greeted(T, Third, 2), greeted(ThirdAgain, T, 1) end || T <- [Alice, Bob]],
@@ -230,14 +230,14 @@ hermod(Args, Opts) ->
 
 name(T) -> atom_to_list(maps:get(node, T)).
 discover(Text) -> #{args => ["--discover", Text]}.
-%% And done with joining in global, whose locks a BEAM gives back over a new connection when the other was closed meanwhile.
+%% Also waits until global has synced. Otherwise a BEAM may open a new connection to release its locks, after this one was closed.
 joined(P, T) ->
     connected(P, T),
     ok = ?ON(P, global:sync()).
 connected(P, T) -> target:wait(fun() -> ?ON(P, lists:member(maps:get(node, T), nodes())) end).
 says(Text, Regex) -> ?assertMatch({match, _}, re:run(Text, Regex, [unicode]), Text).
 
-%% Found although it comes later, and again after it was killed.
+%% The node is found although it starts later, and again after it was killed.
 static(_) ->
     Name = target:unique("peer"),
     T = target:start(discover("static:" ++ Name)), % on this host
@@ -248,7 +248,7 @@ static(_) ->
     connected(Again, T),
     [target:stop(X) || X <- [T, Again]].
 
-%% Ready only when it is connected: no waiting here.
+%% The node reports ready only when it is connected, so the test does not wait.
 static_mandatory(_) ->
     P = target:start_peer(),
     T = target:start(discover("static:mandatory=" ++ name(P) ++ ",timeout=20")),
@@ -284,7 +284,7 @@ local_epmd(_) ->
     target:await_line(T, "discovery.lost .*" ++ name(Later)),
     [target:stop(X) || X <- [T, P]].
 
-%% Somebody else's node of this machine is left alone, and asked again when it was started anew.
+%% Another user's node on this machine is left alone, and is tried again after it restarts.
 local_stranger(_) ->
     Name = target:unique("stranger"),
     Stranger = target:start(hermod, #{name => Name, cookie => "another"}),
@@ -295,10 +295,10 @@ local_stranger(_) ->
     target:await_line(T, "peer.up .*" ++ Name, 12000),
     [target:stop(X) || X <- [T, Again]].
 
-%% ---- DNS: a server that says what it is told (dns_server.erl)
+%% ---- DNS, with a scripted server (dns_server.erl)
 
-%% As with libcluster's DNSPoll, who is named is found. A server in trouble takes nobody away, and who is named no more stays connected: DNS may tell
-%% some of many addresses at a time.
+%% As with libcluster's DNSPoll, the listed nodes are found. A failing server disconnects no node.
+%% A node that is no longer listed stays connected, because DNS may return only some of many addresses at a time.
 dns(_) ->
     {Dns, Server} = dns_server:start(),
     Name = target:unique("app"),
@@ -320,7 +320,7 @@ dns(_) ->
     Dns ! stop,
     [target:stop(X) || X <- [T, P]].
 
-%% Addresses where nobody was ever connected leave nothing behind.
+%% Addresses to which no connection was ever made leave no state behind.
 dns_changes(_) ->
     {Dns, Server} = dns_server:start(),
     {P, Nobody} = {target:start_peer(#{long => true, host => "127.0.0.1"}), target:unique("nobody")},
@@ -338,7 +338,7 @@ dns_changes(_) ->
     Dns ! stop,
     [target:stop(X) || X <- [T, P]].
 
-%% Found while there was no room for its name, and connected when there is.
+%% A node is found while the name table is full, and is connected once the table has space.
 dns_no_room(_) ->
     {Dns, Server} = dns_server:start(),
     Name = target:unique("app"),
@@ -376,7 +376,7 @@ dns_srv(_) ->
     Dns ! stop,
     [target:stop(X) || X <- [T, P]].
 
-%% ---- Kubernetes: an API server of its own (kube_api.erl)
+%% ---- Kubernetes, with a mock API server (kube_api.erl)
 
 kube(Pods) -> kube_api:start(filename:join(target:log_dir(), target:unique("account")), Pods).
 
@@ -385,7 +385,7 @@ kube_spec(#{port := Port, folder := Folder}, Options) ->
 
 myapp(Ip) -> #{ip => Ip, labels => #{"app" => "myapp"}}.
 
-%% A pod that is ready and a node in it; found by its endpoint, disconnected when that is not ready any more.
+%% A node runs in a ready pod. It is found by its endpoint, and disconnected when the endpoint is no longer ready.
 kubernetes(_) ->
     Name = target:unique("app"),
     P = target:start_peer(#{name => Name, long => true, host => "127.0.0.1"}),
@@ -396,7 +396,7 @@ kubernetes(_) ->
     kube_api:pods(Kube, [myapp("127.0.0.1"), myapp("127.0.0.9"), #{ip => "127.0.0.8", labels => #{"app" => "other"}}]),
     joined(P, T),
     ?assertEqual([], [L || L <- target:lines(T), string:find(L, "127.0.0.8") =/= nomatch]),
-    %% Tokens change, and others are refused.
+    %% Tokens are rotated, and the server refuses any other token.
     kube_api:token(Kube, "another"),
     ok = file:write_file(filename:join(maps:get(folder, Kube), "token"), "old"),
     target:await_line(T, "discovery.kubernetes .*401.*Unauthorized"),
@@ -411,7 +411,7 @@ kubernetes(_) ->
     kube_api:stop(Kube),
     [target:stop(X) || X <- [T, P]].
 
-%% What the names are made of, and more objects than one page has.
+%% How node names are formed, with more objects than fit on one page.
 kubernetes_names(_) ->
     Kube = kube([(myapp("10.1.0.4"))#{hostname => "app-0"}, (myapp("10.1.0.5"))#{hostname => "app-1", ready => false},
                  (myapp("10.1.0.6"))#{phase => "Succeeded", ready => false}]),
@@ -431,7 +431,7 @@ kubernetes_names(_) ->
     ?assertEqual(330, length(Shown(330, ["cached"]))),
     kube_api:stop(Kube).
 
-%% Nothing that it answers takes a node away, or keeps the node here from its work; each is said.
+%% No answer of the server disconnects a node or blocks this one. Each problem is logged.
 kubernetes_troubles(_) ->
     Name = target:unique("app"),
     P = target:start_peer(#{name => Name, long => true, host => "127.0.0.1"}),
@@ -462,7 +462,7 @@ kubernetes_troubles(_) ->
     said_after(T, Before, "its certificate is not accepted"),
     kube_api:certify(Kube, trusted),
     said_after(T, Before, "works again"),
-    %% The second page of a list is refused for ever: nobody is lost, though the first one lacks the node.
+    %% The server always refuses the second page of the list. The node stays connected, although the first page lacks it.
     kube_api:pods(Kube, Many ++ [myapp("127.0.0.1")]),
     kube_api:behave(Kube, old),
     said_after(T, Before, "answers 410.*too old"),
@@ -490,7 +490,7 @@ tool(_) ->
     ?assertEqual("{\"event\":\"found\",\"node\":\"a@b\",\"by\":\"static\"}\n", Json),
     target:stop(P).
 
-%% Every kind with its options, without a question to anybody.
+%% Lists every strategy with its options, without using the network.
 tool_lists(_) ->
     {0, Out, ""} = hermod(["discover"]),
     [says(Out, "(?m)^" ++ Kind ++ "(:.*)?$") || Kind <- ["static", "hosts", "local-epmd", "broadcast", "gossip", "nodefinder", "dns", "kubernetes"]],
@@ -532,7 +532,7 @@ short_and_long(_) ->
     target:await_line(T, "discovery.name .*a@10.0.0.1"),
     target:stop(T).
 
-%% ---- strangers
+%% ---- untrusted peers
 
 loopback(Port) -> "broadcast:if=lo,address=127.255.255.255,silence=2,port=" ++ integer_to_list(Port).
 
@@ -555,7 +555,7 @@ rss(#{ospid := Pid}) ->
     {match, [Kb]} = re:run(Text, "VmRSS:\\s+(\\d+) kB", [{capture, all_but_first, list}]),
     list_to_integer(Kb).
 
-%% A name behind which, says epmd, another node is: the handshake tells, nothing is connected, and that node stays what it is.
+%% epmd maps the name to a different node. The handshake reveals that, no connection is made, and that node is not affected.
 elsewhere(_) ->
     Port = target:free_port(),
     P = target:start_peer(),
@@ -573,7 +573,7 @@ elsewhere(_) ->
     gen_tcp:close(Held),
     [target:stop(X) || X <- [T, P]].
 
-%% As a node does it; the name is known as long as this connection is.
+%% Registers as a node does. The name stays registered while this connection is open.
 register_with_epmd(Name, Port) ->
     {ok, Socket} = gen_tcp:connect({127, 0, 0, 1}, target:epmd_port(), [binary, {active, false}]),
     Request = <<120, Port:16, 77, 0, 6:16, 5:16, (length(Name)):16, (list_to_binary(Name))/binary, 0:16>>,
@@ -587,14 +587,14 @@ cpu_ms(#{ospid := Pid}) ->
     Fields = string:lexemes(Rest, " "),
     lists:sum([binary_to_integer(lists:nth(I, Fields)) || I <- [12, 13]]) * 10.
 
-%% The log has 50 of a second at most, and says how many more there were.
+%% The log has at most 50 attempts per second, and says how many more there were.
 dials(T) ->
     lists:sum([case re:run(L, "\\((\\d+) similar lines were dropped\\)", [{capture, all_but_first, list}]) of
                    {match, [N]} -> 1 + list_to_integer(N);
                    nomatch -> 1
                end || L <- target:lines(T), re:run(L, "peer.dial_failed") =/= nomatch]).
 
-%% Names of nodes that do not exist, on this host, where dialling them is cheap for whoever forges.
+%% The forged names are of nonexistent nodes on this host, where connection attempts are cheap for the forger.
 flood(_) ->
     Port = target:free_port(),
     Host = target:host(),
@@ -619,7 +619,7 @@ flood(_) ->
     CpuMs = cpu_ms(T) - Cpu,
     Dialled = dials(T) - Dials,
     ct:log("~b ms of CPU, ~b dials in ~b ms", [CpuMs, Dialled, FloodMs]),
-    %% 50 us for each name; and 50 names, which are others every 2 s, are dialled at once and a few times more.
+    %% Each name may cost 50 us. Every 2 s, 50 other names get a connection attempt at once, and a few retries.
     ?assert(CpuMs < 5000 orelse os:getenv("HERMOD_VARIANT") =:= "asan", CpuMs),
     ?assert(Dialled =< 200 + 50 * 4 * (FloodMs div 2000 + 1), {Dialled, FloodMs}),
     Grown = rss(T) - Before,
@@ -627,7 +627,7 @@ flood(_) ->
     ?assert(Grown < 8192 orelse os:getenv("HERMOD_VARIANT") =:= "asan", Grown),
     Lines = [L || L <- target:lines(T), re:run(L, "discovery\\.(junk|limit)") =/= nomatch],
     ?assert(length(Lines) < 20, Lines),
-    %% When it is over, others are found again.
+    %% After the burst, other nodes are found again.
     Q = target:start_peer(),
     target:wait(fun() ->
         ok = gen_udp:send(S, {127, 0, 0, 1}, Port, ["node::", term_to_binary(maps:get(node, Q))]),

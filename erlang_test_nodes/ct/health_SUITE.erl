@@ -1,4 +1,4 @@
-%% What a supervisor of services, a probe of a container or somebody at a shell hears of a node: `hermod ping --process', sd_notify.
+%% What a service manager, a container probe or a user at a shell learns about a node: `hermod ping --process' and sd_notify.
 -module(health_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -49,7 +49,7 @@ process_answers(C) ->
     ?ON(given:peer(C), given:child(N, 'Elixir.My.Probed')),
     {?FINE, Module, ""} = ping(node_of(C), "My.Probed", []),
     says(Module, "^pong from My.Probed on "),
-    %% It heard nothing of that.
+    %% The probes left no event in the subject.
     [] = [E || E <- ?ON(given:peer(C), given:call({'Elixir.My.Probed', N}, events)), element(1, E) =/= call].
 
 process_in_json(C) ->
@@ -60,7 +60,7 @@ process_in_json(C) ->
     {?FINE, Odd, ""} = ping(node_of(C), "'odd \"name\"'", ["--json"]),
     says(Odd, "\"process\":\"odd \\\\\"name\\\\\"\"").
 
-%% Whatever is registered on Hermod is asked as a gen_server is; on a BEAM its gen_servers and supervisors are.
+%% Every registered process of Hermod answers as a gen_server does. On a BEAM, the gen_servers and supervisors do.
 every_service_answers(C) ->
     Names = case target:kind() of
         beam -> [kernel_sup, kernel_safe_sup, net_kernel, rex, erl_signal_server];
@@ -91,7 +91,7 @@ process_ends(C) ->
     ?ON(P, begin exit(Pid, kill), given:gone(Pid) end),
     refused(?NOPROC, ping(node_of(C), "mortal", [])).
 
-%% Of a process that says nothing, what it is doing is told. Only a BEAM has processes that block, or are no servers.
+%% If a process does not answer, the command says what it is doing. Only a BEAM has processes that block or are not servers.
 process_is_silent(C) ->
     P = given:peer(C),
     ?ON(P, begin
@@ -103,7 +103,7 @@ process_is_silent(C) ->
     Err = refused(?TIMEOUT, Got),
     says(Err, "no answer from busy_one on " ++ Node ++ " within 900 ms: it is in timer:sleep/1 with 2 messages waiting"),
     ?assert(Ms < 20000, Ms),
-    %% A node that stands still, whatever it is: the whole of it is over in time.
+    %% With a stopped node of either kind, the whole command still ends in time.
     T = target:start(#{}),
     target:sigstop(T),
     refused(?TIMEOUT, ping(atom_to_list(maps:get(node, T)), "subject", ["--timeout", "500"])),
@@ -126,7 +126,7 @@ process_usage(C) ->
 
 %% ---- the service manager
 
-%% A manager: a datagram socket. What it gets comes as {udp, ...} to this process.
+%% A mock service manager: a datagram socket. This process receives its datagrams as {udp, ...}.
 manager(Path) ->
     {ok, S} = gen_udp:open(0, [binary, {ifaddr, {local, Path}}, {active, true}]),
     S.
@@ -139,7 +139,7 @@ told(S) -> receive {udp, S, _, _, Text} -> Text after ?PATIENCE -> error({not_to
 
 flush(S) -> receive {udp, S, _, _, _} -> flush(S) after 0 -> ok end.
 
-%% READY is the first thing it hears, and then it can be reached; its own epmd does not speak for it.
+%% The manager receives READY first, and the node is reachable by then. The epmd that the node starts sends it nothing.
 manager_is_told(C) ->
     Path = filename:join(target:log_dir(), target:unique("notify")),
     S = manager(Path),
@@ -161,7 +161,7 @@ stopping(S) ->
         <<"STOPPING=1\n", _/binary>> -> ok
     end.
 
-%% A name in the abstract namespace; and no life signs where none are wanted, or of another process.
+%% The socket has an abstract name. The node sends no watchdog messages if none are wanted, or if they are expected from another process.
 manager_without_path(_) ->
     Name = list_to_binary(target:unique("abstract")),
     S = manager(<<0, Name/binary>>),
@@ -189,7 +189,7 @@ hung_node_is_silent(_) ->
     gen_udp:close(S),
     file:delete(Path).
 
-%% A manager that cannot be told is no reason not to run.
+%% The node runs even if it cannot reach the manager.
 manager_is_not_there(_) ->
     [begin
         T = start_managed(Path, [{"WATCHDOG_USEC", "1000"}], []),
@@ -203,7 +203,7 @@ object(Level, Id, Node, Message) ->
     ["^\\{\"time\":\"\\d{4}-\\d\\d-\\d\\dT\\d\\d:\\d\\d:\\d\\d\\.\\d{3}Z\",\"level\":\"", Level, "\",\"id\":\"", Id, "\",\"node\":\"",
      atom_to_list(Node), "\",\"message\":\"", Message, "\"\\}$"].
 
-%% Nothing but objects, from the first line on, whatever a peer says.
+%% Every line is a JSON object, from the first line on, whatever a peer sends.
 log_in_json(C) ->
     T = target:start(hermod, #{subject => false, args => ["--log-format", "json"]}),
     Node = maps:get(node, T),
@@ -232,7 +232,7 @@ log_format_in_a_file(_) ->
 
 lines_of(T, Regex) -> [L || L <- target:lines(T), re:run(L, Regex) =/= nomatch].
 
-%% Handshakes are told while hs is at debug, and not before and after.
+%% Handshakes are logged only while hs is at debug.
 log_levels(C) ->
     T = target:start(hermod, #{subject => false}),
     Node = atom_to_list(maps:get(node, T)),
@@ -282,7 +282,7 @@ log_levels_at_the_start(_) ->
     [] = lines_of(T, "peer.up"),
     target:stop(T),
     says(refused(?USAGE, hermod(["start", "--log-level", "sh=debug"])), "no module \"sh\" in the log; did you mean hs\\?"),
-    %% A server that is loaded may have any.
+    %% With a loaded server, any module name is accepted.
     L = target:start(hermod, #{args => ["--log-level", "my_module=debug"]}),
     says(element(2, hermod(["log", atom_to_list(maps:get(node, L))])), "\nmy_module +debug\n"),
     target:stop(L).
@@ -293,7 +293,7 @@ log_levels_refused(C) ->
     T = target:start(hermod, #{subject => false}),
     Node = atom_to_list(maps:get(node, T)),
     says(refused(?USAGE, hermod(["log", Node, "hs=debug", "pear=debug"])), "no module \"pear\".*did you mean peer"),
-    {?FINE, "hs           default\n", ""} = hermod(["log", Node, "hs=default"]), %% nothing of it was done
+    {?FINE, "hs           default\n", ""} = hermod(["log", Node, "hs=default"]), %% no part of it was applied
     [refused(?USAGE, hermod(["log", Node, Bad])) || Bad <- ["hs", "=debug", "hs=", "Hs=debug", "hs=loud", "hs.state=debug", "default"]],
     refused(?USAGE, hermod(["log"])),
     refused(?NO_CONNECTION, hermod(["log", "not_there", "hs=debug"])),

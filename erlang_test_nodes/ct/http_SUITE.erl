@@ -1,5 +1,5 @@
-%% `hermod start --metrics': scrapes, the status page's numbers, the token, and clients that are hostile, slow or many. What a node owes the
-%% cluster it goes on doing meanwhile. There is no such thing on a BEAM.
+%% `hermod start --metrics': scrapes, the status page's numbers, the token, and clients that are hostile, slow or numerous.
+%% The node keeps serving the cluster meanwhile. A BEAM has no equivalent.
 -module(http_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -32,7 +32,7 @@ port(C) -> proplists:get_value(http, C).
 dial(Port) ->
     {ok, S} = gen_tcp:connect({127, 0, 0, 1}, Port, [binary, {active, false}, {nodelay, true}], ?PATIENCE),
     S.
-%% Everything until the server closes.
+%% Reads until the server closes.
 rest(S) -> rest(S, []).
 rest(S, Acc) ->
     case gen_tcp:recv(S, 0, ?PATIENCE) of
@@ -42,7 +42,7 @@ rest(S, Acc) ->
     end.
 raw(Port, Bytes) ->
     S = dial(Port),
-    _ = gen_tcp:send(S, Bytes), % may be refused before all of it is said
+    _ = gen_tcp:send(S, Bytes), % the server may refuse the request before all of it is sent
     rest(S).
 request(Port, Line) -> request(Port, Line, "").
 request(Port, Line, Headers) -> answer(raw(Port, [Line, " HTTP/1.1\r\nHost: localhost\r\n", Headers, "\r\n"])).
@@ -67,7 +67,7 @@ scrape(Port) ->
     end || Line <- string:split(Body, "\n", all), Line =/= <<>>, binary:first(Line) =/= $#]).
 binary_to_float_or_integer(B) -> try binary_to_integer(B) catch error:badarg -> try binary_to_float(B) catch error:badarg -> B end end.
 
-%% --metrics-cert: the same, encrypted, and nothing in the clear. Who is silent while TLS is made is closed, too.
+%% --metrics-cert serves the same over TLS, and nothing in plain text. A client that is silent during the handshake is disconnected, too.
 https(_) ->
     Dir = filename:join(target:log_dir(), target:unique("https")),
     ok = filelib:ensure_dir(filename:join(Dir, "x")),
@@ -96,7 +96,7 @@ https(_) ->
         ?assertEqual(nomatch, binary:match(raw(Port, "GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n"), <<"ok">>)),
         <<>> = rest(Silent),
         [gen_tcp:close(S) || S <- Others],
-        %% A certificate of another authority: it is used from now on.
+        %% The node switches to a certificate from another authority.
         ok = certificates:issue(certificates:authority(Dir, "other"), filename:join(Dir, "new"), ["localhost"]),
         ok = file:rename(filename:join(Dir, "new"), Pem),
         {error, _} = Open(),
@@ -105,7 +105,7 @@ https(_) ->
         {200, _, <<"ok\n">>} = Ask("/health")
     after target:stop(T) end.
 
-%% The node is well, as the cluster and as a browser see it.
+%% The node is healthy, as both the cluster and a browser see it.
 still_serves(C) ->
     N = given:target(C),
     ?ON(given:peer(C), served = given:call(N, {echo, served})),
@@ -131,7 +131,7 @@ counters_move(C) ->
     Count = <<"hermod_process_handler_seconds_count{name=\"subject\"}">>,
     ?assert(maps:get(Count, After) >= maps:get(Count, Before)).
 
-%% With the parser of Prometheus' own client library.
+%% Checks the format with the parser of Prometheus' own client library.
 format(C) ->
     P = given:peer(C), N = given:target(C),
     Odd = list_to_atom("odd\"} 1\nevil_total{x=\"\\"),
@@ -145,7 +145,7 @@ format(C) ->
         {_, _, Wrong} -> error(Wrong)
     end.
 
-%% What a node with all of its parts tells is what docs/metrics.md says, name by name.
+%% A node with all features enabled reports exactly the metrics of docs/metrics.md.
 documented(_) ->
     Port = target:free_port(),
     node_with(["--metrics", "0", "--trace-port", integer_to_list(Port), "--discover", "local-epmd", "--bus", "hermes",
@@ -189,7 +189,7 @@ status(C) ->
     {match, _} = re:run(header(<<"content-security-policy">>, Answer), "^default-src 'none'; script-src 'sha256-[^']{44}'; style-src 'sha256-[^']{44}';"),
     nomatch = re:run(Page, "(src|href)=\"(?!data:)").
 
-%% Names of strangers in the JSON, which a page embeds at its own risk: there is no < in it at all.
+%% The JSON has names from untrusted peers, and a page may embed it. So it contains no < at all.
 values_are_text(C) ->
     P = given:peer(C), N = given:target(C),
     Evil = <<"</script><script>alert(1)</script>">>,
@@ -201,7 +201,7 @@ values_are_text(C) ->
     target:wait(fun() -> 3 =< length(binary:matches(status_json(C), <<"\\u003c/script\\u003e\\u003cscript">>)) end),
     nomatch = binary:match(status_json(C), <<"<">>).
 
-%% ---- what is asked wrongly
+%% ---- bad requests
 
 probes(C) ->
     {200, _, <<"ok\n">>} = request(port(C), "GET /health"),
@@ -272,7 +272,7 @@ thousand_connections(C) ->
     Before = limit_hits(C, "metrics-connections"), Open = Descriptors(),
     All = [begin
                S = dial(port(C)),
-               I rem 100 =/= 0 orelse still_serves(C), % who asks is served, however many are silent
+               I rem 100 =/= 0 orelse still_serves(C), % a request is served, however many clients are silent
                S
            end || I <- lists:seq(1, 1000)],
     still_serves(C),
@@ -284,7 +284,7 @@ thousand_connections(C) ->
     target:wait(fun() -> Descriptors() =< Open + 1 end),
     still_serves(C).
 
-%% Answers that nobody reads end with their time.
+%% A connection whose response is not read times out.
 unread_answers(C) ->
     All = [begin S = dial(port(C)), ok = gen_tcp:send(S, "GET /status.json HTTP/1.1\r\nHost: localhost\r\n\r\n"), S end || _ <- lists:seq(1, 50)],
     still_serves(C),
@@ -294,7 +294,7 @@ unread_answers(C) ->
 
 %% ---- the node meanwhile
 
-%% A service that does not answer is left out of the page, and everything else is shown.
+%% The page skips a service that does not answer, and shows everything else.
 silent_service(C) ->
     P = given:peer(C), N = given:target(C),
     ?ON(P, ok = sys:suspend({pubsub, N})),

@@ -1,4 +1,4 @@
-%% The library next door: what is typed into a shell comes to the same on the target as on the BEAM that it was typed into, in whatever release.
+%% Library calls that run on the calling node. Code typed into a shell gives the same result on the target as on the shell's BEAM, in any release.
 -module(library_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -19,7 +19,7 @@ end_per_suite(C) -> given:no_nodes(C).
 
 file(Name) -> filename:join([os:getenv("TEST_ROOT"), "erlang_test_nodes", "expressions", Name]).
 
-%% EXPRESSIONS_SEED takes other samples.
+%% EXPRESSIONS_SEED selects other samples.
 seed() -> list_to_integer(os:getenv("EXPRESSIONS_SEED", "1")).
 
 typed_lines(C) ->
@@ -32,7 +32,7 @@ typed_lines(C) ->
     [ct:pal("~ts~n~0tp~n~0tp", [E, A, B]) || {E, A, B} <- Different],
     ?assertEqual([], [E || {E, _, _} <- Different]).
 
-%% The table of docs/eval.md is the list of those that differ: each still does.
+%% The table in docs/eval.md lists the expressions that differ. Each of them still differs.
 known_differences(C) ->
     N = given:target(C),
     {ok, Page} = file:read_file(filename:join([os:getenv("TEST_ROOT"), "docs", "eval.md"])),
@@ -61,7 +61,7 @@ by_name(C) ->
         ?assertError({exception, undef, [{'Elixir.Nobody', f, [], _} | _]}, erpc:call(N, 'Elixir.Nobody', f, []))
     end).
 
-%% They run where they are, in their own process, whoever calls them.
+%% Funs with side effects run on the target, in their own process, whoever calls them.
 funs_with_effects(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -73,16 +73,16 @@ funs_with_effects(C) ->
         ok = Run(<<"Stream.each([1, 2], &send(me, {:each, &1})) |> Stream.run()">>),
         ?EXPECT({each, 1}),
         ?EXPECT({each, 2}),
-        %% a call next door in a fun that was called from there, and one that waits
+        %% the calling node calls a fun back, and that fun waits and makes another call on the calling node
         [<<"É"/utf8>>] = Run(<<"Stream.map([\"é\"], fn x -> Process.sleep(1); node(); String.upcase(x) end) |> Enum.to_list()"/utf8>>),
         ?assertError({exception, #{message := <<"no 2">>}, _}, Run(<<"Stream.each([1, 2], fn x -> node(); x == 2 && raise \"no 2\" end) |> Stream.run()">>)),
         {thrown, 1} = Run(<<"try do Stream.each([1], fn x -> node(); throw(x) end) |> Stream.run() catch x -> {:thrown, x} end">>),
-        %% one that went away calls the fun where it is, as on a BEAM
+        %% a stream that was returned runs its fun on the node that enumerates it, as on a BEAM
         Stream = Run(<<"Stream.map([1], &{node(), &1})">>),
         ?assertEqual([{node(), 1}], 'Elixir.Enum':to_list(Stream))
     end).
 
-%% A timer goes on when who started it has ended, and anybody can cancel it. With funs, since OTP 27.
+%% A timer outlives the process that started it, and any process can cancel it. Timers take funs since OTP 27.
 timers(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -98,7 +98,7 @@ timers(C) ->
             ?assertEqual({1, 2, 3, {ok, cancel}}, erpc:call(N, typed(With)))
     end).
 
-%% What it logs is read where it was typed in.
+%% The code's log events appear on the node where it was typed.
 logger(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -113,7 +113,7 @@ logger(C) ->
     end).
 log(Event, #{config := To}) -> To ! {logged, Event}.
 
-%% Another Hermod sent the code on: the BEAM where it was typed in is asked, and runs no fun that has effects.
+%% Another Hermod node forwarded the code. Library calls go to the BEAM where it was typed, which runs no fun that has side effects.
 sent_on(C) ->
     N = given:target(C),
     #{node := OtherName} = Other = target:start(hermod, #{}),
@@ -124,7 +124,7 @@ sent_on(C) ->
     end),
     target:stop(Other).
 
-%% Who sent the code has gone: that is what it hears, in the middle of a call and after it.
+%% The node that sent the code is gone. The code gets an error that says so, both during a call and afterwards.
 neighbour_goes(C) ->
     N = given:target(C),
     Other = target:start_peer(#{}),
@@ -146,7 +146,7 @@ neighbour_goes(C) ->
         ?assertMatch([#{original := {erpc, noconnection}}, #{original := {erpc, noconnection}}], [Middle, After])
     end).
 
-%% A call next door that goes on for ever ends when nobody waits for it any more.
+%% An endless call on the calling node stops when nobody waits for it any more.
 ends_with_who_asked(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -157,7 +157,7 @@ ends_with_who_asked(C) ->
         target:wait(fun() -> Running() =:= [] end)
     end).
 
-%% A tool is no BEAM: what the node has itself works by name, the rest is undefined.
+%% A tool is not a BEAM. The node's own functions work by name, and the rest is undefined.
 none_to_ask(C) ->
     Tool = fun(F, Args) ->
                    {_, Out, Err} = target:run(target:hermod(), ["rpc", atom_to_list(given:target(C)), "String", F, Args], #{env => [{"HERMOD_COOKIE", target:cookie()}]}),
@@ -237,7 +237,7 @@ time_limit(C) ->
     with_hermod(["--eval-steps", "100000"], fun(N, T) ->
         ?ON(given:peer(C), begin
             ends_as_killed(N, <<"Stream.cycle([1]) |> Stream.run()">>),
-            %% waiting does not count, there or here
+            %% waiting does not count, on either node
             [0, 1, 2] = erpc:call(N, typed(<<"Stream.interval(500) |> Enum.take(3)">>)),
             ok = erpc:call(N, typed(<<"Stream.each(1..3, fn _ -> Process.sleep(500) end) |> Stream.run()">>))
         end),

@@ -1,4 +1,4 @@
-%% packaging/kubernetes.yaml, beside the API server of the suites: a node with the variables that the file gives to a pod finds another pod's.
+%% packaging/kubernetes.yaml, with the mock API server: a node with the variables that the file gives to a pod finds the node of another pod.
 -module(manifest_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -47,14 +47,14 @@ pods_find_each_other(C) ->
     Labels = deep(["metadata", "labels"], Pods),
     ?assertEqual(Labels, deep(["spec", "selector", "matchLabels"], object("Deployment", C))),
     ?assertEqual(Labels, deep(["spec", "selector"], Service)),
-    %% What the pods ask, their account may.
+    %% The pods' service account may make the requests that discovery makes.
     ?assertMatch([#{"name" := Account}], maps:get("subjects", object("RoleBinding", C))),
     ?assertEqual([#{"apiGroups" => ["discovery.k8s.io"], "resources" => ["endpointslices"], "verbs" => ["list"]}], maps:get("rules", object("Role", C))),
 
     Peer = target:start_peer(#{name => "hermod", long => true, host => "127.0.0.1"}),
     Kube = kube_api:start(filename:join(target:log_dir(), target:unique("account")), [#{ip => "127.0.0.1", labels => deep(["metadata", "labels"], Service)}]),
-    %% An account's folder and the server are where Kubernetes puts them, but for the test. Two pods on one machine
-    %% cannot both be known to its epmd as hermod.
+    %% The test overrides the account's folder and the server, which Kubernetes would provide.
+    %% Two pods on one machine cannot both register with its epmd as hermod.
     {port, Port, _} = ?ON(Peer, erl_epmd:port_please("hermod", {127, 0, 0, 1})),
     Env = [{"KUBERNETES_SERVICE_HOST", "127.0.0.1"}, {"KUBERNETES_SERVICE_PORT", integer_to_list(maps:get(port, Kube))}
            | [{Name, value(Variable, Kube)} || Variable = #{"name" := Name} <- Variables]],
@@ -64,7 +64,7 @@ pods_find_each_other(C) ->
     kube_api:stop(Kube),
     [target:stop(T) || T <- [Pod, Peer]].
 
-%% What Kubernetes makes of it, for the pod with the address 127.0.0.2
+%% Returns a variable's value as Kubernetes would set it for the pod with the address 127.0.0.2.
 value(#{"name" := "HERMOD_DISCOVER", "value" := Value}, Kube) -> Value ++ ",account=" ++ maps:get(folder, Kube);
 value(#{"value" := Value}, _) -> lists:flatten(string:replace(Value, "$(POD_IP)", "127.0.0.2"));
 value(#{"valueFrom" := #{"secretKeyRef" := _}}, _) -> target:cookie();

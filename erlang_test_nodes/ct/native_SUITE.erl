@@ -1,5 +1,5 @@
-%% The application hermod (src/), with this release's way to call, monitor and reply. Its native code is c_src/native/native.c; what needs Mix or a C
-%% compiler is in test/native_app.
+%% The application hermod (src/), with this OTP release's way to call, monitor and reply. Its native code is c_src/native/native.c.
+%% Tests that need Mix or a C compiler are in test/native_app.
 -module(native_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).

@@ -52,7 +52,7 @@ chosen(swarm, {exclude, Patterns}) -> connected_except(["^remsh.*$", "^.+_upgrad
 connected_except(Patterns) ->
     [N || N <- [node() | nodes(connected)], lists:all(fun(Pattern) -> re:run(atom_to_list(N), Pattern) =:= nomatch end, Patterns)].
 
-%% What a library first asks of a node that it chose, and the answer of a node without the application.
+%% Makes a library's first request to a node that it chose. A node without the application answers.
 -spec ask(library(), node()) -> term().
 ask(quantum, N) -> undefined = rpc:call(N, erlang, whereis, [?TASKS]);
 ask(horde, N) -> noproc = given:death({?CRDT, N});
@@ -118,7 +118,7 @@ groups_hold_only_who_joined(C) ->
 
 %% ---- the warning
 
-%% The warnings of a fresh node, after each of the peers has run Fun. The node has ended, so its log is complete.
+%% Returns the warnings of a fresh node, after each peer has run Fun. The node has exited, so its log is complete.
 -spec warnings(map(), [map()], fun((node()) -> term())) -> [binary()].
 warnings(Opts, Peers, Fun) ->
     T = #{node := N} = target:start(Opts),
@@ -163,7 +163,7 @@ other_requests_do_not_warn(C) ->
         Tasks = rpc:call(N, erlang, whereis, [?TASKS]),
         given:child(N, ?CRDT),
         given:call({?CRDT, N}, events),
-        %% A process that has ended has no name.
+        %% A process that has exited has no name.
         exit(Tasks, kill),
         given:gone(Tasks),
         noproc = given:death(Tasks),

@@ -1,5 +1,5 @@
-%% Greeting each other, and knowing who is there: the greeter of the distributed hello world, and the list of users of "Building
-%% Presence feature in Elixir" in both its forms. On a BEAM they are those in lib/people.ex; on Hermod they are services.
+%% The greeter of the distributed hello world, and both forms of the user list of "Building Presence feature in Elixir".
+%% On a BEAM they are the servers in lib/people.ex. On Hermod they are services.
 -module(people_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -18,7 +18,7 @@ groups() ->
      {hermod_list, [], [removed_by_user, gone_with_the_node_in_both_forms, user_list_started_again, sent_every_interval, two_hermods,
                         bad_input, limits, list_is_not_there]}].
 
-%% Of the form that the peers have; a target that is a BEAM always has the one that sends what changes.
+%% These cases use the peers' form of the list. A BEAM target always runs the form that sends changes.
 list_cases() -> [users_of_all, every_kind_of_term, same_user_twice, list_started_later, three_nodes].
 
 init_per_suite(C) -> C.
@@ -33,7 +33,7 @@ init_per_testcase(Case, C) when Case =:= other_greeters; Case =:= without_greete
 init_per_testcase(_, C) -> some_nodes(C, 2).
 end_per_testcase(_, C) -> given:no_nodes(C).
 
-%% A target with its services, and so many peers that are not connected yet.
+%% Starts a target with its services, and that number of peers, not yet connected.
 some_nodes(C, Peers) -> [{target, start_target([])} | [{list_to_atom("peer" ++ integer_to_list(I)), target:start_peer()} || I <- lists:seq(1, Peers)]] ++ C.
 
 start_target(Args) ->
@@ -92,7 +92,7 @@ greets_again(C) ->
     target_hears(C, node_of(P), 2),
     target:wait(fun() -> 2 =:= length([N || N <- ?ON(P, ?GREETER:heard()), N =:= T]) end).
 
-%% The target has noticed, too: only then does it see the node come up again.
+%% Waits until the target has noticed, too. Only then does it see the node come up again.
 is_gone(C, Node) ->
     Peer = given:peer(2, C),
     not lists:member(Node, ?ON(Peer, erpc:call(given:target(C), erlang, nodes, []))).
@@ -139,7 +139,7 @@ without_greeter(_) ->
 
 %% ---- the list of users
 
-%% Every 100 ms instead of 3000: nothing depends on it but how long a test takes.
+%% The interval is 100 ms instead of 3000, which only makes the tests faster.
 start_list(Peer, C) ->
     {ok, _} = case proplists:get_value(form, C, change) of
         deltas -> ?ON(Peer, gen_server:start({local, user_list}, 'Elixir.Presence.UserList', [{interval, 100}], []));
@@ -154,7 +154,7 @@ with_lists(C) ->
 
 users(Peer, Node) -> ?ON(Peer, gen_server:call({user_list, Node}, get_users)).
 cast(Peer, Node, Message) -> ?ON(Peer, gen_server:cast({user_list, Node}, Message)).
-%% As a set: which node's users come first is another test.
+%% Compares the users as a set. Another test checks their order.
 become(Peer, Node, Users) -> target:wait(fun() -> There = users(Peer, Node), There -- Users =:= [] andalso Users -- There =:= [] end).
 all_become(C, Peers, Users) -> [become(hd(Peers), N, Users) || N <- [given:target(C) | [node_of(P) || P <- Peers]]].
 
@@ -178,7 +178,7 @@ users_of_all(C) ->
     cast(P, T, {remove_user, <<"ann">>}),
     all_become(C, Peers, []).
 
-%% Whatever is in a user comes back as it was.
+%% Any term in a user comes back unchanged.
 every_kind_of_term(C) ->
     {[P | _] = Peers, T} = {with_lists(C), given:target(C)},
     Us = ?ON(P, #{id => make_ref(), 1 => 1.5, <<"bin">> => <<5:3>>, pid => self(), [a | b] => {}, big => 1 bsl 200, neg => -(1 bsl 70),
@@ -190,19 +190,19 @@ every_kind_of_term(C) ->
     ?ON(P, ?LIST:add(There)),
     all_become(C, Peers, [Us, There]).
 
-%% uniq: the same term once, 1 and 1.0 are two.
+%% uniq keeps equal terms once, but 1 and 1.0 are different.
 same_user_twice(C) ->
     {[P | _] = Peers, T} = {with_lists(C), given:target(C)},
     [cast(P, N, {add_user, #{id => 1}}) || N <- [node_of(P), T, T]],
     cast(P, T, {add_user, #{id => 1.0}}),
     all_become(C, Peers, [#{id => 1}, #{id => 1.0}]),
     [#{id := 1.0}, #{id := 1}] = users(P, T),
-    %% == : both of the target go, that of the peer stays
+    %% removal uses ==, so both of the target's users go; the peer's user stays
     cast(P, T, {remove_user, 1}),
     target:wait(fun() -> maps:get(users, state(P, T)) =:= [] end),
     all_become(C, Peers, [#{id => 1}]).
 
-%% Whatever a node calls its own users: of the state only this is looked at.
+%% Returns a state whose `users' are the node's own users, whichever form of the list it runs. The tests read only that field.
 state(Peer, Node) ->
     case ?ON(Peer, sys:get_state({user_list, Node})) of
         #{users := _} = State -> State;
@@ -220,7 +220,7 @@ list_started_later(C) ->
     cast(P, node_of(P), {add_user, user(2, y)}),
     case {target:kind(), proplists:get_value(form, C)} of
         {_, deltas} -> all_become(C, [P], [user(1, x), user(2, y)]);
-        {beam, _} -> become(P, T, [user(1, x), user(2, y)]); % and the article's list over there has told us before we were there
+        {beam, _} -> become(P, T, [user(1, x), user(2, y)]); % the article's list on the target sent its users before ours started
         {hermod, _} -> all_become(C, [P], [user(1, x), user(2, y)])
     end.
 
@@ -234,7 +234,7 @@ three_nodes(C) ->
 gone_with_the_node(C) ->
     {[A, B], T} = {with_lists(C), given:target(C)},
     [cast(P, node_of(P), {add_user, user(node_of(P), x)}) || P <- [A, B]],
-    %% Also at A and B: what is still under way from a node that ends would come behind its nodedown.
+    %% Also waits at A and B. Otherwise a message from the exiting node could arrive after its nodedown.
     all_become(C, [A, B], [user(node_of(P), x) || P <- [A, B]]),
     target:kill(B),
     become(A, T, [user(node_of(A), x)]).
@@ -250,7 +250,7 @@ removed_by_user(C) ->
     cast(P, T, {remove_user, #{id => 1}}),
     [#{id := 2}] = users(P, T).
 
-%% Its users were those of a process; the next one is told ours.
+%% A list's users disappear with its process. The restarted list is sent the target's users.
 user_list_started_again(C) ->
     {[P | _], T} = {with_lists(C), given:target(C)},
     cast(P, node_of(P), {add_user, user(1, x)}),

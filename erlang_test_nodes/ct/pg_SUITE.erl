@@ -1,5 +1,5 @@
-%% Process groups: a target whose members every BEAM sees, and the reverse. Two BEAM peers with pg, and the target.
-%% Groups are named after the case, so that cases do not meet.
+%% Process groups: every BEAM sees the target's members, and the target sees theirs. The nodes are two BEAM peers with pg, and the target.
+%% Groups are named after the case, so that cases do not interfere.
 -module(pg_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -20,7 +20,7 @@ all() ->
 init_per_suite(C) -> start_nodes(C).
 end_per_suite(C) -> given:no_nodes(C).
 
-%% pg on a BEAM only runs when it is asked for. Cases that cut one connection want the others to stay.
+%% A BEAM starts pg only on request. Cases that cut one connection need the other connections to stay.
 beam_pg() -> ["-kernel", "start_pg", "true", "-kernel", "prevent_overlapping_partitions", "false"].
 start_target(Opts) ->
     More = case target:kind() of beam -> beam_pg(); hermod -> [] end,
@@ -28,7 +28,7 @@ start_target(Opts) ->
 start_peer() -> start_peer(#{}).
 start_peer(Opts) -> target:start_peer(Opts#{args => beam_pg() ++ maps:get(args, Opts, [])}).
 
-%% A peer and a target that meet nobody else, for cases that count groups.
+%% Starts a peer and a target that connect to nobody else, for cases that count groups.
 %% pubsub has a group of its own.
 alone(Args) -> {start_peer(), start_target(#{args => Args ++ lists:append([["--without", "pubsub"] || target:kind() =:= hermod])})}.
 
@@ -42,7 +42,7 @@ start_nodes(C) ->
 
 %% ---- on a peer
 
-%% Members as this node and the target see them, sorted, once they are these.
+%% Waits until both this node and the target see exactly these members.
 agreed(N, Group, Pids) -> agreed(N, pg, Group, Pids).
 agreed(N, Scope, Group, Pids) ->
     Want = lists:sort(Pids),
@@ -55,7 +55,7 @@ seen(Group, Pids) ->
     Want = lists:sort(Pids),
     target:wait(fun() -> case lists:sort(pg:get_members(Group)) of Want -> true; Got -> Got end end).
 
-%% From a peer: the driver's own way of killing works in the driver only.
+%% Kills a node from a peer. The driver's own way of killing works only in the driver.
 kill(#{ospid := Pid}) -> os:cmd("kill -KILL " ++ integer_to_list(Pid)), ok.
 
 scope_of(N) -> rpc:call(N, erlang, whereis, [pg]).
@@ -97,7 +97,7 @@ joined_several_times(C) ->
         agreed(N, times, [])
     end).
 
-%% Compared as =:= does, whatever they are made of.
+%% Groups are compared with =:=, whatever terms they are.
 terms_as_groups(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -201,7 +201,7 @@ scopes_are_apart(C) ->
         agreed(N, apart, apart, [There, Here]),
         [] = pg:get_members(apart),
         [] = given:call(N, {pg, pg, {members, apart}}),
-        %% One side ends it: the other keeps its own.
+        %% One side stops the scope. The other side keeps its own members.
         ok = gen_server:stop(Scope),
         target:wait(fun() -> given:call(N, {pg, apart, {members, apart}}) =:= [There] end),
         {ok, Again} = pg:start(apart),
@@ -231,7 +231,7 @@ monitor_a_group(C) ->
         ok = gen_server:stop(There),
         ?EXPECT({subject, Watcher, {info, {Ref, leave, watched, [There]}}}),
         ok = given:call(Watcher, {pg, pg, {demonitor, Ref}}),
-        %% pg of OTP 29 does not tell any more
+        %% pg of OTP 29 no longer says whether the monitor existed
         Twice = case target:kind() =:= beam andalso erlang:system_info(otp_release) >= "29" of true -> ok; false -> false end,
         Twice = given:call(Watcher, {pg, pg, {demonitor, Ref}}),
         ok = pg:leave(watched, Here),
@@ -251,7 +251,7 @@ monitor_the_scope(C) ->
         ok = pg:join(whole, b, Here),
         ?EXPECT({subject, Watcher, {info, {Ref, join, a, [Here]}}}),
         ?EXPECT({subject, Watcher, {info, {Ref, join, b, [Here]}}}),
-        %% The end of the peer's scope is the end of all it had.
+        %% When the peer's scope stops, all its members leave.
         ok = gen_server:stop(Scope),
         ?EXPECT({subject, Watcher, {info, {Ref, leave, a, [Here]}}}),
         ?EXPECT({subject, Watcher, {info, {Ref, leave, b, [Here]}}}),
@@ -410,7 +410,7 @@ disconnect_and_back(C) ->
         target:wait(fun() -> net_kernel:connect_node(maps:get(node, given:peer(C))) =:= true end)
     end).
 
-%% Two of the same kind, which nobody introduced to each other but one of them.
+%% Two targets of the same kind, one of which connects to the other.
 second_target(C) ->
     N = given:target(C),
     T = #{node := N2} = start_target(#{connect => [N]}),
@@ -461,7 +461,7 @@ targets_scope_restarts(C) ->
         Scope = scope_of(N),
         exit(Scope, kill),
         ok = given:gone(Scope),
-        %% What was joined there is gone, what others joined is back.
+        %% The members that joined there are gone, and the members of other nodes are back.
         target:wait(fun() -> P = scope_of(N), is_pid(P) andalso P =/= Scope end),
         agreed(N, target_restarts, [Here]),
         ok = given:call(There, {pg, pg, {join, target_restarts}}),
@@ -472,7 +472,7 @@ targets_scope_restarts(C) ->
         given:ended(Here)
     end).
 
-%% Nobody asks a hidden node, and it asks nobody.
+%% A hidden node and the other nodes do not discover each other's scopes.
 hidden_target(C) ->
     T = #{node := N} = start_target(#{hidden => true}),
     ?ON(given:peer(C), begin
@@ -488,7 +488,7 @@ hidden_target(C) ->
     end),
     target:stop(T).
 
-%% Nobody tells a hidden node of a scope that starts, so it has to ask: after the connection, after either scope's end, after a new connection.
+%% Nobody tells a hidden node that a scope has started, so it has to ask: after connecting, after either scope restarts, and after reconnecting.
 -spec hidden_member([tuple()]) -> ok.
 hidden_member(_) ->
     P = start_peer(),
@@ -524,7 +524,7 @@ hidden_in_the_default_scope(_) ->
     [target:stop(X) || X <- [T, P]],
     ok.
 
-%% Joins, leaves and ends on both sides at once: afterwards all agree.
+%% Processes join, leave and exit on both sides at once. Afterwards all nodes agree.
 flood(C) ->
     N = given:target(C),
     Peers = [given:peer(C), given:peer(2, C)],
@@ -549,8 +549,8 @@ churn(N, Rounds) ->
         end
     end || I <- lists:seq(1, Rounds)]).
 
-%% A connection that comes and goes while members do: nobody may be told of a leave of what he was not told to be there,
-%% which is the end of a BEAM's scope.
+%% The connection goes down and up while members join and leave. A node must never get a leave without the matching join,
+%% because that crashes a BEAM's scope.
 flickering(C) ->
     N = given:target(C),
     P = given:peer(C),
@@ -580,7 +580,7 @@ flicker(P, N) ->
         flicker(P, N)
     end.
 
-%% As many as Phoenix with a busy cluster has: a fresh target learns them, and its own are learnt.
+%% The members are as many as Phoenix has in a busy cluster. A fresh target learns them, and the peer learns the target's.
 large_sync(_) ->
     {P, T = #{node := N}} = alone([]),
     ?ON(P, begin
@@ -602,11 +602,11 @@ large_sync(_) ->
     end),
     [target:stop(X) || X <- [P, T]].
 
-%% Whatever the cases did: a BEAM's scope does not forgive much.
+%% No case has crashed a BEAM's scope, although such a scope tolerates little.
 no_scope_has_ended(C) ->
     ?assertEqual(proplists:get_value(scope1, C), ?ON(given:peer(C), whereis(pg))).
 
-%% ---- hermod only: a BEAM's scope ends on these
+%% ---- hermod only: these crash a BEAM's scope
 
 junk(C) ->
     N = given:target(C),
@@ -630,7 +630,7 @@ junk_terms() ->
      {update, Me, [{g, [], x}]}, {local_data, Me, 1, x}, {local_data, Me, x, #{}}, {nodeup, 17}, {nodedown, x},
      {'DOWN', make_ref(), process, Me, x}, {'DOWN', x, process, y, z}, {'EXIT', Me, normal}, binary:copy(<<0>>, 100000)].
 
-%% A process that plays a scope, in both versions: what it says counts until it ends.
+%% A process acts as a scope, in both protocol versions. Its members count until it exits.
 forged_news(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -648,7 +648,7 @@ forged_news(C) ->
         ?EXPECT({forger, {update, Scope, [{forged, [There], []}]}}),
         ok = gen_server:stop(There),
         ?EXPECT({forger, {update, Scope, [{forged, [], [There]}]}}),
-        %% A member of somebody else's node is none.
+        %% A member that belongs to another node is ignored.
         {pg, N} ! {join, Forger, forged, There},
         gen_server:cast({pg, N}, {sync, Forger, [{forged2, [Forger, Forger, There]}]}),
         target:wait(fun() -> given:call(N, {pg, pg, {members, forged2}}) =:= [Forger, Forger] end),
@@ -682,7 +682,7 @@ pg_join_option(C) ->
         target:wait(fun() -> pg:get_members('Elixir.Phoenix.PubSub', a) =:= [Subject] end),
         ok = gen_server:stop(Scope),
         [] = rpc:call(N3, pg, which_groups, [third]),
-        %% The scope ends: the service is a member again.
+        %% After the scope restarts, the service is a member again.
         {Ref, [Subject]} = pg:monitor(G),
         exit(scope_of(N3), kill),
         ?EXPECT({Ref, leave, G, [Subject]}),
@@ -691,7 +691,7 @@ pg_join_option(C) ->
     end),
     target:stop(T3).
 
-%% The service is not there yet, ends, and comes back.
+%% The service has not started yet. Later it exits and restarts.
 pg_join_waits(C) ->
     T = #{node := N} = start_target(#{args => ["--pg-join", "pg/waits=late"]}),
     target:await_line(T, "pg.no_service"),
@@ -730,7 +730,7 @@ limits(_) ->
         ok = rpc:call(N, pg, join, [one_more, There]),
         [ok = pg:join(limits, self()) || _ <- lists:seq(1, 60)],
         target:wait(fun() -> length(rpc:call(N, pg, get_members, [limits])) =:= 50 end),
-        %% There is room again: all of them are asked for, and known.
+        %% Below the limit again, the target requests all members and learns them.
         [ok = pg:leave(limits, self()) || _ <- lists:seq(1, 30)],
         target:wait(fun() -> length(rpc:call(N, pg, get_members, [limits])) =:= 30 end),
         [ok = pg:leave(limits, self()) || _ <- lists:seq(1, 30)],

@@ -1,4 +1,4 @@
-%% The topic service on two Hermod nodes, which are one service, used from two BEAM peers.
+%% The pubsub service on two Hermod nodes, which act as one service, used from two BEAM peers.
 -module(pubsub_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -31,14 +31,14 @@ there(C) -> {pubsub, maps:get(node, proplists:get_value(other, C))}.
 topic() -> list_to_binary(target:unique("topic")).
 call(Service, Request) -> gen_server:call(Service, Request, 30000).
 
-%% A process that sends us what it hears, with its name.
+%% Starts a process that forwards what it receives to the caller, tagged with its name.
 hearer(Name) ->
     Us = self(),
     spawn_link(fun() -> (fun Hear() -> receive M -> Us ! {Name, M}, Hear() end end)() end).
 
 silent() -> receive M -> error({unexpected, M}) after 0 -> ok end.
 
-%% Whatever was sent to us through this service before has arrived.
+%% Waits until everything that this service sent earlier has arrived.
 settled(Service) ->
     T = make_ref(),
     ok = call(Service, {subscribe, T}),
@@ -172,7 +172,7 @@ casts(C) ->
         ok = gen_server:cast(S, {publish, T, too_late}),
         settled(S),
         silent(),
-        %% Who should that be?
+        %% A cast has no caller to subscribe.
         ok = gen_server:cast(S, {subscribe, T}),
         0 = call(S, {subscriber_count, T})
     end).
@@ -270,7 +270,7 @@ both_nodes(C) ->
          end || X <- [S, Other]],
         settled(S), settled(Other),
         silent(),
-        %% A subscriber that publishes elsewhere and does not want to hear itself.
+        %% A subscriber publishes on another node, and does not want its own messages.
         Mine = topic(),
         ok = call(S, {subscribe, Mine, #{self => false}}),
         known(Other, Mine, 1),
@@ -279,7 +279,7 @@ both_nodes(C) ->
         silent()
     end).
 
-%% One publisher, through the node where nobody is subscribed.
+%% One publisher publishes through the node that has no subscribers.
 order(C) ->
     {S, Other} = {here(C), there(C)},
     ?ON(given:peer(C), begin
@@ -311,7 +311,7 @@ new_node_learns(C) ->
         stays ! stop
     end).
 
-%% The service stands still behind these subscriptions, as it is busy behind the first of a million.
+%% The service is suspended after these subscriptions, which simulates being busy with a million more.
 news_of_topics_do_not_pile_up(C) ->
     {S, Other, T} = {here(C), there(C), topic()},
     ?ON(given:peer(C), begin
@@ -323,7 +323,7 @@ news_of_topics_do_not_pile_up(C) ->
         try known(Other, {T, 1}, 1) after sys:resume(S) end
     end).
 
-%% Whoever was subscribed there is not any more, and the others know it.
+%% The restarted service has lost its subscribers, and the other services know that.
 service_restarted(C) ->
     {S = {pubsub, Node}, Other} = {here(C), there(C)},
     ?ON(given:peer(C), begin
@@ -358,7 +358,7 @@ large_messages(C) ->
          end || Size <- [1000, 16384, 65536, 1 bsl 20, 4 bsl 20]]
     end).
 
-%% Between services: a member of their group that says what it has subscribers for is sent each publication for these once, and no other.
+%% A member of the services' group announces its topics. It receives each publication to those topics once, and no other.
 once_for_a_node(C) ->
     {S, Other} = {here(C), there(C)},
     T = topic(),
@@ -382,15 +382,15 @@ once_for_a_node(C) ->
         ok = call(S, {subscribe, last}),
         [?EXPECT({'$pubsub', Here, publish, {'$pubsub', Topic, Topic, M}, Me, Without}) ||
             {Topic, M, Without} <- [{T, a, false}, {Dot, b, false}, {<<Dot/binary, ":c">>, c, false}, {T, e, true}]],
-        %% Behind all that was sent before.
+        %% This arrives after everything that was sent before.
         (fun Told() -> receive {'$pubsub', Here, topics, L2} -> lists:member({last, 1}, L2) orelse Told() after 30000 -> error(not_told) end end)(),
         ok = call(S, {unsubscribe, last}),
         [] = [M || M <- given:mailbox(), element(3, M) =:= publish]
     end),
-    %% That member has ended.
+    %% That member has exited.
     ?ON(given:peer(C), known(S, T, 0)).
 
-%% The same topic in two encodings, again and again before others are told: they are told what is true at the end.
+%% One topic changes repeatedly in two encodings before the other services are updated. They get the final state.
 two_encodings(C) ->
     {S, Other} = {here(C), there(C)},
     T = {topic(), [1, 2]},
@@ -426,7 +426,7 @@ a_flood_of_subscriptions(C) ->
         known(S, <<Prefix/binary, "1">>, 0)
     end).
 
-%% Everybody may send a service what it likes.
+%% A service survives any message.
 junk(C) ->
     {S, Other} = {here(C), there(C)},
     ?ON(given:peer(C), begin
@@ -436,17 +436,17 @@ junk(C) ->
                   {'$pubsub', Me, what, []}, {'$pubsub', Me, publish, a, b, c, d}, {'$pubsub', Me, publish, {'$pubsub', a, b, c}, [], false},
                   {'$pubsub', Me, publish, {'$pubsub', a, a, c}, [], perhaps}, {pubsub_dropped, x, -1}, {'DOWN', make_ref(), process, Me, x},
                   {make_ref(), drain}, {make_ref(), tell}, {subscribe}, {publish}, {subscribe, a, b, c, d}]],
-        %% A process that says it was a service, and has subscribers for everything.
+        %% A process claims to be a service that has subscribers for everything.
         S ! {'$pubsub', Me, topics, [{<<"forged">>, 1 bsl 60}]},
         target:wait(fun() -> 0 < call(S, {publish, <<"forged">>, m}) end),
         T = topic(),
         ok = call(S, {subscribe, T}),
         known(Other, T, 1)
     end),
-    %% That process has ended.
+    %% That process has exited.
     ?ON(given:peer(C), known(S, <<"forged">>, 0)).
 
-%% Random subscriptions, ends and publications on two services from two peers, against a list.
+%% Random subscriptions, exits and publications on two services from two peers are compared with a model.
 agrees_with_a_model(C) ->
     {S, Other, Peer2} = {here(C), there(C), maps:get(node, given:peer(2, C))},
     {module, _} = target:on(given:peer(C), fun() -> {Mod, Bin, File} = code:get_object_code(?MODULE), erpc:call(Peer2, code, load_binary, [Mod, File, Bin]) end),
@@ -515,7 +515,7 @@ run_model(Left, Services, Topics, Published, Base, Hearers, Start, Model, Next) 
 hermod(Args) -> target:run(target:hermod(), Args, #{env => [{"HERMOD_COOKIE", target:cookie()}]}).
 hermod(Args, Stdin) -> target:run(target:hermod(), Args, #{stdin => Stdin, env => [{"HERMOD_COOKIE", target:cookie()}]}).
 
-%% A sub that runs until its end; the answer is a function that waits for what it printed.
+%% Starts `hermod sub' and lets it run until it exits. Returns a function that waits for its output.
 sub(C, Args, Topic) ->
     Node = given:target(C),
     Before = count(C, Topic),
@@ -540,7 +540,7 @@ sub_and_pub(C) ->
     ?assertEqual({0, iolist_to_binary(["{\"", T, "\", :hello}\n{\"", T, "\", {:a, \"b\"}}\n"]), <<>>}, Two()),
     {0, <<"0\n">>, <<>>} = hermod(["pub", Node, shown(T), "nobody"]).
 
-%% --timeout that somebody gave.
+%% The user gives an explicit --timeout.
 sub_counts(C) ->
     {6, <<>>, Says} = hermod(["sub", "--timeout", "300", atom_to_list(given:target(C)), shown(topic())]),
     ?assertMatch({match, _}, re:run(Says, "no message within 300 ms")).
@@ -551,7 +551,7 @@ sub_as_json(C) ->
     {0, <<"1\n">>, <<>>} = hermod(["pub", atom_to_list(given:target(C)), "{user, 7}", "#{a => [1, <<\"b\">>]}"]),
     ?assertEqual({0, <<"{\"topic\":[\"user\",7],\"message\":{\"a\":[1,\"b\"]}}\n">>, <<>>}, One()).
 
-%% The subscription is gone, and whoever started it is to know.
+%% The subscription is gone, so the command must tell its user.
 sub_ends_with_the_service(C) ->
     {pubsub, Node} = here(C),
     One = sub(C, [], topic()),
@@ -570,7 +570,7 @@ lines(C) ->
     ?assertMatch({match, _}, re:run(Says, "line 1 is skipped")),
     {0, Heard, <<>>} = One(),
     ?assertEqual(iolist_to_binary([Numbers, "last\n"]), Heard),
-    %% as a text file of Windows
+    %% with Windows line endings
     Two = sub(C, ["--count", "2"], T),
     Saved = <<16#FEFF:16/little, (unicode:characters_to_binary("{one, 1}\r\ntwo\r\n", utf8, {utf16, little}))/binary>>,
     {0, <<"1\n1\n">>, <<>>} = hermod(["pub", Node, shown(T)], [Saved]),
@@ -599,7 +599,7 @@ tool_errors(C) ->
          {5, ["sub", atom_to_list(maps:get(node, given:peer(C))), "a"], "no process named pubsub"},
          {5, ["pub", "--phoenix", "No.PubSub", Node, "a", "b"], "nobody in the cluster"},
          {5, ["sub", "--phoenix", "No.PubSub", Node, "a"], "no Phoenix.PubSub of this name"},
-         %% A worker of Phoenix.PubSub that is sent such a topic ends.
+         %% Such a topic would crash a worker of Phoenix.PubSub.
          {2, ["pub", "--phoenix", "No.PubSub", Node, "{a, b}", "m"], "is text"},
          {2, ["sub", "--phoenix", "No.PubSub", Node, ":a"], "is text"},
          {2, ["pub", Node, "a", "{b"], "not an Erlang term"}]].
@@ -632,7 +632,7 @@ c_hears(C) ->
     end).
 big() -> binary:copy(<<"big">>, 100000).
 
-%% One after the other, each again, and back: what was heard last is remembered, short topics in another way than long ones.
+%% Publishes to each topic in turn, twice, and in reverse. The last topic is cached, and short topics are cached differently from long ones.
 c_hears_each_topic(C) ->
     S = {_, Node} = here(C),
     ?ON(given:peer(C), begin
@@ -694,7 +694,7 @@ c_is_refused(C) ->
         {error, _} = given:call(Pid, {pubsub_unsubscribe, <<"a.>.b">>})
     end).
 
-%% The verdict of the function that heard ends the process.
+%% The verdict of the subscriber's callback stops the process.
 c_ends(C) ->
     S = {_, Node} = here(C),
     ?ON(given:peer(C), begin
@@ -725,8 +725,8 @@ c_after_a_restart(C) ->
 
 %% ---- a peer that does not read
 
-%% A peer with a subscriber that is stopped while much more is published than its connection holds; another subscriber hears all of it.
-%% Size and Count of the messages; the answer is what the slow one got when its node went on.
+%% A peer with a subscriber is stopped while far more is published than its connection can buffer. Another subscriber receives all of it.
+%% Size and Count describe the messages. Returns what the slow subscriber received after its node resumed.
 slowly(C, Policy, Then) ->
     S = here(C),
     Slow = target:start_peer(),
@@ -748,7 +748,7 @@ slowly(C, Policy, Then) ->
     target:stop(Slow),
     ?ON(Peer, known(S, T, 0)).
 
-%% Of four that are slow, each may have five messages kept, and all of them five.
+%% There are four slow subscribers. Each may have five messages kept, but the limit for all of them together is also five.
 kept_memory(C) ->
     Small = target:start(#{args => ["--pubsub-kept-memory", "1M"]}),
     S = {pubsub, maps:get(node, Small)},
@@ -779,7 +779,7 @@ kept_memory(C) ->
     ?assert(lists:sum(Kept) =< 5, Kept),
     [target:stop(X) || X <- [Slow, Small]].
 
-%% What could not be sent to another node for its subscribers is told to these.
+%% Subscribers are notified of the messages that could not be sent to their node.
 a_service_that_does_not_read(C) ->
     S = here(C),
     New = target:start(#{connect => [given:target(C)]}),
@@ -827,7 +827,7 @@ drop_newest(C) ->
         ?assertEqual(lists:seq(1, length(Got)), Got),
         ?assert(length(Got) < Count),
         ?assertEqual(Count, length(Got) + lists:sum(dropped(T, L))),
-        %% From now on it hears everything again.
+        %% From now on it receives everything again.
         ?ON(given:peer(C), call(S, {publish, T, {back, <<>>}})),
         collected(Slow, fun(M) -> lists:member(back, M) end)
     end).

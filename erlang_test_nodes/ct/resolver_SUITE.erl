@@ -1,5 +1,5 @@
-%% What /etc/resolv.conf, /etc/hosts and the machine's name say. They are the test's own, in namespaces; that needs root: without, these cases are
-%% skipped.
+%% How Hermod uses /etc/resolv.conf, /etc/hosts and the host name. The test sets its own, in namespaces.
+%% That needs root: without it, these cases are skipped.
 -module(resolver_SUITE).
 -include("conformance.hrl").
 -export([all/0, init_per_suite/1, end_per_suite/1]).
@@ -21,7 +21,7 @@ init_per_suite(C) ->
 -spec end_per_suite([term()]) -> ok.
 end_per_suite(_) -> ok.
 
-%% A node that runs sees changes, as each program that starts anew does (DHCP, a VPN, cloud-init). Nobody listens where the first file sends it.
+%% A running node sees changes (DHCP, a VPN, cloud-init), as a newly started program does. Nothing listens at the first file's name server.
 -spec name_server([term()]) -> ok.
 name_server(_) ->
     {Dns, Server} = serve(?HERE),
@@ -86,7 +86,7 @@ serve(Answers) ->
 -spec nobody() -> string().
 nobody() -> "nameserver 127.53.0.1\n".
 
-%% A peer on a host that cannot be found, until the files are changed.
+%% A peer's host cannot be resolved until the files are changed.
 -spec found_after(string(), string(), fun((string(), string()) -> ok)) -> ok.
 found_after(ResolvText, HostsText, Change) ->
     {Resolv, Hosts} = Files = files(ResolvText, HostsText),
@@ -99,7 +99,7 @@ found_after(ResolvText, HostsText, Change) ->
     [target:stop(X) || X <- [T, P]],
     ok.
 
-%% Where names are long, a name without its host is that of a node of this machine, with its domain: to the node, to --connect and to a tool.
+%% With long names, a name without a host means this machine, including its domain. That holds for the node, for --connect and for a tool.
 -spec domain([term()]) -> ok.
 domain(_) ->
     Files = files("", "127.0.0.1 localhost\n127.0.1.1 box.example.net box\n"),
@@ -127,7 +127,7 @@ files(Resolv, Hosts) ->
               end || {Name, Text} <- [{"resolv", Resolv}, {"hosts", Hosts}]],
     {A, B}.
 
-%% Hermod on a machine of the name "box" with these files.
+%% Runs Hermod on a machine named "box" that has these files.
 -spec on_machine({string(), string()}, [string()]) -> {string(), [string()]}.
 on_machine({Resolv, Hosts}, Args) ->
     Script = "hostname box && mount --bind \"$0\" /etc/resolv.conf && mount --bind \"$1\" /etc/hosts && shift && exec \"$@\"",

@@ -212,7 +212,7 @@ casts(C) ->
         ?assertEqual([], given:mailbox())
     end).
 
-%% A function that is not there: the process that was to run it has ended with that reason.
+%% The function does not exist, so the process that was to run it exits with undef.
 spawn_undef(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -236,7 +236,7 @@ dead_and_unknown(C) ->
         ?assertError({erpc, noconnection}, erpc:call(Gone, erlang, node, []))
     end).
 
-%% Callers that are killed in the middle leave nothing that harms the next.
+%% Callers that are killed during a call do not affect the next caller.
 caller_that_dies(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -255,7 +255,7 @@ many_callers(C) ->
         [?EXPECT({done, I}) || I <- lists:seq(1, 50)]
     end).
 
-%% Hermod only: a BEAM ends when its rex does.
+%% Hermod only: a BEAM halts when its rex exits.
 rex_comes_back(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -280,7 +280,7 @@ spawn_by_name(C) ->
              ?EXPECT(F)
          end
          || {F, Before, After} <- [{spawn, [], []}, {spawn, [N], []}, {spawn_monitor, [], []}, {spawn_opt, [], [[]]}, {spawn_opt, [], [[monitor]]}]],
-        %% A linked process ends with the call.
+        %% A linked process exits with the call.
         [begin
              Linked = rpc:call(N, erlang, spawn_link, Before ++ [timer, sleep, [infinity]]),
              Monitor = monitor(process, Linked),

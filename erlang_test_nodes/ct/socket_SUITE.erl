@@ -1,5 +1,5 @@
-%% Browsers on Hermod whose socket an application holds (Hermod.Socket): lib/socket.ex and lib/phoenix.ex restate what it calls, and how Phoenix sends a
-%% broadcast. What a browser hears is then the application's doing: who is refused, who a broadcast is for, what a crash costs.
+%% Browsers on Hermod whose socket is handled by an application (Hermod.Socket). lib/socket.ex and lib/phoenix.ex restate what it calls,
+%% and how Phoenix sends a broadcast. The application then decides who is refused, who gets a broadcast, and what a crash affects.
 -module(socket_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -32,13 +32,13 @@ node_for(#{node := Node}, More) ->
     Server = lists:flatten(io_lib:format("{~p, '~s'}", [?SOCKET, Node])),
     target:start(#{subject => false, connect => [Node], args => ["--channels", "0", "--channels-socket", Server | More]}).
 
-%% The application, on a peer.
+%% Starts the application on a peer.
 serve(P) ->
     Application = filename:join([filename:dirname(filename:dirname(code:which(target))), "lib", "hermod", "ebin"]),
     ?ON(P, begin
         true = code:add_patha(Application),
         spawn(fun() ->
-            process_flag(trap_exit, true), % the endpoint survives the end of Hermod.Socket
+            process_flag(trap_exit, true), % the endpoint survives the exit of Hermod.Socket
             {ok, _} = application:ensure_all_started(elixir),
             {ok, _} = ?ENDPOINT:start_link(),
             {ok, _} = hermod_socket:start_link([{socket, ?SOCKET}, {endpoint, ?ENDPOINT}]),
@@ -67,7 +67,7 @@ who_is_refused_is_refused_at_the_door(C) ->
     {error, {403, _}} = connect(C, #{<<"token">> => <<"bad">>}),
     {error, {503, _}} = connect(C, #{<<"token">> => <<"crash">>}),
     {ok, _} = connect(C, #{<<"user">> => <<"ann">>}),
-    %% what no application can read is no crash of one
+    %% a query that cannot be parsed does not crash the application
     {error, {403, _}} = browser:connect(?config(port, C), #{vsn => "2.0.0&user=%zz"}).
 
 one_connect_for_all_topics(C) ->
@@ -76,7 +76,7 @@ one_connect_for_all_topics(C) ->
     T = topic(),
     {ok, #{<<"pid">> := Pid}} = browser:join(B, T),
     {ok, #{<<"info">> := Info}} = browser:push(B, T, <<"info">>, #{}),
-    %% the order of the keys is that of the release
+    %% the order of the keys depends on the OTP release
     {match, _} = re:run(Info, "peer_data: %{[^}]*address: {127, 0, 0, 1}"),
     {match, _} = re:run(Info, "peer_data: %{.*port: [1-9]"),
     {ok, _} = browser:heartbeat(B).
@@ -191,7 +191,7 @@ who_sends_it_may_be_left_out(C) ->
     broadcast(C, T, <<"all">>, #{}),
     [{T, <<"all">>, _} = browser:next(B) || B <- [Ann | Others]].
 
-%% From the second on, when the node knows who is meant.
+%% This holds from the second broadcast on, when the node knows the subscribers.
 a_broadcast_crosses_the_network_once(C) ->
     T = topic(),
     Node = given:target(C),
@@ -217,7 +217,7 @@ what_one_is_sent_keeps_its_order(C) ->
     [browser:cast(Ann, T, <<"said">>, #{n => N}) || N <- Numbers],
     [{T, <<"said">>, #{<<"n">> := N}} = heard(B, T) || B <- [Ann | Others], N <- Numbers].
 
-%% Without the replies, for which the browser did not wait.
+%% Returns what the browser received, except for the replies that it did not wait for.
 heard(B, T) ->
     case browser:next(B) of
         {stray, [_, _, T, <<"phx_reply">>, _]} -> heard(B, T);
@@ -237,7 +237,7 @@ the_socket_hears_of_the_end(C) ->
     B = browser(C, <<"leaver">>),
     normal = why_it_ends(C, <<"leaver">>, fun() -> browser:close(B) end).
 
-%% What terminate is told, and the socket says to all.
+%% Returns the reason that terminate gets, which the socket broadcasts.
 why_it_ends(C, User, Fun) ->
     Hears = ?ON(given:peer(C), begin
         Us = self(),
@@ -251,7 +251,7 @@ why_it_ends(C, User, Fun) ->
     Fun(),
     ?ON(given:peer(C), begin Hears ! {why, self()}, receive {ended, Reason} -> Reason end end).
 
-%% What it was sent may be known later than its end, and until the next broadcast it counts as one who hears them.
+%% A socket's last broadcast may be reported after its exit. It then counts as a subscriber until the next broadcast.
 who_left_with_a_broadcast_is_forgotten(C) ->
     ?ON(given:peer(C), begin
         {ok, Link} = hermod_socket_link:start_link(self(), #{socket => ?SOCKET, endpoint => ?ENDPOINT, name => ?SOCKET}),
@@ -266,7 +266,7 @@ who_left_with_a_broadcast_is_forgotten(C) ->
         ok
     end).
 
-%% The browser was told to come back, and nothing tells the application by itself that it has gone.
+%% The browser was told to retry. The application would not otherwise learn that the browser has gone.
 a_yes_that_is_too_late_is_a_no(C) ->
     T = node_for(given:peer(C), ["--channels-timeout", "1"]),
     Here = [{port, listens(T)} | C],
@@ -300,7 +300,7 @@ an_application_that_is_away_is_said_so(_) ->
     target:await_line(T, "channels.server no application"),
     target:stop(T).
 
-%% Topics for the rest.
+%% The other paths use the --channel topics.
 other_paths_are_other_sockets(C) ->
     #{node := Node} = given:peer(C),
     Server = lists:flatten(io_lib:format("/socket={~p, '~s'}", [?SOCKET, Node])),

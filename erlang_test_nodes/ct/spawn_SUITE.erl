@@ -1,4 +1,5 @@
-%% Functions of the target, exported by C code on Hermod: called, spawned, linked, watched, killed; and what the target calls and spawns elsewhere.
+%% The target's functions, which C code exports on Hermod, are called, spawned, linked, monitored and killed.
+%% The target also calls and spawns on other nodes.
 -module(spawn_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -59,7 +60,7 @@ outcomes_later_and_from_the_pool(C) ->
         slept = erpc:call(N, callable, sleep, [0, slept]),
         5000050000 = rpc:call(N, callable, sum, [100000]),
         ?assertError({exception, badarg, [{callable, sum, _, _} | _]}, erpc:call(N, callable, sum, [x])),
-        %% the node answers while a function takes its time
+        %% the node answers while a slow function runs
         Slow = erpc:send_request(N, callable, sleep, [1000, slow]),
         quick = rpc:call(N, callable, echo, [quick]),
         no_response = erpc:wait_response(Slow, 0),
@@ -71,7 +72,7 @@ erpc_timeouts(C) ->
     ?ON(given:peer(C), begin
         ?assertError({erpc, timeout}, erpc:call(N, callable, wait, [self()], 50)),
         ?EXPECT({waiting, Pid}, begin
-            %% the call was given up, what it called goes on
+            %% the call timed out, but the function keeps running
             true = rpc:call(N, erlang, is_process_alive, [Pid]),
             exit(Pid, kill)
         end),
@@ -127,7 +128,7 @@ block_calls(C) ->
                  Me ! {done, rpc:block_call(N, callable, sleep, [Ms, What])}
              end),
              ?EXPECT({asking, What}),
-             %% The request is on its way, behind it on the same connection this one, which needs no rex.
+             %% This call follows the request on the same connection, and does not need rex.
              target:wait(fun() -> rpc:call(N, erlang, node, []) =:= N end)
          end || {What, Ms} <- [{slow, 300}, {quick, 0}]],
         First = receive {done, F} -> F after ?PATIENCE -> error(nothing) end,
@@ -331,7 +332,7 @@ ended_by_link(C) ->
         ?EXPECT({'DOWN', Ref, process, Pid, over})
     end).
 
-%% Killed right after they have asked, before the answer can be there.
+%% The callers are killed right after their request, before the answer can arrive.
 callers_that_die(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -340,7 +341,7 @@ callers_that_die(C) ->
              Owner = spawn(fun() -> spawn_request(N, callable, wait, [Me], [link, monitor]), exit(over) end),
              ok = given:gone(Owner)
          end || _ <- lists:seq(1, 20)],
-        %% The exit signal may end a process before it has run. One that survives runs, and reports.
+        %% The exit signal may kill a process before it has run. One that survives runs, and reports.
         [alive = rpc:call(N, callable, echo, [alive]) || _ <- [1, 2]],
         [ok = given:gone(P) || {waiting, P} <- given:mailbox()]
     end).
@@ -368,7 +369,7 @@ stray_messages(C) ->
         ?EXPECT({'DOWN', Ref, process, Pid, enough})
     end).
 
-%% ---- outward: the target is the one that asks
+%% ---- outward: the target is the caller
 
 calls_out(C) ->
     N = given:target(C),
@@ -382,7 +383,7 @@ calls_out(C) ->
         {exit, {out, 1}} = Out(raise, [exit, {out, 1}]),
         {error, {bad, 1}} = Out(raise, [error, {bad, 1}]),
         {error, undef} = Out(no_such, []),
-        {ok, N} = given:call(N, {rpc, N, erlang, node, [], ?PATIENCE}) %% itself
+        {ok, N} = given:call(N, {rpc, N, erlang, node, [], ?PATIENCE}) %% on its own node
     end).
 
 calls_out_fail(C) ->
@@ -461,7 +462,7 @@ spawns_out_fail(C) ->
         ok = gen_server:stop(Server)
     end).
 
-%% What was linked to it ends with it, monitored only goes on.
+%% When the spawner exits, a linked process exits too. A monitored process keeps running.
 spawners_that_end(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -477,7 +478,7 @@ spawners_that_end(C) ->
         exit(Watched, kill)
     end).
 
-%% Two that call each other at the same time, from within what they were called for.
+%% Two nodes call each other at the same time, from inside the functions that they were called for.
 calls_each_other(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -498,7 +499,7 @@ without_any(C) -> serve_lacking(C, ?SPAWN bor ?ALIAS bor ?EXIT_PAYLOAD).
 without_exit_payload(C) -> serve_lacking(C, ?EXIT_PAYLOAD).
 with_everything(C) -> serve_lacking(C, 0).
 
-%% erpc from a hidden node without these flags: the answer, then the outcome in the form that it understands.
+%% A hidden node without these flags makes an erpc. It gets the reply, and then the outcome in a form that it understands.
 serve_lacking(C, Lacking) ->
     Name = fakenode:name(),
     {Pid, Ref} = own(Name),
@@ -517,7 +518,7 @@ serve_lacking(C, Lacking) ->
     gen_tcp:close(S),
     serves(C).
 
-%% The next frame that is no tick.
+%% Returns the next frame that is not a tick.
 next(S) ->
     {ok, <<Size:32>>} = gen_tcp:recv(S, 4, ?PATIENCE),
     case Size of
@@ -531,7 +532,7 @@ next(S) ->
             end
     end.
 
-%% ---- junk, over a bare socket: whatever becomes of that connection, the others are served
+%% ---- junk over a bare socket: whatever happens to that connection, the others are served
 
 serves(C) ->
     N = given:target(C),
@@ -541,8 +542,8 @@ serves(C) ->
         served = given:call(N, {echo, served})
     end).
 
-%% Sends each over a connection of its own, which replaces the one before where nobody has seen that close yet. A fake
-%% node's pids and references are its own.
+%% Sends each frame over a new connection, which replaces the previous one if its close has not been noticed yet.
+%% A fake node uses its own pids and references.
 send_each(C, Make) ->
     T = proplists:get_value(target, C),
     Name = fakenode:name(),
@@ -586,7 +587,7 @@ odd_requests_to_rex(C) ->
                   {'$gen_call', {Pid, Ref}, {block_call, callable, echo}},
                   {'$gen_cast', {cast, callable, echo, [a | b], Pid}},
                   {Pid, {sbcast, "no atom", x}}, {Pid, features_request}, junk, {Pid, {x, y}}]
-                ++ [{x, features_request} || target:kind() =:= hermod]] %% ends a BEAM's rex, and the second time the node
+                ++ [{x, features_request} || target:kind() =:= hermod]] %% kills a BEAM's rex, and the second time its node
     end).
 
 %% Answers to requests that nobody made.
@@ -633,7 +634,7 @@ rules_for_spawn_by_name(C) ->
         target:await_line(T, "rpc.denied.*lists:reverse")
     after target:stop(T) end.
 
-%% What a node answers that does not keep to the protocol: whoever asked it gets an outcome, or its timeout.
+%% A node's answers violate the protocol. The caller still gets an outcome, or times out.
 odd_answers(C) ->
     N = given:target(C),
     T = proplists:get_value(target, C),

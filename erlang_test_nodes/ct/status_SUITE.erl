@@ -1,4 +1,4 @@
-%% The numbers of a node: hermod:metrics/0, `hermod status', `hermod top', of a BEAM and of Hermod.
+%% The metrics of a BEAM and of Hermod: hermod:metrics/0, `hermod status' and `hermod top'.
 -module(status_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -41,7 +41,7 @@ hermod(Args) ->
 says(Text, Regex) -> ?assertMatch({match, _}, re:run(Text, Regex, [unicode, multiline]), Text).
 says_not(Text, Regex) -> ?assertEqual(nomatch, re:run(Text, Regex, [unicode, multiline]), Text).
 
-%% ---- what a node tells
+%% ---- what a node reports
 
 metrics(C) -> metrics(given:peer(C), given:target(C)).
 metrics(Peer, Node) -> ?ON(Peer, rpc:call(Node, hermod, metrics, [])).
@@ -55,7 +55,7 @@ sample(M, Name, Labels) ->
 value(M, Name, Labels) -> maps:get(value, sample(M, Name, Labels)).
 value(M, Name) -> maps:get(Name, M).
 
-%% How much a number has grown while Fun ran.
+%% Returns how much a metric grew while Fun ran.
 grows(C, Name, Labels, Fun) -> grows(given:peer(C), given:target(C), Name, Labels, Fun).
 grows(Peer, Node, Name, Labels, Fun) ->
     Get = fun() -> case Labels of none -> value(metrics(Peer, Node), Name); _ -> value(metrics(Peer, Node), Name, Labels) end end,
@@ -63,7 +63,7 @@ grows(Peer, Node, Name, Labels, Fun) ->
     Fun(),
     Get() - Before.
 
-%% The same for what is counted when a connection has ended, which is after Fun has seen so.
+%% Waits until a metric has grown by N. Some metrics are counted when a connection closes, which may be after Fun returns.
 grows_to(C, N, Name, Labels, Fun) ->
     Before = value(metrics(C), Name, Labels),
     Fun(),
@@ -89,7 +89,7 @@ every_value_has_its_shape(C) ->
             Samples when is_list(Samples) -> [shape(Name, S) || S <- Samples], true = length(Samples) =:= length(lists:usort([maps:without([value, sum, count, buckets], S) || S <- Samples]))
         end
     end, M),
-    %% OpenMetrics calls a counter without its _total: that must be nobody else's name.
+    %% OpenMetrics names a counter without its _total, so no other metric may have that name.
     Stems = [hd(string:replace(atom_to_list(Name), "_total", "", trailing)) || Name <- maps:keys(M)],
     [] = Stems -- lists:usort(Stems),
     [#{node := Node, version := <<"0.", _/binary>>, value := 1}] = maps:get(hermod_info, M),
@@ -109,7 +109,7 @@ short_status(C) ->
     end),
     #{node := N, version := <<"0.", _/binary>>, uptime_seconds := Up, memory_bytes := Bytes, processes := Processes, run_queue := _, peers := Peers} =
         ?ON(P, rpc:call(N, hermod, status, [])),
-    true = is_float(Up) andalso (Bytes > 10000 orelse os:getenv("HERMOD_VARIANT") =:= "asan") andalso Processes > 10, % its heap tells nothing
+    true = is_float(Up) andalso (Bytes > 10000 orelse os:getenv("HERMOD_VARIANT") =:= "asan") andalso Processes > 10, % ASan's heap gives no size
     [#{visible := true, received_bytes := In, sent_bytes := Out, waiting_bytes := _, connected_seconds := _}] =
         [Peer || #{node := Name} = Peer <- Peers, Name =:= maps:get(node, P)],
     true = In > 0 andalso Out > 0.
@@ -139,7 +139,7 @@ casts_are_counted(C) ->
     Cast = fun() -> ?ON(given:peer(C), begin [gen_server:cast({subject, N}, {count, I}) || I <- lists:seq(1, 500)], given:call(N, {echo, 1}) end) end,
     501 = grows(C, hermod_process_messages_total, subject(), Cast),
     1 = grows(C, hermod_process_calls_total, subject(), Cast),
-    %% And one frame each, with what asking takes.
+    %% Each cast is one frame, and the metrics requests add a few.
     Me = #{peer => atom_to_binary(maps:get(node, given:peer(C)))},
     Frames = grows(C, hermod_peer_received_frames_total, Me, Cast),
     ?assert(Frames >= 501 andalso Frames < 530),
@@ -152,7 +152,7 @@ calls_are_counted(C) ->
     N = given:target(C),
     10 = grows(C, hermod_process_calls_total, subject(), fun() -> ?ON(given:peer(C), [given:call(N, {echo, I}) || I <- lists:seq(1, 10)]) end).
 
-%% A look at the clock for each run: all messages of it are in the histogram, and the time that they took is bounded by what passed.
+%% The clock is read once per run. All messages of the run are in the histogram, and their total time is at most the elapsed time.
 handlers_are_timed(C) ->
     N = given:target(C),
     Before = sample(metrics(C), hermod_process_handler_seconds, subject()),
@@ -218,7 +218,7 @@ peers_come_and_go(C) ->
     0 = value(M, hermod_peer_open_fragments, #{peer => Name}),
     target:kill(T),
     target:wait(fun() -> [] =:= [S || #{peer := P} = S <- maps:get(hermod_peer_info, metrics(C)), P =:= Name] end),
-    %% Nothing of it is left but what it added.
+    %% Only the peer's contribution to the totals remains.
     After = metrics(C),
     [] = [M1 || {M1, Samples} <- maps:to_list(After), is_list(Samples), #{peer := P} <- Samples, P =:= Name],
     ?assert(Total() - Before > Size),
@@ -230,7 +230,7 @@ ticks_are_counted(_) ->
         ?ON(T, true = net_kernel:connect_node(N)),
         Name = #{peer => atom_to_binary(maps:get(node, T))},
         Seen = fun(Metric) -> value(?ON(T, rpc:call(N, hermod, metrics, [])), Metric, Name) > 0 end,
-        %% Asking is traffic, and where there is traffic nobody ticks: so look seldom.
+        %% A request is traffic, and a busy connection sends no ticks. So poll rarely.
         target:wait(fun() -> timer:sleep(2500), Seen(hermod_peer_received_ticks_total) andalso Seen(hermod_peer_sent_ticks_total) end)
     end),
     target:kill(T).
@@ -330,7 +330,7 @@ calls_that_are_denied(C) ->
         1 = value(M, hermod_function_calls_denied_total),
         ?assert(value(M, hermod_function_calls_total) >= 2)
     end),
-    %% The rules are about the module hermod as about any other.
+    %% The access rules apply to the module hermod as to any other.
     with_target(["--deny-rpc", "hermod"], fun(#{node := N}) ->
         {badrpc, {'EXIT', {undef, _}}} = metrics(P, N),
         {?FAILED, "", Err} = hermod(["status", atom_to_list(N)]),
@@ -373,7 +373,7 @@ status_tells_everything(C) ->
     says(Out, "^hermod_process_handler_seconds name=subject \\d+ in [0-9.]+ s$"),
     Names = lists:usort([hd(string:split(L, " ")) || "hermod_" ++ _ = L <- string:split(Out, "\n", all)]),
     Shown = [list_to_atom(Name) || Name <- Names],
-    %% All of them, but those that have no samples now.
+    %% All metrics appear, except those that have no samples now.
     [] = [Name || {Name, V} <- maps:to_list(metrics(C)), V =/= [], not lists:member(Name, Shown), Name =/= process_cpu_seconds_total,
                   Name =/= process_resident_memory_bytes].
 
@@ -398,7 +398,7 @@ top_as_text(C) ->
     Rows = [hd(string:split(L, " ")) || L <- tl(string:split(hd(tl(re:split(Out, "PROCESS [^\n]*\n", [{return, list}]))), "\n", all)), L =/= ""],
     true = length(Rows) > 3.
 
-%% Somebody at a terminal of this size: keys go in, what the program draws is kept.
+%% Simulates a user at a terminal of this size. It sends keys, and collects what the program draws.
 terminal(C, Rows, Columns) ->
     Me = self(),
     Line = lists:append(lists:join(" ", ["trap : INT; stty rows", integer_to_list(Rows), "cols", integer_to_list(Columns), ";", target:hermod(), "top --interval 0.1", node_of(C),
@@ -419,7 +419,7 @@ keep(Port, Seen) ->
         {type, Text} -> port_command(Port, Text), keep(Port, Seen);
         {forget, From} -> From ! {self(), forgotten}, keep(Port, <<>>);
         {seen, From} -> From ! {self(), Seen}, keep(Port, Seen);
-        {'DOWN', _, process, _, _} -> % without its terminal, top ends
+        {'DOWN', _, process, _, _} -> % without its terminal, top exits
             case erlang:port_info(Port, os_pid) of
                 {os_pid, OsPid} -> os:cmd("kill -KILL " ++ integer_to_list(OsPid));
                 undefined -> over
@@ -432,7 +432,7 @@ shows(T, Regex) ->
     try target:wait(fun() -> re:run(seen(T), Regex, [multiline]) =/= nomatch end)
     catch error:{never_became_true, _} -> error({expected, Regex, got, seen(T)}) end.
 
-%% The other screen is left, the cursor shown, and keys are echoed again.
+%% The terminal has left the alternate screen, shows the cursor, and echoes keys again.
 is_restored(T, Status) ->
     shows(T, "\\(over\\)"),
     Seen = seen(T),
@@ -446,11 +446,11 @@ top_on_a_terminal(C) ->
     shows(T, "PROCESS "),
     shows(T, "q quit"),
     {match, _} = re:run(seen(T), "NODE"),
-    %% p takes the nodes away, h the line of keys.
+    %% p hides the nodes, and h hides the line of keys.
     T ! {type, "ph"},
     target:wait(fun() -> forget(T), shows(T, "PROCESS "), shows(T, "\e\\[J"), S = seen(T), re:run(S, "NODE") =:= nomatch andalso re:run(S, "q quit") =:= nomatch end),
     T ! {type, "n"},
-    %% Keys that mean nothing, and pieces of keys, do nothing.
+    %% Unknown keys and partial escape sequences do nothing.
     T ! {type, "\e[Z\e[99~xyz\0\xff"},
     T ! {type, "\e[B\e[B\e[A\e[6~\e[5~\e[F\e[H"},
     forget(T),
@@ -458,7 +458,7 @@ top_on_a_terminal(C) ->
     T ! {type, "q"},
     is_restored(T, ?FINE).
 
-%% By its arguments: the shell and the terminal around it have others.
+%% Finds top by its arguments, which differ from those of the shell and the terminal around it.
 os_pid_of_top(C) ->
     Arguments = [<<"top">>, <<"--interval">>, <<"0.1">>, list_to_binary(node_of(C)), <<>>],
     target:wait(fun() ->
@@ -491,7 +491,7 @@ top_on_a_small_terminal(C) ->
         is_restored(T, ?FINE)
     end || {Rows, Columns} <- [{1, 10}, {5, 20}, {10, 40}, {60, 300}]].
 
-%% For whoever copies it into a report; and where there is no such terminal, nothing but text.
+%% The last screen stays, so that a user can copy it into a report. Without a suitable terminal, top prints plain text.
 top_leaves_its_last_picture(C) ->
     Terminfo = filename:join(target:log_dir(), target:unique("terminfo")),
     ok = filelib:ensure_dir(filename:join([Terminfo, "r", "rare"])),
@@ -507,18 +507,18 @@ top_leaves_its_last_picture(C) ->
     [says(Text, "PROCESS ") || Text <- Plain],
     [says_not(Text, "\e") || Text <- Plain].
 
-%% The lines of one that is drawn from now on.
+%% Returns the lines of the next screen that is drawn.
 picture(T) ->
     forget(T),
     Picture = target:wait(fun() ->
         case re:split(seen(T), "\e\\[H") of
-            [_, First, _ | _] -> {true, First}; % only what is between two is whole for sure
+            [_, First, _ | _] -> {true, First}; % only a screen between two others is surely complete
             _ -> false
         end
     end),
     re:split(re:replace(Picture, "\e\\[[JK]", "", [global]), "\r+\n").
 
-%% No more lines, or longer ones, than there is room for.
+%% The lines must fit the terminal in number and in length.
 fits(Lines, Rows, Columns) -> {length(Lines) =< Rows andalso lists:all(fun(L) -> string:length(L) =< Columns end, Lines), Lines}.
 
 top_is_resized(C) ->
@@ -533,7 +533,7 @@ top_is_resized(C) ->
     T ! {type, "q"},
     is_restored(T, ?FINE).
 
-%% As with Ctrl-Z and fg: meanwhile the terminal is the shell's.
+%% As with Ctrl-Z and fg, the shell has the terminal while top is suspended.
 top_is_suspended(C) ->
     T = terminal(C, 24, 100),
     shows(T, "PROCESS "),

@@ -1,5 +1,5 @@
-%% Nodes that speak TLS with each other: whom they accept, what they say of whom they don't, and what TLS does of its own accord. That the rest works
-%% over TLS as without show the other suites: TLS=1 ./run.
+%% Nodes that use TLS: which peers they accept, what they log about the others, and what TLS does by itself.
+%% The other suites show that everything else works over TLS: TLS=1 ./run.
 -module(tls_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -30,7 +30,7 @@ end_per_suite(_) -> ok.
 file(Dir, Name) when is_list(Dir), is_integer(hd(Dir)) -> filename:join(Dir, Name ++ ".pem");
 file(C, Name) -> file(proplists:get_value(dir, C), Name).
 
-%% Has the certificate Own and trusts Ca. More: options of ssl, for a BEAM.
+%% Returns the options of a node that has the certificate Own and trusts Ca. More: ssl options, for a BEAM.
 tls(C, Kind, Own, Ca) -> tls(C, Kind, Own, Ca, []).
 tls(C, beam, Own, Ca, More) ->
     File = filename:join(proplists:get_value(dir, C), target:unique("dist") ++ ".conf"),
@@ -45,7 +45,7 @@ with(Starts, Fun) ->
 two(C, Fun) -> with([{target:kind(), tls(C, target:kind(), "node", "ours")}, {beam, tls(C, beam, "node", "ours")}], Fun).
 
 ping(From, #{node := To}) -> ?ON(From, net_adm:ping(To)).
-%% Asks the subject there to dial, over a connection that is there.
+%% Asks the subject on Who, over an existing connection, to connect to Whom.
 dials(Asker, #{node := Who}, #{node := Whom}) -> ?ON(Asker, given:call(Who, {connect, Whom})).
 
 %% ---- the same on a BEAM
@@ -62,7 +62,7 @@ either_may_dial(C) ->
         end)
     end).
 
-%% Records have 16 KiB; what is begun is not finished in one piece.
+%% A TLS record holds 16 KiB, so a large message is written in several pieces.
 large_messages_pass_small_ones(C) ->
     two(C, fun(#{node := T}, B) ->
         ?ON(B, begin
@@ -74,8 +74,8 @@ large_messages_pass_small_ones(C) ->
         end)
     end).
 
-%% With TLS 1.2 by a handshake in between, which either side may begin, with 1.3 by a message. Two BEAM nodes of OTP 25 lose each other over the one, and do
-%% not speak the other.
+%% TLS 1.2 changes keys with a new handshake, which either side may begin. TLS 1.3 uses a message.
+%% Two BEAM nodes of OTP 25 lose their connection with the first, and do not support the second.
 keys_are_negotiated_anew(C) -> keys_are_negotiated_anew(C, [{versions, ['tlsv1.2']}, {renegotiate_at, 50}]).
 keys_are_updated(C) -> keys_are_negotiated_anew(C, [{versions, ['tlsv1.3']}, {key_update_at, 20000}]).
 keys_are_negotiated_anew(C, Often) ->
@@ -104,7 +104,7 @@ a_foreign_certificate_is_refused(C) ->
         end)
     end).
 
-%% Of the node that is dialled: of one that dials any name will do.
+%% The host is checked for the node that accepts the connection. The connecting node's certificate may have any name.
 a_certificate_is_for_one_host(C) ->
     two(C, fun(T, B) ->
         with([{beam, tls(C, beam, "elsewhere", "ours")}, {target:kind(), tls(C, target:kind(), "elsewhere", "ours")}], fun(Else, ElseT) ->
@@ -124,11 +124,11 @@ who_has_no_certificate(C) ->
         with([{beam, None#{args => certificates:erl_args(File)}}], fun(Stranger) ->
             pang = ping(Stranger, T),
             pong = ping(B, T),
-            true = dials(B, T, Stranger) % it has one to show when it is dialled
+            true = dials(B, T, Stranger) % it has a certificate to show when it accepts a connection
         end)
     end).
 
-%% Neither is harmed by the other.
+%% Neither node is harmed by the other.
 with_and_without_tls(C) ->
     two(C, fun(T, B) ->
         with([{beam, #{}}, {target:kind(), #{}}], fun(Plain, PlainT) ->
@@ -154,9 +154,9 @@ a_killed_node_is_gone_and_comes_back(C) ->
         end)
     end).
 
-%% ---- of Hermod
+%% ---- Hermod only
 
-%% Each line says what to do, and is about the node where there is a name.
+%% Each log line says what to do, and names the node if its name is known.
 the_other_side_is_told_what_is_wrong(C) ->
     two(C, fun(T, B) ->
         with([{beam, tls(C, beam, "foreign", "ours")}, {beam, tls(C, beam, "elsewhere", "ours")}, {beam, #{}}, {hermod, #{}}], fun(Foreign, Else, Plain, PlainT) ->
@@ -185,20 +185,20 @@ changed_certificates_are_read_again(C) ->
     with([{hermod, tls(C, hermod, "renewed", "both")}, {beam, tls(C, beam, "node", "ours")}, {beam, tls(C, beam, "foreign", "theirs")}], fun(T, B, Theirs) ->
         pong = ping(B, T),
         pang = ping(Theirs, T),
-        %% Another authority: who is connected stays.
+        %% The authority changes, and existing connections stay.
         replace(Dir, file(C, "foreign"), Own),
         replace(Dir, file(C, "theirs"), Ca),
         pong = ping(Theirs, T),
         target:await_line(T, "info +tls\\.files "),
         ?ON(B, pong = net_adm:ping(maps:get(node, T))),
-        %% What cannot be used changes nothing.
+        %% An unusable file changes nothing.
         ok = file:write_file(file(C, "broken"), "-----BEGIN NOTHING-----\n"),
         replace(Dir, file(C, "broken"), Own),
         ?ON(Theirs, begin true = erlang:disconnect_node(maps:get(node, T)), pong = net_adm:ping(maps:get(node, T)) end),
         target:await_line(T, "error +tls\\.files .*holds no certificate in PEM format")
     end).
 
-%% As who renews certificates does it: the file is there at every moment.
+%% Replaces a file as certificate renewal does: the file exists at every moment.
 replace(Dir, From, To) ->
     New = filename:join(Dir, "new"),
     {ok, _} = file:copy(From, New),
@@ -234,7 +234,7 @@ tools_speak_it_too(C) ->
              {[{"HERMOD_TLS_CERT", file(C, "foreign")}, {"HERMOD_TLS_CA", file(C, "ours")}], "accept our certificate"},
              {[{"HERMOD_TLS_CA", file(C, "ours")}], "certificate"},
              {[{"HERMOD_TLS_CERT", file(C, "node")}, {"HERMOD_TLS_CA", file(C, "theirs")}], "that we do not accept"}]],
-        %% Encrypted, and nobody is checked: the daemon decides whether that is enough.
+        %% The connection is encrypted, but no certificate is checked. The daemon decides whether that is enough.
         {0, _, _} = Tool(["ping", atom_to_list(N), "--tls-cert", file(C, "node"), "--tls-verify", "none"], [])
     end).
 

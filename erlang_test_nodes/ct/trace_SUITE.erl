@@ -1,4 +1,4 @@
-%% Tracing: of a BEAM with erlang:trace/3, of Hermod with its `tracer', and the same messages of both; then what only Hermod has.
+%% A BEAM traced with erlang:trace/3 and Hermod traced with its `tracer' give the same messages. Later cases cover what only Hermod has.
 -module(trace_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -221,7 +221,7 @@ rates(C) ->
         pong = gen_server:call({net_kernel, N}, {is_auth, node()}) =:= yes andalso pong
     end).
 
-%% So many in one second, on any machine: it goes on until the trace has ended.
+%% Keeps sending bursts until the trace ends, so that any machine reaches the rate limit.
 flood(Pid, Count) ->
     [gen_server:cast(Pid, I) || I <- lists:seq(1, Count)],
     [] =:= [end_ || {trace_end, _, _, _} <- given:mailbox()] andalso begin erlang:yield(), flood(Pid, Count) end.
@@ -258,7 +258,7 @@ handler_ends(C) ->
         [_] = ask(N, list),
         given:ended(Handler),
         target:wait(fun() -> ask(N, list) =:= [] end),
-        {ok, _} = ask(N, {trace, subject, 10, [{handler, Handler}]}), % is dead
+        {ok, _} = ask(N, {trace, subject, 10, [{handler, Handler}]}), % the handler is dead
         target:wait(fun() -> ask(N, list) =:= [] end),
         x = given:call(N, {echo, x})
     end).
@@ -273,7 +273,7 @@ handler_by_name(C) ->
         ?EXPECT({trace_end, _, limit, 1})
     end).
 
-%% Its node reads nothing: what it traces does not pile up here.
+%% The handler's node reads nothing. Trace events must not pile up on the target.
 slow_handler(_) ->
     T = target:start(#{args => ["--output-high", "64K", "--output-low", "32K", "--max-trace-rate", "1000000"]}),
     [P, Slow] = [target:start_peer(), target:start_peer()],
@@ -412,7 +412,7 @@ full_recording(_) ->
         #{hermod_trace_events_total := Count} = rpc:call(N, hermod, metrics, []),
         x = given:call(Pid, {echo, x}), % so that the next trace sees none of the 200 casts
         {ok, New} = ask(N, {trace, Pid, 1, [record]}),
-        %% Larger than the event that did not fit: how much room is left depends on the length of the nodes' names.
+        %% This event is larger than the one that did not fit. The space that is left depends on the length of the node names.
         Larger = {new, <<0:4000>>},
         gen_server:cast(Pid, Larger),
         target:wait(fun() -> ask(N, list) =:= [] end),
@@ -446,7 +446,7 @@ peers(C) ->
 not_traced_themselves(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
-        %% Each event goes over the connection that is traced, each is a message to what is traced: none makes another.
+        %% Each event crosses the traced connection, or is a message to the traced process. No event may cause another.
         {ok, A} = ask(N, {trace, {peer, node()}, 1000, [{handler, self()}]}),
         {ok, B} = ask(N, {trace, subject, 1000, [{handler, {subject, N}}, {scope, local}]}),
         {subject, N} ! once,
@@ -472,7 +472,7 @@ large_terms(C) ->
         ?EXPECT({trace, _, call, {callable, eight, [1, {'...', 1000005}, "two", {'...', 1000005}, 5, 6, 7, {'...', 1000005}]}}),
         [#{arity := 8}] = ask(N, playback),
         {ok, _} = ask(N, {trace, {peer, node()}, 100, [{handler, self()}]}),
-        %% Of control messages above 64 KiB a BEAM makes fragments that no node can read.
+        %% A BEAM splits control messages above 64 KiB into fragments that no node can read.
         Request = spawn_request(N, callable, echo, [x], [{large, binary:part(Big, 0, 50000)}]),
         ?EXPECT({trace, _, 'receive', {{spawn_request, Request, _, _, {callable, echo, 1}, {'...', _}}, [x]}})
     end).

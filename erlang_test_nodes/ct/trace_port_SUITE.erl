@@ -1,5 +1,5 @@
-%% The IP trace port of dbg, both ways: `hermod trace --dbg' as the client of a BEAM's, and of Hermod's; dbg:trace_client as the client of the port
-%% of `hermod start --trace-port'.
+%% The IP trace port of dbg, in both directions. `hermod trace --dbg' is the client of a BEAM's port and of Hermod's.
+%% dbg:trace_client is the client of `hermod start --trace-port'.
 -module(trace_port_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -35,16 +35,16 @@ run(Args) ->
 refused(Status, {Status, "", [_ | _] = Err}) -> Err;
 refused(Status, Got) -> error({expected_exit_code, Status, got, Got}).
 
-%% A client that stays.
+%% Starts a client that keeps running.
 client(Port, Args) ->
     target:start(hermod, #{name => target:unique("client"), expect => exit,
                            command => {target:hermod(), ["trace", "--dbg", "localhost:" ++ integer_to_list(Port) | Args]}}).
 
 %% ---- what a BEAM sends
 
-%% Traces on a node of its own while Fun runs; Fun gets the node, the port and a function that lets the traced process call lists:reverse/1. A node
-%% of its own, which is killed: a VM of OTP 25 dies now and then (in trace_ip_drv.so) when the port of a tracer is closed,
-%% or its queue full. (What it sends then is in test/golden.)
+%% Traces a new node while Fun runs. Fun gets the node, the port, and a function that makes the traced process call lists:reverse/1.
+%% The node is killed afterwards, because a VM of OTP 25 sometimes crashes in trace_ip_drv.so when a tracer's port is closed or its queue is full.
+%% (What it sends then is in test/golden.)
 traced(Fun) ->
     P = target:start_peer(),
     {Port, Pid} = ?ON(P, begin
@@ -70,7 +70,7 @@ prints_calls(_) ->
         target:await_line(T, "returned from lists:reverse/1 -> \\["),
         T
     end),
-    ?FINE = target:await_exit(Ended). %% the end of the trace is a good end
+    ?FINE = target:await_exit(Ended). %% the client exits successfully when the trace ends
 
 prints_json(_) ->
     traced(fun(_, Port, Call) ->
@@ -110,7 +110,7 @@ nobody_there(_) ->
     refused(?NO_CONNECTION, run(["--dbg", "[::1]:" ++ Port])),
     says(refused(?NO_CONNECTION, run(["--dbg", "no.such.host.invalid:1"])), "no host no.such.host.invalid").
 
-%% Something else answers, stops in the middle, or says nothing.
+%% Something other than a tracer answers, stops in the middle, or sends nothing.
 no_port_of_a_tracer(_) ->
     {ok, L} = gen_tcp:listen(0, [binary, {active, false}, {ip, {127, 0, 0, 1}}]),
     {ok, Port} = inet:port(L),
@@ -146,7 +146,7 @@ start_port(Args) ->
     T = target:start(hermod, #{args => ["--trace-port", integer_to_list(Port) | Args]}),
     {T, Port}.
 
-%% As a handler of dbg that tells a process here of what it got.
+%% Starts dbg's client with a handler that forwards each event to a process here.
 dbg_client(C, Port) ->
     P = given:peer(C),
     ?ON(P, begin
@@ -180,7 +180,7 @@ trace(C, T, Options) ->
 
 ask(C, T, Request) -> Node = maps:get(node, T), ?ON(given:peer(C), given:call(Node, Request)).
 
-%% dbg's own client, and its own words for what it gets.
+%% Uses dbg's own client, and its own formatting of the events.
 dbg_is_a_client(C) ->
     {T, Port} = start_port([]),
     Client = dbg_client(C, Port),
@@ -228,7 +228,7 @@ one_client_at_a_time(C) ->
     await_seen(C, Client, fun(M) -> is_tuple(M) andalso element(3, M) =:= call end),
     target:stop(T).
 
-%% Frames of a raw connection, until Count calls were told or told to be missing.
+%% Reads frames from a raw connection until Count calls were reported, as events or as dropped.
 frames(S, Buffer, Count, Told, Missing) when Told + Missing < Count ->
     case Buffer of
         <<0, N:32, Term:N/binary, Rest/binary>> -> _ = binary_to_term(Term), frames(S, Rest, Count, Told + 1, Missing);
@@ -237,18 +237,18 @@ frames(S, Buffer, Count, Told, Missing) when Told + Missing < Count ->
     end;
 frames(_, <<>>, Count, Told, Missing) when Told + Missing =:= Count -> {Told, Missing}.
 
-%% A client that does not read: the node answers as ever, keeps no more than its queue, and all is told or told to be missing.
+%% A client does not read. The node still answers and keeps no more than its queue. Every event is delivered or reported as dropped.
 slow_client_is_told_what_is_missing(C) ->
     {T, Port} = start_port(["--trace-port-queue", "20", "--max-trace-rate", "1000000"]),
     {ok, S} = gen_tcp:connect({127, 0, 0, 1}, Port, [binary, {active, false}, {recbuf, 4096}, {buffer, 4096}]),
     target:await_line(T, "trace.client a client is connected"),
     trace(C, T, #{rate => 1000000, limit => 10000}),
-    Big = binary:copy(<<"x">>, 10000), %% more of it than sockets keep
+    Big = binary:copy(<<"x">>, 10000), %% more in total than the sockets can buffer
     Node = maps:get(node, T),
     Count = 2000,
     ?ON(given:peer(C), [Big = given:call(Node, {echo, Big}) || _ <- lists:seq(1, Count)]),
     target:await_line(T, "warn +trace.dropped"),
-    true = 10 > length([L || L <- target:lines(T), re:run(L, "trace.dropped") =/= nomatch]), %% not a line for each
+    true = 10 > length([L || L <- target:lines(T), re:run(L, "trace.dropped") =/= nomatch]), %% not one line per event
     {Told, Missing} = frames(S, <<>>, Count, 0, 0),
     ?assert(Missing > 0, {Told, Missing}),
     gen_tcp:close(S),
@@ -257,7 +257,7 @@ slow_client_is_told_what_is_missing(C) ->
 silent_client_costs_nothing(C) ->
     {T, Port} = start_port([]),
     {ok, S} = gen_tcp:connect({127, 0, 0, 1}, Port, [binary, {active, false}]),
-    ok = gen_tcp:send(S, binary:copy(<<"junk\n">>, 100000)), %% nobody listens to it
+    ok = gen_tcp:send(S, binary:copy(<<"junk\n">>, 100000)), %% the node ignores input
     trace(C, T, #{}),
     x = ask(C, T, {echo, x}),
     {1, 0} = frames(S, <<>>, 1, 0, 0),
@@ -301,7 +301,7 @@ address_is_taken(_) ->
     {?USAGE, _, _} = Start(["0"]),
     gen_tcp:close(L).
 
-%% Who is not on this machine has no port to talk to, unless it was asked for.
+%% By default, other machines cannot reach the port.
 loopback_only(_) ->
     {ok, Addresses} = inet:getifaddrs(),
     Others = [A || {_, Opts} <- Addresses, {addr, {_, _, _, _} = A} <- Opts, element(1, A) =/= 127],

@@ -59,12 +59,12 @@ eventually(P, Fun) -> ?ON(P, target:wait(Fun)).
 plain(L) -> lists:sort([{K, maps:without([phx_ref, phx_ref_prev], M)} || {K, M} <- L]).
 meta(M) -> M#{phx_ref => list_to_binary(target:unique("ref"))}.
 
-%% Everywhere the same is known of this topic, and it is this.
+%% Waits until every replica has the expected presences for this topic.
 agree(C, Topic, Expected) ->
     [eventually(P, fun() -> lists:sort(Expected) =:= plain(tracker_replica:list(shard_of(Topic), Topic)) end) || P <- peers(C)],
     [eventually(given:peer(C), fun() -> lists:sort(Expected) =:= plain(call(N, {list, Topic})) end) || N <- hermods(C)].
 
-%% With a BEAM replica, and with a Hermod; by a process of a peer.
+%% A peer's process tracks a presence, with a BEAM replica or with a Hermod node.
 on_beam(P, Topic, Key, Meta) -> ?ON(P, begin Pid = given:idle(), ok = tracker_replica:track(shard_of(Topic), Pid, Topic, Key, meta(Meta)), Pid end).
 on_hermod(P, Node, Topic, Key, Meta) ->
     ?ON(P, begin Pid = given:idle(), {ok, Ref} = call(Node, {track, Pid, Topic, Key, Meta}), 16 = byte_size(Ref), Pid end).
@@ -150,7 +150,7 @@ process_ends(C) ->
     ?ON(P1, {ok, _} = call(A, {track, Dead, T, <<"dead">>, #{}})),
     agree(C, T, []).
 
-%% A process of one node, tracked by a Hermod: it leaves with its node, too.
+%% A Hermod node tracks a process of another node. The presence also leaves when that node goes down.
 from_anywhere(C) ->
     T = topic(),
     [A, B] = hermods(C),
@@ -183,7 +183,7 @@ refusals(C) ->
     end),
     agree(C, T, [{<<"k">>, #{}}]).
 
-%% The list and what changes after it, without a gap.
+%% A subscriber gets the list and the changes after it, without a gap.
 diffs(C) ->
     [P1, P2] = peers(C),
     [A, B] = hermods(C),
@@ -209,7 +209,7 @@ diffs(C) ->
 diff(T) ->
     ?EXPECT(#{'__struct__' := 'Elixir.Phoenix.Socket.Broadcast', topic := T, event := <<"presence_diff">>, payload := Payload}, Payload).
 
-%% As with Phoenix.Presence: who is subscribed to the topic with the pubsub of a node hears it, once, and only from that node.
+%% As with Phoenix.Presence, a subscriber of the topic receives each diff once, and only from the node whose pubsub it uses.
 pubsub_subscribers(C) ->
     [A, B] = hermods(C),
     T = topic(),
@@ -239,7 +239,7 @@ ten_thousand(C) ->
     end),
     [eventually(P1, fun() -> Count(N) =:= 10000 end) || N <- [A, B]],
     [eventually(P, fun() -> Here() =:= 10000 end) || P <- [P1, P2]],
-    %% One that comes later asks for all of it.
+    %% A node that joins later requests the whole state.
     D = start_hermod(hermods(C)),
     ?ON(P1, net_kernel:connect_node(node_of(D))),
     ?ON(P2, net_kernel:connect_node(node_of(D))),
@@ -249,7 +249,7 @@ ten_thousand(C) ->
     [eventually(P1, fun() -> Count(N) =:= 0 end) || N <- [A, B]],
     [eventually(P, fun() -> Here() =:= 0 end) || P <- [P1, P2]].
 
-%% The second peer is cut off: down for all, and all are down for it; what happened meanwhile is known after.
+%% The second peer is cut off. It is down for the others, and they are down for it. Changes made meanwhile are known after it reconnects.
 partition(C) ->
     [P1, P2] = peers(C),
     [A, _] = hermods(C),
@@ -268,7 +268,7 @@ partition(C) ->
     ?ON(P2, [tracker_replica:hush(shard(I), false) || I <- [0, 1]]),
     agree(C, T, [{<<"two again">>, #{}}, {<<"hermod">>, #{n => 2}}, {<<"more">>, #{}}]).
 
-%% Longer than permdown_period: forgotten, and learnt again.
+%% A replica that is down for longer than permdown_period is forgotten, and is learnt again later.
 forgotten(C) ->
     [P1, P2] = peers(C),
     T = topic(),
@@ -279,7 +279,7 @@ forgotten(C) ->
     ?ON(P2, [tracker_replica:hush(shard(I), false) || I <- [0, 1]]),
     agree(C, T, [{<<"two">>, #{}}]).
 
-%% Both ways: at once, and not after a silence.
+%% In both directions, a replica that stops gracefully is removed at once, not after a timeout.
 goodbye(C) ->
     [P1, P2] = peers(C),
     B = other(C),
@@ -295,7 +295,7 @@ goodbye(C) ->
     eventually(P1, fun() -> [] =:= tracker_replica:list(shard_of(T), T) end),
     ?ON(P1, false = lists:keymember(B, 1, tracker_replica:replicas(shard_of(T)))).
 
-%% Its supervisor starts it again, with a new version and without presences.
+%% The tracker's supervisor restarts it, with a new version and without presences.
 tracker_killed(C) ->
     [P1, _] = peers(C),
     [A, _] = hermods(C),
@@ -319,7 +319,7 @@ node_killed(C) ->
     [eventually(P, fun() -> [{<<"a">>, #{}}] =:= plain(tracker_replica:list(shard_of(T), T)) end) || P <- peers(C)],
     eventually(P1, fun() -> [{<<"a">>, #{}}] =:= plain(call(A, {list, T})) end).
 
-%% The same name with a new version, before the old one was missed.
+%% A replica returns with the same name and a new version, before the old one has timed out.
 peer_restarted(C) ->
     [P1, P2] = peers(C),
     T = topic(),
@@ -340,7 +340,7 @@ peer_restarted(C) ->
     on_beam(P1, T, <<"one">>, #{}),
     agree(C, T, [{<<"after">>, #{}}, {<<"one">>, #{}}]).
 
-%% The pubsub under the tracker ends on its node; the tracker is subscribed again.
+%% The pubsub under the tracker exits. The tracker subscribes again.
 pubsub_restarted(C) ->
     [P1, _] = peers(C),
     [A, _] = hermods(C),
@@ -349,7 +349,7 @@ pubsub_restarted(C) ->
     on_beam(P1, T, <<"one">>, #{}),
     agree(C, T, [{<<"one">>, #{}}]).
 
-%% What no tracker says is logged and does nothing; the replicas of the peers are still those of the beginning.
+%% Messages that no tracker would send are logged and ignored. The peers' original replicas are still running.
 strange_messages(C) ->
     [P1, _] = peers(C),
     [A, _] = hermods(C),
@@ -375,7 +375,7 @@ strange_messages(C) ->
     on_beam(P1, T, <<"fine">>, #{}),
     agree(C, T, [{<<"fine">>, #{}}]).
 
-%% A topic that is no binary, which an application may track: what else that node says is known all the same.
+%% An application may track a topic that is not a binary. The node's other presences are still learnt.
 strange_topic(C) ->
     [P1, _] = peers(C),
     T = topic(),
@@ -390,14 +390,14 @@ strange_topic(C) ->
 
 hermod(Args) -> target:run(target:hermod(), Args, #{env => [{"HERMOD_COOKIE", target:cookie()}]}).
 
-%% A configuration without the pool_size of the application: most topics look empty, and somebody has to say why.
+%% The configuration lacks the application's pool_size. Most topics then look empty, so the node must log why.
 fewer_shards(C) ->
     T = target:start(#{subject => false, connect => [node_of(proplists:get_value(target, C))],
                        args => ["--phoenix-presence", "MyAppWeb.Presence," ?PERIODS]}),
     target:await_line(T, "warn +presence.shards .*MyAppWeb.Presence has at least 2 shards elsewhere and 1 here"),
     target:stop(T).
 
-%% The other node has said long ago that its shards are there, and would say it again in hours.
+%% The other node announced its shards long ago, and would not announce them again for hours.
 fewer_shards_later(_) ->
     More = target:start(#{subject => false, args => ["--phoenix-presence", "Pool.Presence,pubsub=Pool.PubSub,shards=2,broadcast_period=20,"
                                                      "max_silent_periods=10000,down_period=900000"]}),

@@ -4,7 +4,7 @@
 -compile([export_all, nowarn_export_all]).
 
 -define(BIG, (64 bsl 20)).
--define(STREAM, 600000). % several times what sockets hold
+-define(STREAM, 600000). % several times what sockets can buffer
 -define(WIDE, (272 * 1024)).
 
 all() -> [around_fragment_sizes, fragments_interleaved, big_echo, big_in, big_out, small_calls_meanwhile, other_peer_meanwhile,
@@ -14,7 +14,7 @@ all() -> [around_fragment_sizes, fragments_interleaved, big_echo, big_in, big_ou
                   Case <- [who_gets_much_reads_more_at_once, a_chosen_buffer_stays, the_buffer_suits_the_messages, a_buffer_chosen_later_stays,
                            no_socket_is_changed_unasked]].
 
-%% A sanitizer's malloc keeps what was freed, and with PORTABLE=1 it is left to itself.
+%% A sanitizer's malloc keeps freed memory, and with PORTABLE=1 Hermod does not ask malloc to return it.
 -spec gives_memory_back() -> boolean().
 gives_memory_back() -> not lists:member(os:getenv("HERMOD_VARIANT"), ["asan", "portable"]).
 
@@ -75,8 +75,8 @@ small_calls_meanwhile(C) ->
 other_peer_meanwhile(C) ->
     small_calls(C, given:peer(2, C)).
 
-%% One process after the other asks for 64 MiB, there is always such an answer on its way. Small calls are answered
-%% between: if each waited for the large message in front of it, as many large ones would be through by then.
+%% One process after another requests 64 MiB, so a large answer is always in transit. Small calls are answered in between.
+%% If each waited for the large message ahead of it, as many large answers as small ones would have arrived.
 small_calls(C, Small) ->
     N = given:target(C),
     Large = given:peer(1, C),
@@ -125,7 +125,7 @@ many_small(C) ->
         ?assertEqual([{cast, I} || I <- lists:seq(1, 50000)], given:call(Sub, events, infinity))
     end).
 
-%% Alone on the connection they go at once, beside small ones in batches: nothing is lost when that changes.
+%% Large messages are sent at once on an idle connection, and in batches beside small ones. Nothing is lost when the mode changes.
 -spec large_in_a_row([tuple()]) -> ok.
 large_in_a_row(C) ->
     N = given:target(C),
@@ -142,7 +142,7 @@ large_in_a_row(C) ->
         ok
     end).
 
-%% Counted, not timed: what came between a call and its answer. Only Linux tells what the peer has not read, and a BEAM's TLS reads ahead.
+%% Counts the messages between a call and its answer, instead of timing them. Only Linux reports what the peer has not read, and a BEAM's TLS reads ahead.
 -spec calls_beside_a_stream([tuple()]) -> ok.
 calls_beside_a_stream(C) ->
     N = given:target(C),
@@ -170,7 +170,7 @@ hear_stream(Request, Last) ->
         Answer -> {reply, _} = gen_server:check_response(Answer, Request), Last
     end.
 
-%% Counted, too. The publisher's own answer does not pass, and each subscriber has its messages in order.
+%% Also counts messages. The publisher's own answer does not overtake its publications, and each subscriber gets its messages in order.
 -spec a_call_passes_publications([tuple()]) -> ok.
 a_call_passes_publications(_) ->
     T = #{node := N} = target:start(#{args => ["--output-high", "1G"]}),
@@ -253,7 +253,7 @@ no_socket_is_changed_unasked(_) ->
     [target:stop(X) || X <- [T, P]],
     ok.
 
-%% The options of a BEAM's socket when it has got 2 MiB, and the log has these words.
+%% Returns the options of a BEAM's socket after it has received 2 MiB, and the log contains these words.
 -spec socket_after_much([string()], string()) -> [tuple()].
 socket_after_much(Args, Words) ->
     T = #{node := N} = target:start(#{args => ["--tune-peers"]}),
@@ -265,7 +265,7 @@ socket_after_much(Args, Words) ->
     [target:stop(X) || X <- [T, P]],
     lists:sort(Options).
 
-%% What large messages used is kept for the next ones, and goes back when the node is idle.
+%% Memory that large messages used is kept for the next ones, and is released when the node is idle.
 -spec idle_memory([tuple()]) -> ok.
 idle_memory(_) ->
     T = #{node := N, ospid := OsPid} = target:start(#{ticktime => 4}),
@@ -285,7 +285,7 @@ resident(OsPid) ->
     {match, [KiB]} = re:run(Status, "VmRSS:\\s+(\\d+) kB", [{capture, all_but_first, list}]),
     list_to_integer(KiB).
 
-%% A socket that is just closed loses them 99 times in 100. The node waits only so long, which a starved peer may miss: hence three of five.
+%% Simply closing the socket loses the last messages 99 times in 100. The node's wait is limited and a starved peer may miss it, so three of five suffice.
 -spec last_words_reach_who_sends([tuple()]) -> ok.
 last_words_reach_who_sends(_) ->
     P = target:start_peer(),

@@ -1,5 +1,5 @@
-%% Lists of users between which only changes travel: examples/user_list on a BEAM, the service user_list on Hermod. What a list of
-%% users is, is stated in people_SUITE; here it is run again with these, and then what they say to each other, and to those who know less.
+%% User lists that exchange only changes: examples/user_list on a BEAM, and the service user_list on Hermod.
+%% people_SUITE defines how a user list behaves, and its cases run again here. Further cases check the protocol, also with the article's simpler list.
 -module(user_list_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -40,7 +40,7 @@ start_target(Args) ->
 start_there(#{kind := hermod}) -> ok;
 start_there(Node) -> people_SUITE:start_list(Node, [{form, deltas}]).
 
-%% ---- a list of users is what it was
+%% ---- the behaviour of a user list is unchanged
 
 users_of_all(C) -> people_SUITE:users_of_all(C).
 every_kind_of_term(C) -> people_SUITE:every_kind_of_term(C).
@@ -63,7 +63,7 @@ started_again(C) ->
     cast(P, node_of(P), {add_user, user(3, z)}),
     all_become(C, [P], [user(2, y), user(3, z)]).
 
-%% One that speaks as the article does, and ends of what it does not know, sees all and is seen by all.
+%% A list that uses the article's protocol, and crashes on unknown messages, sees all users and is seen by all.
 beside_the_article(C) ->
     {A, B, T} = {given:peer(1, C), given:peer(2, C), given:target(C)},
     people_SUITE:start_list(A, [{form, change}]),
@@ -80,9 +80,9 @@ beside_the_article(C) ->
     target:kill(B),
     all_become(C, [A], [user(node_of(A), X) || X <- [1, 2]]).
 
-%% ---- what they say, to somebody who only listens
+%% ---- the messages that a list sends
 
-%% Runs on a peer that is such a server itself: Fun(the target's list, the target).
+%% Runs on a peer that acts as such a server itself: Fun(the target's list, the target).
 listening(C, Fun) ->
     {P, T} = {given:peer(C), given:target(C)},
     ?ON(P, begin
@@ -129,7 +129,7 @@ a_gap_is_asked_for(C) ->
         ?EXPECT({'$gen_cast', {want, List, [{Own, 0}]}}),
         [] = now_there(T),
         say(List, {delta, self(), 0, 2, [{add, #{id => 1}}, {add, #{id => 2}}]}),
-        say(List, {delta, self(), 1, 3, [{add, #{id => 2}}, {add, #{id => 3}}]}), % what is known of it is left out
+        say(List, {delta, self(), 1, 3, [{add, #{id => 2}}, {add, #{id => 3}}]}), % the change that is already known is skipped
         say(List, {delta, self(), 0, 1, [{add, #{id => old}}]}),
         gets(T, [#{id => 3}, #{id => 2}, #{id => 1}]),
         say(List, {delta, self(), 3, 4, [{remove, 2}]}),
@@ -140,7 +140,7 @@ a_gap_is_asked_for(C) ->
         [{add, #{id := t}}] = deltas(List, 0, 1)
     end).
 
-%% Nothing comes after it that would not fit.
+%% No later delta reveals the gap.
 a_lost_change_is_found(C) ->
     listening(C, fun(List, T) ->
         Own = self(),
@@ -150,7 +150,7 @@ a_lost_change_is_found(C) ->
         gets(T, [#{id => 2}, #{id => 1}])
     end).
 
-%% What the target knows of one it tells to another who asks.
+%% The target passes on what it knows of one list to another list that asks.
 passed_on(C) ->
     Other = given:peer(2, C),
     start_there(Other),
@@ -167,7 +167,7 @@ passed_on(C) ->
         [#{id := 1}] = now_there(T)
     end).
 
-%% To who is further behind than the last changes reach, and where the list is shorter than its changes.
+%% The whole list is sent to a peer that is further behind than the kept changes, and when the list is shorter than its changes.
 whole_list(C) ->
     listening(C, fun(List, T) ->
         add(T, [#{id => I} || I <- lists:seq(1, 3000)]),
@@ -182,7 +182,7 @@ whole_list(C) ->
         target:wait(fun() -> lists:last(now_there(T)) =:= #{id => a} end)
     end).
 
-%% A burst may be longer than what is kept of changes.
+%% A burst may be longer than the history of changes.
 told_until(_, V, V) -> ok;
 told_until(List, From, V) ->
     receive
@@ -190,7 +190,7 @@ told_until(List, From, V) ->
         {'$gen_cast', {full, List, To, Users}} when length(Users) =:= To -> told_until(List, To, V)
     after ?PATIENCE -> error(given:mailbox()) end.
 
-%% Somebody who has nothing but the article's name: not a word that the article's server would end of.
+%% A process that has only the article's name is sent nothing that would crash the article's server.
 nothing_to_the_article(C) ->
     {P, T} = {given:peer(C), given:target(C)},
     ?ON(P, begin
@@ -208,7 +208,7 @@ nothing_to_the_article(C) ->
         [] = [M || M <- Rest, element(1, element(2, M)) =/= sync]
     end).
 
-%% Somebody else's word for a list lasts until its own is heard.
+%% Second-hand state of a list holds until the list itself reports.
 spoken_for(C) ->
     listening(C, fun(List, T) ->
         Own = self(),
@@ -230,7 +230,7 @@ hosts(Roles, Opts) ->
     [start_there(mesh:target_of(M, R)) || R <- Roles],
     {M, Net, Host}.
 
-%% `global' would close connections of its own accord.
+%% Without these arguments, `global' would close connections by itself.
 args(Role) ->
     case {atom_to_list(Role), target:kind()} of
         {"t" ++ _, hermod} -> ["--user-list-interval", "0.2", "--connect-all", "false"];
@@ -241,7 +241,7 @@ meet(M, Roles) -> [mesh:connect(M, A, B) || A <- Roles, B <- Roles, A < B].
 change(M, Role, Message) -> cast(mesh:control(M), mesh:node_of(M, Role), Message).
 see(M, Roles, Users) -> [become(mesh:control(M), mesh:node_of(M, R), Users) || R <- Roles].
 
-%% Two hosts cannot hear each other and have not noticed yet (that takes a minute): changes come by way of the third.
+%% Two hosts cannot reach each other and have not noticed yet, which takes a minute. Changes travel through the third host.
 through_a_third_host(_) ->
     Roles = [t1, t2, b1],
     {M, Net, Host} = hosts(Roles, #{ticktime => 120}),

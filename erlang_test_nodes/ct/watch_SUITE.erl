@@ -24,7 +24,7 @@ end_per_suite(C) -> given:no_nodes(C).
 
 connect(Peer, Node) -> true = ?ON(Peer, net_kernel:connect_node(Node)).
 
-%% Somebody who watches, from the first line on.
+%% Starts `hermod watch', and waits for its first line.
 watch(C, Args) -> watch_node(given:target(C), Args).
 watch_node(Node, Args) ->
     W = target:start(hermod, #{name => target:unique("watch"), expect => exit, env => [{"HERMOD_COOKIE", target:cookie()}],
@@ -40,7 +40,7 @@ watching(C, Args, Fun) ->
 sees(W, Regex) -> target:await_line(W, Regex).
 changes(W) -> tl(target:lines(W)).
 
-%% The registered name of a process of the target, from its beginning to its end.
+%% A process of the target has this registered name while Fun runs.
 with_name(C, Name, Fun) ->
     P = given:peer(C),
     Pid = ?ON(P, given:child(given:target(C), Name)),
@@ -168,7 +168,7 @@ users(C) ->
         sees(W, "^presence_leave user_list %\\{id: 2\\}$")
     end).
 
-%% Something of that name that nobody knows is not asked: it could end of it.
+%% An unknown process with that name is not asked, because the request could crash it.
 other_user_list(C) ->
     P = given:peer(2, C),
     Pid = ?ON(P, begin Idle = given:idle(), register(user_list, Idle), Idle end),
@@ -207,7 +207,7 @@ presences(_) ->
         ?ON(P, given:ended(Who)),
         sees(W, "^presence_leave 'Elixir.MyAppWeb.Presence' <<\"room:2\">> <<\"bob\">> "),
         sees(J, "^\\{\"event\":\"presence_leave\",\"tracker\":\"Elixir.MyAppWeb.Presence\",\"topic\":\"room:2\",\"key\":\"bob\",\"meta\":\\{\"device\":\"phone\",.*\\}\\}$"),
-        %% one that ended and is there again tells again
+        %% a tracker that has restarted reports again
         ?ON(P, begin exit(erpc:call(N, erlang, whereis, [Tracker]), kill), target:wait(fun() -> is_pid(erpc:call(N, erlang, whereis, [Tracker])) end) end),
         Next = ?ON(P, given:idle()),
         target:wait(fun() -> #{watchers := Watchers} = ?ON(P, sys:get_state({Tracker, N})), Watchers >= 2 end),
@@ -218,7 +218,7 @@ presences(_) ->
         [target:stop(X) || X <- [T, P]]
     end.
 
-%% Also when it is lost in the middle of a question, as it mostly is for one who asks all the time.
+%% The node may also be lost during a request, which is likely when the command asks constantly.
 ends_with_the_node(_) ->
     [begin
          T = target:start(#{}),
@@ -235,7 +235,7 @@ ends_in_time(C) ->
     [_] = changes(W),
     6 = target:await_exit(watch(C, ["--timeout", "1500"])).
 
-%% Though there is nothing more to tell.
+%% The command exits although it has nothing more to print.
 ends_with_its_reader(C) ->
     {0, Out, _} = target:run("/bin/sh", ["-c", "\"$0\" watch \"$1\" | head -n 1", target:hermod(), atom_to_list(given:target(C))],
                              #{env => [{"HERMOD_COOKIE", target:cookie()}]}),

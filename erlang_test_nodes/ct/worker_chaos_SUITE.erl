@@ -1,4 +1,4 @@
-%% The VM survives whatever its workers do: the property of src/worker_chaos.erl, in a VM under a memory cap. For an hour:
+%% The VM survives whatever its workers do. This suite checks the property of src/worker_chaos.erl in a VM under a memory cap. To run it for an hour:
 %%
 %%     TEST_SECONDS=3600 TEST_SEED=1000 SUITE_LIMIT=4000 ./run hermod worker_chaos
 -module(worker_chaos_SUITE).

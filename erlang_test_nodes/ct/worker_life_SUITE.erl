@@ -1,4 +1,4 @@
-%% How workers start and end, and what a pool does under overload. The native code is c_src/unruly.
+%% How workers start and exit, and what a pool does under overload. The native code is c_src/unruly.
 -module(worker_life_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -25,7 +25,7 @@ end_per_suite(_) -> ok.
 
 end_per_testcase(_, _) -> unruly:stop().
 
-%% A call in a process of its own, which has started when this returns. Its result comes as {Caller, Result}.
+%% Makes a call from a new process, and returns once the call has started. The result arrives as {Caller, Result}.
 running_call(Ms, Timeout) ->
     Self = self(),
     Ref = make_ref(),
@@ -40,7 +40,7 @@ passes_in_own_vm(Function, Flags) ->
     {Status, Output} = unruly:in_own_vm(?MODULE, Function, Flags),
     ?assertEqual(0, Status, Output).
 
-%% ---- how it ended
+%% ---- how a worker exited
 
 a_status_is_no_signal(_) ->
     start([]),
@@ -85,7 +85,7 @@ a_closed_connection_ends_the_worker(_) ->
     gone(Worker),
     {ok, 1} = call(echo, [1]).
 
-%% ---- what it has started
+%% ---- processes that a worker has started
 
 descendants() -> [OsPid || How <- [fork, popen, background, daemon], {ok, OsPid} <- [call(start_process, [How])], runs(OsPid)].
 
@@ -196,7 +196,7 @@ busy_means_never_started(_) ->
     ?assert(lists:member({error, busy}, maps:values(Results))),
     ?assertEqual([{ok, ok}], lists:usort(Ran) -- [{error, timeout}]).
 
-%% Ten times the capacity, for three times the timeout. `make bench' has the rates.
+%% The load is ten times the capacity, and lasts three times the timeout. `make bench' measures the rates.
 overload_is_refused_and_kills_nobody(_) ->
     start([{grace, ?NEVER}]),
     Worker = os_pid(),
@@ -307,7 +307,7 @@ the_connection_is_private(_) ->
     {match, [Address]} = re:run(Command, "unix:(@[^\\0]+)", [{capture, [1], list}]),
     ?assertEqual({error, econnrefused}, gen_tcp:connect(hermod_system:socket_address(Address), 0, [])).
 
-%% As on systems without abstract names.
+%% Workers use socket files on systems without abstract socket names.
 a_socket_file_is_removed(_) ->
     File = new_file(),
     Port = open_port({spawn_executable, target:hermod()}, [{args, ["start", "--child", "--listen", "unix:" ++ File]}, {env, [{"HERMOD_COOKIE", "secret"}]}, {line, 999}]),

@@ -63,7 +63,7 @@ a_large_reply_fails_its_call(_) ->
     [?assertExit({system_limit, _}, gen_server:call(unruly_server, {bytes, Size}, Timeout)) || Size <- [?MB + 1000, 9 * ?MB], Timeout <- [?PATIENCE, infinity]],
     2 = gen_server:call(unruly_server, count).
 
-%% Frames are read in chunks or whole, by their size, while others are written.
+%% A frame is read in chunks or whole, depending on its size, while other frames are written.
 results_of_every_size_and_echoes(_) ->
     start([{servers, [unruly_server]}]),
     Sizes = [0, 1000, 65400, 65536, 131000, 131072, 200000, 2 * ?MB],
@@ -141,7 +141,7 @@ malformed_bytes_end_the_worker(_) ->
     ?assertEqual([well_formed], [Message || Message <- given:mailbox(), not is_tuple(Message) orelse element(1, Message) =/= logged]),
     ?assertEqual(Child, whereis(unruly)).
 
-%% Only its caller finds that its map has a key twice.
+%% Only the caller finds out that the result's map has a duplicate key.
 a_large_malformed_result_ends_the_worker(_) ->
     start([]),
     Worker = os_pid(),
@@ -161,7 +161,7 @@ messages_arrive_while_the_function_runs(_) ->
          exit(Caller, kill)
      end || Message <- [progress, Large]].
 
-%% 2 GB in a VM under a cap. The receiver leaves the small messages between the pieces in its mailbox.
+%% Receives 2 GB in a VM under a memory cap. The receiver leaves the small messages between the pieces in its mailbox.
 a_fast_sender_waits(_) -> passes_in_own_vm(receive_2_gb, []).
 
 receive_2_gb() ->
@@ -214,7 +214,7 @@ unread_messages_are_counted_across_restarts(_) ->
     ?assert(queue_length(Stuck) =< 2 * 9),
     exit(Stuck, kill).
 
-%% The server stops by itself, so it still answers, and nobody takes it for blocked.
+%% The server pauses its stream by itself, so it still answers calls and does not count as blocked.
 a_server_that_asks_gets_no_room(_) ->
     start([{servers, [unruly_server]}, {max_unread, 16 * ?MB}]),
     Self = self(),
@@ -299,7 +299,7 @@ spawned_processes_are_limited(_) ->
     {ok, 6} = gen_server:call(unruly_server, {sum, [[1, 2, 3]]}),
     target:wait(fun() -> sleeping() =:= [] end),
     {ok, ok} = call(cast_many, [<<"timer", 0>>, <<"sleep", 0>>, [infinity], 5000]),
-    ?assertEqual(99, length(sleeping())), % and the proxy of the server's group leader
+    ?assertEqual(99, length(sleeping())), % plus the proxy process of the server's group leader
     logged("a call of a function of the VM was refused: .*max_processes \\(100\\)"),
     {error, system_limit} = gen_server:call(unruly_server, {sum, [[1, 2, 3]]}),
     ?assertError(system_limit, call(start_servers, [1])),

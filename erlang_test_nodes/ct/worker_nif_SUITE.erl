@@ -1,4 +1,4 @@
-%% An unchanged NIF library (c_src/nif) in a worker. The shared cases also run with the library in the VM, which proves them.
+%% An unchanged NIF library (c_src/nif) in a worker. The shared cases also run with the library in the VM, which shows that the cases are right.
 -module(worker_nif_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -52,12 +52,12 @@ elsewhere(Function) ->
 
 dead_pid() -> elsewhere(fun self/0).
 
-%% Of a box that this process has made and no longer uses.
+%% Waits for the destructor of a box that this process has made and no longer uses.
 await_destroyed(Number) ->
     erlang:garbage_collect(),
     receive {destroyed, Number, HasSize} -> ?assert(HasSize) after ?PATIENCE -> error({not_destroyed, Number}) end.
 
-%% ---- in both places
+%% ---- in a worker and in the VM
 
 terms_come_back(_) ->
     Terms = [1 bsl 100, -0.5, 'λ', "text", [a | b], #{{} => <<1:3>>}, make_ref(), self(), fun lists:sort/1, rand:bytes(3 bsl 20),
@@ -93,7 +93,7 @@ the_external_format(_) ->
     [?assertEqual(false, probe_nif:decode_safely(Bytes)) || Bytes <- [<<>>, <<131, 104, 2>>, <<131, 80, 9:32, "garbage">>, <<131, 119, 9, "not known">>]],
     ?assertEqual(1, probe_nif:number(Box)).
 
-%% The end of the second box shows that the VM has looked for unused handles while the call runs.
+%% The second box is destroyed, which shows that the VM has looked for unused handles during the call.
 a_new_resource_is_encoded(_) ->
     Test = self(),
     Caller = spawn_link(fun() ->
@@ -122,7 +122,7 @@ an_unused_resource_is_destroyed(_) ->
     ?assertEqual(1, probe_nif:number(Used)),
     ?assertError(badarg, probe_nif:number(make_ref())).
 
-%% The second box shows that the VM has given the first one back.
+%% The second box shows that the VM has released the first one.
 a_kept_resource_lives(_) ->
     ok = probe_nif:keep(probe_nif:box(1)),
     2 = probe_nif:number(probe_nif:box(2)),
@@ -161,7 +161,7 @@ select(_) ->
     select_with(probe_nif:box(1)),
     await_destroyed(1).
 
-%% A pipe without a reader has an error.
+%% Polling a pipe that has no reader reports an error.
 select_errors(_) ->
     {Box, Ref} = {probe_nif:box(1), make_ref()},
     false = probe_nif:select(Box, write, Ref),
@@ -198,7 +198,7 @@ calls_run_at_the_same_time(_) ->
 
 %% ---- only in a worker
 
-%% The enif_binary_to_term of OTP 25 refuses them.
+%% In OTP 25, enif_binary_to_term refuses compressed terms.
 compressed_terms_are_decoded(_) -> decodes(lists:duplicate(100, gen_server), [compressed]).
 
 the_vm_has_not_mapped_it(_) ->
@@ -207,7 +207,7 @@ the_vm_has_not_mapped_it(_) ->
     ?assertNotEqual(nomatch, Maps(integer_to_list(probe_nif:os_pid()))),
     ?assertNot(probe_nif:has_cookie()).
 
-%% A stack overflow has a backtrace only if the thread has a stack for the handler.
+%% A stack overflow has a backtrace only if the thread has an alternate stack for the signal handler.
 a_crash_costs_the_handles(_) ->
     ok = logger:add_handler(unruly, unruly, #{config => self()}),
     {Box, OsPid} = {probe_nif:box(1), probe_nif:os_pid()},
@@ -286,7 +286,7 @@ a_blocked_destructor_does_not_block_calls(_) ->
     ok = probe_nif:block_destructors(false),
     await_destroyed(1).
 
-%% The library has echo/1 and added/1. Each version of the module is loaded while the one before is current.
+%% The library has echo/1 and added/1. Each version of the module is loaded while the previous one is current.
 on_load_checks_the_functions(_) ->
     register(?FUNCTION_NAME, self()),
     ?assertEqual({error, {bad_lib, "Function not found growing_nif:added/1"}}, load_growing_nif([])),
@@ -307,7 +307,7 @@ load_growing_nif(More) ->
     {module, growing_nif} = code:load_binary(growing_nif, "growing_nif.beam", Beam),
     next().
 
-%% Neither a silent peer nor a wrong cookie keeps the VM out. Without a connection the worker exits.
+%% Neither a silent peer nor a wrong cookie keeps the VM from connecting. A worker that gets no connection exits.
 only_the_cookie_opens_the_socket(_) ->
     Name = "hermod-nif-test-" ++ integer_to_list(rand:uniform(1 bsl 60)),
     Port = open_port({spawn_executable, target:hermod() ++ "-nif"}, [exit_status, {args, ["--listen", "unix:@" ++ Name]}, {env, [{"HERMOD_COOKIE", "right"}]}]),

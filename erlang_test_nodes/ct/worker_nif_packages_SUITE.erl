@@ -1,4 +1,4 @@
-%% Debian's ready-made NIF packages in workers. A peer has the libraries in its VM, and gives the expected results.
+%% Debian's prebuilt NIF packages in workers. A peer loads the libraries into its VM, and provides the expected results.
 -module(worker_nif_packages_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -20,7 +20,7 @@ jiffy(_) -> compare(["jiffy"], [jiffy], json_results).
 fast_xml(_) -> compare(["p1_xml", "p1_utils"], [fxml, fxml_stream], xml_results).
 stringprep(_) -> compare(["p1_stringprep", "p1_utils"], [stringprep], stringprep_results).
 
-%% The first application has the modules, and each of these has a library of its own name.
+%% The modules belong to the first application. Each module has a library of the same name.
 compare(Applications, Modules, Results) ->
     case [Ebin || Name <- Applications, [Ebin | _] <- [filelib:wildcard(filename:join([?DEBIAN, Name ++ "-*", "ebin"]))]] of
         Ebins when length(Ebins) < length(Applications) ->

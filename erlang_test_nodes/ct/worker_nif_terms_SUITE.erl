@@ -24,7 +24,7 @@ init_per_testcase(_, Config) ->
     Config.
 end_per_testcase(_, _) -> ok.
 
-%% The library imports newer functions weakly, so it has those, too, that this VM lacks.
+%% The library imports newer functions as weak symbols, so it also imports those that this VM lacks.
 the_library_imports_every_function(_) ->
     {ok, Symbols} = file:read_file(filename:join([os:getenv("TEST_ROOT"), "test", "nif-symbols"])),
     {ok, Library} = file:read_file(library() ++ ".so"),
@@ -52,7 +52,7 @@ text(_) ->
     _ = [try binary_to_atom(Name, Encoding) catch error:_ -> invalid end || Name <- Names, Encoding <- [latin1, utf8]],
     agree(text, [{term(pick([3, 9, 9, 11]), 1), pick(Names)} || _ <- lists:seq(1, 300)]).
 
-%% Without %g, for which the VM has digits of its own.
+%% %g is skipped, because the VM prints different digits for it.
 formats(_) ->
     Integers = [{Length ++ [Letter], {Type, Value}} || {Length, Type} <- [{"", int}, {"h", int}, {"hh", int}, {"l", long}, {"ll", long}, {"b64", long},
                                                                        {"bp", long}, {"be", long}, {"b32", int}],
@@ -61,7 +61,7 @@ formats(_) ->
     agree(formats, [{"<%" ++ Width ++ Conversion ++ ">", Value} || {Conversion, Value} <- Integers ++ Others, Width <- ["", "6", "-6"]]
                    ++ [{Format, {long, Value}} || Format <- ["%p", "%08lx", "%+ld", "100%%", "%y", "%"], Value <- [0, 255]]).
 
-%% The VM prints a large map as it has stored it.
+%% The VM prints a large map in its internal order.
 printed_terms(_) ->
     Generated = [Term || _ <- lists:seq(1, 300), Term <- [term(rand:uniform(3) - 1)], not has_large_map(Term)],
     Texts = [Text || Character <- lists:seq(0, 255), Text <- [[Character], [$a, Character]]],

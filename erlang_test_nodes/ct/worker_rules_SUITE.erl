@@ -1,4 +1,4 @@
-%% The parts of the VM's side that need no worker: how terms are measured, and which calls get `busy'. $TEST_SEED gives other terms.
+%% The parts of the VM's side that need no worker: how terms are measured, and which calls get `busy'. $TEST_SEED generates other terms.
 -module(worker_rules_SUITE).
 -include("conformance.hrl").
 -include("../../src/native/hermod_call.hrl").
@@ -50,7 +50,7 @@ terms_are_never_larger_than_measured(_) ->
          ?assert(Size >= 8 * erts_debug:flat_size(Decoded), Term)
      end || _ <- lists:seq(1, 1000)].
 
-%% Nothing raises, and no atom is made around the count.
+%% No frame raises an exception, and no frame creates an atom that is not counted.
 mutated_frames_are_judged(_) ->
     Guard = guard(mutated, [{max_atoms, 50}, {max_result, 100000}]),
     Judge = fun() ->

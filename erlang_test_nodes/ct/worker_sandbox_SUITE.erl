@@ -140,7 +140,7 @@ the_log_names_a_replaced_folder(_) ->
     ok = hermod_pool:restart(unruly, infinity),
     ?assertEqual(ok, attempt(create, Write ++ "/new")).
 
-%% The start, what is allowed and a file that does not exist log nothing.
+%% Nothing is logged for the start, for allowed operations, or for a file that does not exist.
 the_log_names_each_denial_once(_) ->
     [Other, Write] = [folder(Name) || Name <- ["other", "write"]],
     ok = file:write_file(Other ++ "/two\nlines", ""),
@@ -216,7 +216,7 @@ passes_without(Part) ->
     {Status, Output} = run(built("without"), [atom_to_list(Part), "erl", "-noinput", "+S", "2", "-pa", os:getenv("TEST_EBIN"), "-eval", lists:flatten(Code)]),
     ?assertEqual(0, Status, Output).
 
-%% With `optional' the other part still holds, and a second worker logs no second warning.
+%% With `optional', the other mechanism is still enforced, and a second worker logs no second warning.
 lacks(Part) ->
     File = folder("other") ++ "/file",
     {Missing, Outcomes} = case Part of landlock -> {"the kernel has no Landlock", [ok, eperm]}; seccomp -> {"refuses a seccomp filter", [eacces, ok]} end,

@@ -1,4 +1,4 @@
-%% The VM's half of the sandbox, which every system has, and max_calls. A worker that was taken over is played by write_raw of c_src/unruly.
+%% The VM's half of the sandbox, which every system has, and max_calls. write_raw of c_src/unruly simulates a compromised worker.
 -module(worker_sandbox_vm_SUITE).
 -include("conformance.hrl").
 -include("../../src/native/hermod_dist.hrl").
@@ -26,7 +26,7 @@ end_per_testcase(_, _) ->
 
 library(Name) -> filename:join(filename:dirname(unruly:library()), Name).
 
-%% A process that passes on what it gets.
+%% Starts a process that forwards the messages that it receives.
 bystander() ->
     Test = self(),
     spawn_link(fun Loop() -> receive Message -> Test ! {bystander, Message}, Loop() end end).
@@ -38,7 +38,7 @@ frame(Control, Payload) -> iolist_to_binary(hermod_link:frame(Control, Payload))
 
 workers_pid() -> binary_to_term(<<?VERSION, ?NEW_PID_EXT, ?SMALL_ATOM_UTF8_EXT, 16, "native@localhost", 99:32, 0:32, 1:32>>).
 
-%% The worker makes this term up, since its bytes arrive as a binary.
+%% Makes the worker return a term that it was never given: it only receives the term's bytes, as a binary.
 made_up(Term) ->
     <<?VERSION, Bytes/binary>> = term_to_binary(Term),
     call(raw_result, [Bytes]).
@@ -59,7 +59,7 @@ what_was_given_comes_back(_) ->
     {ok, _} = call(write_raw, [frame({?SEND, '', Bystander}, {later, Reference, self()}), 1]),
     expect({bystander, {later, Reference, self()}}).
 
-%% Each has its effect without a sandbox. The worker was given the pid of the victim, and the alias.
+%% Each signal takes effect without a sandbox. The worker was given the victim's pid and the alias.
 signals_are_forbidden(_) ->
     {Victim, Named, Alias, Own} = {bystander(), bystander(), alias(), workers_pid()},
     register(sandbox_bystander, Named),
@@ -167,7 +167,7 @@ each_call_has_a_fresh_worker(_) ->
     ?assertEqual(20, length(lists:usort([OsPid || OsPid <- Workers, is_integer(OsPid)]))),
     ?assertEqual([], given:mailbox()).
 
-%% The successor is ready while the call runs, and takes no call meanwhile.
+%% The next worker is ready while the call runs, and takes no call meanwhile.
 the_next_worker_is_started_ahead(_) ->
     Child = start([{max_calls, 1}]),
     erlang:trace(Child, true, ['receive']),

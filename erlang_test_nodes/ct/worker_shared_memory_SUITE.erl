@@ -58,7 +58,7 @@ mappings(Name) ->
     {ok, Maps} = file:read_file("/proc/self/maps"),
     length(binary:matches(Maps, Name)).
 
-%% ---- the way of a call
+%% ---- the path of a call
 
 %% Any direct call gets its answer while the pool is suspended. Sooner or later a caller also takes the answer from the page itself.
 is_direct(Pool, Call) ->
@@ -86,7 +86,7 @@ nif_calls_bypass_the_pool(_) ->
          gen_server:stop(Pool)
      end || Options <- [[], [{size, 1}], [?SANDBOX]]].
 
-%% A caller that tried each worker would be given to all of them.
+%% If a caller tried each worker itself, all of them would learn its pid.
 only_the_pool_introduces_a_caller_to_sandboxes(_) ->
     Pool = start([?SANDBOX, {size, 2}]),
     ok = sys:suspend(Pool),
@@ -107,7 +107,7 @@ map_on_request() ->
     ?assertNotEqual(0, mappings(<<"-shm.so">>)),
     ?assertEqual(1, mappings(<<"memfd:hermod">>)).
 
-%% One line for all workers, also for later ones.
+%% The fallback is logged once for all workers, including later ones.
 falls_back(Options, Why) ->
     start([{size, 2} | Options]),
     echo(1),
@@ -152,7 +152,7 @@ pause_until(Us) -> erlang:monotonic_time(microsecond) >= Us orelse (erlang:yield
 
 killed_callers_lose_no_worker(_) ->
     start([{grace, ?PATIENCE}]),
-    {ok, _} = call(start_servers, [1]), % state, so that no standby takes the worker's place
+    {ok, _} = call(start_servers, [1]), % gives the worker state, so that no standby replaces it
     Worker = os_pid(),
     kill_callers(fun(Bytes) -> echo(Bytes), {ok, _} = call(nap, [1, Bytes]) end),
     ?assertEqual({ok, Worker}, call(os_pid, [], ?PATIENCE)),
@@ -175,7 +175,7 @@ killed_callers_leak_no_resource(_) ->
     ?assertEqual(Worker, probe_nif:os_pid()),
     is_direct(Pool, fun() -> 1 = probe_nif:echo(1) end).
 
-%% ---- what travels
+%% ---- what calls can carry
 
 messages_arrive_before_the_result(_) ->
     start([]),
@@ -199,7 +199,7 @@ sizes_around_the_limits(_) ->
 
 %% ---- events among many callers
 
-%% Each caller checks that a result is its own. Returns the errors that they have got.
+%% Each caller checks that a result is its own. Returns the errors that the callers got.
 among_callers(Event) ->
     Test = self(),
     Callers = [spawn_link(fun() -> echo(N), Test ! calling, keep_calling(Test, N, #{}) end) || N <- lists:seq(1, 4)],

@@ -35,7 +35,7 @@ value(Function, Arguments) ->
 
 same(Type, Value) -> value(list_to_atom("same_" ++ atom_to_list(Type)), [Value]).
 
-%% What the shell prints for the wrong argument.
+%% Returns what the shell prints for the wrong argument.
 problem(Fun) ->
     try Fun() of
         Value -> error({accepted, Value})
@@ -47,7 +47,7 @@ refusal(Type, Value) ->
     [{1, Text}] = problem(fun() -> same(Type, Value) end),
     binary_to_list(Text).
 
-%% What Fun returns, from a process that has exited.
+%% Runs Fun in another process, and returns its result after that process has exited.
 elsewhere(Fun) ->
     {_, Ref} = spawn_monitor(fun() -> exit({value, Fun()}) end),
     ?EXPECT({'DOWN', Ref, _, _, Reason}, begin {value, Value} = Reason, Value end).
@@ -237,7 +237,7 @@ an_object_has_one_handle(_) ->
         Child = elsewhere(fun() -> Root = value(new, [1]), Made = value(child, [Root, 2]), Root = value(parent, [Made]), Made end),
         ?assertEqual(#{Child => [Child]}, same(term, #{Child => [Child]})),
         ?assertEqual(nil, value(parent, [value(parent, [Child])])),
-        %% Each round drops the parent's handle, so releases and exports cross
+        %% Each round drops the parent's handle, so releases race with exports
         [1 = elsewhere(fun() -> timer:sleep(N rem 3), value(value, [value(parent, [Child])]) end) || N <- lists:seq(1, 200)],
         ?assertEqual([], value(freed, [])),
         value(value, [Child])

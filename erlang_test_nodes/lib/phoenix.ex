@@ -1,4 +1,4 @@
-# What `Hermod.Socket` calls of Phoenix 1.8 and Plug, stated again without them.
+# The parts of Phoenix 1.8 and Plug that `Hermod.Socket` calls, restated so that the suites need neither.
 
 defmodule Phoenix.Socket.V2.JSONSerializer do
   @moduledoc false

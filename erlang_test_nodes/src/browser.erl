@@ -1,30 +1,30 @@
-%% A browser with phoenix.js in it, as far as a server can tell: a WebSocket (RFC 6455) that speaks Phoenix Channels 2.0.0. Like the original it numbers what
-%% it asks, and belongs to whoever opened it; unlike it, it neither comes back nor joins again, nor sends heartbeats, by itself.
+%% A browser with phoenix.js, as far as a server can tell: a WebSocket (RFC 6455) that speaks Phoenix Channels 2.0.0. Like phoenix.js it numbers
+%% its requests. It belongs to the process that opened it. Unlike phoenix.js it does not reconnect, rejoin or send heartbeats by itself.
 %%
 %%   connect(Where, Options) -> {ok, Browser} | {error, {Status, Body}} | {error, Reason}
 %%                                         Where: a port of this machine, or what is given to `new Socket', "ws://host:port/socket", wss with cacertfile.
 %%                                         Options: params (#{Name => Text}), auth_token, vsn; origin, of the page; buffer, bytes that it reads ahead;
 %%                                         transport, instead of "/websocket"; cookie
 %%   join(Browser, Topic, Payload) -> {ok, Response} | {error, Response}
-%%                                         again: a second channel, as after a join that took too long
+%%                                         joining again opens a second channel, as after a join that timed out
 %%   push(Browser, Topic, Event, Payload)  the same
 %%   cast(Browser, Topic, Event, Payload)  ok, and no answer is expected
 %%   leave(Browser, Topic), heartbeat(Browser)    the same as push
 %%   close(Browser), close(Browser, Code)  ok, when the connection has ended
-%%   pause(Browser)                        reads no more
-%%   next(Browser)                         what the owner was sent, the next of it: {Topic, Event, Payload}, {closed, Code}, {stray, Message}, {pong, Data}
+%%   pause(Browser)                        stops reading
+%%   next(Browser)                         the owner's next message: {Topic, Event, Payload}, {closed, Code}, {stray, Message}, {pong, Data}
 %%
-%% The owner, who connected, is sent
+%% The owner is the process that connected. It receives:
 %%   {browser, B, Topic, Event, Payload}   phx_close and phx_error, too; then the channel has ended
-%%   {browser, B, closed, Code}            once, the last; 1006: without a word. What waits for an answer gets {error, closed}
+%%   {browser, B, closed, Code}            the last message; 1006: no close frame. Pending requests get {error, closed}
 %%   {browser, B, stray, [JoinRef, Ref, Topic, Event, Payload]}    what phoenix.js would drop: no such channel, or nobody asked
 %%   {browser, B, pong, Data}
 %%
-%% For what phoenix.js does not say:
+%% To send what phoenix.js never sends:
 %%   message(Browser, [JoinRef, Ref, Topic, Event, Payload]), frame(Browser, Opcode, Data), bytes(Browser, Bytes)     ok
 %%   mask(Frame) -> Bytes                  Frame: {Fin, Reserved, Opcode, Data}
 %%
-%% Payloads are maps, or {binary, Data} for an ArrayBuffer; JSON as src/json_text.erl has it.
+%% Payloads are maps, or {binary, Data} for an ArrayBuffer. src/json_text.erl converts them to and from JSON.
 -module(browser).
 -behaviour(gen_server).
 -export([connect/1, connect/2, join/2, join/3, push/4, cast/4, leave/2, heartbeat/1, close/1, close/2, pause/1, next/1, message/2, frame/3, bytes/2, mask/1]).
@@ -128,7 +128,7 @@ headers(Socket, Acc) ->
         {ok, http_eoh} -> Acc
     end.
 
-%% What a browser checks before it calls it a connection: it offered no extensions, and one protocol that is no secret.
+%% Checks the handshake as a browser does. The browser offered no extensions, and one protocol besides any token.
 agreed(#{<<"upgrade">> := Upgrade, <<"sec-websocket-accept">> := Accept} = Headers, Key, Options) ->
     <<"websocket">> = string:lowercase(Upgrade),
     Accept = base64:encode(crypto:hash(sha, [Key, "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"])),
@@ -190,7 +190,7 @@ read_on(#{paused := true} = S) -> S;
 read_on(#{socket := Socket} = S) ->
     case setopts(Socket, [{active, once}]) of
         ok -> S;
-        {error, _} -> self() ! ended, S % while it was written to
+        {error, _} -> self() ! ended, S % closed during a write
     end.
 
 %% A server sends no masks and no reserved bits, and lengths as short as they can be.
@@ -249,7 +249,7 @@ mask({Fin, Reserved, Opcode, Data}) ->
     Masked = crypto:exor(Data, binary:part(binary:copy(Key, N div 4 + 1), 0, N)),
     <<Fin:1, Reserved:3, Opcode:4, 1:1, Length/bitstring, Key/binary, Masked/binary>>.
 
-%% What cannot be sent any more: that it has ended comes as a message.
+%% Ignores errors, because the end of the connection arrives as a message.
 write(Bytes, #{socket := Socket}) -> _ = send(Socket, Bytes), ok.
 
 send({Transport, Socket}, Bytes) -> Transport:send(Socket, Bytes).

@@ -1,7 +1,7 @@
-%% A DNS server on a port of its own that says what it is told: {a, [Address]}, {aaaa, [Address]}, {srv, [Host]}, servfail or nxdomain.
+%% A scripted DNS server on a port of its own. Its answer is {a, [Address]}, {aaaa, [Address]}, {srv, [Host]}, servfail or nxdomain.
 %% A fun chooses one of these for each name; {slow, Ms, What} delays the answers.
 %%
-%%   start() -> {Pid, "127.0.0.1:PORT"}      silent until it is told something
+%%   start() -> {Pid, "127.0.0.1:PORT"}      silent until it is given an answer
 %%   start(Ip, Port)                         the same on that address
 %%   Pid ! {go, What}, Pid ! stop
 -module(dns_server).

@@ -1,11 +1,11 @@
 %% One interface to the two kinds of node a suite talks to: `beam' and `hermod'.
-%% Both are operating system processes behind a port, so that kill -9, SIGSTOP and SIGTERM
-%% are the same thing for both. A start returns when the node is registered and reachable.
+%% Both are OS processes behind a port, so that kill -9, SIGSTOP and SIGTERM mean the same
+%% for both. A start returns when the node is registered and reachable.
 %%
 %%   start(Kind, Opts) -> Node handle     start_peer(Opts) -> a BEAM node (whatever the target)
 %%   on(Peer, Fun)                        run Fun on a BEAM node, its result or exception here
 %%   kill/sigstop/sigcont/term            signals
-%%   shutdown(T)                          SIGTERM, and the exit status; stop(T): whatever ends it soon
+%%   shutdown(T)                          sends SIGTERM and returns the exit status; stop(T) stops the node quickly
 %%   await_exit(T), lines(T), await_line(T, Regex)
 %%   started()                            every handle that a start has given so far
 %%
@@ -82,8 +82,8 @@ term(T) -> signal(T, "TERM").
 
 shutdown(T) -> term(T), await_exit(T).
 
-%% Clears up: an orderly stop of a BEAM takes a second that no test needs. A hermod that has not been killed must be
-%% there still and end well, so that a test during which it fell over does not pass (nor one with a complaint of a sanitizer).
+%% Cleans up. A BEAM is not stopped gracefully, since that takes a second. A Hermod node that the test has not killed must still be
+%% running and must exit cleanly, so that a crash or a sanitizer report fails the test.
 stop(#{kind := hermod} = T) ->
     signal(T, "CONT"),
     term(T),
@@ -114,7 +114,7 @@ await_line(T, Regex, Timeout) ->
         end
     end, Timeout).
 
-%% Waits until Fun() is true or {true, Value}; a look costs little, so it looks often.
+%% Waits until Fun() is true or {true, Value}. Polling is cheap, so it polls often.
 wait(Fun) -> wait(Fun, ?PATIENCE).
 wait(Fun, Timeout) ->
     poll(Fun, erlang:monotonic_time(millisecond) + Timeout, 2).
@@ -177,7 +177,7 @@ start_epmd(Port) ->
 
 stop_epmd(T) -> kill(T).
 
-%% What epmd on that port knows: [{Name, Port}]. This node is no distributed one, so it asks by itself.
+%% Returns the names that epmd on that port knows: [{Name, Port}]. This node is not distributed, so it queries epmd directly.
 epmd_names() -> epmd_names(epmd_port()).
 epmd_names(Port) ->
     {ok, S} = gen_tcp:connect({127, 0, 0, 1}, Port, [binary, {active, false}]),
@@ -225,10 +225,10 @@ init(Kind, Opts, Caller, Ref) ->
         ready -> await_ready_line(T, St, Caller, Ref)
     end.
 
-%% A port, or the path of a socket where the loopback is another one.
+%% Listens on a port, or on a socket file if the node's namespace has its own loopback interface.
 listen_for_agent(#{netns := _, name := Name}) ->
     Path = filename:join(log_dir(), Name ++ ".sock"),
-    _ = file:delete(Path), % of one of this name that was killed
+    _ = file:delete(Path), % left by a killed node of this name
     {ok, L} = gen_tcp:listen(0, [binary, {packet, 4}, {active, true}, {ifaddr, {local, Path}}]),
     {L, Path};
 listen_for_agent(_) ->
@@ -263,7 +263,7 @@ await_agent(L, T, St = #{port := Port}, Caller, Ref) ->
     end)(St).
 
 await_ready_line(T, St = #{port := Port, lines := Lines}, Caller, Ref) ->
-    Ready = "^(?:\\{.*\"message\":\")?([^\\s\"]+@[^\\s\"]+) is ready: port (\\d+), pid (\\d+), cookie from ([^\"\r]+)", % also as an object
+    Ready = "^(?:\\{.*\"message\":\")?([^\\s\"]+@[^\\s\"]+) is ready: port (\\d+), pid (\\d+), cookie from ([^\"\r]+)", % also as JSON
     Found = [M || Line <- Lines, {match, M} <- [re:run(Line, Ready, [{capture, all_but_first, list}])]],
     case Found of
         [[Node, ListenPort, _Pid, From]] ->
@@ -296,7 +296,7 @@ loop(St = #{port := Port, waiting := Waiting, asked := Asked}) ->
             reply(From, {exit, {node_exited, map_get(status, St)}, []}),
             loop(St);
         {ask, From, {on, Fun}} ->
-            %% A number: a reference of this nameless node would be one of a nameless peer's own.
+            %% The id is a number, because an unnamed peer would take a reference of this unnamed node for one of its own.
             Id = erlang:unique_integer(),
             ok = gen_tcp:send(map_get(sock, St), term_to_binary({Id, Fun})),
             loop(St#{asked => Asked#{Id => From}});
@@ -345,7 +345,7 @@ os_kill(Pid, Sig) -> os:cmd("kill -" ++ Sig ++ " " ++ integer_to_list(Pid)), ok.
 
 %% ---- command lines
 
-%% TEST_TLS: what all nodes of the run speak TLS with (./run).
+%% TEST_TLS has the TLS files that all nodes of the run use (./run).
 carrier(#{family := inet6}, "") -> ["-proto_dist", "inet6_tcp"];
 carrier(_, "") -> [];
 carrier(#{family := inet6}, File) -> ["-proto_dist", "inet6_tls", "-ssl_dist_optfile", File];

@@ -5,7 +5,7 @@
 
 -define(PATIENCE, 30000).
 
-%% Puts the application into the code path, with the program under test. Suites share its folder, so each gets a link to it.
+%% Puts the application into the code path, with the program under test. Suites share the compiled folder, so each gets a link to it.
 -spec load_application() -> ok.
 load_application() ->
     Built = filename:join([filename:dirname(filename:dirname(code:which(?MODULE))), "lib", "hermod", "ebin"]),
@@ -56,13 +56,13 @@ call(Function, Arguments, Timeout) -> hermod:call(unruly, Function, Arguments, T
 -spec write_raw(binary(), Times :: pos_integer()) -> {ok, term()} | {error, term()}.
 write_raw(Bytes, Times) -> call(write_raw, [Bytes, Times, binary:copy(<<0:8192>>, 2048)]).
 
-%% Of the worker that takes the next call.
+%% Returns the OS pid of the worker that takes the next call.
 -spec os_pid() -> pos_integer().
 os_pid() ->
     {ok, OsPid} = call(os_pid, []),
     OsPid.
 
-%% Whether the process is there, and is no zombie.
+%% Returns whether the OS process exists and is not a zombie.
 -spec runs(pos_integer()) -> boolean().
 runs(OsPid) ->
     case file:read_file("/proc/" ++ integer_to_list(OsPid) ++ "/stat") of
@@ -82,7 +82,7 @@ log(_, _) ->
 -spec logged(iodata()) -> binary().
 logged(Pattern) -> lists:last(logged_until(Pattern)).
 
-%% All events up to that one.
+%% Returns all events up to the one that matches.
 -spec logged_until(iodata()) -> [binary()].
 logged_until(Pattern) -> logged_until(Pattern, []).
 

@@ -1,5 +1,5 @@
-%% The property of worker_chaos_SUITE, for a VM of its own: whatever workers do, the application lives, its memory is bounded, every call returns in time
-%% with its own answer or an error, and nothing is left behind.
+%% The property of worker_chaos_SUITE, which runs in a VM of its own. Whatever workers do, the application stays alive and its memory is bounded.
+%% Every call returns in time with its own answer or an error, and nothing is left behind.
 %%
 %% A round starts a permanent application with two children, lets eight callers and one troublemaker draw actions from a seed, and stops the application.
 %% $TEST_SEED is the seed of the first round, and $TEST_SECONDS says how long to go on. The seed fixes the actions, but not how they interleave.
@@ -11,7 +11,7 @@
 
 -define(ROUND_MS, 4000).
 -define(CALLERS, 8).
--define(LATE_MS, 3000).        % that a busy machine may add to a timeout
+-define(LATE_MS, 3000).        % what a busy machine may add to a timeout
 -define(MAX_MEMORY, (400 bsl 20)).
 -define(MAX_ATOMS, 3000).
 -define(FOR_EVER, (1 bsl 60)).
@@ -61,7 +61,7 @@ start(_, Names) -> supervisor:start_link(?MODULE, Names).
 -spec stop(term()) -> ok.
 stop(_) -> ok.
 
-%% The supervisor restarts nothing, so the end of a child ends the VM.
+%% The supervisor restarts nothing, so the VM stops when a child exits.
 -spec init([atom()]) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init([Functions, Servers]) ->
     Options = [{load, unruly:library()}, unruly:transport(), {grace, 100}, {shutdown, 500}, {start_timeout, 30000}, {max_silence, 1000},
@@ -87,7 +87,7 @@ round_with(Seed) ->
     end,
     lists:foldl(fun(Of, Sum) -> maps:merge_with(fun(_, A, B) -> A + B end, Of, Sum) end, #{}, Counts).
 
-%% The OS processes of this VM have its $TEST_CHAOS.
+%% The OS processes that this VM has started inherit its $TEST_CHAOS.
 leftovers() ->
     {ok, Descriptors} = file:list_dir("/proc/self/fd"),
     processes() ++ erlang:ports() ++ ets:all() ++ [descriptor || _ <- Descriptors] ++ [{os_pid, OsPid} || OsPid <- os_processes()].
@@ -126,7 +126,7 @@ trouble(Names) ->
 hermod_modules() ->
     [list_to_atom(filename:basename(File, ".beam")) || File <- filelib:wildcard(filename:join(code:lib_dir(hermod), "ebin/*.beam"))].
 
-%% A purge kills whoever is in the middle of a function, in any application. It has to be possible to wait for a moment when nobody is.
+%% In any application, a purge kills the processes that are running old code. So there must be moments when no process runs it.
 purge(Module) ->
     {module, Module} = code:load_file(Module),
     target:wait(fun() -> code:soft_purge(Module) end).
@@ -200,7 +200,7 @@ killed_caller(Name, {Function, Arguments}) ->
     exit(Caller, kill),
     killed_caller.
 
-%% Stray bytes that a function writes into the middle of a server's long reply become part of it. So only the number says whose reply it is.
+%% Stray bytes that a function writes into the middle of a server's long reply become part of it. So only the number identifies the reply.
 server(Token = {Number, _}, Sink) ->
     try gen_server:call(unruly_server, pick([{echo, Token}, {stream, Sink}]), 200) of
         {Number, _} -> server_ok;
@@ -212,7 +212,7 @@ server(Token = {Number, _}, Sink) ->
 
 %% ---- mutated frames
 
-%% The sink's pid is left whole. A well-formed link to another process would be a request that a worker may make.
+%% The sink's pid is not mutated. A well-formed link to another process would be a request that a worker may make.
 frame(Sink) ->
     Own = {raw, <<88, 119, 16, "native@localhost", (rand:uniform(1000)):32, 0:32, 77:32>>},
     Ref = make_ref(),

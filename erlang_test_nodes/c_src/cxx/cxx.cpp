@@ -1,4 +1,5 @@
-// C++ functions for worker_cxx_SUITE: each type there and back, classes, exceptions, streams and the set-up. One file, since each costs seconds to compile.
+// C++ functions for worker_cxx_SUITE: round trips of each type, classes, exceptions, streams and set-up.
+// They are in one file, because each C++ file takes seconds to compile.
 #include <hermod/native.hpp>
 
 #include <atomic>
@@ -28,7 +29,7 @@ struct Options {
 };
 HM_KEYWORDS(Options, caseless, levels)
 
-// They hold each other, through a variant.
+// These types contain each other, through a variant.
 struct Tree;
 struct Branch { std::vector<Tree> trees; };
 struct Tree { std::variant<Branch, int> is; };
@@ -148,7 +149,7 @@ std::unique_ptr<Box> make(int value) {
 }
 HM_EXPORT(make)
 
-// Its handle is written before its tree can fail.
+// The result's handle is encoded first, so it already exists when encoding the tree fails.
 std::pair<std::unique_ptr<Box>, Tree> make_with_tree(int levels) { return {make(1), grow(levels)}; }
 HM_EXPORT(make_with_tree)
 

@@ -1,5 +1,5 @@
 /*
- * Native code as an application has it, for child_SUITE: functions that end badly, and servers. What it prints tells the suite where it is.
+ * An application's native code, for child_SUITE: functions that crash or hang, and servers. Its output tells the suite how far it has got.
  */
 #include <signal.h>
 #include <stdio.h>
@@ -18,7 +18,7 @@ static _Noreturn void wait_for_the_end(const char *where) {
         pause();
 }
 
-/* The parent may end before the node is there. */
+/* Lets a test kill the parent before the node has started. */
 static __attribute__((constructor)) void when_loaded(void) {
     if (getenv("TEST_HANG_AT_LOAD"))
         wait_for_the_end("loading");
@@ -32,14 +32,14 @@ void write_nowhere(volatile int *where) {
 SHOWN void call_nowhere(void (*volatile where)(void));
 void call_nowhere(void (*volatile where)(void)) {
     where(); /* NOLINT(clang-analyzer-core.CallAndMessage): which is what this is for */
-    putchar('\n'); /* or the call is the end of this function, and leaves no trace */
+    putchar('\n'); /* prevents a tail call, which would drop this function from the backtrace */
 }
 
 SHOWN int go_deeper(volatile char *above);
 int go_deeper(volatile char *above) {
     volatile char here[1000];
     here[0] = above[0];
-    return here[0] ? 0 : go_deeper(here) + here[0]; /* it is 0 for ever */
+    return here[0] ? 0 : go_deeper(here) + here[0]; /* here[0] is always 0 */
 }
 
 SHOWN void give_up_here(void);
@@ -92,7 +92,7 @@ static void counter_terminate(hm_process *self, hm_term reason) {
 
 static const struct hm_server_class counter = {.module = "counter", .init = counter_init, .call = counter_call, .terminate = counter_terminate};
 
-/* Always has a message that waits. */
+/* This server's mailbox is never empty. */
 static enum hm_verdict busy_info(hm_process *self, hm_term message) {
     static uint64_t count;
     if (count++ == 100000)

@@ -209,7 +209,7 @@ static void *keys_are_empty(void *argument) {
     return keys;
 }
 
-/* Returns how many keys have kept a value that another thread does not see. */
+/* Returns how many keys kept their value in this thread and have none in another thread. */
 NIF(many_keys) {
     ErlNifTSDKey keys[KEYS];
     ErlNifTid thread;
@@ -243,7 +243,7 @@ NIF(steps) {
 
 static int waiting, most_waiting, is_open;
 
-/* Tells the process that it is inside, and waits for open_gate/0. */
+/* Notifies the process that the call has begun, and waits for open_gate/0. */
 NIF(wait_at_gate) {
     ErlNifPid pid;
     enif_get_local_pid(env, argv[0], &pid);
@@ -299,7 +299,7 @@ NIF(facts) {
         atom(env, "rounded"), enif_make_int64(env, enif_convert_time_unit(-1001, ERL_NIF_MSEC, ERL_NIF_SEC)),
         atom(env, "otp"), enif_make_string(env, info.otp_release, ERL_NIF_LATIN1),
         atom(env, "errno"), atom(env, erl_errno_id(ENOENT)),
-        atom(env, "root"), enif_make_double(env, cbrt(number)), /* the library does not name libm */
+        atom(env, "root"), enif_make_double(env, cbrt(number)), /* the library does not link libm */
     };
     ERL_NIF_TERM map = enif_make_new_map(env);
     for (size_t i = 0; i < sizeof pairs / sizeof *pairs; i += 2)
@@ -324,7 +324,7 @@ NIF(encode) {
 
 static int may_return_box;
 
-/* Encodes a new box, tells the process so, and returns both after return_box/0. */
+/* Encodes a new box and notifies the process. Returns the box and its bytes after return_box/0 is called. */
 NIF(encode_new_box) {
     ERL_NIF_TERM box = box_new(env, 1, argv);
     ERL_NIF_TERM bytes = encode(env, 1, &box);

@@ -70,7 +70,7 @@ static void report_monitors(struct report *report, ErlNifEnv *env, void *object,
     TRUTH(enif_is_identical(term, enif_make_monitor_term(env, &first)));
 }
 
-/* The pipe never gets readable: its other end stays open for good. */
+/* The pipe never becomes readable, because its other end is never closed. */
 static void report_select(struct report *report, ErlNifEnv *env, void *object, ERL_NIF_TERM message) {
     static int ends[2] = {-1, -1};
     ERL_NIF_TERM undefined = enif_make_atom(env, "undefined");

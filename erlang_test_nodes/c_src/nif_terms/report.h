@@ -13,14 +13,14 @@
 struct report {
     ErlNifEnv *env;
     ERL_NIF_TERM facts;
-    int release; /* of OTP */
+    int release; /* the OTP release */
 };
 
 void report_add(struct report *report, const char *expression, ERL_NIF_TERM value);
 long report_number(struct report *report, const char *expression, long value);
 ERL_NIF_TERM bytes_term(ErlNifEnv *env, const void *bytes, size_t size);
 
-/* They need a variable `report`. NUMBER and TRUTH return the value. */
+/* These macros need a variable `report`. NUMBER and TRUTH return the value. */
 #define TERM(term) report_add(report, #term, term)
 #define NUMBER(number) report_number(report, #number, (long)(number))
 #define TRUTH(condition) report_number(report, #condition, (condition) != 0)
@@ -32,11 +32,11 @@ typedef void subject(struct report *report, ErlNifEnv *env, ERL_NIF_TERM a, ERL_
 subject report_terms, report_maps, report_binaries, report_queues, report_text, report_formats, report_printed, report_processes, report_resources,
     report_threads, report_system, report_errno, report_load;
 
-/* Parts of the library's `load`. Their facts are reported by report_load. */
+/* The library's `load` calls these. report_load reports their results. */
 void resources_load(struct report *report, ErlNifEnv *env);
 void options_load(struct report *report, ErlNifEnv *env, ERL_NIF_TERM halt_file);
 
-/* The header may be older than the VM. These are weak, so one library serves every release. */
+/* erl_nif.h may be older than the VM. The newer functions are weak symbols, so one library works with every release. */
 enum { OTP_WITH_NIF_2_17 = 26, OTP_WITH_UNLOAD_THREAD = 27, OTP_WITH_NIF_2_18 = 29 };
 #define UTF8 ((ErlNifCharEncoding)2)
 #if ERL_NIF_MINOR_VERSION < 17

@@ -3,7 +3,7 @@
 
 #include "report.h"
 
-/* Of erl_driver.h, and of the libraries that the VM links. This library links none of them. */
+/* These functions come from erl_driver.h and from libraries that the VM links. This library links none of them. */
 char *erl_errno_id(int error);
 unsigned long adler32(unsigned long sum, const unsigned char *bytes, unsigned size);
 double cbrt(double value);

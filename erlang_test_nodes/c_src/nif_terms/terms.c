@@ -1,7 +1,7 @@
 /* Types, order, numbers, tuples, lists and maps. A and B are any terms. */
 #include "report.h"
 
-/* Where a long has 64 bits, these are macros, and only a worker has the functions. */
+/* Where a long has 64 bits, these are macros, and only a worker has them as functions. */
 #ifdef enif_get_int64
 #undef enif_get_int64
 #undef enif_get_uint64

@@ -73,7 +73,7 @@ static ERL_NIF_TERM raise_pending(ErlNifEnv *env, int argc, const ERL_NIF_TERM a
     int has_exception = enif_has_pending_exception(env, &reason);
     enif_raise_exception(env, enif_make_tuple5(env, enif_make_int(env, had_exception), enif_make_int(env, has_exception != 0),
                                                enif_make_int(env, enif_is_exception(env, made)), reason, argv[1]));
-    return argv[0]; /* the exception counts */
+    return argv[0]; /* ignored, because an exception is pending */
 }
 
 /* raise(Way, Flags) raises in a second step. The reason has the type of that step's thread. */

@@ -18,7 +18,7 @@ static void report_read(struct report *report, ErlNifEnv *env, ERL_NIF_TERM a, E
         NUMBER(length);
 }
 
-/* The first run must not create an atom that the second one finds. So the suite creates those of Latin-1 and UTF-8 first. */
+/* The first run must not create an atom that the second run then finds. So the suite creates the Latin-1 and UTF-8 atoms first. */
 static void report_made(struct report *report, ErlNifEnv *env, const char *name, size_t size, ErlNifCharEncoding encoding) {
     ERL_NIF_TERM atom;
     if (TRUTH(enif_make_existing_atom_len(env, name, size, &atom, encoding)))

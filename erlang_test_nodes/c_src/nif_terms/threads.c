@@ -11,7 +11,7 @@ struct shared {
     int turn, exits;
 };
 
-/* It has the report to itself, and uses its own env. */
+/* The thread has a report and an env of its own. */
 static void *thread_run(void *argument) {
     struct shared *shared = argument;
     struct report *report = shared->report;
@@ -59,7 +59,7 @@ static void report_thread(struct report *report, struct shared *shared, char *na
     TERM(enif_make_copy(report->env, shared->report->facts));
 }
 
-/* A is the name of everything. B is the suggested stack size, or no number for no options. */
+/* A is the name of every object created here. B is the suggested stack size. If B is not a number, the thread gets no options. */
 void report_threads(struct report *report, ErlNifEnv *env, ERL_NIF_TERM a, ERL_NIF_TERM b) {
     char name[64];
     if (enif_get_string(env, a, name, sizeof name, ERL_NIF_LATIN1) <= 0)

@@ -90,7 +90,7 @@ static int forks(void) {
     return child < 0 ? -1 : waitpid(child, NULL, 0);
 }
 
-/* The file is no program, so the kernel's own answer is EACCES. */
+/* The file is not executable, so the kernel itself answers EACCES. */
 static int reaches_exec(char *path) {
     execv(path, (char *[]){path, NULL});
     return errno == EACCES ? 0 : -1;

@@ -1,4 +1,4 @@
-/* Handles for worker_typed_SUITE. The worker remembers how many boxes live, and which were freed last. */
+/* Handles for worker_typed_SUITE. The worker records how many boxes exist, and which were freed last. */
 #include <math.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -76,13 +76,13 @@ HM_DEF_OK(box, broken) {
     return box_new(0, NULL);
 }
 
-/* Without padding its weight is no number. */
+/* If padding is 0, the weight in the result is NaN. */
 HM_DEF(weighed, weighed, (size, padding)) {
     char *bytes = hm_scratch(padding);
     return (struct weighed){box_new(0, NULL), padding ? 1 : NAN, {bytes ? memset(bytes, 0, padding) : NULL, padding}};
 }
 
-/* Returns only when the parent, or without one the box, is interrupted. */
+/* Returns only when the box's parent is interrupted, or the box itself if it has no parent. */
 HM_DEF(void, wait, (box, box), (pid, told)) {
     struct box *root = box->parent ? box->parent : box;
     root->is_interrupted = false;

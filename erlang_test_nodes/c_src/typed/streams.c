@@ -25,7 +25,7 @@ HM_STREAM(boxes) {
         continue;
 }
 
-/* One item, and then the trouble. */
+/* Emits one item, and then fails in the given way. */
 HM_STREAM(trouble, (atom, kind)) {
     hm_yield("first");
     if (strcmp(kind, "fail") == 0)

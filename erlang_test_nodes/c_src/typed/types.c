@@ -1,4 +1,4 @@
-/* Typed functions for worker_typed_SUITE: each type there and back, failures, and the set-up. */
+/* Typed functions for worker_typed_SUITE: round trips of each type, failures, and set-up. */
 #include <hermod/native.h>
 #include <math.h>
 #include <stdlib.h>
@@ -21,7 +21,7 @@ SAME(int) SAME(int8) SAME(int16) SAME(int32) SAME(int64) SAME(uint8) SAME(uint16
 SAME(boolean) SAME(float) SAME(double) SAME(string) SAME(atom) SAME(binary) SAME(pid) SAME(term)
 SAME(ints) SAME(matrix) SAME(counts) SAME(maybe_int) SAME(point) SAME(place) SAME(span) SAME(options)
 
-/* These two have names of the C library. */
+/* These two have the same names as functions of the C library. */
 HM_DEF(int, getpid) { return getpid(); }
 HM_DEF(int64, step, (int, a), (int, b)) { return (int64_t)a + b; }
 

@@ -1,4 +1,4 @@
-/* Ways to end, and processes that a worker starts. */
+/* Ways for a worker to exit or crash, and OS processes that a worker starts. */
 #include "unruly.h"
 
 #include <execinfo.h>
@@ -32,14 +32,14 @@ static _Noreturn void wait_for_the_end(void) {
         pause();
 }
 
-/* The number that a shell command prints. */
+/* Returns the number that a shell command prints. */
 static int64_t number_from(const char *command) {
     char line[32] = "";
-    FILE *output = popen(command, "r"); /* never closed, which would wait for the command */
+    FILE *output = popen(command, "r"); /* never closed, because pclose would wait for the command */
     return output && fgets(line, sizeof line, output) ? strtoll(line, NULL, 10) : 0;
 }
 
-/* start_process(fork | popen | background | daemon): the pid of a process that goes on. A daemon has left the process group. */
+/* start_process(fork | popen | background | daemon): the pid of a process that keeps running. A daemon has left the process group. */
 enum hm_outcome start_process(struct hm_function_call *call) {
     hm_term how = call->arguments[0];
     int64_t pid = hm_is_atom(how, "popen")        ? number_from("echo $$; exec sleep 1000")
@@ -52,7 +52,7 @@ enum hm_outcome start_process(struct hm_function_call *call) {
     return HM_VALUE;
 }
 
-/* signals_of_child(Signal): the signal that ends a forked copy, and whether a program that is started ignores or blocks this one. */
+/* signals_of_child(Signal): the signal that kills a forked copy, and whether a program started by the worker ignores or blocks Signal. */
 enum hm_outcome signals_of_child(struct hm_function_call *call) {
     int signal_number = (int)number(call, 0), status = 0;
     char line[256];

@@ -1,4 +1,4 @@
-/* Too much of everything, and bytes that make no term. */
+/* Functions that produce too much output, too many atoms or messages, or bytes that are not a valid term. */
 #include "unruly.h"
 
 #include <errno.h>
@@ -65,12 +65,12 @@ enum hm_outcome bad_result(struct hm_function_call *call) {
     return HM_VALUE;
 }
 
-/* The same from a function that meant to answer later. */
+/* Like bad_result, but the function first says that it will answer later. */
 enum hm_outcome bad_result_later(struct hm_function_call *call) {
     return hm_function_later(call, NULL, NULL) ? bad_result(call) : HM_ERROR;
 }
 
-/* raw_result(Bytes): they are the result, whatever they are. */
+/* raw_result(Bytes): returns Bytes as the encoded result, valid or not. */
 enum hm_outcome raw_result(struct hm_function_call *call) {
     struct hm_text raw;
     if (!hm_match(call->arguments[0], "~b", &raw))
@@ -79,7 +79,7 @@ enum hm_outcome raw_result(struct hm_function_call *call) {
     return HM_VALUE;
 }
 
-/* The only socket that has a name. */
+/* The connection to the VM is the only socket that has a name. */
 static int connection_to_vm(void) {
     for (int fd = 3; fd < 64; fd++) {
         struct sockaddr_un address;
@@ -102,7 +102,7 @@ static bool write_all(int fd, struct hm_text raw) {
     return true;
 }
 
-/* write_raw(Bytes, Times[, Padding]): to the connection, as code does that keeps a descriptor after closing it. */
+/* write_raw(Bytes, Times[, Padding]): writes to the connection to the VM, like code that uses a descriptor after closing it. */
 enum hm_outcome write_raw(struct hm_function_call *call) {
     struct hm_text raw;
     int fd = connection_to_vm();

@@ -6,9 +6,9 @@
 
 enum { READING_BYTES = 8000 };
 
-static hm_pid reader; /* of the stream */
+static hm_pid reader; /* receives the stream */
 
-/* As a good citizen does it. */
+/* Sends as a well-behaved server does: it respects backpressure. */
 static enum hm_verdict stream(hm_process *self, void *arg) {
     static const char reading[READING_BYTES];
     (void)arg;

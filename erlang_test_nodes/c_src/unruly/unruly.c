@@ -1,11 +1,11 @@
-/* The table, and the functions that take their time. */
+/* The function table, and the slow functions. */
 #include "unruly.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-/* The file that $TEST_GATE names holds the start up while it exists, and $TEST_BROKEN fails it. */
+/* Loading waits while the file that $TEST_GATE names exists. $TEST_BROKEN makes loading fail. */
 static __attribute__((constructor)) void when_loaded(void) {
     const char *gate = getenv("TEST_GATE"), *broken = getenv("TEST_BROKEN"), *text = getenv("TEST_PRINT");
     if (text)

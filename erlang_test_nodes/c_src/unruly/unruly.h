@@ -6,9 +6,9 @@
 
 #include <hermod/native.h>
 
-/* Argument n of a call, or 0 when it is no number. */
+/* Returns argument n of a call, or 0 if it is not a number. */
 uint64_t number(const struct hm_function_call *call, unsigned n);
-/* So many zero bytes, until the next call. NULL without memory. */
+/* Returns `size` zero bytes, valid until the next call, or NULL if memory runs out. */
 const void *zeros(size_t size);
 
 hm_function_handler fail, start_process, signals_of_child, print_backtrace; /* ends.c */
