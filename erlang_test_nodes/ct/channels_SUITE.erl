@@ -203,7 +203,7 @@ a_topic_without_a_server_is_only_heard(C) ->
     publish(C, <<"news:1">>, <<"headline">>, #{text => <<"hi">>}),
     ?HEARS(B, {<<"news:1">>, <<"headline">>, #{<<"text">> := <<"hi">>}}).
 
-%% The server has a global name, written in Elixir syntax.
+%% One server has a global name, and one is named in Elixir syntax.
 a_server_is_named_as_in_a_call(C) ->
     B = browser(C),
     [begin

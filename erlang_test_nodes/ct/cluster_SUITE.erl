@@ -1,4 +1,4 @@
-%% What takes time: net ticks, peers that are stopped, and a cluster that stays whole. The cases run side by side.
+%% Slow cases: net ticks, stopped peers, and a cluster that stays fully connected. The cases run in parallel.
 -module(cluster_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -12,7 +12,7 @@ groups() -> [{side_by_side, [parallel], [stopped_target_is_declared_down, stoppe
 init_per_suite(C) -> C.
 end_per_suite(_) -> ok.
 
-%% Silence for between 0.75 and 1.25 of the tick time, and what a busy machine adds.
+%% The timeout comes after 0.75 to 1.25 times the tick time, plus what a busy machine adds.
 in_time(Ms) ->
     ct:pal("declared down after ~p ms", [Ms]),
     ?assert(Ms >= 750 * ?TICKTIME - 300, Ms),
@@ -62,7 +62,7 @@ stopped_peer_is_declared_down(_) ->
     end),
     [target:stop(X) || X <- [T, P, Stopped]].
 
-%% A connection on which nobody says anything is kept alive by ticks, hidden or not.
+%% Ticks keep an idle connection alive, hidden or not.
 hidden_and_idle_stays(_) ->
     T = #{node := N} = target:start(#{ticktime => ?TICKTIME}),
     P = target:start_peer(#{ticktime => ?TICKTIME, hidden => true}),
@@ -75,8 +75,8 @@ hidden_and_idle_stays(_) ->
     end),
     [target:stop(X) || X <- [T, P]].
 
-%% Three BEAM nodes as they come (global with its partition prevention) and the target: sync returns at once on
-%% each, and for 20 s (90 s with LONG=1) nobody loses anybody.
+%% The target and three BEAM nodes with default settings, so global prevents overlapping partitions. sync returns at once on each node,
+%% and no connection is lost for 20 s (90 s with LONG=1).
 cluster_stays_together(_) ->
     Stay = case os:getenv("LONG", "") of "" -> 20000; "0" -> 20000; _ -> 90000 end,
     T = #{node := N} = target:start(#{ticktime => ?TICKTIME}),
@@ -131,7 +131,7 @@ global_names(_) ->
         global:unregister_name(Name),
         undefined = erpc:call(Other, global, whereis_name, [Name])
     end),
-    %% and the same when the target has gone
+    %% they still work when the target is gone
     target:kill(T),
     ?ON(P1, begin
         given:not_connected(N),

@@ -1,4 +1,4 @@
-%% Connections: who dials, who sees whom, names, cookies, hidden nodes, long names, IPv6, ends.
+%% Connections: which side connects, which nodes see each other, names, cookies, hidden nodes, long names, IPv6, and disconnects.
 -module(connect_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -12,7 +12,7 @@ all() ->
 init_per_suite(C) -> given:nodes(C).
 end_per_suite(C) -> given:no_nodes(C).
 
-%% A peer whose news about nodes go to a process that keeps them.
+%% Starts a process on the peer that collects its nodeup and nodedown messages.
 watched(P) ->
     ?ON(P, begin
         register(watch, spawn(fun() -> ok = net_kernel:monitor_nodes(true, [nodedown_reason, {node_type, all}]), watch([]) end)),
@@ -26,7 +26,7 @@ watch(Seen) ->
         {nodedown, N, I} -> watch([{nodedown, N, maps:from_list(I)} | Seen])
     end.
 
-%% The first news about Node of that kind, on a peer that is watched.
+%% Returns the first event of that kind about Node, on a watched peer.
 news(P, What, Node) ->
     ?ON(P, target:wait(fun() ->
         watch ! {news, self()},
@@ -59,7 +59,7 @@ target_dials(C) ->
         ?assert(lists:member(N, nodes())),
         back = given:call(N, {echo, back})
     end),
-    true = ?ON(given:peer(C), given:call(N, {connect, Me})), % is there already
+    true = ?ON(given:peer(C), given:call(N, {connect, Me})), % already connected
     target:stop(P).
 
 target_dials_nobody(C) ->
@@ -144,7 +144,7 @@ hidden_connection(C) ->
     end),
     target:stop(P).
 
-%% A peer that lets only others in (net_kernel:allow/1): not_allowed, in both directions, until it lets us.
+%% A peer allows only other nodes (net_kernel:allow/1). Both directions give not_allowed, until the peer allows the target.
 not_allowed(C) ->
     N = given:target(C),
     P = #{node := Me} = target:start_peer(#{args => ["-connect_all", "false"]}),
@@ -238,7 +238,7 @@ wrong_cookie_in(C) ->
         pang = net_adm:ping(N),
         ?assertEqual([], nodes(connected))
     end),
-    %% The log of the one that refused says who and why.
+    %% The refusing node logs the peer and the reason.
     target:await_line(proplists:get_value(target, C), cookie_refused(given:kind_of(C), Me)),
     ?ON(given:peer(C), on = given:call(N, {echo, on})),
     target:stop(P).
@@ -254,7 +254,7 @@ wrong_cookie_out(C) ->
     target:await_line(P, cookie_refused(beam, N)),
     target:stop(P).
 
-%% A peer that has our cookie for us only.
+%% A peer uses the target's cookie only for the target.
 cookie_for_one_node(C) ->
     N = given:target(C),
     P = target:start_peer(#{cookie => "another"}),
@@ -280,7 +280,7 @@ long_names(_) ->
     ?ON(P, ?assert(lists:member(Me, erpc:call(N, erlang, nodes, [])))),
     [target:stop(X) || X <- [T, P, P2]].
 
-%% A short name cannot dial a long one nor the other way round, and nobody is harmed.
+%% A node with a short name and one with a long name cannot connect in either direction, and neither is harmed.
 short_meets_long(C) ->
     N = given:target(C),
     P = #{node := Long} = target:start_peer(#{long => true, host => "127.0.0.1"}),
@@ -310,7 +310,7 @@ ipv6(_) ->
         {error, _} -> {skip, "no IPv6 here"}
     end.
 
-%% Eight nodes dial the target while it dials them: one connection to each is what remains.
+%% Eight nodes connect to the target while it connects to them. One connection to each remains.
 many_at_once(_) ->
     Names = [target:unique("many") || _ <- lists:seq(1, 8)],
     Nodes = [list_to_atom(Name ++ "@" ++ target:host()) || Name <- Names],
@@ -320,7 +320,7 @@ many_at_once(_) ->
     Start = fun(F) -> spawn_link(fun() -> T = F(), Me ! {started, self(), T} end) end,
     PeerPids = [Start(fun() -> target:start_peer(#{name => Name, connect => [Target]}) end) || Name <- Names],
     Peers = [?EXPECT({started, Pid, T}, T) || Pid <- PeerPids],
-    %% each dials from now on, as often as it can, until the target is there
+    %% from now on, each peer retries as fast as it can until the target is up
     Dialling = [spawn_link(fun() -> ?ON(P, subject:dial(Target)), Me ! {connected, self()} end) || P <- Peers],
     T = #{node := Target} = target:start(#{name => TName, connect => Nodes}),
     [?EXPECT({connected, D}) || D <- Dialling],
@@ -337,7 +337,7 @@ many_at_once(_) ->
     ?ON(hd(Peers), target:wait(fun() -> lists:sort(Nodes) =:= lists:sort(erpc:call(Target, erlang, nodes, [])) end)),
     [target:stop(X) || X <- [T | Peers]].
 
-%% The simultaneous connect on purpose, many times, with one peer whose name is less and one whose name is greater.
+%% Forces a simultaneous connect many times, with one peer whose name is smaller and one whose name is greater.
 both_dial_at_once(_) ->
     T = #{node := N} = target:start(#{name => target:unique("mmm")}),
     P0 = target:start_peer(),
@@ -359,7 +359,7 @@ both_dial_at_once(_) ->
      end || P <- Peers],
     [target:stop(X) || X <- [T, P0 | Peers]].
 
-%% A service that reads what a node said only when that has gone again leaves it alone.
+%% A service that reads a node's message only after that node has disconnected does not reconnect to it.
 -spec old_mail_dials_nobody([tuple()]) -> ok | {skip, string()}.
 old_mail_dials_nobody(_) ->
     case target:kind() of
@@ -378,7 +378,7 @@ old_mail_dials_nobody(_) ->
             ok
     end.
 
-%% The question at the end goes the way of a dial, and comes later.
+%% The last request takes the same path as an unwanted connection attempt would, and comes later.
 -spec old_mail(node(), [map()], atom(), fun(({atom(), node()}) -> term())) -> term().
 old_mail(N, [Asker, P = #{node := Gone}, #{node := Other}], Service, Mail) ->
     ?ON(P, begin
@@ -396,7 +396,7 @@ old_mail(N, [Asker, P = #{node := Gone}, #{node := Other}], Service, Mail) ->
         true = erpc:call(N, erlang, disconnect_node, [Other])
     end).
 
-%% `erl -remsh' and `-sname undefined': the node gets its name from the first one it dials.
+%% With `erl -remsh' and `-sname undefined', a node gets its name from the first node that it connects to.
 dynamic_name(C) ->
     N = given:target(C),
     P = target:start_peer(#{dynamic => true}),
@@ -437,7 +437,7 @@ orderly_stop(_) ->
     0 = target:await_exit(T),
     target:stop(P).
 
-%% Gone without a word and back under its name: another creation, so the old pids are dead.
+%% The node is killed and restarts under the same name. It has a new creation, so the old pids are dead.
 killed_and_restarted(_) ->
     Name = target:unique("again"),
     T = #{node := N} = target:start(#{name => Name}),
@@ -466,7 +466,7 @@ killed_and_restarted(_) ->
     end),
     [target:stop(X) || X <- [T2, P]].
 
-%% Whoever has something to say connects.
+%% A node reconnects when it has something to send.
 reconnects_on_send(C) ->
     N = given:target(C),
     P = #{node := Me} = target:start_peer(),
@@ -487,7 +487,7 @@ reconnects_on_send(C) ->
     end),
     target:stop(P).
 
-%% A peer that disconnects and has something to say at once: we may hear of the new connection before the end of the old one (alive).
+%% A peer disconnects and sends again at once. The target may see the new connection before the old one closes (status alive).
 disconnected_and_back(C) ->
     N = given:target(C),
     Peers = [target:start_peer(#{args => ["-connect_all", "false"]}) || _ <- [1, 2]],
@@ -506,7 +506,7 @@ disconnected_and_back(C) ->
     [?EXPECT({done, B}) || B <- Busy],
     [target:stop(P) || P <- Peers].
 
-%% The end of one peer is nothing to the others.
+%% The loss of one peer does not affect the others.
 stays_for_others(C) ->
     N = given:target(C),
     #{node := P1} = given:peer(C),

@@ -284,7 +284,7 @@ local_epmd(_) ->
     target:await_line(T, "discovery.lost .*" ++ name(Later)),
     [target:stop(X) || X <- [T, P]].
 
-%% Another user's node on this machine is left alone, and is tried again after it restarts.
+%% A node with another cookie on this machine is left alone, and is tried again after it restarts.
 local_stranger(_) ->
     Name = target:unique("stranger"),
     Stranger = target:start(hermod, #{name => Name, cookie => "another"}),

@@ -1,4 +1,4 @@
-%% epmd goes away and comes back: the node registers again, its connections do not notice.
+%% epmd stops and restarts. The node registers again, and its connections are not affected.
 -module(epmd_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -41,7 +41,7 @@ killed_and_restarted(_) ->
     P2 = target:start_peer(#{epmd_port => Port}),
     ?ON(P2, begin
         pong = net_adm:ping(N),
-        %% the creation is the one it always had: the pid from before epmd's end is alive
+        %% the creation is unchanged, so a pid from before epmd stopped is still alive
         same = given:call(Old, {echo, same})
     end),
     ?ON(P, begin
@@ -64,7 +64,7 @@ restarted_twice(_) ->
     target:wait(fun() -> not knows(Port, Name) end),
     target:stop_epmd(E3).
 
-%% Another took the name while epmd was away: the node goes on trying and has it when it is free.
+%% Another node took the name while epmd was down. The node keeps trying, and registers when the name is free.
 name_taken_meanwhile(_) ->
     E = #{epmd_port := Port} = target:start_epmd(),
     T = #{node := N, name := Name} = target:start(#{epmd_port => Port}),
@@ -79,7 +79,7 @@ name_taken_meanwhile(_) ->
             %% it has tried at least once when the peer is back, since both try every 2 s
             target:wait(fun() -> knows(Port, maps:get(name, P)) end),
             gen_tcp:close(Socket);
-        {_, Socket} -> gen_tcp:close(Socket) % the node was quicker than we
+        {_, Socket} -> gen_tcp:close(Socket) % the node was quicker than the test
     end,
     target:wait(fun() -> lists:member({Name, Listen}, names(Port)) end),
     ?ON(P, alive = given:call(N, {echo, alive})),

@@ -1,4 +1,4 @@
-%% Funs typed into a shell, run on another node. What they come to there must be what they come to on a BEAM.
+%% Funs that are typed into a shell and run on another node. Their results must be the same as on a BEAM.
 -module(eval_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -9,7 +9,7 @@ all() ->
      spawned_by_name, calls_of_other_nodes, applies_in_each_other]
         ++ case target:kind() of hermod -> [{group, hermod_only}]; beam -> [] end.
 
-%% What a BEAM does not have: limits, and no code but what it was given.
+%% Unlike a BEAM, Hermod has limits, and has only the code that it was given.
 groups() ->
     [{hermod_only, [], [fair, endless_memory, endless_recursion, endless_steps, many_at_once, foreign_funs, forged_forms, task_supervisor,
                         forbidden, denied]}].
@@ -45,7 +45,7 @@ elixir(Text) ->
     Fun.
 erlang(Text) -> shell(["fun() -> ", lists:droplast(unicode:characters_to_list(Text)), " end."], []).
 
-%% As the Erlang shell makes them: bindings are an orddict, and there are handlers.
+%% Makes a fun as the Erlang shell does: bindings are an orddict, and there are handlers.
 shell(Text, Bindings) ->
     {ok, Tokens, _} = erl_scan:string(lists:flatten(Text), {1, 1}),
     {ok, Forms} = erl_parse:parse_exprs(Tokens),
@@ -63,18 +63,18 @@ outcome(N, Fun) ->
         Class:Reason -> {Class, plain(Reason)}
     end.
 
-%% Funs are told apart by what they are, not by where they were made.
+%% Compares funs by what they are, not by where they were made.
 plain(F) when is_function(F) -> {a_fun, erlang:fun_info(F, module), erlang:fun_info(F, arity)};
 plain(T) when is_tuple(T) -> list_to_tuple(plain(tuple_to_list(T)));
 plain([H | T]) -> [plain(H) | plain(T)];
 plain(M) when is_map(M) -> maps:map(fun(_, V) -> plain(V) end, M);
 plain(X) -> X.
 
-%% Where it failed counts when it was in one of Erlang's own functions; the insides of Elixir's are their own.
+%% The place of an error is compared if it is one of Erlang's own functions. The internals of Elixir's functions may differ.
 same({error, Reason, {erlang, F, As, _}}, {error, Reason, {M, G, Bs, _}}) when is_list(As) ->
     {M, G, plain(Bs)} =:= {erlang, F, plain(As)} orelse F =:= map_get;
 same({error, undef, {M, F, As, _}}, {error, undef, {M, F, Bs, _}}) -> plain(As) =:= plain(Bs);
-%% OTP 26 and later leave erl_eval out of the stack
+%% OTP 26 and later omit erl_eval from the stack trace
 same({error, Reason, nowhere}, {error, Reason, {erl_eval, _, _, _}}) -> true;
 same({error, Reason, {erl_eval, _, _, _}}, {error, Reason, {M, _, _, _}}) -> M =:= erl_eval;
 same({error, Reason, _}, {error, Reason, _}) -> Reason =/= undef;
@@ -94,7 +94,7 @@ shell_funs(C) ->
 
 %% ---- output ----
 
-%% A group leader that keeps what it is told to print.
+%% A group leader that collects what it is asked to print.
 leader() ->
     Me = self(),
     spawn_link(fun Loop() ->
@@ -214,7 +214,7 @@ casts(C) ->
         ?EXPECT({cast, N})
     end).
 
-%% A fun made there can be called here, with what it has captured; one that was sent comes back as the same.
+%% A fun made on the target can be called here, with its captured variables. A fun that was sent comes back unchanged.
 funs_come_back(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -236,7 +236,7 @@ funs_come_back(C) ->
         3 = Plus(1, 2)
     end).
 
-%% From there to a third node.
+%% The target sends funs on to a third node.
 funs_travel(C) ->
     N = given:target(C),
     P2 = ?ON(given:peer(2, C), node()),
@@ -289,7 +289,7 @@ timers(C) ->
         {T, ok} = timer:tc(fun() -> erpc:call(N, elixir(<<"Process.sleep(100)">>)) end),
         ?assert(T >= 100000),
         [1, 2, 3] = erpc:call(N, elixir(<<"for i <- [2, 3, 1], do: Process.send_after(self(), i, i * 20); for _ <- 1..3, do: (receive do i -> i end)">>)),
-        %% the timeout of a receive that was left does not end the next one
+        %% the timeout of a finished receive does not fire in the next one
         late = erpc:call(N, elixir(<<"send(self(), :a); receive do :a -> 1 after 30 -> 2 end; receive do :b -> :b after 200 -> :late end">>))
     end).
 
@@ -310,7 +310,7 @@ servers_of_the_node(C) ->
         ?assertExit({exception, {noproc, {'Elixir.GenServer', call, _}}}, erpc:call(N, G))
     end).
 
-%% An error in a process whose group leader is here is told to our logger.
+%% An error in a process whose group leader is on the calling node goes to that node's logger.
 errors_are_logged_by_the_caller(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -341,7 +341,7 @@ spawned_by_name(C) ->
         ?EXPECT({each, 2})
     end).
 
-%% From there to a third node.
+%% The target calls a third node.
 calls_of_other_nodes(C) ->
     N = given:target(C),
     P2 = ?ON(given:peer(2, C), node()),
@@ -361,11 +361,11 @@ calls_of_other_nodes(C) ->
         There(<<"Node.spawn(p, IO, :puts, [\"far away\"])">>),
         ?EXPECT({printed, <<"far away\n">>}),
         true = is_pid(There(<<"Node.spawn(:nobody@nowhere_at_all, fn -> 1 end)">>)),
-        %% what comes meanwhile is kept
+        %% messages that arrive meanwhile are kept
         [{a, 1}, P2] = There(<<"send(self(), {:a, 1}); n = :rpc.call(p, :erlang, :node, []); receive do x -> [x, n] end">>)
     end).
 
-%% An apply in the arguments of an apply, as deep as memory lets.
+%% An apply in the arguments of an apply, nested as deep as memory allows.
 applies_in_each_other(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -375,7 +375,7 @@ applies_in_each_other(C) ->
 
 %% ---- limits ----
 
-%% While one counts for ever, others are answered.
+%% While one process loops endlessly, others are answered.
 fair(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -424,7 +424,7 @@ endless_steps(C) ->
         ?ON(given:peer(C), begin
             ended_by(N, <<"f = fn f -> f.(f) end; f.(f)">>),
             3 = erpc:call(N, elixir(<<"1 + 2">>)),
-            %% who waits begins anew
+            %% waiting restarts the step count
             ok = erpc:call(N, elixir(<<"Enum.each(1..50, fn _ -> Enum.each(1..500, & &1); Process.sleep(1) end)">>))
         end)
     after target:stop(T) end.
@@ -436,14 +436,14 @@ many_at_once(C) ->
         [5050 = erpc:receive_response(Id, 30000) || Id <- Ids]
     end).
 
-%% Compiled closures: their code is elsewhere.
+%% Compiled funs, whose code the target does not have.
 foreign_funs(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
         ?assertError({exception, undef, [{eval_SUITE, _, _, _} | _]}, erpc:call(N, fun() -> ok end)),
         {F, _} = 'Elixir.Code':eval_string(<<"fn -> f.() end">>, [{f, fun() -> ok end}]),
         ?assertError({exception, undef, [{eval_SUITE, _, _, _} | _]}, erpc:call(N, F)),
-        %% but they can be carried about
+        %% but they can be passed around
         G = fun(X) -> X end,
         {H, _} = 'Elixir.Code':eval_string(<<"fn -> {:here, f} end">>, [{f, G}]),
         {here, G} = erpc:call(N, H)
@@ -468,7 +468,7 @@ forged_forms(C) ->
         3 = erpc:call(N, elixir(<<"1 + 2">>))
     end).
 
-%% The same term with one part in it replaced by something else.
+%% Returns variants of the term, each with one part replaced.
 mutations(Term) -> lists:append([replace(Term, Junk) || Junk <- [foo, 1, [], {}, {var, 1}, [a | b], #{}, <<"b">>, {tuple, 1, x}, {call, 1, 2, 3}]]).
 replace(T, Junk) when is_tuple(T) -> [Junk | [list_to_tuple(L) || L <- inside(tuple_to_list(T), Junk)]];
 replace([_ | _] = L, Junk) -> [Junk | inside(L, Junk)];
@@ -476,7 +476,7 @@ replace(_, Junk) -> [Junk].
 inside([H | T], Junk) -> [[New | T] || New <- replace(H, Junk)] ++ [[H | New] || New <- inside(T, Junk)];
 inside(_, _) -> [].
 
-%% A closure with other clauses: what stands in front of them stays.
+%% Replaces the clauses of an encoded fun, and keeps the bytes before them.
 with_clauses(<<131, 112, _:32, Rest/binary>>, Clauses, New) ->
     <<131, Old/binary>> = term_to_binary(Clauses),
     <<131, Put/binary>> = term_to_binary(New),
@@ -505,7 +505,7 @@ forbidden(C) ->
         end)
     after target:stop(T) end.
 
-%% --deny-rpc and --allow-rpc: closures are functions of erl_eval, and what they call in the table is asked for, too.
+%% --deny-rpc and --allow-rpc: anonymous functions count as functions of erl_eval. The rules also apply to the table's functions that they call.
 denied(C) ->
     T = target:start(hermod, #{args => ["--deny-rpc", "erl_eval"]}),
     U = target:start(hermod, #{args => ["--deny-rpc", "erlang"]}),

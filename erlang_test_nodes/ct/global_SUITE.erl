@@ -1,5 +1,5 @@
-%% `global' in a whole mesh of two BEAM nodes and two targets: names and locks, and what becomes of them when processes and
-%% nodes end. A target has the smallest node name and another one the greatest, since both positions have duties.
+%% `global' in a full mesh of two BEAM nodes and two targets: names and locks, and what happens to them when processes and nodes exit.
+%% One target has the smallest node name and the other the greatest, since both positions have duties.
 -module(global_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -13,7 +13,7 @@ all() ->
      newcomer_learns, hidden_takes_no_part, connect_all_false]
         ++ case target:kind() of hermod -> [{group, hermod_only}]; beam -> [] end.
 
-%% junk ends the global of a BEAM, and with it the VM
+%% junk crashes a BEAM's global, and with it the VM
 groups() -> [{hermod_only, [], [names_that_a_beam_lost, junk, junk_of_a_session, register_global_option]}].
 
 init_per_suite(C) ->
@@ -21,7 +21,7 @@ init_per_suite(C) ->
                         {t2, #{as => "d"}}])} | C].
 end_per_suite(C) -> mesh:stop(m(C)).
 
-%% Whatever a case did, the mesh is as it was, and nobody's name is left.
+%% After each case, the mesh must be as it was, with no name left registered.
 end_per_testcase(connect_all_false, _) -> ok;
 end_per_testcase(_, C) ->
     case mesh:healthy(m(C), ?ALL) of
@@ -32,7 +32,7 @@ end_per_testcase(_, C) ->
 m(C) -> proplists:get_value(mesh, C).
 name() -> list_to_atom(target:unique("name")).
 
-%% A fresh subject there that has this name.
+%% Starts a fresh subject on that node, with this global name.
 register(M, Role, Name) ->
     Pid = mesh:child(M, Role),
     yes = mesh:ask(M, Pid, {global_register, Name, ?EXIT_NAME}),
@@ -41,7 +41,7 @@ register(M, Role, Name) ->
 'end'(M, Pid) ->
     ?ON(mesh:control(M), begin gen_server:cast(Pid, {stop, normal}), given:gone(Pid) end).
 
-%% From three connections: the nodes that are told of others connect to them.
+%% Three connections are enough, because a node connects to the nodes that it is told about.
 mesh_forms(C) ->
     M = m(C),
     true = mesh:connect(M, t1, b1),
@@ -106,12 +106,12 @@ re_register(C) ->
         mesh:agreed(M, Name, Pid),
         Pid
     end, First, [b1, t2, t1, b2]),
-    %% the first one's end is nothing to the name now
+    %% the first process's exit no longer affects the name
     'end'(M, First),
     mesh:agreed(M, Name, Last),
     'end'(M, Last).
 
-%% By any node, not only by the holder's.
+%% Any node can unregister a name, not only its holder's node.
 unregister(C) ->
     M = m(C),
     [begin
@@ -183,7 +183,7 @@ locks(C) ->
          [true = set(M, A, Res) || Res <- [{res, 1}, {res, 2}]],
          [true = del(M, A, Res) || Res <- [{res, 1}, {res, 2}]]
      end || {R1, R2} <- [{t1, t2}, {t1, b1}, {b1, t1}, {b1, b2}]],
-    %% two processes that call themselves the same share a lock, and the last one to give it back frees it
+    %% two processes with the same requester id share a lock, and the last one to release it frees it
     Nodes = [mesh:node_of(M, R) || R <- ?ALL],
     [#{owner := _} = P1, P2] = [mesh:target_of(M, R) || R <- [b1, b2]],
     Share = fun(P, F) -> ?ON(P, global:F({shared, us}, Nodes)) end,
@@ -214,7 +214,7 @@ lock_holder_dies(C) ->
          'end'(M, B)
      end || {R1, R2} <- [{t1, t2}, {t1, b1}, {b1, t2}]].
 
-%% A counter that is read and written apart, by processes on both BEAM nodes, under a lock that all nodes keep.
+%% Processes on both BEAM nodes read and write a counter in separate steps, under a lock on all nodes.
 trans_excludes(C) ->
     M = m(C),
     Counter = mesh:child(M, t1),
@@ -237,7 +237,7 @@ trans_excludes(C) ->
         R
     end).
 
-%% Who has the lock that registrations take, and ends: others go on.
+%% A process exits while it holds the registration lock. Others can still register.
 registrar_dies(C) ->
     M = m(C),
     Nodes = [mesh:node_of(M, R) || R <- ?ALL],
@@ -271,7 +271,7 @@ stopped_and_continued(C) ->
          'end'(M, Pid)
      end || {R, By} <- [{t2, t1}, {t1, b2}, {b1, t1}]].
 
-%% Names and locks of a node that is killed are nobody's, and it may come again.
+%% A killed node's names and locks are released, and the node may join again.
 node_killed(C) ->
     mesh:with(m(C), [{t3, #{as => "t"}}, {b3, #{as => "e"}}], fun(M) ->
         mesh:join(M, [t3 | ?ALL]),
@@ -294,7 +294,7 @@ node_killed(C) ->
         end)
     end).
 
-%% Who comes late gets all names, and brings his own.
+%% A node that joins late gets all names, and brings its own.
 newcomer_learns(C) ->
     M0 = m(C),
     Before = [{Name, register(M0, R, Name)} || R <- ?ALL, Name <- [{before, R}]],
@@ -305,8 +305,8 @@ newcomer_learns(C) ->
      end) || {As, Through} <- [{"A", b1}, {"z", t1}]],
     [begin mesh:agreed(M0, Name, Pid), 'end'(M0, Pid) end || {Name, Pid} <- Before].
 
-%% As after restart_connect/3 of OTP 27.3.4, or when new_nodes came late: in sync, and without the names of a node. They come back by themselves.
-%% Nobody is asked for them: a BEAM answers when no lock is set there, and then dials whoever has been cut off meanwhile.
+%% A BEAM is in sync but lacks a node's names, as after restart_connect/3 of OTP 27.3.4 or a late new_nodes. The names come back by themselves.
+%% No node is asked for them: a BEAM answers only when no lock is set there, and then connects to nodes that have been cut off meanwhile.
 names_that_a_beam_lost(C) ->
     mesh:with(m(C), [{t3, #{as => "A"}}], fun(M) ->
         Names = [{Name, register(M, t3, Name)} || Name <- [name(), <<"binary">>, {"a", 1}]],
@@ -326,7 +326,7 @@ names_that_a_beam_lost(C) ->
         ?assertEqual([], [Asked || {From, _, whereis} = Asked <- wires:seen(mesh:wires(M)), From =:= mesh:name_of(M, t3)])
     end).
 
-%% A hidden target is in nobody's mesh: it learns no names, is asked for no lock, and sync does not wait for it.
+%% A hidden target is in no mesh: it learns no names, is asked for no lock, and sync does not wait for it.
 hidden_takes_no_part(C) ->
     mesh:with(m(C), [{t3, #{hidden => true}}], fun(M) ->
         Name = name(),
@@ -343,7 +343,7 @@ hidden_takes_no_part(C) ->
         'end'(M, Pid)
     end).
 
-%% A node with connect_all false connects where it is told to, keeps its names to itself, and its comings and goings concern nobody.
+%% A node with connect_all false connects only where it is told to and keeps its names to itself. Its joining and leaving affect no other node.
 connect_all_false(C) ->
     Args = case target:kind() of beam -> ["-connect_all", "false"]; hermod -> ["--connect-all", "false"] end,
     M0 = m(C),
@@ -357,7 +357,7 @@ connect_all_false(C) ->
         Own = register(M, t3, {own, Name}),
         Own = mesh:ask(M, t3, {global_whereis, {own, Name}}),
         [undefined = mesh:ask(M, R, {global_whereis, {own, Name}}) || R <- ?ALL],
-        %% the others register and lock with it there
+        %% the others still register and lock while it is connected
         Lock = mesh:child(M, b1),
         true = set(M, Lock, with_it_there),
         'end'(M, Lock),
@@ -376,7 +376,7 @@ connect_all_false(C) ->
 
 %% ---- hermod only
 
-%% Whatever arrives at global_name_server of a target, it answers, and nobody has been lost.
+%% Whatever arrives at a target's global_name_server, it still answers, and no node is lost.
 junk(C) ->
     M = m(C),
     N1 = mesh:node_of(M, t1),
@@ -408,7 +408,7 @@ junk_terms() ->
          {new_nodes, N, [{insert, {n, Pid, Fun}}], [], [{N, 8}], [{vsn, 8}, {lock, {global, [Pid, Pid]}}]},
          {set_lock, {a, b}}, {del_lock, {a, b}}, {register, n, Pid, Fun}, {register_ext, n, Pid, Fun, N}, {unregister, n}]]).
 
-%% The same in the name of a peer that takes part: fake nodes which say hello properly and then forge the rest of the exchange.
+%% The junk comes from peers that take part in global: fake nodes that begin properly and then forge the rest of the exchange.
 junk_of_a_session(C) ->
     M = m(C),
     #{node := N1} = T1 = mesh:target_of(M, t1),
@@ -438,7 +438,7 @@ junk_of_a_session(C) ->
      end || {Tag, Creation} <- [{1, 1}, {x, 2}], Cast <- Forged(n, 'x@y', fakenode:pid("x@y", 5), Tag)],
     [] = mesh:healthy(M, ?ALL).
 
-%% A service of the daemon has a global name from the start, and again when it was started again.
+%% A service of the daemon has a global name from the start, and again after a restart.
 register_global_option(C) ->
     mesh:with(m(C), [{t3, #{args => ["--register-global", "the_subject=subject"]}}], fun(M) ->
         true = mesh:connect(M, t3, b1),

@@ -1,5 +1,5 @@
-%% `global' on hosts whose packets are lost: network namespaces with an address each, between which routes are taken away. No
-%% connection is closed by anybody; the net ticks notice. For the rest see global_partition_SUITE.
+%% `global' on hosts that lose packets. The hosts are network namespaces with one address each, and the test removes routes between them.
+%% Nobody closes a connection, so only net ticks detect the loss. global_partition_SUITE has the other partition cases.
 -module(global_netns_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -33,7 +33,7 @@ register(M, Role, Name) ->
     yes = mesh:ask(M, Pid, {global_register, Name, random_exit_name}),
     Pid.
 
-%% A name on each node, of a mesh that is whole.
+%% Registers a name on each node of a fully connected mesh.
 named(M) ->
     true = mesh:rejoin(M, ?ALL, {t1, b1}),
     Names = [{{by, R}, register(M, R, {by, R})} || R <- ?ALL],
@@ -49,7 +49,7 @@ ended(M, Names) ->
 link_lost(C) -> lost(m(C), net(C), t1, b1, fun(I, J) -> [{I, J}, {J, I}] end).
 lost_in_one_direction(C) -> lost(m(C), net(C), t2, t1, fun(I, J) -> [{I, J}] end).
 
-%% The two whose link is lost are in parts that know nothing of each other.
+%% The two nodes whose link is lost end up in separate partitions.
 lost(M, Net, A, B, Directions) ->
     Names = named(M),
     Lost = Directions(host(A), host(B)),

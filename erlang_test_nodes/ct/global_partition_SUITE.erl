@@ -1,5 +1,5 @@
-%% `global' when a mesh falls apart and comes together again: names in conflict, links that are lost, and what keeps partitions
-%% from overlapping. A mesh of two BEAM nodes and two targets for all joins, and one for each way to lose links.
+%% `global' when a mesh splits and heals: conflicting names, lost links, and the prevention of overlapping partitions.
+%% All join cases share one mesh of two BEAM nodes and two targets. Each way of losing links has a mesh of its own.
 -module(global_partition_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -71,7 +71,7 @@ two_targets_join(C) ->
     ?assertEqual(Names, mesh:healthy(M, [t1, t2])),
     'end'(M, [P || {_, P} <- Names]).
 
-%% Neither BEAM knows of the other; both hear of each other through the target.
+%% Neither BEAM knows of the other. They learn of each other through the target.
 target_connects_two_beams(C) ->
     M = m(C),
     mesh:isolate(M),
@@ -97,10 +97,10 @@ partitions_join_by_target_and_beam(C) -> partitions_join(m(C), [t1, b1], [b2, t2
 partitions_join_by_beam_and_target(C) -> partitions_join(m(C), [b1, t1], [t2, b2]).
 targets_join_beams(C) -> partitions_join(m(C), [t2, t1], [b1, b2]).
 
-%% Two partitions with names of their own, and names that both have. The first of As dials the first of Bs.
+%% Two partitions have names of their own, and names in common. The first of As connects to the first of Bs.
 partitions_join(M, As, Bs) -> partitions_join(M, As, Bs, 6).
 
-%% Two BEAM nodes that lose each other's names do so in one of five joins (mesh:lost_between_beams/2); all else fails at once.
+%% Two BEAM nodes lose each other's names in one of five joins (mesh:lost_between_beams/2), so that is retried. Anything else fails at once.
 partitions_join(M, As, Bs, Tries) ->
     try join_once(M, As, Bs)
     catch error:{never_became_true, {names_differ, Tables}} = Why when Tries > 1 ->
@@ -140,7 +140,7 @@ join_once(M, As, Bs) ->
 greatest(_, P1, P2) -> case node(P1) < node(P2) of true -> P2; false -> P1 end.
 least(P1, P2) -> case node(P1) < node(P2) of true -> P1; false -> P2 end.
 
-%% What those hear whose name was in conflict.
+%% Checks what the holders of a conflicting name receive.
 told(M, {random_exit_name, _, _}, Least, Greatest) ->
     mesh:gone(M, Greatest),
     [] = mesh:ask(M, Least, events);
@@ -155,7 +155,7 @@ heard(M, Pid, Event) -> ?ON(mesh:control(M), target:wait(fun() -> [Event] =:= ge
 
 %% ---- links that are lost, with the prevention of overlapping partitions
 
-%% Two nodes lose each other: the others leave them, and no part has anything to do with another.
+%% Two nodes lose their link. The others disconnect from them, and no partitions overlap.
 link_dropped(C) ->
     M = m(C),
     [begin
@@ -173,7 +173,7 @@ link_dropped(C) ->
          all_gone(M, [P || {_, P} <- Names])
      end || {A, B} <- [{t1, t2}, {b1, t1}, {t2, b2}, {b1, b2}]].
 
-%% One node loses all others at once: the others keep each other.
+%% One node loses all others at once. The others stay connected to each other.
 node_cut_off(C) ->
     M = m(C),
     mesh:join(M, ?ALL),
@@ -192,7 +192,7 @@ node_cut_off(C) ->
          all_gone(M, [Survivor])
      end || A <- [t1, b1, t2]].
 
-%% A link goes and comes, and goes again before anybody is done with the last time.
+%% A link goes down and up, and down again before the nodes have recovered.
 link_flaps(C) ->
     M = m(C),
     mesh:join(M, ?ALL),
@@ -206,7 +206,7 @@ link_flaps(C) ->
          [] = mesh:healthy(M, ?ALL)
      end || {A, B} <- [{t1, t2}, {b1, t2}]].
 
-%% Packets are lost, and no connection says so; the ticks do.
+%% Packets are lost while the connections stay open. The ticks detect it.
 silent_partition(C) ->
     M = m(C),
     mesh:join(M, ?ALL),
@@ -225,9 +225,9 @@ silent_partition(C) ->
     ?assertEqual(lists:sort([{both, Survivor} | Before]), mesh:healthy(M, ?ALL)),
     all_gone(M, [Survivor | [P || {_, P} <- Before]]).
 
-%% ---- without it
+%% ---- without that prevention
 
-%% Two nodes lose each other, and everybody else keeps both; what the one registers meanwhile the other learns later.
+%% Two nodes lose their link, and all others stay connected to both. Names that one registers meanwhile reach the other later.
 link_dropped_and_overlapping(C) ->
     M = m(C),
     mesh:join(M, ?ALL),

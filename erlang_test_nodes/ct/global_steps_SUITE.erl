@@ -1,9 +1,8 @@
-%% A node joins a mesh, and at a given message of the exchange something happens: the connection breaks, one of the two is
-%% killed or stopped, or the message is late. Whatever it was, afterwards the mesh is whole, sync returns at once, names agree
-%% and no lock is left.
+%% A node joins a mesh, and a fault occurs at a given message of the exchange: the connection breaks, one of the two nodes is killed or stopped,
+%% or the message is late. Afterwards the mesh is always fully connected, sync returns at once, names agree and no lock is left.
 %%
-%% The newcomer has a link to one member, and hears of the others through it. Who joins through whom changes from step to step;
-%% LONG=1 tries every step with each of them.
+%% The newcomer has a link to one member, and learns of the others through it. The choice of newcomer and member changes from step to step.
+%% LONG=1 tries every step with each choice.
 -module(global_steps_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -17,7 +16,7 @@ groups() -> [{side_by_side, [parallel], [late, cut, newcomer_killed, beams_membe
 init_per_suite(C) -> C.
 end_per_suite(_) -> ok.
 
-%% Who joins, through whom, and one of the others.
+%% The newcomer, the member that it joins through, and one of the others.
 ways() -> [{t2, t1, b1}, {t2, b1, t1}, {b2, t1, b1}].
 
 %% The messages of an exchange: the newcomer, whose locker is quicker since it is alone, takes the locks; the member takes
@@ -65,7 +64,7 @@ is_long() -> not lists:member(os:getenv("LONG", ""), ["", "0"]).
 
 %% ---- what happens at the message that is held
 
-%% Nothing is lost, it takes longer. Meanwhile somebody registers a name, and gets it.
+%% The message is only delayed. Meanwhile a process registers a name, and gets it.
 happens(late, S = #{held := Held, m := M, names := Names}, _) ->
     {Pid, Ref} = spawn_monitor(fun() -> exit({ok, register(M, b1, late)}) end),
     receive after 50 -> ok end,
@@ -83,7 +82,7 @@ happens({kill, Which}, S = #{held := Held, m := M, names := Names}, Who) ->
     mesh:kill(M, Role),
     wires:release(Held, pass),
     S#{m := mesh:add(M, Role), names := maps:remove({by, Role}, Names)};
-%% For longer than the tick time: the others go on without it.
+%% The node is stopped for longer than the tick time, so the others go on without it.
 happens({stop, Which}, S = #{held := Held, m := M}, Who) ->
     Role = maps:get(Which, Who),
     target:sigstop(mesh:target_of(M, Role)),
@@ -96,10 +95,12 @@ happens({stop, Which}, S = #{held := Held, m := M}, Who) ->
     target:sigcont(mesh:target_of(M, Role)),
     S.
 
-%% Whether BEAM nodes may leave a mesh among themselves that dialling does not mend, seen with BEAM nodes alone: when a node or link goes
-%% after one side has taken the result of the exchange and before everybody has heard of it, two are connected and wait for an in_sync
-%% that nobody will send, or for a lock; and a node that sleeps through its removal can leave a locker waiting with the lock. And
-%% two BEAM nodes may lose a name between them (mesh:lost_between_beams/2). To lose all connections mends all three.
+%% Whether BEAM nodes alone can get stuck here in a way that connecting again does not fix. Three ways were seen with BEAM nodes only:
+%%   - A node or link is lost after one side has taken the result of the exchange, and before all nodes know it. Two connected nodes then wait
+%%     for an in_sync that nobody will send, or for a lock.
+%%   - A node that is stopped while it is removed can leave a locker waiting with the lock.
+%%   - Two BEAM nodes may lose a name between them (mesh:lost_between_beams/2).
+%% Closing all connections fixes all three.
 may_be_stuck(late, _) -> false;
 may_be_stuck({stop, _}, _) -> true;
 may_be_stuck(_, {_, _, Kind}) -> lists:member(Kind, [exchange, resolved, new_nodes, in_sync, del_lock]).
@@ -107,7 +108,7 @@ may_be_stuck(_, {_, _, Kind}) -> lists:member(Kind, [exchange, resolved, new_nod
 is_stop({stop, _}) -> true;
 is_stop(_) -> false.
 
-%% ---- how
+%% ---- running the steps
 
 each(What, Common, Cases) ->
     M = mesh:start([{t1, #{as => "b"}}, {b1, #{as => "c"}}, {b2, #{as => "d"}}, {t2, #{as => "a"}}], Common),
@@ -122,12 +123,12 @@ each(What, Common, Cases) ->
     end, #{m => M, names => #{}}, Cases),
     mesh:stop(maps:get(m, Last)).
 
-%% What the nodes of the mesh have said to each other.
+%% Returns the messages that the nodes of the mesh have sent to each other.
 seen(#{m := M}) ->
     Control = maps:get(name, mesh:control(M)),
     [Said || {From, To, _} = Said <- wires:seen(mesh:wires(M)), From =/= Control, To =/= Control].
 
-%% A mesh of all but the newcomer; it dials the member; What happens; and all is well again.
+%% All nodes but the newcomer form a mesh. The newcomer connects to the member, What happens, and the mesh must recover.
 step(What, S0 = #{m := M}, {From, To, Kind} = Step, Who = #{newcomer := Newcomer, member := Member}) ->
     Base = ?ALL -- [Newcomer],
     mesh:split(M, [Newcomer], Base),
@@ -170,14 +171,14 @@ again(M) ->
     mesh:isolate(M),
     mesh:join(M, ?ALL).
 
-%% Two members that disagree about their session come to terms; two BEAM nodes may take thousands of messages for it.
+%% Checks that two members that disagree about their session settle after few messages. Two BEAM nodes may need thousands.
 calm(S = #{m := M}) ->
     Targets = [mesh:name_of(M, R) || R <- [t1, t2]],
     Cancelled = length([x || {F, T, cancel_connect} <- seen(S), lists:member(F, Targets) orelse lists:member(T, Targets)]),
     ?assert(Cancelled =< maps:get(cancelled, S, 0) + 50 orelse target:kind() =:= beam, Cancelled),
     Cancelled.
 
-%% A name on each node.
+%% Registers a name on each node.
 named(S = #{m := M, names := Names}) ->
     New = [{{by, R}, register(M, R, {by, R})} || R <- ?ALL, not is_map_key({by, R}, Names)],
     S#{names := maps:merge(Names, maps:from_list(New))}.

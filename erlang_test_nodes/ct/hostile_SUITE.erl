@@ -1,4 +1,4 @@
-%% What no honest node sends, over a bare socket: that connection may end, everybody else is served.
+%% Bytes that no honest node sends, over a bare socket. That connection may be closed, but all other peers are still served.
 -module(hostile_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -28,7 +28,7 @@ still_serves(C) ->
     gen_tcp:close(S),
     ok.
 
-%% The tool is right: an honest fake node is answered.
+%% Tests the test tool: an honest fake node is answered.
 fake_node_works(C) ->
     N = given:target(C),
     {ok, S} = fakenode:connect(t(C), #{}),
@@ -80,7 +80,7 @@ byte_by_byte(C) ->
     gen_tcp:close(S),
     still_serves(C).
 
-%% No connection comes up under a name that is no node name.
+%% No connection comes up under an invalid node name.
 bad_names(C) ->
     [begin
          S = fakenode:dial(t(C)),
@@ -92,7 +92,7 @@ bad_names(C) ->
     says_why(C, "hs\\.name .*\"noat\""),
     still_serves(C).
 
-%% Who was refused finds in our log which of cookie, flags or name it was (connect_SUITE has the cookie).
+%% The log says whether the cookie, the flags or the name caused a refusal. connect_SUITE tests the cookie.
 says_why(C, Regex) ->
     case given:kind_of(C) of
         hermod -> target:await_line(t(C), " warn +" ++ Regex);
@@ -110,7 +110,7 @@ wrong_digest(C) ->
     {closed, _} = fakenode:connect(t(C), #{cookie => "wrong"}),
     still_serves(C).
 
-%% A second connection under a name that is connected: `alive', and a no leaves the first one alone.
+%% A second connection under a connected name gets the status `alive'. Answering false leaves the first connection alone.
 alive_false(C) ->
     N = given:target(C),
     Name = fakenode:name(),
@@ -139,7 +139,7 @@ self_pid(Name) -> pid(Name, 77).
 pid(Name, Creation) ->
     binary_to_term(<<131, 88, 119, (length(Name)), (list_to_binary(Name))/binary, 5:32, 0:32, Creation:32>>).
 
-%% Who connects and says nothing is sent away (7 s).
+%% A peer that connects and sends nothing is disconnected after 7 s.
 silent_ones_are_closed(C) ->
     Silent = [fakenode:dial(t(C)) || _ <- lists:seq(1, 5)],
     Named = fakenode:dial(t(C)),
@@ -148,7 +148,7 @@ silent_ones_are_closed(C) ->
     ?assert(Ms > 4000 andalso Ms < 20000, Ms),
     still_serves(C).
 
-%% A node that is dialled, takes the connection and says nothing: the same time, in the other direction.
+%% A node accepts the target's connection and sends nothing. The same timeout applies.
 silent_node_is_given_up(C) ->
     N = given:target(C),
     Name = target:unique("silent"),
@@ -165,7 +165,7 @@ silent_node_is_given_up(C) ->
     [gen_tcp:close(S) || S <- [L, Epmd]],
     still_serves(C).
 
-%% Bytes that are no frame or no term. A BEAM ends such a connection, and so do we.
+%% Bytes that are not a frame or not a term. A BEAM closes such a connection, and so does Hermod.
 broken_frames(C) ->
     Broken = [<<0>>, <<112>>, <<112, 131>>, <<112, 131, 104>>, <<112, 131, 104, 4, 97, 6>>, <<112, 131, 255>>,
               <<112, 131, 97, 1>>, <<112, 131, 106>>, <<112, 131, 104, 0>>, <<200, 1, 2, 3>>,
@@ -181,7 +181,7 @@ broken_frames(C) ->
      end || Body <- Broken],
     still_serves(C).
 
-%% Terms of the wrong shape in a control message: the connection ends or the message does nothing.
+%% A control message has terms of the wrong shape. The connection is closed, or the message is ignored.
 odd_control(C) ->
     Name = fakenode:name(),
     Me = self_pid(Name),
@@ -205,7 +205,7 @@ unknown_operation(C) ->
     fakenode:closed(S),
     still_serves(C).
 
-%% Signals for processes that have ended: no reason to part.
+%% Signals for processes that have exited do not close the connection.
 strangers_pids(C) ->
     N = given:target(C),
     Name = fakenode:name(),
@@ -251,7 +251,7 @@ links_without_unlink_id(C) ->
     gen_tcp:close(S),
     still_serves(C).
 
-%% It says that it is larger than allowed: whoever waits for the message in it is answered at once, and what comes behind it is taken.
+%% A frame announces more than the allowed size. A caller that waits for its message is answered at once, and later frames are handled.
 oversized_frame(_) ->
     T = #{node := N} = target:start(#{args => ["--max-frame", "1M"]}),
     P = target:start_peer(),
@@ -268,7 +268,7 @@ oversized_frame(_) ->
     gen_tcp:close(S),
     [target:stop(X) || X <- [T, P]].
 
-%% As large as its length can say, and all of it comes: no memory for it, and others are answered as ever.
+%% A frame has the largest possible length, and all of it arrives. The node does not buffer it, and still answers others.
 largest_frame(_) ->
     T = #{node := N, ospid := OsPid} = target:start(#{}),
     P = target:start_peer(),
@@ -283,7 +283,7 @@ largest_frame(_) ->
         ok = gen_tcp:send(S, [<<16#ffffffff:32>>, Ask]),
         sent(S, 16#ffffffff - iolist_size(Ask), binary:copy(<<0>>, 1000000)),
         ok = fakenode:send(S, fakenode:frame({6, self_pid(Name), '', subject}, {'$gen_cast', behind})),
-        %% Closed with the answer in it unread, the socket would be reset, and what is on its way be lost.
+        %% Closing the socket with an unread answer in it would reset the connection, and lose the data in transit.
         ok = gen_tcp:controlling_process(S, Us)
     end),
     ok = gen_tcp:controlling_process(S, Sender),
@@ -303,7 +303,7 @@ sent(S, Left, Part) -> ok = gen_tcp:send(S, Part), sent(S, Left - byte_size(Part
 calls_until(Down = {'DOWN', Ref}, Call, N) ->
     receive {'DOWN', Ref, process, _, Why} -> normal = Why, N after 0 -> Call(), calls_until(Down, Call, N + 1) end.
 
-%% The most that it ever had, in KiB.
+%% Returns the peak resident memory, in KiB.
 resident(OsPid) ->
     {ok, Status} = file:read_file("/proc/" ++ integer_to_list(OsPid) ++ "/status"),
     {match, [KiB]} = re:run(Status, "VmHWM:\\s+(\\d+) kB", [{capture, all_but_first, list}]),
@@ -314,14 +314,14 @@ ask(Me, Size) ->
     Call = term_to_binary({'$gen_call', {Me, make_ref()}, <<>>}),
     [112, term_to_binary({6, Me, '', subject}), binary_part(Call, 0, byte_size(Call) - 4), Size].
 
-%% Nobody knows what it is, or for whom: that connection ends.
+%% The node cannot tell what this message is or whom it is for, so it closes the connection.
 large_control(C) ->
     {ok, S} = fakenode:connect(t(C), #{}),
     ok = gen_tcp:send(S, [<<16#ffffffff:32, 112, 131, 104, 3>>, <<109, 16#fffffff0:32>>, binary:copy(<<0>>, 20000)]),
     fakenode:closed(S),
     still_serves(C).
 
-%% More strangers than the cap: those who are in are served, and when the strangers are gone others get in.
+%% More handshakes are pending than the limit allows. Connected peers are served, and new peers can connect once the pending ones are gone.
 half_open_limit(_) ->
     T = #{node := N} = target:start(#{args => ["--max-half-open", "4", "--setup-time", "2"]}),
     P = target:start_peer(),
@@ -333,7 +333,7 @@ half_open_limit(_) ->
     ?ON(P2, later = given:call(N, {echo, later})),
     [target:stop(X) || X <- [T, P, P2]].
 
-%% First fragments of messages that never end: some are collected, more are left out, and there is a limit to how many.
+%% First fragments of messages that are never completed. Some are buffered, further ones are dropped, and their number has a limit too.
 unfinished_fragments(C) ->
     Name = fakenode:name(),
     {ok, S} = fakenode:connect(t(C), #{name => Name, flags => fakenode:flags() bor 16#800000 bor 16#2000}),
@@ -343,7 +343,7 @@ unfinished_fragments(C) ->
     fakenode:closed(S),
     still_serves(C).
 
-%% Nested deeper than the limit: left out, without a stack that overflows. What comes behind it is taken.
+%% A term nested deeper than the limit is dropped, without a stack overflow. Later messages are handled.
 deep_term(C) ->
     Deep = [131, binary:copy(<<108, 1:32>>, 1000000), 106, binary:copy(<<106>>, 1000000)],
     Name = fakenode:name(),
@@ -354,7 +354,7 @@ deep_term(C) ->
     ?ON(given:peer(C), target:wait(fun() -> lists:member(list_to_atom(Name), erpc:call(N, erlang, nodes, [])) end)),
     gen_tcp:close(S).
 
-%% It asks for much, and reads nothing of it: others are served, and it is given up before it has all memory.
+%% A peer requests a lot and reads none of it. Others are served, and the peer is disconnected before it uses up the memory.
 does_not_read(C) ->
     T = target:start(#{args => ["--output-high", "1M", "--output-low", "64K", "--output-max", "64M"]}),
     P = given:peer(C),
@@ -374,7 +374,7 @@ does_not_read(C) ->
     gen_tcp:close(S),
     target:stop(T).
 
-%% The connection stays, and whoever waits for an answer gets one.
+%% The connection stays, and a caller that waits for an answer gets one.
 deep_terms_of_a_beam(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -398,7 +398,7 @@ deep_terms_of_a_beam(C) ->
     end),
     still_serves(C).
 
-%% The same for those that are larger than --max-message, by all ways that a message can take. Others notice nothing.
+%% Messages larger than --max-message are handled likewise, on every path that a message can take. Other processes are not affected.
 large_messages_of_a_beam(C) ->
     T = #{node := N} = target:start(#{args => ["--max-message", "1M"]}),
     P = target:start_peer(),
@@ -445,7 +445,7 @@ large_messages_of_a_beam(C) ->
         Fun = eval_SUITE:shell("fun() -> gen_server:call({large_answers, Node}, x) end.", [{'Node', node()}]),
         {'EXIT', {exception, {system_limit, {gen_server, call, _}}}} = (catch erpc:call(N, Fun)),
         {signal, system_limit} = given:call(N, {rpc, node(), binary, copy, [<<"x">>, 3000000], 30000}),
-        %% many at once: some fit in beside the others, each is answered
+        %% many at once: some fit beside the others, and each is answered
         Fits = binary:copy(<<"x">>, 700000),
         Outcomes = given:parallel([fun() -> gen_server:call({subject, N}, {size, Fits}, 30000) end || _ <- lists:seq(1, 8)]),
         [] = [O || O <- Outcomes, O =/= 700000, O =/= {error, system_limit}],
@@ -461,7 +461,7 @@ large_messages_of_a_beam(C) ->
     end),
     [target:stop(X) || X <- [T, P]].
 
-%% A BEAM sends the messages of all its processes by turns.
+%% A BEAM interleaves the messages of all its processes.
 large_messages_of_many(C) ->
     N = given:target(C),
     {Fine, Small} = {700000, target:start(#{args => ["--max-fragments", "16"]})},

@@ -28,7 +28,7 @@ text(C, Device) ->
     Node = given:target(C),
     ?ON(given:peer(C), gen_server:call({device, Node}, {text, Device})).
 
-%% Fun runs on the peer below that leader; its value, or the class and reason of its exception.
+%% Runs Fun on the peer with that group leader. Returns its value, or the class and reason of its exception.
 below(C, Leader, Fun) ->
     ?ON(given:peer(C), begin
         {_, Ref} = spawn_monitor(fun() ->
@@ -38,7 +38,7 @@ below(C, Leader, Fun) ->
         receive {'DOWN', Ref, _, _, {done, V}} -> V after 20000 -> error(timeout) end
     end).
 
-%% What was printed and what the call returned.
+%% Returns what was printed and what the call returned.
 printed(C, Fun) ->
     Device = device(C, <<>>),
     V = below(C, Device, Fun),
@@ -71,7 +71,7 @@ layout(C) ->
     [?assertEqual({ok, unicode:characters_to_binary(io_lib:format(F, [T]))}, printed(C, fun() -> io:format(F, [T]) end))
      || T <- Terms, F <- ["~p~n", "a prefix: ~p", "~40p", "~0p", "\t~tp"]].
 
-%% (A file of a BEAM ends at it.)
+%% (A BEAM's file process exits on such text.)
 bad_text(C) ->
     {{error, badarg}, <<>>} = printed(C, fun() -> io:put_chars([foo]) end),
     {{error, badarg}, <<>>} = printed(C, fun() -> io:put_chars(<<255, 254>>) end).
@@ -97,7 +97,7 @@ unicode_input(C) ->
     Device = device(C, <<"h\x{e9}\x{20ac}\nh\x{e9}\n"/utf8>>),
     [[$h, 16#e9, 16#20ac, $\n], [$h, 16#e9, $\n]] = below(C, Device, fun() -> [io:get_line(''), io:get_line('')] end).
 
-%% Each line goes to one of them, and none is lost.
+%% Each line goes to one of the readers, and none is lost.
 many_readers(C) ->
     N = 50,
     Device = device(C, iolist_to_binary([[integer_to_list(I), $\n] || I <- lists:seq(1, N)])),
@@ -121,7 +121,7 @@ raw(C, Device, Req) ->
         ?EXPECT({io_reply, {as, [x]}, Reply}, Reply)
     end).
 
-%% As nodes send them that lack the flag UNICODE_IO.
+%% Nodes without the flag UNICODE_IO send these requests.
 old_requests(C) ->
     Device = device(C, <<"one\ntwo\n">>),
     ok = raw(C, Device, {put_chars, <<"h", 16#e9>>}),
@@ -135,10 +135,10 @@ unknown_requests(C) ->
     [?assertMatch({true, _}, begin {error, Why} = raw(C, Device, R), {is_unknown(Why), R} end) || R <- [what, {what}, {put_chars}, {get_line, unicode, a, b, c, d}, 17, []]],
     ok = raw(C, Device, {put_chars, unicode, "alive"}).
 
-%% A file of a BEAM says which one; its terminals, and we, do not.
+%% A BEAM's file names the unknown request. Its terminals and Hermod do not.
 is_unknown(Reason) -> Reason =:= request orelse element(1, Reason) =:= request.
 
-%% What is spawned below prints there, too; and a log event of it goes to the node of the leader (see remote_log_events).
+%% A spawned process inherits the group leader and prints there, too. Its log events go to the leader's node (see remote_log_events).
 leader_is_inherited(C) ->
     Device = device(C, <<>>),
     ok = below(C, Device, fun() ->
@@ -186,7 +186,7 @@ print_to_nobody(C) ->
         ?EXPECT({'DOWN', Ref, _, _, _}),
         gen_server:call({device, Node}, {print, Pid, <<"x">>})
     end),
-    %% who ends while it is asked
+    %% the device exits during the request
     {error, terminated} = ?ON(given:peer(C), begin
         Pid = spawn(fun() -> receive {io_request, _, _, _} -> exit(bye) end end),
         gen_server:call({device, Node}, {print, Pid, <<"x">>})
@@ -202,7 +202,7 @@ asks_a_process(C) ->
         Line
     end).
 
-%% What is called on the target prints below the caller's group leader, which travels along.
+%% A function that is called on the target prints to the caller's group leader, which is sent with the call.
 called_functions_print(C) ->
     Node = given:target(C),
     Device = device(C, <<"a line\nrest">>),
@@ -221,7 +221,7 @@ spawned_functions_print(C) ->
     end),
     <<"spawned">> = text(C, Device).
 
-%% ---- what the node itself does with what is printed to it, and what cannot end it
+%% ---- what the node does with output that is sent to it, and what must not crash it
 
 user(C) ->
     Node = given:target(C),
@@ -238,7 +238,7 @@ user_prints_into_the_log(C) ->
 user_has_no_input(C) ->
     eof = below(C, user(C), fun() -> io:get_line("> ") end).
 
-%% The peer's own handlers leave these out.
+%% The peer's own handlers skip these events.
 remote_log_events(C) ->
     T = proplists:get_value(target, C),
     ok = below(C, user(C), fun() -> logger:error("remote ~p", [{an, event}]) end),
@@ -257,7 +257,7 @@ flood_of_output(C) ->
         hello = given:call(Node, {echo, hello})
     end).
 
-%% Whatever does not answer but is asked: the requests that are too many are refused, the node lives.
+%% A device gets a burst of read requests. Each is answered, with an error if there are too many, and the node survives.
 flood_of_readers(C) ->
     Node = given:target(C),
     Device = device(C, <<>>),

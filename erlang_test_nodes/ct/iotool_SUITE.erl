@@ -1,5 +1,5 @@
-%% `hermod rpc' and `hermod spawn': what runs on the node prints and reads where the command runs. The functions that print are those of
-%% a BEAM peer; what the target itself can be called for is asked of the target.
+%% `hermod rpc' and `hermod spawn': code that runs on the node uses the command's standard input and output.
+%% The functions that print are those of a BEAM peer. Functions that the target has itself are called on the target.
 -module(iotool_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -38,7 +38,7 @@ spawned(C, Args) -> hermod(["spawn", peer(C) | Args]).
 
 says(Text, Regex) -> ?assertMatch({match, _}, re:run(Text, Regex, [unicode]), Text).
 
-%% Expressions on the peer, with what they print and read here.
+%% Evaluates expressions on the peer, with their input and output here.
 eval(C, Command, Text) -> eval(C, Command, Text, []).
 eval(C, Command, Text, Options) ->
     eval(C, Command, Text, Options, "").
@@ -104,7 +104,7 @@ rpc_input_from_nothing(C) ->
     {?FINE, "eof\n", ""} = rpc(C, ["io", "get_line", "['']"]),
     {?FINE, "eof\n", ""} = hermod(["rpc", peer(C), "io", "get_chars", "['', 3]"]).
 
-%% What Elixir expects of a terminal; the module tells.
+%% Elixir expects a terminal to return binaries. The module name tells the command which language is used.
 rpc_binary_for_elixir(C) ->
     {?FINE, "\"one\\n\"\n", ""} = rpc(C, [":io", "get_line", "[:\"\"]"], "one\n"),
     {?FINE, "\"one\\n\"\n", ""} = rpc(C, ["io", "get_line", "['']"], "one\n"),
@@ -152,7 +152,7 @@ rpc_timeout(C) ->
     {?TIMEOUT, "", Err} = hermod(["rpc", "--timeout", "300", peer(C), "timer", "sleep", "[60000]"]),
     says(Err, "300 ms").
 
-%% --timeout is 5 s where it is not given, but not for the function.
+%% --timeout defaults to 5 s, but that default does not limit the function.
 rpc_waits_without_timeout(C) ->
     {Ms, {?FINE, "ok\n", ""}} = target:ms(fun() -> rpc(C, ["timer", "sleep", "[5500]"]) end),
     ?assert(Ms > 5400).
@@ -161,7 +161,7 @@ rpc_large_output(C) ->
     {?FINE, Out, ""} = eval(C, "rpc", "[io:put_chars([lists:duplicate(99, $x), $\n]) || _ <- lists:seq(1, 20000)], ok."),
     ?assertEqual(20000 * 100 + 3, length(Out)).
 
-%% Nobody reads any more: the command ends, and so does what it called for.
+%% When nobody reads the output any more, the command exits, and so does the function that it called.
 rpc_output_closed(C) ->
     ?ON(given:peer(C), ok = define_eval()),
     {0, Out, _} = target:run("/bin/sh", ["-c", "\"$0\" \"$@\" | head -n 2", target:hermod(), "spawn", peer(C), "evaluate", "text",
@@ -180,7 +180,7 @@ rpc_node_dies(C) ->
     target:stop(T),
     ?ON(given:peer(C), ok).
 
-%% The node's own handlers leave the events out: they are shown here.
+%% The node's own handlers skip the events, so the command shows them.
 rpc_logs(C) ->
     {?FINE, "ok\n", Err} = rpc(C, ["logger", "error", "[\"something ~p\", [wrong]]"]),
     says(Err, "error logger.remote <[^ ]+> something wrong\n").
@@ -215,7 +215,7 @@ spawn_ends_with_the_command(C) ->
     {?TIMEOUT, "", _} = eval(C, "spawn", "register(long, self()), timer:sleep(60000).", ["--timeout", "1000"]),
     ?ON(given:peer(C), true = wait_until(fun() -> whereis(long) =:= undefined end)).
 
-%% It prints on its own node, where it lives on.
+%% The process keeps running, and prints on its own node.
 spawn_detached(C) ->
     {Ms, {?FINE, Out, ""}} = target:ms(fun() ->
         eval(C, "spawn", "register(detached, self()), io:put_chars(\"detached says hello\n\"), timer:sleep(60000).", ["--detach"]) end),
@@ -229,7 +229,7 @@ spawn_detached(C) ->
         ?EXPECT({'DOWN', Ref, _, _, killed})
     end).
 
-%% Ctrl-C takes leave in order: the status says so, and the process is gone.
+%% Ctrl-C stops the command gracefully: the exit status says so, and the process is gone.
 interrupted(C) ->
     ?ON(given:peer(C), ok = define_eval()),
     Script = "\"$0\" \"$@\" & pid=$!; while ! grep -q started out.txt 2>/dev/null; do sleep 0.05; done; kill -INT $pid; wait $pid",
@@ -241,8 +241,8 @@ interrupted(C) ->
     130 = Status,
     ?ON(given:peer(C), true = wait_until(fun() -> whereis(interrupted) =:= undefined end)).
 
-%% A node that has something left for a command that is gone dials it, in vain, and tells the next command of that name to wait for its
-%% own connection (nok), which never comes: a command does not listen.
+%% A node that still has something to send to an exited command tries in vain to connect to it. It tells the next command of that name
+%% to wait for that connection (nok). The connection never comes, because a command does not listen.
 asks_again_when_the_node_dials_an_earlier_command(C) ->
     Peer = given:peer(C),
     {ok, L} = gen_tcp:listen(0, [binary, {active, false}, {packet, 2}, {ip, {127, 0, 0, 1}}]),

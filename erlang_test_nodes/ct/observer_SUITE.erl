@@ -1,7 +1,7 @@
-%% What observer and etop ask a node that they look at, call by call, and what they need of the answers to go on.
+%% The calls that observer and etop make to an observed node, and what they need from each answer.
 %%
-%% recorded/0 is the list: taken from the running observer of OTP 25.2 (runtime_tools 1.19, observer 2.14) by tracing the node that
-%% it looked at, and from the sources of OTP 27.3 (runtime_tools 2.1, observer 2.17).
+%% recorded/0 lists the calls. They were traced on a node observed by OTP 25.2 (runtime_tools 1.19, observer 2.14),
+%% and taken from the sources of OTP 27.3 (runtime_tools 2.1, observer 2.17).
 -module(observer_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -18,7 +18,7 @@ init_per_suite(C) -> given:nodes(C).
 end_per_suite(C) -> given:no_nodes(C).
 
 %% {Releases, Page, {How, M, F, A}, Check}. try_rpc is observer_wx:try_rpc/4: rpc:call in 25, erpc:call in 27. pid and node stand for
-%% the process of a window and the node; Check is told the answer.
+%% the process of a window and the node. Check gets the answer.
 recorded() ->
     Both = [25, 27],
     [{Both, system_page, {try_rpc, observer_backend, sys_info, []}, fun see_system/1},
@@ -57,7 +57,7 @@ process_items() ->
      memory, message_queue_len, monitored_by, monitors, priority, reductions, registered_name, sequential_trace_token, stack_size,
      status, suspending, total_heap_size, trace, trap_exit].
 
-%% Makes the recorded calls of a page about one process; they must please the page.
+%% Makes a page's recorded calls about one process. The answers must be what the page needs.
 page(N, Page, Pid) -> [ask(N, Row, Pid) || Row = {_, P, _, _} <- recorded(), P =:= Page].
 
 ask(N, {Releases, Page, Call, Check}, Pid) ->
@@ -166,7 +166,7 @@ sockets(C) -> N = given:target(C), ?ON(given:peer(C), page(N, sockets, none)).
 tables(C) -> N = given:target(C), ?ON(given:peer(C), page(N, tables, none)).
 menus(C) -> N = given:target(C), ?ON(given:peer(C), page(N, menus, none)).
 
-%% observer_perf_wx: fetch_stats runs until its page goes to another node, or away.
+%% observer_perf_wx: fetch_stats runs until its page switches to another node, or is closed.
 load_charts(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -250,7 +250,7 @@ collect(Backend, Procs) ->
     after ?PATIENCE -> error({no_end_of, Backend, given:mailbox()})
     end.
 
-%% What etop and observer's dump to a file ask for, and an observer that finds no procs_info/1.
+%% The calls of etop, of observer's dump to a file, and of an observer that finds no procs_info/1.
 processes_of_old(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -287,7 +287,7 @@ process_window(C) ->
         ok = gen_server:stop(Child)
     end).
 
-%% A process that is no server has no page for its state.
+%% A process that is not a server has no page for its state.
 process_of_another_kind(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -299,7 +299,7 @@ process_of_another_kind(C) ->
         true = see_process(Info),
         ?assertEqual({observer_backend, fetch_stats, 2}, proplists:get_value(initial_call, Info)),
         {observer_backend, _, 2} = proplists:get_value(current_function, Info),
-        %% A BEAM's takes the request for a reason to end.
+        %% On a BEAM, this process exits when it gets the request.
         {badrpc, {'EXIT', {Why, {sys, get_status, [Pid, 200]}}}} = rpc:call(N, sys, get_status, [Pid, 200]),
         ?assert(lists:member(Why, [timeout, normal])),
         Pid ! exit,
@@ -347,7 +347,7 @@ numbers_grow(C) ->
 
 etop(C) ->
     N = given:target(C),
-    %% etop of 27 sets up tracing of every other node, whatever the option says, and dbg waits for its relay for ever.
+    %% etop of OTP 27 sets up tracing of every other node, whatever the option says, and dbg waits for its relay forever.
     case {code:which(etop), list_to_integer(erlang:system_info(otp_release))} of
         {non_existing, _} -> {skip, "the application observer is not installed"};
         {_, Release} when Release >= 27 -> {skip, "etop of this release cannot do without tracing"};
@@ -368,7 +368,7 @@ etop(C) ->
              end)
     end.
 
-%% A group leader that hands on what is printed.
+%% A group leader that forwards what is printed.
 terminal(To) ->
     receive
         {io_request, From, As, Request} ->
@@ -414,7 +414,7 @@ supervisor_is_asked(C) ->
          end || Child <- Children, sup_name() =:= hermod_sup orelse erlang:system_info(otp_release) >= "28"],
         Callback = supervisor:get_callback_module(Sup),
         ?assert(is_atom(Callback)),
-        %% The same from the node itself.
+        %% The node itself gets the same answer.
         ?assertEqual(Children, rpc:call(N, supervisor, which_children, [sup_name()])),
         ?assertEqual(Counts, rpc:call(N, supervisor, count_children, [sup_name()])),
         {badrpc, {'EXIT', {noproc, {gen_server, call, [nobody, which_children, infinity]}}}} =
@@ -504,7 +504,7 @@ sup_comes_back(C) ->
         {parent, After} = rpc:call(N, erlang, process_info, [Rex, parent])
     end).
 
-%% The charts show differences: what a connection moved still counts when it is gone.
+%% The charts show differences, so a connection's bytes must still count after it has closed.
 io_never_shrinks(C) ->
     N = given:target(C),
     Io = fun() -> ?ON(given:peer(C), rpc:call(N, erlang, statistics, [io])) end,
@@ -518,9 +518,9 @@ io_never_shrinks(C) ->
     {{input, In2}, {output, Out2}} = Io(),
     ?assert(In2 >= In andalso Out2 >= Out).
 
-%% ---- bad ends
+%% ---- crashes
 
-%% A node with an open observer dies: nothing of it stays.
+%% A node with an open observer dies, and leaves nothing behind on the target.
 left_alone(C) ->
     N = given:target(C),
     Other = target:start_peer(),
@@ -535,7 +535,7 @@ left_alone(C) ->
     target:kill(Other),
     ?ON(given:peer(C), begin
         target:wait(fun() -> rpc:call(N, erlang, is_process_alive, [Appmon]) =:= false end),
-        %% A BEAM's sends on, to nobody.
+        %% On a BEAM, the process keeps sending to nobody.
         target:wait(fun() -> target:kind() =:= beam orelse rpc:call(N, erlang, is_process_alive, [Stats]) =:= false end),
         exit(Stats, kill)
     end).

@@ -1,5 +1,4 @@
-%% Two targets talk to each other, which for Hermod is C on both ends. A BEAM peer, connected to both, tells them what to do
-%% and looks on.
+%% Two targets talk to each other, which for Hermod is C on both ends. A BEAM peer, connected to both, drives and observes them.
 -module(pair_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -100,12 +99,12 @@ links(C) ->
         ?EXPECT({subject, Linked, {info, {'EXIT', S1, boom}}}),
         ok = given:call(Linked, {link, S1}),
         ?EXPECT({subject, Linked, {info, {'EXIT', S1, noproc}}}),
-        %% unlinked: neither hears of the other
+        %% after the unlink, neither gets the other's exit signal
         ok = given:call(Linked, {link, S2}),
         ok = given:call(Linked, {unlink, S2}),
         target:wait(fun() -> {links, []} =:= erpc:call(B, erlang, process_info, [S2, links]) end),
         ok = gen_server:stop(S2, unnoticed, 30000),
-        %% the end of the one that does not trap takes the other along
+        %% when the process that does not trap exits dies, the other dies too
         Ref = given:watch(S3),
         Sub = given:child(A),
         ok = given:call(Sub, {link, S3}),
@@ -127,7 +126,7 @@ exits(C) ->
         ?EXPECT({'DOWN', Ref, process, Sub, killed})
     end).
 
-%% Two nodes that know nothing of each other dial at the same time: one connection, both answers are true.
+%% Two unconnected nodes connect to each other at the same time. One connection results, and both answers are true.
 both_dial_at_once(_) ->
     P = target:start_peer(#{args => ["-connect_all", "false"]}),
     [begin
@@ -144,7 +143,7 @@ both_dial_at_once(_) ->
      end || _ <- lists:seq(1, 3)],
     target:stop(P).
 
-%% Nothing is said for longer than the tick time: ticks keep the connection.
+%% The connection is idle for longer than the tick time. Ticks keep it alive.
 idle_stays(C) ->
     {A, B} = nodes_of(C),
     ?ON(given:peer(C), begin
@@ -155,7 +154,7 @@ idle_stays(C) ->
         {ok, still} = given:call(A, {call, {subject, B}, {echo, still}, 30000})
     end).
 
-%% SIGSTOP: the other declares it down by itself.
+%% After SIGSTOP, the other node declares the stopped one down by itself.
 stopped(C) ->
     {A, _} = nodes_of(C),
     T = #{node := B} = target:start(#{ticktime => 8}),

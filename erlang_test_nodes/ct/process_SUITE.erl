@@ -1,5 +1,4 @@
-%% Monitors, links, exit signals and aliases between processes of two nodes, in every direction
-%% and with every end.
+%% Monitors, links, exit signals and aliases between processes of two nodes, in every direction and with every kind of exit.
 -module(process_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -22,7 +21,7 @@ groups() ->
      {aliases, [], [send_to_alias, send_to_closed_alias, alias_of_the_subject, monitor_with_alias]},
      {noconnection, [], [killed_target, killed_peer, disconnected]},
      {unconnected, [], [linked_and_ended]},
-     %% an OTP 25 leaves monitors by name behind
+     %% OTP 25 leaves monitors by name behind
      {hermod_only, [], [monitored_and_ended, call_was_given_up]}].
 
 init_per_suite(C) -> given:nodes(C).
@@ -234,7 +233,7 @@ peer_unlinks(C) ->
         ok = gen_server:stop(Pid, unnoticed, 30000),
         here = given:call(N, {echo, here}),
         ?assertEqual([], given:mailbox()),
-        %% and the end of the one that had linked does not reach the other
+        %% and the exit of the process that had linked does not reach the other
         Sub = given:reporting(N),
         Linker = spawn(fun() -> link(Sub), unlink(Sub), exit(boom) end),
         given:gone(Linker),
@@ -287,7 +286,7 @@ subject_links_ends(C) ->
         ok = given:call(Trapping, {link, Pid}),
         given:ended(Pid, {my, end_}),
         ?EXPECT({subject, Trapping, {info, {'EXIT', Pid, {my, end_}}}}),
-        %% the other way round: its end is ours
+        %% the other way round: its exit kills the local process
         Sub = given:child(N),
         Pid2 = given:idle(),
         Ref = given:watch(Pid2),
@@ -317,7 +316,7 @@ subject_unlinks(C) ->
         ok = given:call(Sub, {unlink, Pid}),
         given:ended(Pid, unnoticed),
         [] = given:call(Sub, events),
-        %% neither does its end reach us
+        %% its exit does not reach the local process either
         Pid2 = given:idle(),
         ok = given:call(Sub, {link, Pid2}),
         ok = given:call(Sub, {unlink, Pid2}),
@@ -344,7 +343,7 @@ linked_twice_unlinked_once(C) ->
         [] = [M || M = {'EXIT', _, _} <- given:mailbox()]
     end).
 
-%% Both sides link and unlink at the same time, in any order: when all is quiet both say the same, and nobody was told of an end.
+%% Both sides link and unlink at the same time, in any order. Afterwards both agree on the link, and neither has got an exit signal.
 both_link_and_unlink(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -502,7 +501,7 @@ exit_to_dead(C) ->
         here = given:call(N, {echo, here})
     end).
 
-%% A reason `kill' that a process ends with by itself is that reason, not a kill signal.
+%% When a process exits by itself with the reason `kill', that is an ordinary reason, not a kill signal.
 stop_is_not_exit(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -537,7 +536,7 @@ large_reasons(C) ->
         ?EXPECT({subject, Sub, {info, {'DOWN', OutRef, process, Idle, Big}}})
     end).
 
-%% A process that sys:suspend halted ends of what it does not trap, and finds what it does in its place afterwards.
+%% A process that sys:suspend has halted is still killed by exit signals that it does not trap. It gets trapped ones in order after it resumes.
 suspended(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -661,13 +660,13 @@ killed_peer(C) ->
         ?EXPECT({subject, Sub, {info, {'DOWN', ByName, process, {silent, Name}, noconnection}}}),
         ?EXPECT({subject, Sub, {info, {'EXIT', Pid, noconnection}}}),
         {reply, {error, noconnection}} = gen_server:receive_response(Call, 30000),
-        %% what is gone answers at once
+        %% a monitor on a process that is gone fires at once
         Again = given:call(Sub, {monitor, Pid}),
         ?EXPECT({subject, Sub, {info, {'DOWN', Again, process, Pid, noconnection}}})
     end),
     target:await_exit(P).
 
-%% A connection that ends while both live on: the same, on both sides.
+%% The connection is lost while both nodes keep running. Links and monitors fire on both sides.
 disconnected(C) ->
     N = given:target(C),
     P = target:start_peer(),
@@ -698,8 +697,8 @@ disconnected(C) ->
 
 %% ---- the connection is still being made
 
-%% Two processes of a node to which the target has no connection, and a subject of the target: it is told Requests about
-%% the first and ends for_a_reason. All of that is done before the connection is up.
+%% Sets up two processes on a node to which the target has no connection. A subject of the target gets Requests about the first,
+%% and exits with for_a_reason. All of that happens before the connection is up.
 ends_unconnected(C, Requests) ->
     N = given:target(C),
     P = #{node := Node} = target:start_peer(#{args => ["-connect_all", "false"]}),
@@ -715,13 +714,13 @@ ends_unconnected(C, Requests) ->
     end),
     {P, N, Pid}.
 
-%% A link that was on its way when its process ended: the other one ends with it.
+%% A process exits while its link request is still queued. The other process exits with it.
 linked_and_ended(C) ->
     {P, _, Pid} = ends_unconnected(C, fun(Pid, _) -> [{link, Pid}] end),
     ?ON(P, ?assertEqual(for_a_reason, case given:death(Pid) of noproc -> for_a_reason; Why -> Why end)),
     target:stop(P).
 
-%% Monitors that were on their way: nothing of them stays where they arrive.
+%% A process exits while its monitor requests are still queued. No monitor remains on the other node.
 monitored_and_ended(C) ->
     {P, N, Pid} = ends_unconnected(C, fun(Pid, Node) -> [{monitor, Pid}, {monitor, {named, Node}}] end),
     ?ON(P, not_monitored(N, Pid)),
@@ -733,7 +732,7 @@ not_monitored(N, Pid) ->
     ?assertEqual({monitored_by, []}, process_info(Pid, monitored_by)),
     given:ended(Pid).
 
-%% A call whose time was over before there was a connection leaves no monitor there either.
+%% A call that timed out before the connection was up leaves no monitor there either.
 call_was_given_up(C) ->
     N = given:target(C),
     P = #{node := Node} = target:start_peer(#{args => ["-connect_all", "false"]}),
@@ -756,7 +755,7 @@ group_leader_from_afar(C) ->
         given:ended(Leader)
     end).
 
-%% seq_trace puts a token into each signal: other operations of the protocol, of which nobody sees anything.
+%% seq_trace adds a token to each signal. That uses other operations of the protocol, with no visible difference.
 traced_sequentially(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -795,6 +794,6 @@ is_in_order(C) ->
         gen_server:cast(Sub, {stop, done}),
         [?EXPECT({subject, Sub, {cast, I}}) || I <- lists:seq(1, 500)],
         ?EXPECT({subject, Sub, {terminate, done}}),
-        %% nothing else was between
+        %% nothing else came in between
         receive M -> ?assertEqual({'DOWN', Ref, process, Sub, done}, M) after ?PATIENCE -> error(no_down) end
     end).

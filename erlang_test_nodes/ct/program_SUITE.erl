@@ -1,4 +1,4 @@
-%% A program of a few lines around hm_main, as a BEAM sees it: examples/counter. What it says and how it ends is in test/unit/api/main_test.c.
+%% A short program around hm_main, as a BEAM sees it: examples/counter. test/unit/api/main_test.c tests its output and how it exits.
 -module(program_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).

@@ -632,7 +632,7 @@ c_hears(C) ->
     end).
 big() -> binary:copy(<<"big">>, 100000).
 
-%% Publishes to each topic in turn, twice, and in reverse. The last topic is cached, and short topics are cached differently from long ones.
+%% Publishes to each topic in turn and in reverse, twice. The last topic is cached, and short topics are cached differently from long ones.
 c_hears_each_topic(C) ->
     S = {_, Node} = here(C),
     ?ON(given:peer(C), begin

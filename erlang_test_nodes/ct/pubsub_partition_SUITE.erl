@@ -1,15 +1,15 @@
-%% Random subscriptions, ends of subscribers, of services and nodes, and partitions, on three Hermod nodes behind wires, against a model that says
-%% of each publication who must hear it, who may, and that nobody else does.
+%% Three Hermod nodes behind wires get random subscriptions, partitions, and exits of subscribers, services and nodes.
+%% For each publication, a model says who must receive it and who may. Nobody else may receive it.
 %%
-%% Subscribers are processes of a BEAM node whose links are cut as the others' (b1), of one whose links are not (control), and of the three nodes
-%% themselves, in C. Between two moments of calm nothing is waited for: publications, changes and losses overtake each other as they like. A delivery through
-%% the service P to a subscriber through the service S
+%% Subscribers are processes of a BEAM node whose links are cut like the others' (b1), of one whose links are not (control), and C processes of the
+%% three nodes. At a calm, the test waits until everything has settled. Between two calms it waits for nothing, so publications, changes and losses
+%% overtake each other freely. A delivery through the service P to a subscriber of the service S
 %%
-%%   must come   when everything between them has been as it is since the last calm, and stays so until the next one
-%%   may come    when something changed: a subscription of which P may not know, a link that was cut or healed, a service that was started again
-%%   must not    when P = S or not, what is subscribed no more when it is published; across a link that is cut; a second time
+%%   must come   when nothing between them has changed since the last calm, and nothing changes until the next one
+%%   may come    when something changed: a subscription that P may not know of, a link that was cut or healed, a service that was restarted
+%%   must not    after the subscription has ended, whether P = S or not; across a link that is cut; a second time
 %%
-%% and what is published through one service arrives in order, on each way. TEST_SEED=N repeats the steps of a run that printed N.
+%% Publications through one service arrive in order on each path. TEST_SEED=N repeats the steps of a run that printed N.
 -module(pubsub_partition_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -42,7 +42,7 @@ runs(N) ->
         _ -> [1]
     end.
 
-%% The runs of a case have the seeds 1, 2, 3 ...; with LONG other ones each time.
+%% The runs of a case have the seeds 1, 2, 3 and so on. With LONG, the seeds differ each time.
 seed() ->
     case {os:getenv("TEST_SEED"), os:getenv("LONG")} of
         {false, false} -> Seed = case get(last_seed) of undefined -> 1; Last -> Last + 1 end, put(last_seed, Seed), Seed;
@@ -52,10 +52,11 @@ seed() ->
 
 %% ---- the steps
 
-%% links: {A, B} => up, healed (whole again, and perhaps not connected), down, silent, mute (silent, and both sides know that the connection is lost: who dials
-%% waits for the other's first word, and what is sent meanwhile for the connection, until the link is healed)
-%% subs: {Service, Topic, Hearer} => known (to all services that are linked), fresh, unsure (whether it is one), doomed
-%% pubs: since the last calm; log: what was done since then, for whoever reads why it failed
+%% links: {A, B} => up, healed (passable again, but perhaps not connected), down, silent, or mute. A mute link is silent, and both sides know that the
+%%        connection is lost. Until it is healed, a connecting node waits for the other's first packet, and new messages wait for the connection.
+%% subs: {Service, Topic, Hearer} => known (to all linked services), fresh, unsure (it may or may not exist), doomed
+%% pubs: the publications since the last calm
+%% log: the steps since the last calm, for the report of a failure
 run(Steps, Loss, Common) ->
     Seed = seed(),
     ct:pal("TEST_SEED=~b", [Seed]),
@@ -111,7 +112,7 @@ call(T, Request, S = #{mesh := M}) ->
     To = service(T, S),
     ?ON(mesh:control(M), gen_server:call(To, Request, 30000)).
 
-%% In C through the own node only.
+%% A C subscriber can only subscribe through its own node.
 subscribe(H, Topic, T0, S = #{subs := Subs}) ->
     T = case is_c(H, S) of true -> at(H, S); false -> T0 end,
     Key = {T, Topic, H},
@@ -148,7 +149,7 @@ kill(H, S = #{hearers := Hearers}) ->
     collector(S, fun() -> exit(Pid, kill), given:gone(Pid) end),
     did({kill, H}, replace(H, At, S)).
 
-%% Its subscriptions went with it.
+%% The old subscriber's subscriptions ended with it.
 replace(H, At, S = #{hearers := Hearers, subs := Subs}) ->
     S1 = perhaps(fun(_, {_, _, Other}) -> Other =:= H end, S),
     Next = case H of b0 -> b0; c0 -> c0; _ -> 1 + lists:max(hearers(S)) end,
@@ -166,11 +167,11 @@ cut(L = {A, B}, S = #{mesh := M, links := Links, subs := Subs}) ->
     mesh:split(M, [A], [B]),
     did({cut, L}, perhaps(crosses(L, S), S#{links := Links#{L := down}, subs := maps:filter(fun(K, _) -> not through(L, K, S) end, Subs)})).
 
-%% The way from a service to its subscriber; and the whole way of a publication.
+%% Whether the link is on the path from a service to its subscriber, or on the whole path of a publication.
 through(L, {T, _, H}, S) -> link_of(T, at(H, S)) =:= L.
 crosses(L, S) -> fun(P, K = {T, _, _}) -> link_of(P, T) =:= L orelse through(L, K, S) end.
 
-%% Nobody believes any more that the old connection was there.
+%% Heals a link after both sides have noticed that the old connection is lost.
 heal(none, S) -> S;
 heal(L, S) when map_get(L, map_get(links, S)) =:= up; map_get(L, map_get(links, S)) =:= healed -> S;
 heal(L = {A, B}, S0 = #{mesh := M}) ->
@@ -185,7 +186,7 @@ noticed(L = {A, B}, S = #{mesh := M, links := Links, subs := Subs}) ->
         _ -> S
     end.
 
-%% Nobody dials any more, so that nothing is left that would come when the link is healed.
+%% Waits until no node is still connecting, so that no old message arrives when the link is healed.
 given_up(L = {A, B}, S0) ->
     S = #{mesh := M} = noticed(L, S0),
     mesh:split(M, [A], [B]),
@@ -195,12 +196,12 @@ given_up(L = {A, B}, S0) ->
 end_service(T, S = #{mesh := M, subs := Subs, young := Young}) ->
     Node = mesh:node_of(M, T),
     ?ON(mesh:control(M), restarted(Node, pubsub)),
-    %% In C they subscribe again by themselves.
+    %% C subscribers subscribe again by themselves.
     Left = maps:filter(fun({X, _, H}, _) -> X =/= T orelse is_c(H, S) end, Subs),
     did({end_service, T}, perhaps(fun(P, {X, _, _}) -> X =:= T andalso P =/= T end,
                                   S#{subs := maps:map(fun({X, _, _}, _) when X =:= T -> unsure; (_, V) -> V end, Left), young := lists:usort([T | Young])})).
 
-%% The services are the same and keep knowing each other: nothing is lost by it.
+%% The services keep running and still know each other, so nothing is lost.
 end_scope(T, S = #{mesh := M}) ->
     Node = mesh:node_of(M, T),
     ?ON(mesh:control(M), restarted(Node, pg)),
@@ -251,14 +252,14 @@ by_link(up) -> must;
 by_link(down) -> no;
 by_link(_) -> may.
 
-%% What would have had to come through this may be lost now.
+%% Deliveries that had to take this path may be lost now.
 perhaps(Concerns, S = #{pubs := Pubs}) ->
     S#{pubs := [begin
         {Lost, Still} = lists:partition(fun(K) -> Concerns(P, K) end, Must),
         {Id, P, Still, Lost ++ May, Topic, To}
     end || {Id, P, Must, May, Topic, To} <- Pubs]}.
 
-%% What is on its way to another service may come later there than a subscription, or than a link.
+%% A publication in transit to another service may arrive there after a new subscription, or after a link is healed.
 overtaken(S = #{pubs := Pubs, subs := Subs}) ->
     S#{pubs := [begin
         More = [K || K = {T, Given, H} <- lists:sort(maps:keys(Subs)), lists:member(T, To), matches(Given, Topic), by_link(link_state(T, at(H, S), S)) =/= no],
@@ -270,7 +271,7 @@ matches(<<"p.*">>, <<"p.", R/binary>>) -> binary:match(R, <<".">>) =:= nomatch;
 matches(<<"p.>">>, <<"p.", _/binary>>) -> true;
 matches(_, _) -> false.
 
-%% ---- calm: everything that can be known is known everywhere, what was under way has arrived, and it was what the model says
+%% ---- calm: all state has propagated, all messages have arrived, and they match the model
 
 calm(S0) ->
     S1 = lists:foldl(fun given_up/2, S0, [L || {L, X} <- maps:to_list(maps:get(links, S0)), X =:= silent orelse X =:= mute]),
@@ -310,12 +311,12 @@ connected(S = #{mesh := M, links := Links}) ->
 check(S = #{pubs := Pubs, hearers := Hearers, log := Log}) ->
     Last = lists:sublist(Pubs, length(?SERVICES)),
     Pids = maps:from_list([{Pid, H} || {H, {_, Pid}} <- maps:to_list(Hearers)]),
-    %% The last are known to arrive, behind everything else on their ways.
+    %% The last publications are certain to arrive, after everything else on their paths.
     Expected = lists:sum([length(Must) || {_, _, Must, _, _, _} <- Last]),
     Ids = [element(1, Pub) || Pub <- Last],
     Sync = [Pid || {_, {_, Pid}} <- maps:to_list(Hearers)],
     Got = collector(S, fun() -> heard(Ids, Expected), [sync(P) || P <- Sync], everything() end),
-    %% Those that are dead now may have heard what they were sent before.
+    %% Subscribers that are dead now may have received what they were sent before.
     Of = [{maps:get(Pid, Pids, {gone, Pid}), Message} || {Pid, Message} <- Got],
     Wrong = lists:append([wrong(Pub, Of, Pids) || Pub <- Pubs]),
     Strange = [X || {H, _} = X <- Of, not is_tuple(H), not lists:keymember(id_of(element(2, X)), 1, Pubs)],
@@ -326,7 +327,7 @@ check(S = #{pubs := Pubs, hearers := Hearers, log := Log}) ->
         _ -> error({deliveries, [{wrong, Wrong}, {strange, Strange}, {unordered, Unordered}, {steps, lists:reverse(Log)}]})
     end.
 
-%% A message for every service through which it is subscribed comes by as many ways, each in order: the fewest ordered sequences that L is made of.
+%% A subscriber gets a message once per service that it subscribed through, and each path keeps its order. Splits L into the fewest ordered sequences.
 sequences(L) -> lists:foldl(fun(X, Lasts) -> insert(X, Lasts) end, [], L).
 insert(X, Lasts) ->
     case lists:partition(fun(Last) -> Last =< X end, Lasts) of
@@ -338,7 +339,7 @@ services_to(H, P, Pubs) -> lists:usort([T || {_, X, Must, May, _, _} <- Pubs, X 
 id_of({m, Id, _, _}) -> Id;
 id_of(_) -> none.
 
-%% How often each living hearer got it, and how often it had to and could.
+%% Compares how often each living subscriber got the publication with how often it had to and could.
 wrong({Id, P, Must, May, _, _}, Of, Pids) ->
     [{publication, Id, P, H, at_least, Least, at_most, Least + More, got, Got}
      || H <- maps:values(Pids),
@@ -353,7 +354,7 @@ everybody_leaves(S = #{hearers := Hearers, mesh := M}) ->
     ?ON(mesh:control(M), [target:wait(fun() -> [] =:= gen_server:call(X, topics) andalso 0 =:= gen_server:call(X, {subscriber_count, ?BARRIER}) end) || X <- Services]),
     ?ON(mesh:control(M), exit(whereis(collector), kill)).
 
-%% ---- on the control node: the process to which all subscribers tell what they hear
+%% ---- on the control node: the process to which all subscribers report what they receive
 
 start_collector() ->
     Us = self(),
@@ -386,7 +387,7 @@ hear(Collector) ->
     receive {sync, Ref} -> Collector ! Ref; M -> Collector ! {hear, self(), M} end,
     hear(Collector).
 
-%% What it sent us before has arrived.
+%% Waits until everything that the process sent earlier has arrived.
 sync(Pid) ->
     case node(Pid) =:= node() orelse lists:member(node(Pid), nodes(hidden)) andalso is_beam(node(Pid)) of
         true -> Ref = make_ref(), Pid ! {sync, Ref}, receive Ref -> ok after ?PATIENCE -> error({silent, Pid}) end;

@@ -75,7 +75,7 @@ dead_pid_is_noproc(C) ->
         ?assertExit({noproc, _}, gen_server:call(Pid, x, infinity))
     end).
 
-%% A caller that gave up gets nothing in its mailbox when the answer comes after all.
+%% A caller that timed out gets nothing in its mailbox when the answer comes late.
 late_reply_vanishes(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -337,7 +337,7 @@ names_of_every_kind(C) ->
          end || Name <- ['', undefined, '日本']]
     end).
 
-%% ---- the other way: what a process of the target asks of us
+%% ---- the other direction: a process of the target calls the peer
 
 answering() ->
     receive
@@ -409,7 +409,7 @@ reply_to_many(C) ->
         [?EXPECT({done, I}) || I <- lists:seq(1, 100)]
     end).
 
-%% One process of the target to one of ours, casts and sends of any size: in order.
+%% Casts and sends of any size from one process of the target to one of the peer arrive in order.
 same_sender_keeps_order(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin

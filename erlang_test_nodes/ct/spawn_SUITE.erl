@@ -512,7 +512,7 @@ serve_lacking(C, Lacking) ->
     end,
     ok = fakenode:send(S, fakenode:frame({29, Ref, Pid, Pid, {callable, echo, 1}, [link, no_such_option]}, [x])),
     {{31, Ref, Pid, 0, badopt}, none} = next(S),
-    %% rpc as ei programs know it
+    %% rpc as ei programs send it
     ok = fakenode:send(S, fakenode:frame({6, Pid, '', rex}, {Pid, {call, callable, echo, [[1, 2]], user}})),
     {_, {rex, [1, 2]}} = next(S),
     gen_tcp:close(S),
@@ -621,7 +621,7 @@ rules(_) ->
         [target:stop(X) || X <- [T, P]]
     end.
 
-%% erlang:spawn/3 is no way around the rules, and needs no right to evaluate.
+%% erlang:spawn/3 does not bypass the rules, and needs no permission to evaluate.
 -spec rules_for_spawn_by_name(list()) -> term().
 rules_for_spawn_by_name(C) ->
     #{node := N} = T = target:start(#{args => ["--allow-rpc", "erlang"]}),

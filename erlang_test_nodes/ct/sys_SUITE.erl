@@ -10,11 +10,11 @@ all() ->
 init_per_suite(C) -> given:nodes(C).
 end_per_suite(C) -> given:no_nodes(C).
 
-%% Which form of the answer the caller's release wants is asked of its rex, which may be busy.
+%% The target asks the caller's rex which form of answer its release expects, and that rex may be busy.
 get_state_after_busy(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
-        erlang:disconnect_node(N), % what was known of us is forgotten
+        erlang:disconnect_node(N), % the target forgets what it knew about this node
         Pid = given:child(N),
         ok = sys:suspend(rex),
         _ = catch sys:get_state(Pid, 2000),
@@ -102,7 +102,7 @@ statistics(C) ->
         {ok, no_statistics} = sys:statistics(Pid, get)
     end).
 
-%% The trace is printed where the server is.
+%% The trace is printed on the server's node.
 trace(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -156,7 +156,7 @@ no_debug(C) ->
         {ok, []} = sys:log(Pid, get)
     end).
 
-%% A function that fails (here) or that cannot run (in C): an error that says so, and the old state.
+%% A function that fails (on a BEAM) or cannot run (in C) gives an error that says so, and the state is unchanged.
 replace_state_error(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin

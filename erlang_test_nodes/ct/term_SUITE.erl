@@ -1,5 +1,5 @@
-%% Which bytes are a term: the target says the same as binary_to_term/1 of the release that runs this, for terms as they are sent and for such that are
-%% broken in each known way. What a BEAM refuses would cost the connection of whoever gets it.
+%% The target accepts the same bytes as binary_to_term/1 of the running release, both for normal terms and for terms that are broken in each
+%% known way. A BEAM that received bytes which it refuses would close the connection.
 -module(term_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -18,7 +18,7 @@ end_per_suite(C) -> given:no_nodes(C).
 good_terms(C) ->
     compare(C, [term_to_binary(term(5)) || _ <- lists:seq(1, ?TERMS)]).
 
-%% Each where a whole term stands, and inside of others.
+%% Each broken term is tried on its own, and inside other terms.
 known_breaks(C) ->
     Key = <<100, 0, 1, $k>>,
     Breaks =
@@ -27,7 +27,7 @@ known_breaks(C) ->
          <<116, 2:32, 119, 1, $k, 106, Key/binary, 106>>,                          % an atom in an old one
          <<116, 2:32, 107, 1:16, 5, 106, 108, 1:32, 97, 5, 106, 106>>,             % a string and a list
          <<116, 2:32, 97, 1, 106, 70, 1.0/float, 106>>,                            % 1 and 1.0 differ
-         <<116, 2:32, 97, 1, 106>>,                                                % less than it says
+         <<116, 2:32, 97, 1, 106>>,                                                % fewer pairs than announced
          <<116, 40:32, << <<97, (I rem 39), 106>> || I <- lists:seq(0, 39) >>/binary>>,
          <<70, 16#7FF0000000000000:64>>, <<70, 16#7FF8000000000000:64>>, <<70, 16#8000000000000000:64>>,
          <<119, 2, 195, 40>>, <<119, 2, 192, 128>>, <<119, 3, 237, 160, 128>>, <<119, 0>>, <<118, 256:16, (binary:copy(<<"a">>, 256))/binary>>,
@@ -44,7 +44,7 @@ known_breaks(C) ->
     compare(C, [<<131, Around/binary>> || B <- Breaks, Around <- [B, <<104, 1, B/binary>>, <<108, 1:32, B/binary, 106>>, <<116, 1:32, 97, 1, B/binary>>,
                                                                   <<116, 1:32, B/binary, 97, 1>>]]).
 
-%% Bytes that fell over on the way.
+%% Terms with randomly corrupted bytes.
 random_breaks(C) ->
     compare(C, [begin
         Whole = term_to_binary(term(4)),
@@ -97,8 +97,10 @@ compare(C, Binaries) ->
 is_term(Read) ->
     try Read() of _ -> true catch error:badarg -> false; error:{exception, badarg, _} -> false; error:{erpc, Lost} -> Lost end.
 
-%% No node sends compressed terms, references into a cache of atoms that this term has not, what only its maker can read (73 to 76 mean places in the
-%% memory of the BEAM), references without a word, lists without an element that end in something, or bitstrings without bits, which OTP 29 refuses.
-%% The target may refuse them.
+%% The target may refuse what no node sends:
+%%   - compressed terms, and references into an atom cache that this term lacks
+%%   - terms that only their maker can read (tags 73 to 76 are addresses in the BEAM's memory)
+%%   - references without a word, and lists with a tail but no element
+%%   - bitstrings without bits, which OTP 29 refuses
 is_sent(Binary) ->
     binary:match(Binary, [<<80>>, <<82>>, <<121>>, <<73>>, <<74>>, <<75>>, <<76>>, <<90, 0:16>>, <<114, 0:16>>, <<108, 0:32>>, <<77, 0:32>>]) =:= nomatch.

@@ -1,5 +1,5 @@
-%% Long work on the threads of a Hermod hears of it when nobody waits for it any more (hm_work_is_wanted), whichever way it was asked for and
-%% whichever way its caller went. A BEAM has nothing like it. What toils is in c_src/toil.c.
+%% Long work on Hermod's threads learns when nobody waits for it any more (hm_work_is_wanted), however it was requested and however its caller
+%% went away. A BEAM has no equivalent. The work is in c_src/toil.c.
 -module(work_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
@@ -32,7 +32,7 @@ ways() ->
      fun(N, T) -> timeout = gen_server:receive_response(gen_server:send_request({subject, N}, toil), T) end,
      fun(N, T) -> {[], [N]} = gen_server:multi_call([N], subject, toil, T) end].
 
-%% Begins the work, does away with who waits for it, and sees it end.
+%% Starts the work, removes the process that waits for it, and checks that the work stops.
 each_way(N, Leave) ->
     [begin
         {Begun, Unwanted, Rested} = toils(N),
@@ -81,7 +81,7 @@ lost_with(C, Lose) ->
     ?ON(Witness, target:wait(fun() -> {Begun + 4, Unwanted + 4, Rested} =:= toils(N) end)),
     target:stop(Other).
 
-%% Nobody ever waited, so nobody can go.
+%% Nobody waits for a cast, so its work is never cancelled.
 nobody_waits_for_a_cast(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
@@ -97,7 +97,7 @@ nobody_waits_for_a_cast(C) ->
         target:wait(fun() -> {Begun + 3, Unwanted + 1, Rested + 2} =:= toils(N) end)
     end).
 
-%% Who still waits gets the answer, also when others on his node and in his server went.
+%% A caller that still waits gets its answer, even when other callers on its node and of its server have gone.
 others_go_on(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin

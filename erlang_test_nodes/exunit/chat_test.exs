@@ -13,7 +13,7 @@ defmodule ChatTest do
     %{nodes: Enum.map(peers, & &1.node)}
   end
 
-  # A new room for each test, and clients that have heard nothing.
+  # Each test gets a new room, and clients that have received nothing.
   setup %{nodes: nodes} do
     target = :target.start(%{subject: false})
     on_exit(fn -> :target.stop(target) end)
@@ -30,7 +30,7 @@ defmodule ChatTest do
   defp hears(node, what), do: Until.true?(fn -> what in heard(node) end, "#{inspect(what)} at #{node}: #{inspect(heard(node))}")
   defp users(list), do: list |> String.split(":") |> Enum.sort()
 
-  # What was said before has been delivered to everybody when this has: the room keeps the order.
+  # Once this message is delivered, so are all earlier ones, because the room keeps the order.
   defp settle(room, nodes_and_nicks) do
     [{from_node, from} | others] = nodes_and_nicks
     mark = "mark #{System.unique_integer()}"
@@ -52,7 +52,7 @@ defmodule ChatTest do
     say(room, a, "ann", "hello all")
     hears(b, {"ann", "hello all"})
     hears(c, {"ann", "hello all"})
-    # nobody hears himself, and nothing else was said
+    # no user receives their own message, and nothing else was said
     settle(room, [{b, "bob"}, {a, "ann"}, {c, "cat"}])
     assert [{"bob", "* bob has joined *"}, {"cat", "* cat has joined *"}, {"bob", "mark" <> _}] = heard(a)
     assert [{"cat", "* cat has joined *"}, {"ann", "hello all"}] = heard(b)
@@ -170,7 +170,7 @@ defmodule ChatTest do
         assert users(list) == ["ann", "bob", "cat"]
       end
 
-      # Nodes of its own, which do not mend or cut what they hear is partitioned: the others need their connections.
+      # This test has its own nodes, without the prevention of overlapping partitions, because other tests need their connections.
       test "a user whose connection ends has left", %{room: room} do
         args = [~c"-kernel", ~c"prevent_overlapping_partitions", ~c"false"]
         peers = for _ <- 1..2, do: :target.start_peer(%{args: args})

@@ -16,7 +16,7 @@ defmodule IOTest do
 
   defp text(device), do: GenServer.call({:device, node(device)}, {:text, device})
 
-  # What fun returns, with the device as its group leader.
+  # Runs fun with the device as its group leader, and returns its result.
   defp below(device, fun) do
     {pid, ref} =
       spawn_monitor(fn ->
@@ -58,7 +58,7 @@ defmodule IOTest do
         [IO.gets(""), IO.read(:line), IO.gets(""), IO.gets("")]
       end)
 
-    # A file of a BEAM gives lists or binaries as it was opened
+    # A BEAM's file returns lists or binaries, depending on how it was opened
     assert Enum.map(lines, fn line -> if is_list(line), do: to_string(line), else: line end) ==
              ["one\n", "two\n", "three", :eof]
   end

@@ -29,7 +29,7 @@ formatters = [ExUnit.CLIFormatter | if(System.get_env("RESULTS"), do: [Counts], 
 ExUnit.start(autorun: false, max_cases: 1, timeout: 120_000, colors: [enabled: false], formatters: formatters)
 Logger.configure(level: :none)
 
-# A fact, not a time: looks until it is so.
+# Polls until a condition holds, instead of sleeping for a fixed time.
 defmodule Until do
   def true?(fun, what \\ "it"), do: wait(fun, what, System.monotonic_time(:millisecond) + 30_000)
 

@@ -10,7 +10,7 @@ defmodule TaskTest do
     %{node: target.node, tasks: {MyApp.Tasks, target.node}}
   end
 
-  # What a test started is gone before the next looks.
+  # The tasks of a test are gone before the next test starts.
   setup %{tasks: tasks} do
     Until.true?(fn -> Task.Supervisor.children(tasks) == [] end)
     :ok
@@ -168,7 +168,7 @@ defmodule TaskTest do
   test "junk ends no supervisor", %{tasks: tasks} do
     for junk <- [{:start_task, :x, nil, nil}, {:start_task, [1 | 2], nil, nil}, {:start_task, [{:a, :b, :c}, :monitor], nil, nil}] do
       send(tasks, junk)
-      # A BEAM's supervisor ends with such a call; ours says what is wrong.
+      # Such a call crashes a BEAM's supervisor. Hermod's returns an error.
       if :target.kind() == :hermod, do: assert({:error, :badarg} = GenServer.call(tasks, junk))
     end
 

@@ -58,7 +58,7 @@ defmodule Conformance.Chat.Server do
     {:noreply, users}
   end
 
-  # The room talks to itself: the announcement is delivered after the reply.
+  # The room casts to itself, so the announcement is delivered after the reply.
   defp announce(nick, what), do: GenServer.cast(self(), {:say, nick, "* #{nick} #{what} *"})
 
   defp tell(home, nick, text), do: GenServer.cast({:message_handler, home}, {:message, nick, text})
@@ -92,7 +92,7 @@ defmodule Conformance.Chat.Client do
   @impl true
   def init(server), do: {:ok, {server, []}}
 
-  # The clause of the exercise: a binary, or this client dies of it.
+  # As in the exercise, anything but a binary crashes this client.
   @impl true
   def handle_cast({:message, nick, text}, {server, heard}) do
     {:noreply, {server, [{nick, String.trim_trailing(text)} | heard]}}

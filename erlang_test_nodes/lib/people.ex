@@ -16,7 +16,7 @@ defmodule Conformance.Greeter do
     {:ok, heard}
   end
 
-  # Nothing else is understood: a greeting of another shape ends this process.
+  # A greeting of any other shape crashes this process.
   @impl true
   def handle_cast({:greet, node}, heard) when is_atom(node), do: {:noreply, [node | heard]}
 
@@ -69,7 +69,7 @@ defmodule Conformance.UserList do
   @impl true
   def handle_cast({:add_user, user}, state), do: {:noreply, changed(state, [user | state.own])}
 
-  # As there, a user without an id ends this process.
+  # As in the article, a user without an id crashes this process.
   def handle_cast({:remove_user, id}, state),
     do: {:noreply, changed(state, for(user <- state.own, user.id != id, do: user))}
 

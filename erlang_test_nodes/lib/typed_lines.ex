@@ -42,7 +42,7 @@ defmodule TypedLines do
     fun
   end
 
-  # As a shell tells it: an error by its name and message.
+  # Returns the outcome as a shell shows it: an error is its name and message.
   defp outcome(node, fun) do
     {:value, node |> :erpc.call(fun, 20_000) |> plain()}
   catch
@@ -50,7 +50,7 @@ defmodule TypedLines do
     kind, reason -> {kind, plain(reason)}
   end
 
-  # Funs are told apart by what they are, not by where they were made.
+  # Compares funs by what they are, not by where they were made.
   defp plain(fun) when is_function(fun) do
     if Function.info(fun, :type) == {:type, :external},
       do: fun,

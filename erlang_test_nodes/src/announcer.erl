@@ -1,5 +1,5 @@
-%% The originals of discovery, stated again from their protocols: how distributed_hello_world, libcluster's Gossip and nodefinder
-%% announce a node and dial whom they hear. One process on a BEAM, which never ends by itself.
+%% The original discovery protocols, reimplemented: how distributed_hello_world, libcluster's Gossip and nodefinder announce a node
+%% and connect to the nodes that they discover. This is one process on a BEAM, which never exits by itself.
 %%
 %%   erl ... -run announcer main broadcast
 %%   erl ... -run announcer main gossip [secret=SECRET] [broadcast-only]
@@ -53,7 +53,7 @@ open(gossip, Args) ->
     self() ! heartbeat,
     #{kind => gossip, socket => Socket, group => Group, secret => hd([S || <<"secret=", S/binary>> <- Args] ++ [none])};
 
-%% ---- nodefinder 2.0.2, src/nodefinder_multicast.erl: says it once
+%% ---- nodefinder 2.0.2, src/nodefinder_multicast.erl: announces only once
 
 open(nodefinder, _) ->
     Group = {224, 0, 0, 1},

@@ -128,7 +128,7 @@ headers(Socket, Acc) ->
         {ok, http_eoh} -> Acc
     end.
 
-%% Checks the handshake as a browser does. The browser offered no extensions, and one protocol besides any token.
+%% Checks the handshake as a browser does. The server may choose no extension, and no protocol except "phoenix": never the one that holds the token.
 agreed(#{<<"upgrade">> := Upgrade, <<"sec-websocket-accept">> := Accept} = Headers, Key, Options) ->
     <<"websocket">> = string:lowercase(Upgrade),
     Accept = base64:encode(crypto:hash(sha, [Key, "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"])),

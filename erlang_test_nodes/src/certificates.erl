@@ -1,9 +1,9 @@
-%% Certificates for nodes that speak TLS, of authorities made for the run.
+%% Certificates for TLS nodes, issued by authorities that are made for the run.
 %%
 %%   authority(Dir, Name) -> Authority     Dir/Name.pem is its certificate
 %%   issue(Authority, File, Names)         a key and a certificate for these hosts, in one file; Names: host names, or addresses as tuples
-%%   own_names() -> Names                  by which nodes of this machine are called
-%%   optfile(File, Pem, Ca, More)          for -ssl_dist_optfile: who has Pem and trusts Ca; More: [{server | client, Options}]
+%%   own_names() -> Names                  the host names that nodes of this machine use
+%%   optfile(File, Pem, Ca, More)          the -ssl_dist_optfile of a node that has Pem and trusts Ca; More: [{server | client, Options}]
 %%   erl_args(OptFile) -> [string()]
 -module(certificates).
 -export([authority/2, issue/3, own_names/0, optfile/4, erl_args/1, main/1]).
@@ -38,7 +38,7 @@ erl_args(OptFile) -> ["-proto_dist", "inet_tls", "-ssl_dist_optfile", OptFile].
 
 write(File, Entries) -> file:write_file(File, public_key:pem_encode(Entries)).
 
-%% For ./run: ca.pem, node.pem and dist.conf in this folder.
+%% ./run calls this to write ca.pem, node.pem and dist.conf into this folder.
 main([Dir]) ->
     File = fun(Name) -> filename:join(Dir, Name) end,
     ok = filelib:ensure_dir(File("x")),

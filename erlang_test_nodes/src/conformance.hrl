@@ -4,7 +4,7 @@
 
 -define(PATIENCE, 30000).
 
-%% The next message that matches, or a failure that shows what was there instead.
+%% Receives a matching message, or fails and shows what was in the mailbox instead.
 -define(EXPECT(Pattern), receive Pattern -> ok after ?PATIENCE -> error({expected, ??Pattern, got, given:mailbox()}) end).
 -define(EXPECT(Pattern, Value), receive Pattern -> Value after ?PATIENCE -> error({expected, ??Pattern, got, given:mailbox()}) end).
 %% Runs the expressions on a BEAM peer; the variables of the test are there too.

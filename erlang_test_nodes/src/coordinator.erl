@@ -1,5 +1,5 @@
-%% The coordinators of other people's publish/subscribe, stated again from their protocols: one process for each group and node, that hands
-%% what other nodes send to the subscribers of its node. Like the originals they end with an error on any other message.
+%% The coordinators of other publish/subscribe systems, reimplemented from their protocols. There is one process for each group and node,
+%% which delivers messages from other nodes to the local subscribers. Like the originals, they crash on any other message.
 -module(coordinator).
 -export([hermes/0, phoenix/2, publish/3, publish/4, subscribe/1, stop/1]).
 
@@ -43,7 +43,7 @@ publish(phoenix, {Name, Pool, Dispatcher}, Topic, Message) ->
 
 %% ---- both
 
-%% This process hears of the topic, until it ends.
+%% Subscribes this process to the topic, until it exits.
 subscribe(Topic) ->
     ok = pg_started(?MODULE),
     pg:join(?MODULE, {node(), Topic}, self()).

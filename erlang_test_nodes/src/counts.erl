@@ -1,6 +1,6 @@
-%% Listens to Common Test and adds a line for each suite to the file $RESULTS names, if it does:
-%% target, suite, and how many cases passed, failed and were skipped. What fails outside of a case
-%% (end_per_suite, a group's) is a failure of its suite.
+%% Listens to Common Test and, if $RESULTS names a file, adds a line to it for each suite:
+%% target, suite, and how many cases passed, failed and were skipped. A failure outside a case
+%% (in end_per_suite, or in a group's functions) counts as a failure of its suite.
 -module(counts).
 -behaviour(gen_event).
 -include_lib("common_test/include/ct_event.hrl").

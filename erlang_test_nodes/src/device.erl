@@ -1,5 +1,5 @@
-%% The registered server `device' of either kind of node: IO devices whose input is given when they are opened, and whose output can
-%% be asked for. On a BEAM they are two files in one process; c_src/device.c has them in C.
+%% The registered server `device' of either kind of node. It opens IO devices with a given input, and returns their output on request.
+%% On a BEAM, a device is one process with two files. c_src/device.c is the C version.
 %%
 %% Calls: {open, Input}         {ok, Pid}: a device; Input, a binary, is what can be read from it
 %%        {text, Pid}           what was written to it, a binary
@@ -45,7 +45,7 @@ request(Pid, Req) ->
         {'DOWN', Ref, _, _, _} -> {error, terminated}
     end.
 
-%% Reads go to the one file, everything else to the other.
+%% Reads go to one file, and everything else goes to the other.
 loop(In, Out) ->
     receive
         {io_request, From, As, Req} ->

@@ -1,7 +1,7 @@
-%% Runs Common Test suites in one BEAM that is no distributed node itself, prints Common
-%% Test's own account, and ends with status 0 only if every case passed.
-%% As a hook of Common Test it names each failed case again at the end, and ends the nodes that the case left behind:
-%% one that looks for others would take part in all that follows.
+%% Runs Common Test suites in one BEAM that is not distributed itself, prints Common
+%% Test's own report, and exits with status 0 only if every case passed.
+%% As a Common Test hook, it names each failed case again at the end, and stops the nodes that the case left behind.
+%% Otherwise a node that discovers others would take part in all later cases.
 -module(driver).
 -export([main/1]).
 -export([id/1, init/2, pre_init_per_testcase/4, post_end_per_testcase/5, on_tc_fail/4, on_tc_skip/4, terminate/1]).
@@ -18,9 +18,9 @@ main(Suites) ->
         {Ok, Failed, {Skipped, AutoSkipped}} ->
             io:format("~nCommon Test, ~p: ~p passed, ~p failed, ~p skipped, ~p because something else failed~n",
                       [target:kind(), Ok, Failed, Skipped + AutoSkipped, AutoSkipped]),
-            %% the hook has seen failures of end_per_suite too, which count for nothing above
+            %% the hook also sees failures of end_per_suite, which the counts above lack
             Clean = persistent_term:get(?MODULE, false),
-            %% a suite may have nothing for this target: ./run sees to it that something ran at all
+            %% a suite may have nothing for this target: ./run checks that something ran at all
             halt(case Failed + AutoSkipped of 0 when Clean -> 0; _ -> 1 end);
         Other ->
             io:format("~nCommon Test did not run: ~p~n", [Other]),

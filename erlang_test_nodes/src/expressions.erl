@@ -1,4 +1,4 @@
-%% What people type: each is evaluated by a BEAM and by the target, and must come to the same (eval_SUITE).
+%% Expressions that people type. A BEAM and the target evaluate each one, and must get the same result (eval_SUITE).
 -module(expressions).
 -export([elixir/0, erlang/0]).
 
@@ -601,7 +601,7 @@ elixir() -> [
     <<"for {k, v} when v > 1 <- [a: 1, b: 2], do: k"/utf8>>
 ].
 
-%% As typed into the Erlang shell; what the release can read.
+%% Expressions for the Erlang shell, as far as this release can parse them.
 erlang() ->
     Release = list_to_integer(erlang:system_info(otp_release)),
     erlang_25() ++ lists:append([E || {Since, E} <- [{26, erlang_26()}, {28, erlang_28()}], Release >= Since]).

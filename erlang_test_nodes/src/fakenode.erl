@@ -1,5 +1,5 @@
-%% A node made of a socket: it shakes hands as one that dials, and then sends whatever it is told.
-%% For what no real node would send.
+%% A fake node on a bare socket. It does the handshake as the connecting side, and then sends whatever it is told.
+%% Tests use it to send what no real node would send.
 -module(fakenode).
 -export([dial/1, connect/2, flags/0, send_name/3, status/1, send/2, frame/2, control/2, closed/1, name/0, digest/2, challenge/1, pid/2]).
 
@@ -14,7 +14,7 @@ name() -> target:unique("fake") ++ "@" ++ target:host().
 
 dial(T) ->
     Port = case T of
-        #{port := P} -> P; % said by a Hermod at its start
+        #{port := P} -> P; % a Hermod node prints its port when it starts
         _ -> target:listen_port(T)
     end,
     {ok, S} = gen_tcp:connect({127, 0, 0, 1}, Port, [binary, {active, false}, {packet, 2}, {nodelay, true}]),
@@ -23,7 +23,7 @@ dial(T) ->
 send_name(S, Name, Flags) ->
     gen_tcp:send(S, <<$N, Flags:64, 77:32, (length(Name)):16, (list_to_binary(Name))/binary>>).
 
-%% The status the other side answers, or closed.
+%% Returns the status that the other side answers, or closed.
 status(S) ->
     case gen_tcp:recv(S, 0, ?PATIENCE) of
         {ok, <<$s, Text/binary>>} -> binary_to_list(Text);
@@ -37,7 +37,7 @@ challenge(S) ->
 
 digest(Cookie, Challenge) -> erlang:md5([Cookie, integer_to_list(Challenge)]).
 
-%% A connection that is up: {ok, Socket}, in raw mode; or the status that was the end of it.
+%% Connects, and returns {ok, Socket} in raw mode, or the status that ended the handshake.
 connect(T, Opts) ->
     S = dial(T),
     ok = send_name(S, maps:get(name, Opts, name()), maps:get(flags, Opts, flags())),
@@ -63,13 +63,13 @@ prove(S, Opts) ->
         {error, _} -> {closed, S}
     end.
 
-%% A frame with these bytes as its body.
+%% Sends a frame with these bytes as its body.
 send(S, Body) -> gen_tcp:send(S, [<<(iolist_size(Body)):32>>, Body]).
 
 frame(Control, none) -> [112, term_to_binary(Control)];
 frame(Control, Payload) -> [112, term_to_binary(Control), term_to_binary(Payload)].
 
-%% The next control message with this operation; what comes before it is of no interest.
+%% Returns the next control message with this operation, and skips everything before it.
 control(S, Op) ->
     {ok, <<Size:32>>} = gen_tcp:recv(S, 4, ?PATIENCE),
     case Size > 0 andalso gen_tcp:recv(S, Size, ?PATIENCE) of
@@ -81,7 +81,7 @@ control(S, Op) ->
             end
     end.
 
-%% Waits until the other side has closed; what it still says is of no interest.
+%% Waits until the other side has closed, and discards what it still sends.
 closed(S) ->
     case gen_tcp:recv(S, 0, ?PATIENCE) of
         {ok, _} -> closed(S);

@@ -55,15 +55,15 @@ death(Pid) ->
     Ref = monitor(process, Pid),
     receive {'DOWN', Ref, process, _, Why} -> Why after 30000 -> error({still_there, Pid}) end.
 
-%% A monitor that is in place, for a process that somebody else is going to end. Even that of a local process needs the wait: a BEAM keeps it back while
-%% its owner runs, also past is_process_alive/1 and sends to other nodes, and the reason is then noproc.
+%% Returns a monitor that is already in place, for a process that somebody else is going to kill. Even a local process needs the wait. A BEAM delays
+%% the monitor signal while its sender runs, even past is_process_alive/1 and sends to other nodes, and the reason is then noproc.
 -spec watch(pid()) -> reference().
 watch(Pid) ->
     Ref = monitor(process, Pid),
     arrived(Pid, monitored_by, self()),
     Ref.
 
-%% Signals of two senders are in no order: waits until the link or monitor of the first has arrived.
+%% Waits until a link or monitor has arrived, because signals from two senders are not ordered.
 -spec arrived(pid(), links | monitored_by, pid()) -> term().
 arrived(Pid, Item, From) ->
     target:wait(fun() ->
@@ -71,7 +71,7 @@ arrived(Pid, Item, From) ->
         lists:member(From, L)
     end).
 
-%% A process here that waits to be told how to end: ended(Pid, Reason) ends it.
+%% Starts a local process that waits until ended(Pid, Reason) makes it exit.
 idle() -> spawn(fun() -> receive {'end', Reason} -> exit(Reason) end end).
 ended(Pid) -> ended(Pid, normal).
 ended(Pid, Reason) ->

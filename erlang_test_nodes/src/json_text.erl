@@ -1,7 +1,7 @@
-%% JSON, which OTP 25 has not: for what browsers say and hear. As docs/channels.md has it, an object is a map with binaries as keys, and null is nil.
+%% JSON for the browsers' messages, since OTP 25 has none. As in docs/channels.md, an object is a map with binary keys, and null is nil.
 %%
-%%   read(Text) -> Value      ends with an error where the text is not JSON (RFC 8259)
-%%   write(Value) -> iodata   atoms are texts, and may be keys
+%%   read(Text) -> Value      raises an error if the text is not JSON (RFC 8259)
+%%   write(Value) -> iodata   atoms become strings, and may be keys
 -module(json_text).
 -export([read/1, write/1]).
 

@@ -1,12 +1,12 @@
-%% A small server that speaks the part of Kubernetes' API that discovery asks for: lists of endpoints, of slices and of pods in a
-%% namespace, by labels, in pages, over TLS and for a bearer's token; and that misbehaves when it is told to.
+%% A mock of the part of the Kubernetes API that discovery uses: lists of endpoints, slices and pods in a namespace, selected by labels,
+%% in pages, over TLS and with a bearer token. It misbehaves on request.
 %%
-%%   start(Folder, Pods) -> Server     an authority and a certificate are made; Folder becomes that of a service account
-%%   pods(Server, Pods)                what there is from now on: [#{ip => "10.0.0.8"}], and labels (#{"app" => "myapp"}), name,
+%%   start(Folder, Pods) -> Server     makes an authority and a certificate; Folder becomes a service account's folder
+%%   pods(Server, Pods)                the pods from now on: [#{ip => "10.0.0.8"}], and labels (#{"app" => "myapp"}), name,
 %%                                     hostname, ready (true), phase ("Running")
 %%   behave(Server, How)               well, or what is answered instead: {status, 403, Message}, {raw, Bytes}, {endless, Bytes},
 %%                                     cut (half of it), silent, old (410 for every page but the first)
-%%   token(Server, Token)              a new one, in the folder, too
+%%   token(Server, Token)              sets a new token, and writes it to the folder
 %%   certify(Server, trusted|foreign)  a new certificate, of a new authority that is, or is not, in the folder
 %%   questions(Server) -> N            stop(Server)
 -module(kube_api).
@@ -182,7 +182,7 @@ with_hostname(P, Map) -> maps:merge(Map, maps:with([hostname], P)).
 pod(#{ip := Ip} = P) ->
     #{metadata => metadata(P), spec => with_hostname(P, #{}), status => #{podIP => Ip, phase => maps:get(phase, P, "Running")}}.
 
-%% An object for each, which is how several services with the same label look.
+%% Makes one object per pod, as when several services have the same label.
 endpoints(#{ip := Ip} = P) ->
     Address = with_hostname(P, #{ip => Ip, targetRef => #{kind => "Pod", namespace => "shop", name => maps:get(name, P, "pod")}}),
     Key = case maps:get(ready, P, true) of true -> addresses; false -> notReadyAddresses end,
@@ -192,7 +192,7 @@ slice(#{ip := Ip} = P) ->
     #{metadata => metadata(P), addressType => "IPv4", ports => [],
       endpoints => [with_hostname(P, #{addresses => [Ip], conditions => #{ready => maps:get(ready, P, true)}})]}.
 
-%% JSON; a list is a text when it is one, and not empty.
+%% Encodes JSON. A list that is a non-empty string becomes a JSON string.
 encode(true) -> "true";
 encode(false) -> "false";
 encode(N) when is_integer(N) -> integer_to_list(N);

@@ -1,21 +1,21 @@
-%% Nodes in a mesh, each behind wires of its own, and what is true of a mesh in which `global' is well.
+%% Nodes in a mesh, each behind its own wires (src/wires.erl), and checks that `global' is healthy in it.
 %%
 %% A node of a mesh has a role, an atom: b1, b2 ... are BEAM nodes, t1, t2 ... targets. Roles sort as node names do. Every
 %% node runs the subject and is driven through a hidden BEAM node, which is connected to all and takes no part in global.
 %%
 %%   start(Roles) -> Mesh               Roles: [Role | {Role, Opts}]; Opts as for target:start/2, and `as' => the first letters of its name
-%%   add(Mesh, Role) -> Mesh            one more, or one that was killed, again; stop(Mesh) ends all
+%%   add(Mesh, Role) -> Mesh            adds a node, or restarts one that was killed; stop(Mesh) stops all
 %%   node_of, target_of, name_of        of a role
 %%   ask(Mesh, Role, Request)           asks the subject of that node (src/subject.erl); ask(Mesh, Pid, Request) any subject
 %%   run(Mesh, Role, M, F, Args)        erpc:call
 %%   child(Mesh, Role)                  a fresh subject there
-%%   connect(Mesh, A, B)                A dials B
-%%   join(Mesh, Roles)                  the first dials each of the others, and the mesh is whole
+%%   connect(Mesh, A, B)                A connects to B
+%%   join(Mesh, Roles)                  the first connects to each of the others, and waits until the mesh is whole
 %%   split(Mesh, Roles, Others), heal(Mesh, Roles, Others), silence(Mesh, Roles, Others)
 %%   whole(Mesh, Roles)                 waits until they are connected and synced with each other, and with nobody else
 %%   healthy(Mesh, Roles)               whole; sync returns at once; no lock is left; names agree, and are returned
-%%   with(Mesh, Roles, Fun)             Fun(Mesh) with these nodes added, which are ended whatever happens
-%% Elsewhere than behind wires: start(Roles, Common, fun(Role, Name) -> options that tell its place end), control included.
+%%   with(Mesh, Roles, Fun)             Fun(Mesh) with these nodes added, which are stopped whatever happens
+%% To run without wires: start(Roles, Common, fun(Role, Name) -> options that place the node end). The fun also places the control node.
 -module(mesh).
 -include("conformance.hrl").
 -export([start/1, start/2, start/3, add/2, add/3, with/3, stop/1, wires/1, node_of/2, target_of/2, name_of/2, control/1, roles/1, role_of/2, beams_forgot_beams/2,
@@ -105,28 +105,29 @@ pairs(Mesh, As, Bs) -> [{name_of(Mesh, A), name_of(Mesh, B)} || A <- As, B <- Bs
 
 kill(Mesh, Role) -> target:kill(target_of(Mesh, Role)).
 
-%% Nobody is connected to anybody; the wires are whole.
+%% Disconnects all nodes from each other, and leaves the wires intact.
 isolate(Mesh) ->
     All = roles(Mesh),
     split(Mesh, All, All),
     [whole(Mesh, [R]) || R <- All],
     heal(Mesh, All, All).
 
-%% Waits until they are the nodes that each of them sees, and global of each is in sync with all of them.
+%% Waits until each of these nodes sees exactly the others, and its global is in sync with all of them.
 whole(Mesh, Roles) ->
     Nodes = lists:sort([node_of(Mesh, R) || R <- Roles]),
     ?ON(control(Mesh), [settled(N, lists:delete(N, Nodes)) || N <- Nodes]),
     ok.
 
-%% One of them alone: what it sees is the whole of these.
+%% Waits until the node Role sees exactly the other nodes of Roles.
 whole(Mesh, Role, Roles) ->
     Node = node_of(Mesh, Role),
     Others = lists:sort([node_of(Mesh, R) || R <- Roles, R =/= Role]),
     ?ON(control(Mesh), settled(Node, Others)),
     ok.
 
-%% Waits until the two are not in one part, and each part is whole, connected to no other; the parts. Of two that have lost each
-%% other the others leave both, or only the one whose loss was told first: that one is then nobody's whom it could tell.
+%% Waits until A and B are in different partitions, and each partition is whole and connected to no other. Returns the partitions.
+%% When two nodes lose their link, the others disconnect from both, or only from the one whose loss was reported first.
+%% That node then has no connection over which it could report the other.
 parted(Mesh, Roles, {A, B}) ->
     Nodes = [node_of(Mesh, R) || R <- Roles],
     {NodeA, NodeB} = {node_of(Mesh, A), node_of(Mesh, B)},
@@ -143,7 +144,7 @@ parted(Mesh, Roles, {A, B}) ->
     end)),
     [[role_of(Mesh, N) || N <- P] || P <- Parts].
 
-%% true, if they are whole within this time, or who sees what instead: {Node, {nodes(), synced}}.
+%% Returns true if the nodes are whole within this time. Otherwise returns what they see: {Node, {nodes(), synced}}.
 looks_whole(Mesh, Roles, Timeout) ->
     Nodes = lists:sort([node_of(Mesh, R) || R <- Roles]),
     try ?ON(control(Mesh), target:wait(fun() ->
@@ -197,7 +198,7 @@ probe_lock(Nodes) ->
     Id = {global, self()},
     global:set_lock(Id, Nodes, 0) andalso global:del_lock(Id, Nodes).
 
-%% What is registered, the same on each node; waits until it is.
+%% Waits until all nodes have the same registered names, and returns them.
 names(Mesh, Roles) -> names(Mesh, Roles, ?PATIENCE).
 names(Mesh, Roles, Timeout) ->
     Nodes = [node_of(Mesh, R) || R <- Roles],
@@ -209,8 +210,8 @@ names(Mesh, Roles, Timeout) ->
         end
     end, Timeout)).
 
-%% Seen of OTP 25 and 27: two BEAM nodes that meet, as when a link was lost, dial each other at once, one attempt fails, and the one
-%% forgets the names that the other holds. Whether nothing else differs in what names/2 found.
+%% Seen on OTP 25 and 27: two BEAM nodes connect to each other at once, as after a lost link. One attempt fails, and one node forgets
+%% the names that the other holds. Returns whether that explains every difference that names/2 found.
 beams_forgot_beams(Mesh, Tables) ->
     All = lists:usort(lists:append([T || {_, T} <- Tables])),
     Beams = [N || R <- roles(Mesh), #{kind := beam, node := N} <- [target_of(Mesh, R)]],
@@ -218,30 +219,30 @@ beams_forgot_beams(Mesh, Tables) ->
         lists:all(fun({_, P}) -> lists:member(N, Beams) andalso lists:member(node(P), Beams -- [N]) end, All -- T)
     end, Tables).
 
-%% What two BEAM nodes do to each other when a third one joins through one of them, and the link breaks over which its new_nodes travels, or the
-%% sender is killed. Runs of global_steps_SUITE with BEAM nodes in all places:
+%% BEAM nodes have faults of their own when a third node joins through one of two, and the link that carries its new_nodes breaks, or the
+%% sender is killed. These are runs of global_steps_SUITE with BEAM nodes in all roles:
 %%
 %%                                                    OTP 25     OTP 27     OTP 29
 %%   cut: two never get in sync, one may hold a lock   8 of 40   10 of 30    9 of 30
 %%   cut: in sync, and a node lacks a name             5 of 40    3 of 30    0 of 30
 %%   killed: a node lacks a name                       0 of 40    0 of 30    4 of 40
 %%
-%% A suite takes these for what they are, and requires that losing all connections mends them.
+%% A suite tolerates these faults, and requires that closing all connections fixes them.
 
-%% Whether in what looks_whole/3 found two BEAM nodes are not in sync, one way at least. While they wait for each other one of them may hold
-%% the lock of global, and then nobody joins anybody.
+%% Returns whether looks_whole/3 found two BEAM nodes that are not in sync, in at least one direction. While they wait for each other,
+%% one of them may hold the lock of global, and then no node can join.
 beams_not_in_sync(Mesh, Seen) ->
     Beams = [N || R <- roles(Mesh), #{kind := beam, node := N} <- [target_of(Mesh, R)]],
     lists:any(fun({N, {_, Synced}}) -> lists:member(N, Beams) andalso (Beams -- [N]) -- Synced =/= [] end, Seen).
 
-%% Whether every name that is missing in what names/2 found was lost where BEAM nodes lose it among themselves:
+%% Returns whether every name that names/2 found missing was lost in a way that BEAM nodes also lose names among themselves:
 %%
-%%   - a BEAM that is told that a session is out of step (restart_connect/3, since OTP 27.3) deletes the names of the other one, and begins anew
-%%     only with a node that it does not know
-%%   - a BEAM node lacks it, of another BEAM: as above; and from OTP 28 on what is left of the news of a node that has gone is taken
-%%     as to its nodes, and not as to its names
-%%   - who lacks it was told of its owner by a BEAM node, which had it already when it joined with another one, and so did not say it
-%%   - who lacks it was told of its owner by one that lacks it, too, for one of these reasons
+%%   - A BEAM that is told that a session is out of step (restart_connect/3, since OTP 27.3) deletes the other node's names. It starts a new
+%%     session only with a node that it does not know.
+%%   - A BEAM lacks the name of another BEAM, as above. Also, from OTP 28 on, a BEAM takes the nodes but not the names from the remaining
+%%     messages of a node that has gone.
+%%   - The node that lacks the name learnt of its owner from a BEAM. That BEAM already had the name when it joined another node, so it did not send it.
+%%   - The node that lacks the name learnt of its owner from a node that lacks it too, for one of these reasons.
 lost_between_beams(Mesh, Tables) ->
     All = lists:usort(lists:append([T || {_, T} <- Tables])),
     Told = lists:reverse(wires:told(wires(Mesh))),
@@ -266,7 +267,7 @@ is_lost_between_beams(Mesh, N, Name, Owner, Missing, Told) ->
             nobody -> false
         end.
 
-%% The first of these messages by which the node heard of the other one.
+%% Returns the first of these messages by which the node learnt of the other one.
 first_told(_, _, _, []) -> nobody;
 first_told(Mesh, N, Owner, [Said | Rest]) ->
     Name = fun(Node) -> hd(string:split(atom_to_list(Node), "@")) end,
@@ -304,7 +305,7 @@ lost(Mesh, Roles, Role) ->
     end) || N <- Nodes]),
     ?ON(control(Mesh), given:not_connected(Gone)).
 
-%% As somebody who wants the mesh back: A dials B; then whoever is not connected dials, until all is well, or for a while.
+%% Restores the mesh as an operator would. A connects to B. Then unconnected nodes keep connecting, until the mesh is whole or time runs out.
 rejoin(Mesh, Roles, {A, B}) ->
     _ = connect(Mesh, A, B),
     redial(Mesh, Roles, 1500, 3).

@@ -1,10 +1,10 @@
-%% Hosts of a test: network namespaces, joined by a bridge in one more of them, of which the machine's own network knows nothing.
-%% A host is held by its epmd and gone when that ends, so nothing is left behind. Needs root, `unshare', `nsenter' and `ip'.
+%% The hosts of a test: network namespaces, joined by a bridge in one more namespace, and isolated from the machine's own network.
+%% A host exists only while its epmd runs, so nothing is left behind. Needs root, `unshare', `nsenter' and `ip'.
 %%
 %%   start(N) -> {ok, Net} | {skip, Why}      hosts 1 to N; stop(Net)
 %%   place(Net, I)                            options for target:start/2: that host's namespace, address and epmd
-%%   default_routes(Net)                      each has one, over its link: without, nothing can be sent to 255.255.255.255
-%%   drop(Net, Pairs), pass(Net, Pairs)       packets from host I to host J are lost, without a word; and no longer
+%%   default_routes(Net)                      gives each host a default route, without which it cannot send to 255.255.255.255
+%%   drop(Net, Pairs), pass(Net, Pairs)       silently drops the packets from host I to host J; lets them pass again
 -module(netns).
 -export([start/1, stop/1, place/2, drop/2, pass/2, default_routes/1]).
 

@@ -1,12 +1,12 @@
-%% The server that browsers ask through Hermod (docs/channels.md), on a BEAM node. What it answers in a topic is a function of the test's; where there is none
-%% everybody may join, and hears again what he says.
+%% The server on a BEAM node that browsers reach through Hermod (docs/channels.md). A test gives it a function that answers the requests of a topic.
+%% In a topic without one, every browser may join, and its messages are echoed.
 %%
 %%   start(Name)                  ok; Name: {local, Name} or {global, Name}. The others take what gen_server:call does
 %%   serve(Rooms, Topic, Fun)     ok; Fun(Request) -> Answer, or `later': see answer
 %%   asked(Rooms, Topic)          the requests so far, oldest first
 %%   answer(Rooms, Topic, Answer) ok; to the first request that was to be answered later
-%%   channel(Rooms, Topic)        the process of who asked to join last
-%%   fate(Rooms, Pid)             here, or {gone, Reason}: of such a process
+%%   channel(Rooms, Topic)        the proxy process of the last browser that asked to join
+%%   fate(Rooms, Pid)             the state of such a process: here, or {gone, Reason}
 -module(rooms).
 -behaviour(gen_server).
 -export([start/1, serve/3, asked/2, answer/3, channel/2, fate/2]).

@@ -54,7 +54,7 @@
 %%   clear                       ok
 %% Only in C: {pubsub_subscribe, T}, {pubsub_subscribe_not_own, T}, {pubsub_unsubscribe, T}, {pubsub_publish, T, M},
 %% {pubsub_publish_from, T, M}: ok, {error, Number}; and the events {heard, {T, M}}, {refused, Reason}; toil: works until its caller is gone;
-%% {stream, Pid, N}: ok, and Pid gets {stream, 1} to {stream, N} as there is room
+%% {stream, Pid, N}: ok, and Pid gets {stream, 1} to {stream, N} as backpressure allows
 %% Events: {cast, T}, {info, T} (also 'EXIT', 'DOWN', nodeup and nodedown tuples as Erlang has them,
 %% and `timeout'), {continue, T}, {terminate, Reason}.
 %% Casts: {crash, Reason} and {stop, Reason} end the process; any other is recorded.
@@ -68,7 +68,7 @@ start() ->
     [spawn(fun() -> dial(list_to_atom(N)) end) || N <- string:tokens(os:getenv("TEST_CONNECT", ""), " ")],
     ok.
 
-%% What `hermod start --connect' does: try until it is there.
+%% Retries until the node is connected, as `hermod start --connect' does.
 dial(Node) ->
     case net_kernel:connect_node(Node) of
         true -> ok;
@@ -148,7 +148,7 @@ handle_call({report, Pid}, _, S) -> put(report, Pid), {reply, ok, S};
 handle_call(events, _, S) -> {reply, lists:reverse(get(events)), S};
 handle_call(clear, _, S) -> put(events, []), {reply, ok, S}.
 
-%% What may take long is asked by a process of its own.
+%% Runs a request that may take long in a separate process.
 apart(From, M, F, Args, S) ->
     spawn(fun() -> gen_server:reply(From, apply(M, F, Args)) end),
     {noreply, S}.

@@ -1,5 +1,5 @@
-%% A replica of a Phoenix.Tracker, stated again from its protocol: who is present is a set of tagged values, a tag being the replica and its clock. One process for
-%% each shard, over coordinator:phoenix/2. It is strict: it ends with an error on any message that the original would not send.
+%% A replica of a Phoenix.Tracker, reimplemented from its protocol. The presences are a set of tagged values, and a tag is a replica and its clock.
+%% Each shard is one process, over coordinator:phoenix/2. It is strict: it crashes on any message that the original would not send.
 -module(tracker_replica).
 -export([start/3, stop/1, track/5, update/5, untrack/4, list/2, tracked/1, replicas/1, diffs/1, hush/2]).
 
@@ -22,7 +22,7 @@ start(PubSub, Name, Opts) ->
     end),
     receive {started, Pid} -> Pid after 30000 -> error(not_started) end.
 
-%% A goodbye to the others.
+%% Stops gracefully, and tells the other replicas.
 stop(Name) -> ask(Name, stop).
 track(Name, Pid, Topic, Key, Meta) -> ask(Name, {track, Pid, Topic, Key, Meta}).
 update(Name, Pid, Topic, Key, Meta) -> ask(Name, {update, Pid, Topic, Key, Meta}).
@@ -32,7 +32,7 @@ tracked(Name) -> ask(Name, tracked).
 replicas(Name) -> ask(Name, replicas).
 %% [{join | leave, Topic, Key, Meta}] since the last time.
 diffs(Name) -> ask(Name, diffs).
-%% true: it neither hears nor speaks, as if the network were cut.
+%% With true, the replica neither receives nor sends, as if the network were cut.
 hush(Name, On) -> ask(Name, {hush, On}).
 
 ask(Name, What) ->
@@ -98,7 +98,7 @@ told(What, {_, Topic, Key, Meta}, #{diffs := Diffs} = S) -> S#{diffs := [{What, 
 
 knows({R, Clock} = Tag, Ctx, Clouds) -> Clock =< maps:get(R, Ctx, -1) orelse is_map_key(Tag, maps:get(R, Clouds, #{})).
 
-%% Everything of another that we know the replica of and not the tag; and all that it knows and has not any more is gone.
+%% Adds the other set's values whose replica is known here and whose tag is new. Removes the values whose tag the other set knows but no longer has.
 merge(Set, #{ref := Own, ctx := Ctx, clouds := Clouds, values := Values} = S) ->
     {TheirCtx, TheirClouds, TheirValues} = read(Set),
     Joined = [V || {{R, _} = Tag, _} = V <- maps:to_list(TheirValues), is_map_key(R, Ctx), not knows(Tag, Ctx, Clouds), not is_map_key(Tag, Values)],
@@ -119,7 +119,7 @@ compact(#{ctx := Ctx, clouds := Clouds} = S) ->
 raise(R, Clock, Tags) ->
     case Tags of #{{R, Clock + 1} := _} -> raise(R, Clock + 1, Tags); _ -> Clock end.
 
-%% ---- the wire, with nothing that is not to be there
+%% ---- the wire format, checked strictly
 
 read(#{'__struct__' := ?STATE, mode := delta, replica := {_, _}, context := Ctx, clouds := Clouds, values := Values, pids := nil, delta := unset,
        replicas := R, range := {From, To}} = Delta) when map_size(Delta) =:= 10, map_size(Ctx) =:= 0, map_size(R) =:= 0 ->
@@ -156,7 +156,7 @@ full(Theirs, #{ref := Ref, ctx := Ctx, clouds := Clouds, values := Values, repli
     {state(Ref, normal, maps:with(Wanted, Ctx), maps:with(Wanted, Clouds), nil, Statuses#{Ref => up}, {#{}, #{}}),
      maps:filter(fun({R, _}, _) -> lists:member(R, Wanted) end, Values)}.
 
-%% ---- the others
+%% ---- the other replicas
 
 tick(#{quiet := Quiet, silent := Silent, ref := Ref, new := New} = S) ->
     S1 = if

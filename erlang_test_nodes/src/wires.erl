@@ -1,9 +1,9 @@
-%% The wires between the nodes of a test. Each node plugged in has an epmd of its own, made of a socket here, and finds every
-%% other node behind a proxy: so each connection passes this process, which can cut it, silence it, or halt it at the very
-%% message a test waits for. Nodes of the operating system are real, and know nothing of it.
+%% The wires between the nodes of a test. Each node that is plugged in gets its own fake epmd, a socket here, and finds every other node
+%% behind a proxy. So each connection passes through this process, which can cut it, silence it, or halt it at the exact message
+%% that a test waits for. The nodes are real OS processes, and know nothing of the proxy.
 %%
 %%   start() -> W, stop(W)
-%%   plug(W, Name)              the epmd port for the node of that name (string, without @host); for good
+%%   plug(W, Name)              the epmd port for the node of that name (string, without @host); it never changes
 %%   cut(W, Pairs)              closes the connections between these names, all at once, and lets none come up
 %%   silence(W, Pairs)          they stay open, and nothing passes any more, as when packets are lost
 %%   heal(W, Pairs)             undoes both; what was silenced passes now
@@ -11,8 +11,8 @@
 %%   trapped(Trap) -> {Held, From, To, Kind}    waits for it;  untrap(Trap): no longer
 %%   release(Held, pass | close)                it goes on, with the message; or the connection ends and the message is lost
 %%   seen(W)                    [{From, To, Kind}] of global, oldest first
-%%   told(W)                    [{From, To, new_nodes, Peer, Names, Nodes} | {From, To, resolved, Nodes}], oldest first: who told whom of which
-%%                              nodes; Peer: with whom From has joined, Names: what it says is registered. What was lost is not among them
+%%   told(W)                    [{From, To, new_nodes, Peer, Names, Nodes} | {From, To, resolved, Nodes}], oldest first: which node told which about
+%%                              other nodes. Peer: the node that From has joined. Names: the names that From reports. Lost messages are omitted
 %%
 %% Kind, of the messages of global: the first element of what is cast, sent or called (init_connect, lock_set, set_lock ...);
 %% true, false, yes and ok are answers to calls. Everything else is `other'.
@@ -121,7 +121,7 @@ asked({look_up, From, To}, S = #{plugs := Plugs, bad := Bad, links := Links}) ->
 asked({real, To}, S = #{plugs := Plugs}) -> {maps:get(real, maps:get(To, Plugs)), S};
 asked(names, S = #{plugs := Plugs}) -> {[{N, P} || {N, #{real := P}} <- maps:to_list(Plugs), P =/= none], S};
 asked({bad, How, Pairs}, S = #{bad := Bad, conns := Conns}) ->
-    %% nothing passes any of them before the first one is closed: nobody hears of a loss from somebody who should be cut off
+    %% all connections are frozen before the first is closed, so that no node learns of a loss from a node that should be cut off
     Hit = [C || {C, P} <- maps:to_list(Conns), lists:member(P, Pairs)],
     [C ! {freeze, self()} || C <- Hit],
     Gone = [C || C <- Hit, receive {frozen, C} -> false; {'DOWN', _, process, C, _} -> true end],
@@ -204,7 +204,7 @@ accepted(Near, W, From, To) ->
                     W ! {up, self(), From, To},
                     Ends = #{w => W, Near => {dialer, Far, From, To, <<>>}, Far => {acceptor, Near, To, From, <<>>}},
                     receive
-                        {traps, Traps} -> % before anything passes, or the one that is waited for might
+                        {traps, Traps} -> % set before anything passes, or the awaited message might slip through
                             [ok = inet:setopts(S, [{active, true}]) || S <- [Near, Far]],
                             relay(Ends#{traps => Traps});
                         {'EXIT', W, _} -> finish(Ends)
@@ -275,7 +275,7 @@ passes(Kind, From, To, S = #{w := W, traps := Traps}) ->
             end
     end.
 
-%% Waits to hear whether it is held, and to be released; a wire that was silenced meanwhile waits for its healing too.
+%% Waits to learn whether the message is held, and then for its release. A wire that was silenced meanwhile also waits to be healed.
 held(Ref, W, Frozen) ->
     receive
         {hit, Ref, false} -> held(Ref, W, released, Frozen);
