@@ -1,8 +1,8 @@
-# Hermod's build. `make help` lists the targets; CONTRIBUTING.md tells the story.
+# Hermod's build. `make help` lists the targets, and CONTRIBUTING.md explains them.
 #
-# Sources are found by wildcard: a new file in c_src/<layer>/ or test/unit/<layer>/, or in a folder of these, needs no line here.
-# Everything a build makes lands in build/$(VARIANT), so the variants (gcc, clang, asan, fuzz) live side by side.
-# Layers are archives of their own, and a unit test links its layer and those below: an up-call breaks its link.
+# Sources are found by wildcard. A new file in c_src/<layer>/ or test/unit/<layer>/, or in a subfolder of these, needs no line here.
+# All output goes to build/$(VARIANT), so the variants (gcc, clang, asan, fuzz) can exist side by side.
+# Each layer is a separate archive. A unit test links its own layer and those below, so a call into a higher layer fails to link.
 
 MAKEFLAGS += --no-builtin-rules
 .SUFFIXES:
@@ -34,17 +34,17 @@ UNITDIR ?= $(PREFIX)/lib/systemd/system
 
 FUZZ_SECONDS ?= 10
 
-# One number, in the public header; the ABI number of the shared library is its own.
+# The version is defined once, in the public header. The shared library has a separate ABI number.
 VERSION := $(shell sed -n 's/^.define HM_VERSION "\(.*\)"$$/\1/p' include/hermod/*.h 2>/dev/null)
 ABI := 0
 
-# ---- what is there ----
+# ---- sources ----
 
 SYSTEM := $(shell $(CC) -dumpmachine)
 IS_LINUX := $(findstring linux,$(SYSTEM))
 
 PROGRAM_LAYERS := base etf dist node otp eval api services discovery http channels cli
-# nif is a program of its own, hermod-nif. vm is the NIF library hermod-shm.so, which only Linux has.
+# nif is a separate program, hermod-nif. vm is the NIF library hermod-shm.so, which is built only on Linux.
 LAYERS := $(PROGRAM_LAYERS) nif $(if $(IS_LINUX),vm)
 LIB_LAYERS := base etf dist node otp eval api
 HAVE_LAYERS := $(foreach l,$(LAYERS),$(if $(wildcard c_src/$l/*.c c_src/$l/*/*.c),$l))
@@ -55,7 +55,7 @@ $(foreach l,$(PROGRAM_LAYERS),$(eval seen += $l)$(eval upto_$l := $(seen)))
 upto_nif := base etf nif
 upto_vm := base vm
 
-# Which files of c_src/base/platform.h fit: what systems do differently is there and nowhere else. PORTABLE=1 takes the ways that every system has.
+# Selects the files that implement c_src/base/platform.h. They hold all system-specific code. PORTABLE=1 selects the portable implementations.
 HAS_SANDBOX := $(if $(PORTABLE),,$(IS_LINUX))
 SANDBOX := $(if $(HAS_SANDBOX),sandbox landlock loader seccomp supervisor,no_sandbox)
 PLATFORM := $(SANDBOX) $(if $(IS_LINUX),proc $(if $(PORTABLE),posix,linux),macos posix) \
@@ -80,7 +80,7 @@ HEADERS := $(wildcard include/hermod/*.h include/hermod/*.hpp)
 
 # `make unit T=etf/check` (one file), T=etf (one layer), or everything.
 UNIT := $(if $(T),$(filter $(foreach t,$(T),$(B)/test/unit/$t_test $(B)/test/unit/$t_oom_test $(B)/test/unit/$t/%),$(UNIT_ALL)),$(UNIT_ALL))
-# `make fuzz F=frame`, likewise.
+# `make fuzz F=frame` selects fuzz targets in the same way.
 FUZZ := $(if $(F),$(filter $(F),$(FUZZ_NAMES)),$(FUZZ_NAMES))
 
 # ---- libraries ----
@@ -91,13 +91,13 @@ EI_DIR ?= $(firstword $(patsubst %/include/ei.h,%,$(wildcard $(addsuffix /includ
 	/usr/lib/erlang/lib/erl_interface-* /usr/local/lib/erlang/lib/erl_interface-*))))
 EI_LIB = $(EI_DIR)/lib/libei.a
 
-# Asked for when a link needs them, not when the Makefile is read: `make run` may have to install them first.
+# pkg-config runs when a recipe needs these flags, not when the Makefile is read: `make run` may have to install the libraries first.
 EVENT_CFLAGS = $(shell $(PKG_CONFIG) --cflags libevent_core libmd libcares libutf8proc)
 EVENT_LIBS = $(shell $(PKG_CONFIG) --libs libevent_extra libevent_core libcares libutf8proc libmd libtommath)
 EDIT_CFLAGS = $(shell $(PKG_CONFIG) --cflags libedit)
-# What is loaded when it is needed (base/lazy.h) is not linked.
+# Libraries that are loaded on demand (base/lazy.h) are not linked.
 CRYPTO_LIBS = -ldl
-# The other end of TLS, in its tests.
+# The TLS tests link these libraries for the other end of the connection.
 TLS_LIBS = $(shell $(PKG_CONFIG) --libs libevent_openssl libssl libcrypto)
 needs_tls = $(if $(filter dist,$(upto_$1)),$$(TLS_LIBS))
 needs_crypto = $(if $(filter discovery,$(upto_$1)),$$(CRYPTO_LIBS))
@@ -106,12 +106,12 @@ CMOCKA_LIBS = -lcmocka
 
 # ---- flags ----
 
-# What an application builds as its dependency does not fail on a warning of a compiler that we have not met.
+# Warnings are not errors when an application builds Hermod as a dependency, because its compiler may have warnings that we have not seen.
 WERROR ?= $(if $(filter priv,$(MAKECMDGOALS)),0,1)
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition -Wpointer-arith \
 	-Wwrite-strings -Wformat-security -Wvla $(if $(filter 1,$(WERROR)),-Werror)
 
-# _GNU_SOURCE is defined empty, so that a file that says `#define _GNU_SOURCE` itself is no redefinition.
+# _GNU_SOURCE is defined as empty, so that a file's own `#define _GNU_SOURCE` is not a redefinition.
 DEFS := -D_GNU_SOURCE=
 HARDEN := -fstack-protector-strong -D_FORTIFY_SOURCE=2
 SANITIZE := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
@@ -126,50 +126,50 @@ ldflags_fuzz := $(SANITIZE)
 CFLAGS ?= $(or $(flags_$(VARIANT)),$(flags_gcc))
 HM_CFLAGS = -std=gnu11 $(DEFS) $(WARN) -fPIC -fno-plt -fvisibility=hidden -fno-semantic-interposition -ffunction-sections -pthread \
 	-Iinclude -MMD -MP $(CFLAGS)
-# What was compiled before, in this folder or another one, comes from ccache where that is installed. Objects name their sources from here.
+# ccache is used if it is installed. Objects hold relative source paths, so clones in different folders share the cache.
 CCACHE ?= $(if $(findstring ccache,$(CC)),,$(shell command -v ccache))
 COMPILE = $(if $(CCACHE),CCACHE_BASEDIR='$(CURDIR)' CCACHE_NOHASHDIR=1 $(CCACHE)) $(CC) -ffile-prefix-map='$(CURDIR)'=.
-# A table of 60 KB that is read at every start becomes one of 1 KB. glibc 2.36 and later understand it.
+# Packs the relocation table, which is read at every start, from 60 KB to 1 KB. This needs glibc 2.36 or later.
 RELR := $(shell getconf GNU_LIBC_VERSION 2>/dev/null | awk '{ split($$2, v, "."); if (v[1] > 2 || v[2] >= 36) print "-Wl,-z,pack-relative-relocs" }')
 HM_LDFLAGS = $(ldflags_$(VARIANT)) -pthread -Wl,--as-needed -Wl,-z,relro,-z,now $(RELR) $(LDFLAGS)
 
-# clang before 18 does not know this one and says so, which -Werror makes fatal.
+# clang before 18 warns about this option, and -Werror makes the warning fatal.
 ifneq ($(findstring clang,$(notdir $(CC))),)
 HM_CFLAGS := $(filter-out -fno-semantic-interposition,$(HM_CFLAGS))
 endif
 
-# What only one layer may see: ei is behind etf, line editing is the chat client's.
+# Headers that only certain layers may use: etf wraps ei, and only the chat client needs line editing.
 layer_cflags_etf = $(if $(EI_DIR),-isystem $(EI_DIR)/include,$(error ei.h was not found: run scripts/bootstrap, or give EI_DIR=))
 layer_cflags_base = $(if $(HAS_SANDBOX),$(shell $(PKG_CONFIG) --cflags libseccomp))
 layer_cflags_vm = $(layer_cflags_etf)
 layer_cflags_cli = $(EDIT_CFLAGS)
 layer_cflags_eval = $(shell $(PKG_CONFIG) --cflags libtommath)
 
-# -rdynamic, but for hm_* only: a module given to --load finds the API in the program.
+# Like -rdynamic, but exports only hm_*. A module given to --load finds the API in the program.
 EXE_EXPORT := -Wl,--dynamic-list=scripts/hermod.dynlist
 LIB_EXPORT := -Wl,--version-script=scripts/libhermod.map
-# What every message passes lies together, as far as the linker can be told.
+# Places the functions on the hot message path next to each other. This works only with GNU ld.
 EXE_ORDER := $(if $(findstring GNU ld,$(shell $(CC) -Wl,--version 2>/dev/null)),-T scripts/hot.ld)
-# What the library lacks shows now, not when a user links it. (A sanitizer's run-time comes with the program.)
+# Reports the library's undefined symbols now, not when a user links it. Sanitizer builds skip this, because the program provides their runtime.
 ifeq ($(findstring -fsanitize,$(HM_LDFLAGS)),)
 LIB_EXPORT += -Wl,-z,defs
 endif
 
-# The status page is part of the program; page.c includes it as it is.
+# page.c embeds the status page in the program, unchanged.
 $(B)/c_src/http/page.o: c_src/http/page.html
 
-# The allocation-failure tests replace the allocator from test/support.
+# The allocation-failure tests replace the allocator with the one in test/support.
 WRAP_ALLOC := -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=aligned_alloc,--wrap=strdup
 
-# A sanitizer's finding ends the process: a daemon that prints and goes on would pass its suite.
+# A sanitizer error aborts the process. A daemon that only printed the error would pass its suite.
 export ASAN_OPTIONS ?= abort_on_error=1:detect_leaks=1:detect_stack_use_after_return=1:strict_string_checks=1:check_initialization_order=1
 export UBSAN_OPTIONS ?= abort_on_error=1:halt_on_error=1:print_stacktrace=1
 
 Q := $(if $(V),,@)
 
-# For targets that people run as they are, `make run` above all: every core, unless -j was given. In a recipe only.
+# Uses every core unless -j was given. It is meant for targets that people run without options, such as `make run`, and works only in a recipe.
 jobs = $(if $(filter -j%,$(MAKEFLAGS)),,-j$(shell nproc))
-# Several targets at once: each one's output in one piece, when it is done, and one that fails does not keep the others from running.
+# Runs several targets in parallel. Each target's output is printed in one piece when it finishes. A failed target does not stop the others.
 side_by_side = $(MAKE) --no-print-directory --keep-going --output-sync=target $(jobs)
 say = $(if $(V),,@printf '  %-8s %s\n' '$1' '$2')
 
@@ -181,10 +181,10 @@ NIF_PROGRAM := $(B)/hermod-nif
 SHM_LIBRARY := $(if $(IS_LINUX),hermod-shm.so)
 
 .PHONY: all
-all: $(if $(wildcard c_src/api/*.c),$(LIBS)) $(if $(wildcard c_src/cli/*.c),$(PROGRAM)) $(NIF_PROGRAM) $(SHM_LIBRARY:%=$(B)/%) ## the programs and the two libraries, in build/gcc (default)
+all: $(if $(wildcard c_src/api/*.c),$(LIBS)) $(if $(wildcard c_src/cli/*.c),$(PROGRAM)) $(NIF_PROGRAM) $(SHM_LIBRARY:%=$(B)/%) ## build the programs and libraries in build/gcc (default)
 
 .PHONY: layers
-layers: $(foreach l,$(HAVE_LAYERS),$(B)/lib$l.a) ## each layer's archive, which is all of the code but no program
+layers: $(foreach l,$(HAVE_LAYERS),$(B)/lib$l.a) ## build each layer's archive, without linking a program
 
 # A change of flags rebuilds; a change of the list of files relinks. Each stamp is touched only when its text changes.
 .PHONY: FORCE
@@ -217,21 +217,22 @@ $(PROGRAM): $(ALL_OBJS) $(B)/.allobjs $(B)/.ldflags scripts/hermod.dynlist scrip
 	$(call say,LINK,$@)
 	$(Q)$(CC) $(HM_LDFLAGS) $(EXE_EXPORT) $(EXE_ORDER) -o $@ $(ALL_OBJS) $(EI_LIB) $(EVENT_LIBS) $(SANDBOX_LIBS) $(CRYPTO_LIBS) -ldl
 
-# No shared library but the C library: its names would take the place of a NIF library's own. The linker drops the functions of base that need one.
+# hermod-nif links no shared library except libc, because that library's symbols would override a NIF library's own. The linker drops the functions of base that
+# need another library.
 NIF_INPUTS = $(NIF_OBJS) $(B)/libetf.a $(B)/libbase.a
 NIF_LINK = $(CC) $(HM_LDFLAGS) -Wl,--gc-sections -Wl,--dynamic-list=scripts/nif.dynlist $(NIF_INPUTS) $(EI_LIB) -ldl
 $(NIF_PROGRAM): $(NIF_INPUTS) $(B)/.objs_nif $(B)/.ldflags scripts/nif.dynlist
 	$(call say,LINK,$@)
 	$(Q)$(NIF_LINK) -o $@
 
-# A VM has no sanitizer's run-time, so this is always built without one. The fuzz target has its code under the sanitizers.
+# This library is always built without sanitizers, because a VM lacks their runtime. The fuzz target runs the same code with sanitizers.
 SHM_FLAGS = $(filter-out -fsanitize% -fno-sanitize%,$(CFLAGS) $(HM_LDFLAGS))
 $(B)/hermod-shm.so: $(wildcard c_src/vm/*.[ch] c_src/base/*.h) $(B)/.flags $(B)/.ldflags
 	$(call say,LINK,$@)
 	$(Q)$(CC) -std=gnu11 $(DEFS) $(WARN) $(SHM_FLAGS) -fPIC -shared -fvisibility=hidden -Iinclude -Ic_src $(layer_cflags_vm) -o $@ $(filter %.c,$^)
 
-# The library is one relocatable object, erl_interface's members included, in which everything but hm_* has become
-# local: a program may link libhermod.a next to its own list.o, its own ei and its own uthash tables.
+# The library is one relocatable object that includes erl_interface's members. Every symbol except hm_* is made local, so a program can link libhermod.a
+# together with its own list.o, ei and uthash tables.
 $(B)/libhermod.o: $(LIB_OBJS) $(B)/.libobjs
 	$(call say,LINK,$@)
 	$(Q)$(CC) -r -nostdlib -o $@.tmp $(LIB_OBJS) $(EI_LIB)
@@ -251,8 +252,8 @@ $(B)/libhermod.so: $(B)/libhermod.so.$(ABI)
 
 # ---- unit tests ----
 
-# cmocka does not tell the compiler that a failed assertion never returns, so "uninitialized" is often wrong here; and
-# the tables of tests hold literals that go over two lines on purpose.
+# cmocka does not tell the compiler that a failed assertion never returns, so "uninitialized" warnings are often wrong here. Test tables also hold string
+# literals that span two lines on purpose.
 TEST_CFLAGS = $(HM_CFLAGS) -Wno-unused-parameter \
 	$(if $(findstring clang,$(CC)),-Wno-sometimes-uninitialized -Wno-string-concatenation,-Wno-maybe-uninitialized)
 $(B)/test/%.o: test/%.c $(B)/.flags
@@ -260,7 +261,7 @@ $(B)/test/%.o: test/%.c $(B)/.flags
 	$(Q)mkdir -p $(@D)
 	$(Q)$(COMPILE) $(TEST_CFLAGS) -Ic_src -Itest $(EVENT_CFLAGS) -c -o $@ $<
 
-# An archive, so that a test takes only the helpers it names (a helper may need a higher layer than the test has).
+# The helpers are an archive, so that a test links only those that it uses. A helper may need a higher layer than the test links.
 $(B)/libsupport.a: $(SUPPORT_OBJS) $(B)/.supportobjs
 	$(Q)rm -f $@
 	$(Q)$(AR) rcs $@ $(filter %.o,$^)
@@ -282,7 +283,7 @@ unit: unit-build $(if $(T),,check) ## build and run the unit tests; T=etf/check 
 	$(if $(UNIT),,$(error no unit test matches T=$(T)))
 	@test/unit/run $(B)/test/unit $(UNIT)
 
-check: all ## the rules of the tree: exported symbols, includes per layer, generated files, log ids, what linters find
+check: all ## check exported symbols, includes per layer, generated files and log ids, and run the linters
 	@test/checks/includes
 	@test/checks/style
 	@test/checks/library
@@ -316,13 +317,13 @@ $(foreach f,$(FUZZ_NAMES),$(eval $(call fuzz_target,$f,$(call fuzz_layer,$f))))
 .PHONY: fuzz-replay-build fuzz-replay fuzz fuzz-build fuzz-run fuzz-merge fuzz-run-merge
 fuzz-replay-build: $(FUZZ:%=$(B)/test/fuzz/%_replay)
 
-fuzz-replay: fuzz-replay-build ## every file of test/fuzz/corpus through its target, without a fuzzer
+fuzz-replay: fuzz-replay-build ## run every file of test/fuzz/corpus through its target, without a fuzzer
 	@test/fuzz/run-replay $(B)/test/fuzz $(FUZZ)
 
 fuzz: ## fuzz every target for FUZZ_SECONDS (10) with clang's libFuzzer; F=frame fuzzes one
 	@$(MAKE) --no-print-directory VARIANT=fuzz CC=clang fuzz-run
 
-fuzz-merge: ## take what fuzzing found into test/fuzz/corpus, as few files as cover it
+fuzz-merge: ## merge the inputs that fuzzing found into test/fuzz/corpus, with as few files as possible
 	@$(MAKE) --no-print-directory VARIANT=fuzz CC=clang fuzz-run-merge
 
 fuzz-build: $(FUZZ:%=$(B)/test/fuzz/%_fuzz)
@@ -335,8 +336,8 @@ fuzz-run-merge: fuzz-build
 
 # ---- programs against the public headers ----
 
-# The same sources twice: a program on the static library, and a module for `hermod start --load`. With the visibility
-# that a user's own compiler call gives, or the entry point of a module could not be found.
+# Each source is built twice: as a program with the static library, and as a module for `hermod start --load`. Both use the default symbol visibility, as a
+# user's own build does. Otherwise the module's entry point would be hidden.
 MODULE_CFLAGS = $(filter-out -fvisibility=hidden,$(HM_CFLAGS)) -Wno-unused-parameter
 $(B)/examples/%.o: examples/%.c $(B)/.flags
 	$(call say,CC,$<)
@@ -355,58 +356,58 @@ endef
 $(foreach e,$(EXAMPLES),$(eval $(call example,$e)))
 
 .PHONY: examples
-examples: $(foreach e,$(EXAMPLES),$(B)/examples/$e/$e $(B)/examples/$e/$e.so) ## the programs of examples/, and each as a module for --load
+examples: $(foreach e,$(EXAMPLES),$(B)/examples/$e/$e $(B)/examples/$e/$e.so) ## build each example in examples/ as a program and as a module for --load
 
 # ---- suites on live nodes ----
 
-# What the runners of other folders get: the program, the folder of the examples and their modules, and the variant.
+# The environment of the test runners: the program, the build folder with the examples and their modules, and the variant.
 RUN_ENV = HERMOD='$(abspath $(PROGRAM))' HERMOD_BUILD='$(abspath $(B))' HERMOD_VARIANT='$(VARIANT)'
 
-# The suites run against a BEAM peer too, which proves the suites; under a sanitizer that would prove nothing more.
+# The suites also run against a BEAM peer, which validates the suites themselves. Sanitizer and portable builds skip that run, since it adds nothing.
 BEAM_PEER ?= $(if $(filter asan,$(VARIANT))$(PORTABLE),hermod,all)
 
 .PHONY: beam interop bench page-test page-picture test asan portable clang
-beam: all examples ## the ExUnit and Common Test suites; S=chat runs one, BEAM_PEER=hermod skips the BEAM peer
+beam: all examples ## run the ExUnit and Common Test suites; S=chat runs one, BEAM_PEER=hermod skips the BEAM peer
 	@$(RUN_ENV) erlang_test_nodes/run $(BEAM_PEER) $(S)
 
-# worker_rules starts no worker, and worker_shared_memory always has this transport.
+# Two suites are skipped: worker_rules starts no worker, and worker_shared_memory always uses this transport.
 TRANSPORT_SUITES = $(filter-out worker_rules_SUITE worker_shared_memory_SUITE,$(basename $(notdir $(wildcard erlang_test_nodes/ct/worker_*_SUITE.erl))))
 .PHONY: beam-shared-memory
-beam-shared-memory: all ## the worker suites with the transport shared_memory
+beam-shared-memory: all ## run the worker suites with the shared_memory transport
 	@$(RUN_ENV) TEST_TRANSPORT=shared_memory erlang_test_nodes/run hermod $(TRANSPORT_SUITES)
 
 .PHONY: mix-examples
-mix-examples: all priv ## the tests of the Mix projects in examples/; E=python runs one
+mix-examples: all priv ## test the Mix projects in examples/; E=python runs one
 	@$(RUN_ENV) test/examples/run $(E)
 
-# One of 25, 27 and 29, or several.
+# OTP is one or more of 25, 27 and 29.
 OTP ?= 25 27 29
-interop: all ## the suites against Hermod with other OTP releases: OTP=27 for one, S=chat for one suite; writes docs/interop.md
+interop: all ## run the suites with other OTP releases and write docs/interop.md; OTP=27 for one release, S=chat for one suite
 	@$(RUN_ENV) erlang_test_nodes/interop $(if $(S),--suite $(S)) $(OTP)
 
-page-test: $(PROGRAM) ## the status page of --metrics in a headless Chromium, which is installed when it is missing
+page-test: $(PROGRAM) ## test the status page of --metrics in a headless Chromium, which is installed if missing
 	@scripts/bootstrap page
 	@$(RUN_ENV) test/page/run
 
-page-picture: $(PROGRAM) ## docs/status-page.png, as it looks now
+page-picture: $(PROGRAM) ## update the screenshot docs/status-page.png
 	@scripts/bootstrap page
 	@$(RUN_ENV) test/page/run --picture docs/status-page.png
 
-bench: all priv ## measure beside a BEAM in the same role
+bench: all priv ## benchmark Hermod against a BEAM in the same role
 	@scripts/bootstrap test
 	@$(RUN_ENV) test/bench/run
 
-test: ## install what the tests need, then unit tests, corpus replay and BEAM suites
+test: ## install what the tests need, then run unit tests, corpus replay and BEAM suites
 	@scripts/bootstrap test
 	@$(side_by_side) beam beam-shared-memory mix-examples unit fuzz-replay check-install
 
-asan: ## the same with AddressSanitizer, LeakSanitizer and UndefinedBehaviorSanitizer
+asan: ## run the tests with AddressSanitizer, LeakSanitizer and UndefinedBehaviorSanitizer
 	@$(side_by_side) VARIANT=asan beam unit fuzz-replay
 
-portable: ## unit tests and suites with the ways that every system has (PORTABLE=1), on Linux
+portable: ## run unit tests and suites with the portable implementations (PORTABLE=1), on Linux
 	@$(side_by_side) PORTABLE=1 beam unit
 
-clang: ## build everything with clang, warnings being errors
+clang: ## build everything with clang, with warnings as errors
 	@$(MAKE) --no-print-directory VARIANT=clang CC=clang everything
 
 .PHONY: everything
@@ -453,29 +454,29 @@ install: all $(B)/hermod.1 $(COMPLETIONS) $(B)/hermod.pc $(B)/hermod.service ## 
 	$(if $(DESTDIR),,@BINDIR="$(BINDIR)" LIBDIR="$(LIBDIR)" UNITDIR="$(UNITDIR)" LIBRARY=libhermod.so.$(ABI) LDCONFIG='$(LDCONFIG)' PKG_CONFIG='$(PKG_CONFIG)' \
 		scripts/after-install)
 
-uninstall: ## remove what install put there
+uninstall: ## remove the installed files
 	rm -f "$(DESTDIR)$(BINDIR)/hermod" "$(DESTDIR)$(LIBDIR)/libhermod.a" "$(DESTDIR)$(LIBDIR)/libhermod.so"* \
 		"$(DESTDIR)$(LIBDIR)/pkgconfig/hermod.pc" "$(DESTDIR)$(MANDIR)/man1/hermod.1" "$(DESTDIR)$(COMPLETIONDIR)/hermod" \
 		"$(DESTDIR)$(FISHDIR)/hermod.fish" "$(DESTDIR)$(ZSHDIR)/_hermod" "$(DESTDIR)$(UNITDIR)/hermod.service"
 	rm -rf "$(DESTDIR)$(INCLUDEDIR)/hermod"
 
-check-install: all examples priv ## install into a temporary directory and build the examples against that; rebar3 compile
+check-install: all examples priv ## install into a temporary directory, build the examples against it, and check rebar3 compile
 	@test/checks/install '$(MAKE)'
 	@test/checks/rebar3
 
 .PHONY: library
-library: ## c_src/eval/library_forms.inc from the Erlang sources beside it (needs Erlang)
+library: ## generate c_src/eval/library_forms.inc from its Erlang sources (needs Erlang)
 	scripts/make-library c_src/eval/library c_src/eval/library_forms.inc
 
-# The program for machines that have nothing but glibc. A module with events of its own must find all of libevent's core here, or it would work
-# with a second one. A library without an archive stays a shared one.
+# priv/hermod is linked statically, for machines that have only glibc. It contains all of libevent's core: otherwise a module with its own events would use a
+# second copy of libevent. A library that has no static archive is linked dynamically.
 STATIC_DIRS = $(patsubst -L%,%,$(shell PKG_CONFIG_ALLOW_SYSTEM_LIBS=1 $(PKG_CONFIG) --libs-only-L libevent_extra libevent_core libcares libutf8proc libmd libtommath))
 static = $(or $(firstword $(wildcard $(STATIC_DIRS:%=%/lib$1.a))),-l$1)
 PRIV_LIBS = $(call static,event_extra) -Wl,--whole-archive $(call static,event_core) -Wl,--no-whole-archive \
 	$(foreach l,cares utf8proc md tommath $(if $(HAS_SANDBOX),seccomp),$(call static,$l))
 
 .PHONY: priv version objects prebuilt check-prebuilt
-priv: priv/hermod priv/hermod-nif $(SHM_LIBRARY:%=priv/%) ## what an Erlang or Elixir application needs, in priv/: the programs, with their libraries inside
+priv: priv/hermod priv/hermod-nif $(SHM_LIBRARY:%=priv/%) ## build the self-contained programs that an Erlang or Elixir application needs, in priv/
 
 priv/hermod: $(ALL_OBJS) $(B)/.allobjs $(B)/.ldflags scripts/priv.dynlist scripts/hot.ld
 	$(call say,LINK,$@)
@@ -496,16 +497,16 @@ priv/hermod-shm.so: $(B)/hermod-shm.so
 version:
 	@echo $(VERSION)
 
-# What scripts/prebuilt links for other machines.
+# The objects that scripts/prebuilt links for other machines.
 $(eval $(call stamp,$(B)/.nifinputs,$(NIF_INPUTS)))
 objects: $(NIF_INPUTS) $(B)/.nifinputs $(ALL_OBJS) $(B)/.allobjs
 
-prebuilt: ## the programs of priv/ for other machines, in build/prebuilt/; TARGET=x86_64-linux-musl for one
+prebuilt: ## cross-build the programs of priv/ in build/prebuilt/; TARGET=x86_64-linux-musl for one
 	@scripts/prebuilt $(TARGET)
 
-# A Mac's program can be made here, and not be run. An empty list means all targets.
+# The macOS programs can be built here, but not run. An empty list means all targets.
 BUILT_TARGETS = aarch64-macos x86_64-linux-gnu x86_64-linux-musl
-check-prebuilt: all ## the same for x86-64 Linux and aarch64-macos, or TARGET, and an application that takes it
+check-prebuilt: all ## cross-build for x86-64 Linux and aarch64-macos, or TARGET, and test an application with the result
 	@scripts/bootstrap prebuilt
 	@OLDER_SOURCES=1 scripts/prebuilt $(or $(TARGET),$(BUILT_TARGETS))
 	@for target in $(or $(TARGET),x86_64-linux-gnu x86_64-linux-musl); do \
@@ -514,34 +515,34 @@ check-prebuilt: all ## the same for x86-64 Linux and aarch64-macos, or TARGET, a
 # ---- packages, archives, images: packaging/ ----
 
 .PHONY: docs hex check-hex deb dist check-packages check-containers
-docs: ## the manual and the Elixir, Erlang and C references, in doc/; needs Elixir 1.15 or later, and Hex
+docs: ## build the manual and the Elixir, Erlang and C references in doc/; needs Hex and Elixir 1.15 or later
 	@scripts/bootstrap docs
 	@MIX_ENV=docs mix do deps.get + docs
 
-hex: ## the Hex package with the archives of `make prebuilt', in build/hex/
+hex: ## build the Hex package in build/hex/, with the archives from `make prebuilt'
 	@packaging/hex
 
-check-hex: ## build that package, and compile a new project from it; skipped without Hex
+check-hex: ## build the Hex package and compile a new project from it; skipped without Hex
 	@test/distribution/hex || [ $$? -eq 77 ]
 
-deb: ## hermod, libhermod0 and libhermod-dev for the Debian that runs here, in build/deb/
+deb: ## build hermod, libhermod0 and libhermod-dev for this Debian release, in build/deb/
 	@scripts/bootstrap packages
 	@packaging/deb
 
-dist: ## what is released: the sources, and program and library for Linux on x86-64, in build/dist/
+dist: ## build the release archives in build/dist/: sources, and program and library for x86-64 Linux
 	@packaging/dist
 
-check-packages: ## build all of these, install them in bare Debian folders, upgrade and remove them; DEBIAN=trixie for one
+check-packages: ## build the deb and dist files; install, upgrade and remove them in minimal Debian roots; DEBIAN=trixie for one
 	@scripts/bootstrap packages
 	@test/distribution/dist
 	@test/distribution/deb $(DEBIAN)
 
-check-containers: ## build the image, and run it beside an iex
+check-containers: ## build the image, and run it next to an iex container
 	@scripts/bootstrap containers
 	@test/distribution/containers
 
 .PHONY: release-check
-release-check: ## what only a release needs: the archives of all systems, the Hex package, Debian packages, the image
+release-check: ## run the checks that only a release needs: archives for all systems, Hex package, Debian packages, image
 	@$(MAKE) --no-print-directory check-prebuilt BUILT_TARGETS=
 	@$(MAKE) --no-print-directory check-hex
 	@$(MAKE) --no-print-directory check-packages
@@ -554,7 +555,7 @@ bootstrap: ## install every package that building, testing and developing needs
 clean: ## remove build/ and the programs in priv/
 	rm -rf build _build doc priv/hermod priv/hermod-nif priv/hermod-shm.so priv/hermod.licenses
 
-help: ## this list
+help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { split($$1, t, ":"); printf "  %-15s %s\n", t[1], $$2 }' Makefile
 
 -include $(shell [ -d $(B) ] && find $(B) -name '*.d')

@@ -1,8 +1,8 @@
-# A node in 15 MB: docker build -f packaging/Dockerfile -t hermod .   (podman build --format docker, or it forgets the health check)
+# A 15 MB image with a node: docker build -f packaging/Dockerfile -t hermod .   (Podman needs --format docker, or it drops the health check)
 #
-# As a node of a cluster it is called hermod@ADDRESS, or NAME@ADDRESS with HERMOD_NAME=NAME. Every option of `hermod start' is a variable.
+# The node's name is hermod@ADDRESS, or NAME@ADDRESS with HERMOD_NAME=NAME. Every option of `hermod start' is also an environment variable.
 FROM docker.io/library/debian:bookworm-slim AS build
-# More packages for the build; ccache is used where it is installed
+# Extra packages for the build. ccache is used if it is installed
 ARG PACKAGES=
 RUN apt-get update && apt-get install -y --no-install-recommends make $PACKAGES
 WORKDIR /src

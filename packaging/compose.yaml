@@ -1,9 +1,9 @@
-# An iex in one container, Hermod in the other. They find each other by themselves:
+# Runs iex in one container and Hermod in another. The nodes connect automatically:
 #
 #     docker compose -f packaging/compose.yaml up -d
-#     docker attach multinode-node1-1             # iex; `:erlang.nodes' shows the other one. Ctrl-P Ctrl-Q leaves it
+#     docker attach multinode-node1-1             # iex; `:erlang.nodes' shows the Hermod node. Ctrl-P Ctrl-Q detaches
 #
-# For an application of yours give node1 its folder, and `iex ... -S mix'.
+# To run your own application, mount its folder in node1 and use `iex ... -S mix'.
 name: multinode
 services:
   node1:
@@ -19,5 +19,5 @@ services:
     environment:
       HERMOD_NAME: multinode
       HERMOD_COOKIE: monster
-      # Every address that the service node1 has
+      # Connect to every address of the service node1
       HERMOD_DISCOVER: dns:node1,basename=multinode

@@ -1,4 +1,4 @@
-# Nodes that find each other in Kubernetes, and every pod with the label app=hermod whose node is called hermod@ITS-ADDRESS:
+# Hermod nodes in Kubernetes. They connect to each other, and to every pod with the label app=hermod whose node is named hermod@ITS-ADDRESS:
 #
 #     kubectl create secret generic hermod --from-literal=cookie="$(openssl rand -hex 20)"
 #     kubectl apply -f packaging/kubernetes.yaml
@@ -28,7 +28,7 @@ roleRef:
   kind: Role
   name: hermod
 ---
-# Its labels are those of the list of addresses.
+# The service's list of endpoint addresses gets these labels.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,10 +1,10 @@
 /*
- * The functions that a call passes, side by side in the program, in the order in which it gets there: a lone call runs code on 29 pages
- * instead of 52, and fewer cache lines are shared with what it does not need. Adds to the script that GNU ld has of its own.
+ * Places the functions on the path of a call next to each other, in the order in which they run. A single call then touches 29 pages of code instead of 52, and
+ * shares fewer cache lines with code that it does not need. This script extends the default script of GNU ld.
  *
- * Link-time optimisation saves no more than 4 % of the lines besides, for a link of half a minute.
+ * Link-time optimisation would save at most another 4 % of the cache lines, and the link would take half a minute.
  *
- * Nothing depends on this list: a function that is missing here lies with all the others, a name that is no function's does nothing.
+ * The list affects only speed. A function that is missing here stays with the rest of the code, and an unknown name is ignored.
  */
 SECTIONS
 {

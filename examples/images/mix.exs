@@ -1,7 +1,7 @@
 defmodule Images.MixProject do
   use Mix.Project
 
-  # Where to fetch Hermod from: here the clone that this example is in
+  # Where to fetch Hermod from. The default is the clone that contains this example.
   @hermod System.get_env("HERMOD_GIT", Path.expand("../..", __DIR__))
 
   def project do

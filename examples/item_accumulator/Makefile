@@ -1,4 +1,4 @@
-# Needs an installed Hermod. Makes a program of its own, and a module for `hermod start --load`.
+# Builds a standalone program, and a module for `hermod start --load`. Hermod must be installed.
 PKG_CONFIG ?= pkg-config
 CFLAGS ?= -O2 -g -Wall -Wextra
 
@@ -7,7 +7,7 @@ all: item_accumulator item_accumulator.so
 item_accumulator: item_accumulator.c
 	$(CC) $(CFLAGS) -o $@ $< $(shell $(PKG_CONFIG) --cflags --libs hermod)
 
-# Links no library: Hermod's functions are in the program that loads it.
+# The module links no library. It gets Hermod's functions from the program that loads it.
 item_accumulator.so: item_accumulator.c
 	$(CC) $(CFLAGS) -fPIC -shared -o $@ $< $(shell $(PKG_CONFIG) --cflags hermod)
 

@@ -38,12 +38,12 @@ from ctypes import POINTER, byref, c_bool, c_char_p, c_int, c_size_t, c_uint, c_
 from dataclasses import make_dataclass
 from functools import partialmethod
 
-LATER, UNKNOWN = object(), object()  # what a handler may return in place of a reply
+LATER, UNKNOWN = object(), object()  # a handler may return these instead of a reply
 Atom = make_dataclass("Atom", [("text", str)], frozen=True)
 Pid = make_dataclass("Pid", [("node", Atom), ("numbers", tuple)], frozen=True)
 Ref = make_dataclass("Ref", [("node", Atom), ("numbers", tuple)], frozen=True)
 Term = make_dataclass("Term", [("data", bytes)], frozen=True)
-Atom.__module__ = Pid.__module__ = Ref.__module__ = Term.__module__ = __name__  # pickle looks there
+Atom.__module__ = Pid.__module__ = Ref.__module__ = Term.__module__ = __name__  # pickle looks up a class in its module
 
 def _pack(form, *values, then=()):
     return struct.pack(">" + form, *values) + b"".join([_encode(value) for value in then])
@@ -54,7 +54,7 @@ def _encode(value):
             return encode(value)
     raise TypeError(f"a {type(value).__name__} is not an Erlang term: {value!r:.100}")
 
-_ENCODE = {  # the first type that fits; as in https://www.erlang.org/doc/apps/erts/erl_ext_dist.html
+_ENCODE = {  # the first matching type wins; see https://www.erlang.org/doc/apps/erts/erl_ext_dist.html
     Atom: lambda v: _pack("BH", 118, len(v.text.encode())) + v.text.encode(),
     type(None): lambda v: _encode(Atom("nil")),
     bool: lambda v: _encode(Atom(str(v).lower())),
@@ -91,13 +91,13 @@ class _Reader(io.BytesIO):
         try:
             size, make = _DECODE[self.number(1)]
             return make(self, self.number(size))
-        except (KeyError, TypeError, RecursionError):  # a fun or port, [a | b], a list as a key, nested too deep for Python
+        except (KeyError, TypeError, RecursionError):  # a fun or port, [a | b], a list as a key, or nesting too deep for Python
             term = _Term()
             _check(_lib.hm_term_check(self.address + begin, len(self.getbuffer()) - begin, False, None, byref(term)))
             self.seek(begin)
             return Term(self.read(term.size))
 
-_DECODE = {  # tag: the size of the number that follows, and what that begins
+_DECODE = {  # tag: (size of the number after the tag, function that decodes the term)
     70: (8, lambda r, n: struct.unpack(">d", n.to_bytes(8, "big"))[0]),
     88: (0, lambda r, n: Pid(r.term(), (r.number(4), r.number(4), r.number(4)))),
     90: (2, lambda r, n: Ref(r.term(), tuple([r.number(4) for _ in range(n + 1)]))),
@@ -125,7 +125,7 @@ class _Term(_struct(bytes=c_void_p, size=c_size_t)):
         term, data = cls(), _encode(value)
         if _lib.hm_term_check(data, len(data), True, None, byref(term)):
             raise ValueError(f"not an Erlang term: {value!r:.100}")
-        term.data = data  # which the struct points to
+        term.data = data  # keeps alive the bytes that the struct points to
         return term
 
     def read(self, binaries=str):
@@ -156,15 +156,15 @@ _Start = _struct(name=c_char_p, link=_Pid, leader=_Pid, trap_exit=c_bool, restar
 _Class = _struct(module=c_char_p, **{slot: c_void_p for slot in "init call cast info next timeout terminate state".split()})
 _Function = _struct(module=c_char_p, function=c_char_p, arity=c_uint, handler=c_void_p, argument=c_void_p, on_pool=c_bool)
 _Called = _struct(process=c_void_p, caller=_Pid, arity=c_uint, arguments=POINTER(_Term), result=c_void_p, argument=c_void_p)
-_node, _lib = c_void_p(), ctypes.CDLL("libhermod.so.0")  # which brings libevent_core
+_node, _lib = c_void_p(), ctypes.CDLL("libhermod.so.0")  # this also loads libevent_core
 _TYPES = dict(p=c_void_p, s=c_char_p, i=c_int, l=c_size_t, b=c_bool, v=None, A=_Address, C=POINTER(_Called), F=_Sender, P=_Pid, T=_Term)
-# The result and the arguments of each function.
+# The result type and the argument types of each function, as letters of _TYPES.
 for _line in """hm_main=iipp hm_strerror=si hm_export=ippl hm_server_start=ippppp hm_self=Pp hm_stop=ipsT hm_reply_term=ippT hm_from_keep=Fp
         hm_from_free=vp hm_send=ipAT hm_cast=ipAT hm_monitor=ipAp hm_put_term=vpT hm_term_check=iplbpp hm_get_pid=bpTp hm_node_find=pps
         hm_node_name_text=sp""".split():
     _symbol, _types = _line.split("=")
     getattr(_lib, _symbol).restype, *getattr(_lib, _symbol).argtypes = [_TYPES[letter] for letter in _types]
-_servers, _kept = {}, [None]  # the servers that run, by hm_process; what C has the place of
+_servers, _kept = {}, [None]  # the running servers by hm_process; the objects that C refers to
 
 def _call(function, *arguments):
     """Makes terms and addresses of values, which have to live until the function has returned."""
@@ -175,7 +175,7 @@ def _check(error):
     if error:
         raise RuntimeError(_lib.hm_strerror(error).decode())
 
-def _atom(name):  # text with a capital letter in front is a module of Elixir
+def _atom(name):  # a name that starts with a capital letter is an Elixir module
     return (name.text if isinstance(name, Atom) else "Elixir." * name[:1].isupper() + name).encode()
 
 def _exception(error):
@@ -278,7 +278,7 @@ def export(module, *functions, binaries=str):
     for function, arity in [(function, arity) for function in functions for arity in range(17)]:
         try:
             inspect.signature(function).bind(*[None] * arity)
-        except TypeError:  # not with that many
+        except TypeError:  # the function does not accept this arity
             continue
         _kept.append((function, binaries))
         entry = _Function(_atom(module), function.__name__.encode(), arity, _FUNCTION, len(_kept) - 1, True)
@@ -295,6 +295,6 @@ def main(start):
             traceback.print_exc()
             return 1
     sys.setrecursionlimit(max(sys.getrecursionlimit(), 6000))  # messages are nested up to 1024 deep, with up to five calls for each level
-    signal.signal(signal.SIGINT, signal.SIG_DFL)  # a second Ctrl-C ends it at once
+    signal.signal(signal.SIGINT, signal.SIG_DFL)  # a second Ctrl-C exits at once
     words = [os.path.splitext(sys.argv[0])[0].encode(), *map(os.fsencode, sys.argv[1:]), None]
     return _lib.hm_main(len(words) - 1, (c_char_p * len(words))(*words), _callback("ips", load))

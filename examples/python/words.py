@@ -13,8 +13,8 @@ from hermod import Atom
 class Words(hermod.Server):
     def __init__(self):
         self.state = []  # the words, sorted
-        self.waiting = []  # (word, who asked)
-        self.readers = {}  # the Ref of a monitor: whom it watches
+        self.waiting = []  # (word, caller)
+        self.readers = {}  # maps a monitor's Ref to the monitored process
 
     def handle_call(self, request, sender):
         match request:

@@ -1,7 +1,7 @@
-# Needs an installed Hermod, or HERMOD_FLAGS with the compiler's flags for another. Makes a program of its own, and a module for `hermod start --load`.
+# Builds a standalone program, and a module for `hermod start --load`. Install Hermod, or set HERMOD_FLAGS to the compiler flags for another copy.
 PKG_CONFIG ?= pkg-config
 HERMOD_FLAGS ?= $(shell $(PKG_CONFIG) --cflags --libs hermod)
-# -O3 for the loops over floats
+# -O3 speeds up the loops over floats
 CFLAGS ?= -O3 -g -Wall -Wextra
 
 all: serving serving.so
@@ -9,7 +9,7 @@ all: serving serving.so
 serving: serving.c
 	$(CC) $(CFLAGS) -o $@ $< $(HERMOD_FLAGS)
 
-# Links no library: Hermod's functions are in the program that loads it.
+# The module links no library. It gets Hermod's functions from the program that loads it.
 serving.so: serving.c
 	$(CC) $(CFLAGS) -fPIC -shared -o $@ $< $(filter-out -l%,$(HERMOD_FLAGS))
 

@@ -3,9 +3,9 @@
  *
  *     Nx.Serving.batched_run(MyApp.Layer, tensor)      # f32[rows][inputs] in, f32[rows][units] out
  *
- * Nx picks a member of the process group that is called like the serving, calls Nx.Serving.__distributed_batched_run__(Client, Ref, Name, Input) on its
- * node, and takes the exit reason {Ref, Result} for the answer. After the reason noproc it picks again (nx/lib/nx/serving.ex). So this is a server in
- * that group, and a function of that name.
+ * Nx picks a member of the process group that is named after the serving. It calls Nx.Serving.__distributed_batched_run__(Client, Ref, Name, Input) on that
+ * member's node, and takes the exit reason {Ref, Result} as the answer. If the reason is noproc, it picks again (nx/lib/nx/serving.ex).
+ * So this file starts a server that joins the group, and exports that function.
  */
 #include <ctype.h>
 #include <stdatomic.h>
@@ -19,16 +19,16 @@
 
 enum { ROWS_AT_ONCE = 16, BATCH_ROWS = 4096 };
 
-/* Floats inside a message begin anywhere. */
+/* Floats inside a message may be unaligned. */
 typedef float any_float __attribute__((aligned(1)));
 
 struct serving {
     char name[HM_ATOM_BYTES];
     uint32_t inputs, units;
-    float *kernel, *bias; /* kernel: for each input a row of units */
+    float *kernel, *bias; /* kernel has one row of `units` weights for each input */
     struct request *waiting, **last;
-    uint64_t batches; /* so far */
-    bool busy;        /* with one of them */
+    uint64_t batches; /* batches started so far */
+    bool busy;        /* a batch is being computed */
 };
 
 struct request {
@@ -42,14 +42,14 @@ struct request {
     any_float *to;         /* inside the answer */
 };
 
-/* ---- numbers, on a worker thread ---- */
+/* ---- computation, on a worker thread ---- */
 
 struct row {
     const any_float *from;
     any_float *to;
 };
 
-/* Several rows together, whoever sent them: a weight is fetched from memory once for all. */
+/* Computes several rows at once, even from different clients, so that each weight is read from memory only once. */
 static void compute(const struct serving *serving, const struct row rows[], size_t count) {
     for (size_t r = 0; r < count; r++)
         memcpy(rows[r].to, serving->bias, serving->units * sizeof(float));
@@ -89,7 +89,7 @@ static void free_request(struct request *request) {
     free(request);
 }
 
-/* All that are linked. Without an answer they hear noproc, and Nx asks another member. */
+/* Finishes a list of requests. A request without an answer exits with noproc, and Nx then asks another member. */
 static void finish(struct request *request, bool answered) {
     while (request) {
         struct request *next = request->next;
@@ -104,7 +104,7 @@ static void finish(struct request *request, bool answered) {
     }
 }
 
-/* The oldest that wait, up to so many rows. */
+/* Takes the oldest waiting requests, until the batch has at least BATCH_ROWS rows. */
 static struct request *take_batch(struct serving *serving) {
     struct request *batch = serving->waiting, **end = &serving->waiting;
     for (uint64_t rows = 0; *end && rows < BATCH_ROWS; end = &(*end)->next)
@@ -133,7 +133,7 @@ static enum hm_verdict start_batch(hm_process *self, struct serving *serving) {
 static enum hm_verdict on_computed(hm_process *self, void *batch) {
     struct serving *serving = ((struct request *)batch)->serving;
     finish(batch, self != NULL);
-    if (!self) /* another server has its place */
+    if (!self) /* the server that started this batch has exited */
         return HM_CONTINUE;
     serving->busy = false;
     return start_batch(self, serving);
@@ -141,7 +141,7 @@ static enum hm_verdict on_computed(hm_process *self, void *batch) {
 
 /* ---- the function that Nx calls ---- */
 
-/* f32[rows][inputs] or f32[inputs], as Nx.BinaryBackend keeps them. */
+/* Reads f32[rows][inputs] or f32[inputs], in the format of Nx.BinaryBackend. */
 static bool read_tensor(struct request *request, hm_term tensor) {
     hm_term type, shape, data, state;
     uint64_t inputs;
@@ -156,8 +156,8 @@ static bool read_tensor(struct request *request, hm_term tensor) {
     return is_ours;
 }
 
-/* The client's own struct with another shape and other data, so that it has the fields of his release of Nx. The data comes last: what is put behind it
- * could move it. */
+/* Copies the client's tensor struct with a new shape and new data, so that the result has the fields of the client's Nx release. Returns where to write the
+ * data. The data comes last, because adding more terms could move it. */
 static any_float *put_tensor(hm_build *build, hm_term tensor, const struct request *request) {
     uint64_t units = request->serving->units;
     struct hm_map fields;
@@ -186,7 +186,7 @@ static any_float *put_tensor(hm_build *build, hm_term tensor, const struct reque
     return hm_put_binary_room(build, request->rows * units * sizeof(float));
 }
 
-/* As if it had raised there. */
+/* Exits as if Nx's own function had raised an ArgumentError. */
 static enum hm_outcome refuse(struct hm_function_call *call, const struct serving *serving) {
     char text[200];
     snprintf(text, sizeof text, "expected f32[rows][%u] or f32[%u], with the data in Nx.BinaryBackend (see Nx.backend_transfer/1)", serving->inputs,
@@ -198,7 +198,7 @@ static enum hm_outcome refuse(struct hm_function_call *call, const struct servin
     return HM_EXIT;
 }
 
-/* The client is watched, and nothing else. */
+/* The client is the only monitored process, so any DOWN message is about the client. */
 static bool on_message(hm_pending *pending, void *request, hm_term message) {
     (void)pending;
     if (!hm_match(message, "{'DOWN', _, process, _, _}"))
@@ -230,7 +230,7 @@ static enum hm_outcome run(struct hm_function_call *call) {
     if (!request)
         return hm_raise(call, "system_limit");
     request->serving = serving;
-    request->pending = hm_function_later(call, NULL, request); /* from now on the arguments stay where they are */
+    request->pending = hm_function_later(call, NULL, request); /* the arguments stay valid and do not move after this */
     if (!request->pending) {
         free_request(request);
         return HM_ERROR;
@@ -252,8 +252,8 @@ static enum hm_outcome run(struct hm_function_call *call) {
 
 /* ---- the server that is in the group ---- */
 
-/* The group of clients with Nx 0.10 and later is called like the serving. Up to 0.9 there is one for all servings, whose members say noproc for those that
- * they do not have. */
+/* Joins two groups. Nx 0.10 and later use a group that is named after the serving. Nx up to 0.9 uses one group for all servings, whose members answer noproc
+ * for a serving that they do not have. */
 static int join(hm_process *self, void *arg, hm_pid scope) {
     const struct serving *serving = arg;
     unsigned char room[HM_ATOM_ROOM];
@@ -319,10 +319,10 @@ static int load_layer(struct serving *serving, FILE *file) {
     return 0;
 }
 
-/* `hermod start --load serving.so:NAME=FILE` calls this in the daemon, and main in a program of its own (--argument NAME=FILE). */
+/* The daemon calls this for `hermod start --load serving.so:NAME=FILE`. In the standalone program, main calls it with --argument NAME=FILE. */
 hm_load_function hermod_load;
 int hermod_load(hm_node *node, const char *argument) {
-    static struct serving serving; /* one in a node, since it exports the function */
+    static struct serving serving; /* one per node, because the function can be exported only once */
     static const struct hm_function FUNCTIONS[] = {
         {.module = "Elixir.Nx.Serving", .function = "__distributed_batched_run__", .arity = 4, .handler = run, .argument = &serving},
     };
@@ -335,7 +335,7 @@ int hermod_load(hm_node *node, const char *argument) {
         fprintf(stderr, "serving: the argument is NAME=FILE, as in MyApp.Layer=layer.f32, and FILE holds a layer: %s\n", hm_strerror(error));
         return error;
     }
-    /* A module of Elixir, or an atom as it is. */
+    /* A name that starts with a capital letter is an Elixir module. Any other name is a plain atom. */
     snprintf(serving.name, sizeof serving.name, "%s%.*s", isupper((unsigned char)*argument) ? "Elixir." : "", (int)(equals - argument), argument);
     serving.last = &serving.waiting;
     if ((error = hm_pg_start(node, SCOPE)) || (error = hm_export(node, FUNCTIONS, 1)))

@@ -19,9 +19,9 @@ defmodule Presence.UserList do
   use GenServer
 
   @name :user_list
-  # Has the name who understands more than the article's protocol; nothing else is ever sent to it.
+  # A node registers this name if it understands deltas. The name receives only hello messages.
   @bell :user_list_delta
-  # So many changes of each list are kept for those who missed some.
+  # The number of changes that each list keeps, for servers that missed some.
   @kept 1000
   @pause 20
 
@@ -50,10 +50,11 @@ defmodule Presence.UserList do
     state = %{
       interval: Keyword.get(options, :interval, 3000),
       own: new_list(),
-      # the others that speak of changes, by pid; in turns they are told our versions
+      # the servers that understand deltas, by pid; they take turns receiving our versions
       members: %{},
       turns: [],
-      # the other nodes: :asked, or :syncs when they speak as the article does; what those sent; who watches what
+      # nodes: each other node's protocol (:asked until it is known, :syncs for the article's)
+      # synced: the lists that :syncs nodes sent; monitors: what each reference monitors
       nodes: %{},
       synced: %{},
       monitors: %{},
@@ -95,7 +96,7 @@ defmodule Presence.UserList do
         {:noreply, put_in(state.synced[node], users)}
 
       true ->
-        # Its server is new to us, and was not there when it was sent our users.
+        # This server is new to us, so it was not running when we sent our users.
         state = monitor(state, {@name, node}, {:server, node})
         {:noreply, speak_in_syncs(put_in(state.synced[node], users), node)}
     end
@@ -146,7 +147,7 @@ defmodule Presence.UserList do
     {:noreply, Enum.reduce(lists, state, fn {pid, from}, state -> answer(state, who, pid, from) end)}
   end
 
-  # What a later form of it says, and users without an id.
+  # Ignore messages of later protocol versions, and users without an id.
   def handle_cast(_, state), do: {:noreply, state}
 
   @impl true
@@ -175,13 +176,13 @@ defmodule Presence.UserList do
 
   ## Nodes
 
-  # What it is sent depends on the answer: a hello, or that nobody has the name.
+  # Finds out the node's protocol. It answers with a hello, or the monitor reports that the name is not registered.
   defp ask(node, state) do
     tell({@bell, node}, hello(state, true))
     monitor(put_in(state.nodes[node], :asked), {@bell, node}, {:bell, node})
   end
 
-  # Whoever has the name and has not answered in two ticks is served as the article's servers are.
+  # build the programs and libraries in build/gcc (default)
   defp ask_again({node, :asked}, state) do
     tell({@bell, node}, hello(state, true))
     put_in(state.nodes[node], :asked_again)
@@ -197,7 +198,7 @@ defmodule Presence.UserList do
 
   defp monitor(state, process, what), do: put_in(state.monitors[Process.monitor(process)], what)
 
-  # Then nodedown follows, and to ask would be to connect again.
+  # A nodedown message follows. Asking the node again would reconnect to it.
   defp down(state, {what, _}, :noconnection) when what != :member, do: state
   defp down(state, {:member, pid}, :noconnection), do: remove_member(state, pid)
 
@@ -229,12 +230,12 @@ defmodule Presence.UserList do
     %{state | members: Map.delete(state.members, pid), turns: List.delete(state.turns, pid)}
   end
 
-  # A node that has just gone is not connected to again for this.
+  # :noconnect avoids reconnecting to a node that has just disconnected.
   defp tell(to, message), do: :erlang.send(to, {:"$gen_cast", message}, [:noconnect])
 
   defp hello(state, answer), do: {:hello, 1, node(), self(), state.own.version, answer}
 
-  ## What is behind
+  ## Catching up
 
   defp heard(state, pid, version, teller) do
     case state.members do
@@ -246,7 +247,8 @@ defmodule Presence.UserList do
     end
   end
 
-  # Twice in a row it says that it has not come as far as what is here: then somebody else spoke for it.
+  # If a list's owner twice in a row reports an older version than ours, another server gave us wrong data. We then
+  # fetch the whole list again.
   defp contradicted(state, pid, {pid, version}) do
     member = state.members[pid]
     count = if version < member.list.version, do: member.contradicted + 1, else: 0
@@ -255,7 +257,7 @@ defmodule Presence.UserList do
 
   defp contradicted(state, _, _), do: state
 
-  # By the second tick after it was heard of it should have come.
+  # Requests the changes of a version that has not arrived by the second tick after it was announced.
   defp look_after(pid, state) do
     member = state.members[pid]
 
@@ -303,11 +305,11 @@ defmodule Presence.UserList do
     %{state | turns: rest ++ [next]}
   end
 
-  ## What changes
+  ## Local changes
 
   defp changed(state, own), do: {:noreply, flush_later(%{state | own: own, dirty: true})}
 
-  # What comes together is sent together.
+  # Delays sending, so that changes that happen close together go into one message.
   defp flush_later(%{flushing: true} = state), do: state
 
   defp flush_later(state) do
@@ -329,7 +331,7 @@ defmodule Presence.UserList do
     %{state | members: members, dirty: false}
   end
 
-  ## Lists: the users with the version that brought them, and the last changes by version
+  ## Lists: each user with the version that added it, and the latest changes by version
 
   defp new_list, do: %{version: 0, users: %{}, log: %{}}
 
@@ -347,7 +349,7 @@ defmodule Presence.UserList do
     list.users |> Enum.sort_by(&(-elem(&1, 1))) |> Enum.map(&elem(&1, 0))
   end
 
-  # The changes, or the list where that is less or there is no other way.
+  # Returns the changes since `from`. Returns the whole list if that is smaller, or if the changes are no longer kept.
   defp since(list, pid, from) do
     if from != :all and list.version - from <= map_size(list.users) + 10 and Map.has_key?(list.log, from + 1) do
       {:delta, pid, from, list.version, for(version <- (from + 1)..list.version, do: list.log[version])}
@@ -356,7 +358,7 @@ defmodule Presence.UserList do
     end
   end
 
-  ## The name by which others know that more than the article's protocol is spoken here
+  ## The registered name that tells other nodes that this one understands deltas
 
   @doc false
   def bell(server) do
@@ -366,7 +368,7 @@ defmodule Presence.UserList do
     ring(server)
   end
 
-  # That of a server which has just ended gives it back.
+  # The helper of a server that has just exited may still hold the name. Wait until it exits too.
   defp take_name do
     Process.register(self(), @bell)
   rescue

@@ -27,7 +27,7 @@ Enum.each(["build/reference/pages", "build/reference/assets"], &File.mkdir_p!/1)
 Enum.each(pictures, &File.cp!(&1, "build/reference/assets/" <> Path.basename(&1)))
 
 for page <- pages do
-  # Code is matched too, so that what looks like a link in it stays as it is.
+  # The pattern also matches code, so that text in code that looks like a link stays unchanged.
   text =
     Regex.replace(~r/```.*?```|`[^`]*`|\[((?:`[^`]*`|[^\[\]`])*)\]\(([^)\s]+)\)/s, File.read!(page), fn
       code, _, "" -> code

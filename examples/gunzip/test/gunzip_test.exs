@@ -3,7 +3,7 @@ defmodule GunzipTest do
   @moduletag :capture_log
   @moduletag :tmp_dir
 
-  # Each test gets a new worker, with time enough for a busy machine.
+  # Each test gets a new worker, with enough time for a busy machine.
   # The file has 128 chunks, far more than a worker sends ahead.
   setup %{tmp_dir: folder} do
     Application.stop(:gunzip)

@@ -1,8 +1,8 @@
 /*
- * The orientation of a photo, from its Exif data.
+ * Reads the orientation of a photo from its Exif data.
  *
- * CARELESS ON PURPOSE, do not copy: this is the example's decoder that crashes. Exif data is a TIFF file, whose first bytes say at which offset its
- * table begins. The offset has 32 bits, and nothing here compares it with the size of the file: one that is too large reads foreign memory.
+ * THIS FILE HAS A DELIBERATE BUG. Do not copy it: the example uses it to show a crash. Exif data is a TIFF file, whose header holds the 32-bit offset of a
+ * table. This code does not check the offset against the file size, so a large offset causes an out-of-bounds read.
  */
 #include "exif.h"
 
@@ -10,7 +10,7 @@
 
 enum { ORIENTATION = 0x0112, ENTRY_BYTES = 12 };
 
-/* "MM" writes the high byte first, "II" the low one. */
+/* "MM" means big-endian, and "II" means little-endian. */
 static unsigned read_number(const unsigned char *at, unsigned bytes, int high_first) {
     unsigned number = 0;
     for (unsigned i = 0; i < bytes; i++)
@@ -20,7 +20,7 @@ static unsigned read_number(const unsigned char *at, unsigned bytes, int high_fi
 
 static unsigned find_orientation(const unsigned char *tiff) {
     int high_first = tiff[0] == 'M';
-    const unsigned char *table = tiff + read_number(tiff + 4, 4, high_first); /* believed */
+    const unsigned char *table = tiff + read_number(tiff + 4, 4, high_first); /* the bug: the offset is not checked */
     unsigned entries = read_number(table, 2, high_first);
     for (unsigned i = 0; i < entries; i++) {
         const unsigned char *entry = table + 2 + i * ENTRY_BYTES;
@@ -31,7 +31,7 @@ static unsigned find_orientation(const unsigned char *tiff) {
 }
 
 unsigned exif_rough_orientation(const unsigned char *jpeg, size_t size) {
-    /* Cameras write it first: FF D8, FF E1, a length, "Exif", two zeros. */
+    /* Cameras put the Exif data first: FF D8, FF E1, a length, "Exif", two zeros. */
     if (size < 20 || memcmp(jpeg + 2, "\xff\xe1", 2) || memcmp(jpeg + 6, "Exif\0", 6))
         return 1;
     return find_orientation(jpeg + 12);

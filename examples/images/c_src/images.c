@@ -1,7 +1,7 @@
 /*
- * What Elixir calls: terms in, terms out. The work itself, in picture.c and exif.c, knows nothing of Erlang.
+ * The functions that Elixir calls. They decode the arguments and encode the results. picture.c and exif.c do the work, and do not depend on Erlang.
  *
- * A program has one call at a time, so nothing here has to think of threads.
+ * A worker runs one call at a time, so this code need not be thread-safe.
  */
 #include <hermod/native.h>
 #include <stdlib.h>
@@ -14,7 +14,7 @@ static enum hm_outcome thumbnail(struct hm_function_call *call) {
     struct hm_text jpeg;
     uint64_t side;
     if (!hm_match(call->arguments[0], "~b", &jpeg) || !hm_match(call->arguments[1], "~u", &side) || side < 1 || side > PICTURE_LARGEST_THUMBNAIL)
-        return hm_raise(call, "badarg"); /* an ArgumentError */
+        return hm_raise(call, "badarg"); /* raises ArgumentError in Elixir */
 
     char error[PICTURE_ERROR_BYTES];
     size_t size;

@@ -11,11 +11,11 @@
 enum { QUALITY = 80 };
 
 /*
- * libjpeg reports an error by a function that must not return, so that one leaves with longjmp. Then the variables of the functions in between are lost:
- * whatever has to be released or read afterwards is in here, and here belongs to the caller of attempt().
+ * libjpeg's error handler must not return, so fail() uses longjmp. That loses the local variables of the functions in between.
+ * This struct holds everything that must be freed or read after an error. It belongs to the caller of attempt().
  */
 struct job {
-    struct jpeg_error_mgr errors; /* first: its address is all that fail() gets from libjpeg */
+    struct jpeg_error_mgr errors; /* must be first: fail() gets only this address from libjpeg */
     jmp_buf failed;
     char *error;
 
@@ -36,12 +36,12 @@ static void fail(j_common_ptr jpeg) {
     longjmp(job->failed, 1);
 }
 
-/* false when a step failed; job->error says why. */
+/* Runs the steps. Returns false if one failed, with the reason in job->error. */
 static bool attempt(struct job *job, void (*steps)(struct job *job)) {
     job->in.err = job->out.err = jpeg_std_error(&job->errors);
     job->errors.error_exit = fail;
     if (setjmp(job->failed)) {
-        jpeg_destroy_decompress(&job->in); /* also what was never created: all of job was zero */
+        jpeg_destroy_decompress(&job->in); /* safe even if it was never created, since job started zeroed */
         jpeg_destroy_compress(&job->out);
         free(job->thumbnail);
         return false;
@@ -90,13 +90,13 @@ static unsigned smaller(unsigned a, unsigned b) {
     return a < b ? a : b;
 }
 
-/* A side of the thumbnail, when the picture's longer one becomes `to`. */
+/* Scales one side of the picture, so that the longer side becomes `to`. */
 static unsigned scale(unsigned length, unsigned longer, unsigned to) {
     unsigned scaled = (unsigned)(((uint64_t)length * to + longer / 2) / longer);
     return scaled ? scaled : 1;
 }
 
-/* libjpeg can decode to 1/8, 2/8 ... of the size, which saves most of the work: the smallest that still has enough pixels. */
+/* libjpeg can decode at 1/8, 2/8 ... of the full size, which saves most of the work. This picks the smallest scale that still has enough pixels. */
 static void start_reading(struct jpeg_decompress_struct *in, unsigned width, unsigned height) {
     in->out_color_space = in->num_components == 1 ? JCS_GRAYSCALE : JCS_RGB;
     in->scale_denom = 8;
@@ -110,7 +110,7 @@ static void start_reading(struct jpeg_decompress_struct *in, unsigned width, uns
 
 static void start_writing(struct job *job, unsigned width, unsigned height) {
     struct jpeg_compress_struct *out = &job->out;
-    /* Room for the worst case (as tjBufSize of libjpeg-turbo has it): memory that jpeg_mem_dest gets itself is lost after an error. */
+    /* Allocate for the worst case, as libjpeg-turbo's tjBufSize does. A buffer that jpeg_mem_dest allocates itself would leak after an error. */
     job->thumbnail_size = (width + 15UL) * (height + 15UL) * 3 + 2048;
     job->thumbnail = malloc(job->thumbnail_size);
     jpeg_create_compress(out);
@@ -129,11 +129,11 @@ static void start_writing(struct job *job, unsigned width, unsigned height) {
 }
 
 /*
- * Adds `many` pixels to the sums of `few`, each by the share that lies there. To stay with whole numbers, a pixel is `few` units long and a sum `many`,
- * so both lines have the same length.
+ * Adds a line of `many` pixels to a line of `few` sums. Each sum gets the share of a pixel that overlaps it.
+ * To keep the arithmetic in integers, a pixel is `few` units long and a sum is `many` units long, so both lines have the same length.
  */
 static void add_line(uint64_t *sums, unsigned few, const JSAMPLE *pixels, unsigned many, unsigned channels, unsigned weight) {
-    unsigned room = many; /* of the current sum */
+    unsigned room = many; /* units left in the current sum */
     for (unsigned i = 0; i < many; i++, pixels += channels) {
         unsigned here = smaller(few, room);
         for (unsigned c = 0; c < channels; c++)
@@ -149,13 +149,13 @@ static void add_line(uint64_t *sums, unsigned few, const JSAMPLE *pixels, unsign
     }
 }
 
-/* Each pixel of the thumbnail is the average of the area that it covers. Lines are shared out as the pixels in them are. */
+/* Each thumbnail pixel is the average of the area that it covers. Input lines are split between output lines as add_line() splits pixels. */
 static void shrink(struct jpeg_decompress_struct *in, struct jpeg_compress_struct *out) {
     unsigned channels = (unsigned)in->output_components, samples = out->image_width * channels;
     unsigned many = in->output_height, few = out->image_height, room = many;
     uint64_t area = (uint64_t)in->output_width * in->output_height;
 
-    /* libjpeg's own memory: it goes with the rest, also after an error. */
+    /* libjpeg frees this memory together with the decompressor, even after an error. */
     JSAMPARRAY line = in->mem->alloc_sarray((j_common_ptr)in, JPOOL_IMAGE, in->output_width * channels, 1);
     JSAMPARRAY small = in->mem->alloc_sarray((j_common_ptr)in, JPOOL_IMAGE, samples, 1);
     uint64_t *sums = in->mem->alloc_large((j_common_ptr)in, JPOOL_IMAGE, samples * sizeof *sums);

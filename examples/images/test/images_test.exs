@@ -29,7 +29,7 @@ defmodule ImagesTest do
     end
 
     test "has in each pixel the average of what is there" do
-      # One and a half squares: 0 and half of 150, the other half and 60
+      # Each pixel covers one and a half squares: 0 and half of 150, then the other half and 60
       expected = Images.thumbnail(Jpeg.squares([[50, 90]]), 2)
       assert Images.thumbnail(Jpeg.squares([[0, 150, 60]]), 2) == expected
 
@@ -60,21 +60,21 @@ defmodule ImagesTest do
     good = Jpeg.with_orientation(picture, 6)
     assert Images.rough_orientation(good) == {:ok, 6}
 
-    # The table of the Exif data begins at byte 8; now the file says that it is 4 GB further on
+    # The Exif table begins at byte 8. Change its offset to almost 4 GB
     broken = :binary.replace(good, <<"MM", 42::16, 8::32>>, <<"MM", 42::16, 0xFFFFFFF0::32>>)
     watch_log()
     programs = programs()
     assert Images.rough_orientation(broken) == {:error, {:signal, :sigsegv}}
     assert Images.rough_orientation(good) == {:ok, 6}
 
-    # The line comes a little later, since somebody has to look up the place
+    # The log line arrives a little later, because the source line has to be looked up
     assert_receive {:log, text}, 30_000
     assert text =~ ~r/^Images: the worker \(\d+\) ended: SIGSEGV in \w+ at exif\.c:\d+/
     wait_for_new(1, programs)
   end
 
   test "what takes longer than its time is ended", %{picture: picture, endless: endless} do
-    # The time includes the wait for a program, and the test before may have ended all of them
+    # The timeout includes the wait for a worker, and the previous test may have stopped all of them
     assert {:ok, _} = Images.thumbnail(picture, 8, :infinity)
     programs = programs()
     assert Images.thumbnail(endless, 100, 1000) == {:error, :timeout}
@@ -109,7 +109,7 @@ defmodule ImagesTest do
 
   defp programs, do: Enum.map(Hermod.info(Images).programs, & &1.os_pid)
 
-  # Until so many others have taken the place of these
+  # Waits until `count` new workers have replaced some of these
   defp wait_for_new(count, programs) do
     wait_until(fn -> Enum.count(programs() -- programs, &is_integer/1) == count end)
   end

@@ -33,8 +33,8 @@ defmodule Jpeg do
   def progressive(width, height, steps) do
     count = div(width + 7, 8) * div(height + 7, 8)
 
-    # In the first step the bit 0 says "as light as the square before". In the others it says, with
-    # the 14 bits behind it, "no details in the next 16384 squares".
+    # In the first scan, the bit 0 means "as bright as the previous square". In the other scans, that bit and the 14
+    # bits after it mean "no details in the next 16384 squares".
     first = <<0::size(count)>>
     next = <<0::size(div(count + 16_383, 16_384) * 15)>>
 
@@ -77,7 +77,7 @@ defmodule Jpeg do
     ]
   end
 
-  # How much lighter than the square before: the number of bits, the bits; then "no details".
+  # Encodes the change in brightness from the previous square: the bit count, the bits, then "no details".
   defp square(step) do
     size = Enum.find(0..8, &(abs(step) < 1 <<< &1))
     value = if step < 0, do: step + (1 <<< size) - 1, else: step

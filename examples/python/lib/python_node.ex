@@ -26,7 +26,7 @@ defmodule PythonNode do
         env: [{~c"HERMOD_COOKIE", Atom.to_charlist(Node.get_cookie())}]
       ])
 
-    # "words_me@host is ready"
+    # Wait for the line "words_me@host is ready"
     receive do
       {^port, {:data, _line}} -> {:ok, port}
       {^port, {:exit_status, status}} -> {:stop, {:exit_status, status}}

@@ -30,7 +30,7 @@ defmodule HermodTest do
           {%{1 => [], {:a} => %{}}, nil},
           {self(), nil},
           {make_ref(), nil},
-          # A Term stands for what Python does not have, and for nothing around it.
+          # Only the part that Python cannot represent becomes a Term. The term around it is decoded as usual.
           {[1 | 2], "Term(data=b'l\\x00\\x00\\x00\\x01a\\x01a\\x02')"},
           {{<<1::3>>, "a"}, "(Term(data=b'M\\x00\\x00\\x00\\x01\\x03 '), 'a')"},
           {{&String.length/1, hd(Port.list()), %{[1] => 2}, fn -> node end, "a"}, nil},

@@ -75,7 +75,7 @@ defmodule WordsTest do
     assert_receive {:DOWN, ^monitor, :process, _, {:shutdown, {:exit_status, 0}}}
   end
 
-  # The process that has the name after this one.
+  # Waits for the restarted process that takes over the name.
   defp back(node, old) do
     case :erpc.call(node, :erlang, :whereis, [Words]) do
       new when is_pid(new) and new != old -> new

@@ -2,7 +2,7 @@ defmodule Re2Test do
   use ExUnit.Case
   @moduletag :capture_log
 
-  # Each test gets a new worker, with time enough for a busy machine
+  # Each test gets a new worker, with enough time for a busy machine
   setup do
     Application.stop(:re2)
     start_supervised!({Re2, timeout: 60_000, start_timeout: 60_000})

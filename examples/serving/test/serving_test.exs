@@ -132,7 +132,7 @@ defmodule ServingTest do
     end
   end
 
-  # Until so many calls wait for the server.
+  # Waits until the given number of calls are queued in the server.
   defp await_waiting(member, count) do
     %{waiting: waiting} = :sys.get_state(member.server)
     waiting == count or await_waiting(member, count)

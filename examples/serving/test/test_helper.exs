@@ -1,4 +1,4 @@
-# Hermod as the clone has it that this example is in, or as the tests of that clone say.
+# Use Hermod from the clone that contains this example, unless the clone's test runner names another build.
 build = System.get_env("HERMOD_BUILD", Path.expand("../../build/gcc"))
 include = Path.join(System.get_env("HERMOD_GIT", Path.expand("../..")), "include")
 flags = "-I#{include} -L#{build} -lhermod -Wl,-rpath,#{build}"

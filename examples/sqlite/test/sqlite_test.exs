@@ -4,7 +4,7 @@ defmodule SqliteTest do
 
   @endless "with recursive n(i) as (select 1 union all select i + 1 from n) select count(*) from n"
 
-  # Each test gets new sandboxed workers, with time enough for a busy machine
+  # Each test gets new sandboxed workers, with enough time for a busy machine
   @moduletag :tmp_dir
   setup %{tmp_dir: folder} do
     Application.stop(:sqlite)
