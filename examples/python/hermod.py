@@ -1,29 +1,31 @@
-"""GenServers and functions in Python that Elixir and Erlang call, in a node of their cluster. Copy this file next to yours.
+"""Write GenServers and functions in Python. They run in a node that Elixir and Erlang can call. Copy this file next to your own.
 
     class Counter(hermod.Server):
         state = 0                            # what :sys.get_state shows
 
         def handle_call(self, request, sender):
             self.state += 1
-            return self.state                # the reply; or hermod.LATER, and some day self.reply(sender, value)
+            return self.state                # the reply; or return hermod.LATER and call self.reply(sender, value) later
 
     def start(argument):
         hermod.serve("Counter", Counter)     # GenServer.call({Counter, node}, :next)
         hermod.export("Math", math.gcd)      # :erpc.call(node, Math, :gcd, [4, 6])
 
-    sys.exit(hermod.main(start))             # the node, until Ctrl-C or SIGTERM; python3 counter.py --help
+    sys.exit(hermod.main(start))             # runs the node until Ctrl-C or SIGTERM; see python3 counter.py --help
 
-An exception ends the server, which starts again. Its caller exits with a RuntimeError that has the traceback in its message, as with a server
-in Elixir; SystemExit(reason) is exit(reason). The exception of a function is its caller's error. Functions run on threads. Handlers run on the
-main thread, one at a time, and everybody waits for a slow one. hermod.UNKNOWN is what they return for a message that is not for them.
+An exception in a handler crashes the server, which then restarts. The caller exits with a RuntimeError whose message holds the traceback, as it
+does when an Elixir server raises. SystemExit(reason) acts like exit(reason). An exception in a function is raised in its caller.
+
+Functions run on threads. Handlers run on the main thread, one at a time, so a slow handler blocks the whole node. A handler returns
+hermod.UNKNOWN for a message that it does not handle.
 
     nil, true, false    None, True, False       atom         Atom("ok"); a module is Atom("Elixir.Counter")
     integer, float      int of any size, float  tuple, list  tuple, list; a charlist is a list of int
     binary              str or bytes            map          dict, in which 1, 1.0 and True are one key
-    pid, reference      Pid, Ref                other terms  Term, which can be sent as it came
+    pid, reference      Pid, Ref                other terms  Term, which can be sent back unchanged
 
-str and bytes are sent as binaries. A binary that comes is a str when it is UTF-8, else bytes; with `binaries = bytes` in a server, or
-export(..., binaries=bytes), it is always bytes. Needs Python 3.9 and libhermod.so.0.
+str and bytes are sent as binaries. A received binary becomes a str if it is valid UTF-8, and bytes otherwise. To always get bytes, set
+`binaries = bytes` in a server, or use export(..., binaries=bytes). This module needs Python 3.9 and libhermod.so.0.
 """
 import ctypes
 import inspect
@@ -167,7 +169,7 @@ for _line in """hm_main=iipp hm_strerror=si hm_export=ippl hm_server_start=ipppp
 _servers, _kept = {}, [None]  # the running servers by hm_process; the objects that C refers to
 
 def _call(function, *arguments):
-    """Makes terms and addresses of values, which have to live until the function has returned."""
+    """Calls a C function. Converts values to terms and addresses, and keeps those alive until it returns."""
     made = [kind.of(value) if kind in (_Term, _Address) else value for kind, value in zip(function.argtypes, arguments)]
     return function(*made)
 
@@ -179,19 +181,19 @@ def _atom(name):  # a name that starts with a capital letter is an Elixir module
     return (name.text if isinstance(name, Atom) else "Elixir." * name[:1].isupper() + name).encode()
 
 def _exception(error):
-    """One of Elixir's: its message is the last line of the traceback, and then the rest."""
+    """Converts a Python exception to an Elixir one. The message is the last line of the traceback, followed by the rest."""
     last = traceback.format_exception_only(type(error), error)
     lines = last + traceback.format_exception(type(error), error, error.__traceback__.tb_next)[:-len(last)]
     message = "".join(lines).rstrip().encode("utf-8", "backslashreplace").decode()
     return {Atom("__struct__"): Atom("Elixir.RuntimeError"), Atom("__exception__"): True, Atom("message"): message}
 
 def _callback(types, function):
-    """The address of a function, for C."""
+    """Returns a C function pointer for a Python function."""
     _kept.append(ctypes.CFUNCTYPE(*[_TYPES[letter] for letter in types])(function))
     return ctypes.cast(_kept[-1], c_void_p).value
 
 def _run(process, name, message, *sender):
-    """Runs a handler of a server, which ends with what it raises."""
+    """Runs a server's handler. If the handler raises, the server exits with that exception."""
     server = _servers[process]
     try:
         try:
@@ -247,7 +249,7 @@ _SLOTS = dict(
 _FUNCTION = _callback("iC", _function)
 
 class Server:
-    """What handlers do when there are none, and what they can call. `to` is a Pid, a name, or (name, node); self.pid is the own Pid."""
+    """The base class of servers. In its methods, `to` is a Pid, a name, or (name, node). self.pid is the server's own Pid."""
     binaries, state = str, None
     handle_call = handle_cast = handle_info = lambda self, *message: UNKNOWN
 
@@ -261,20 +263,20 @@ class Server:
     cast = partialmethod(_do, _lib.hm_cast)  # (to, message)
 
     def monitor(self, to):
-        """handle_info gets (Atom("DOWN"), this Ref, Atom("process"), who, reason) when it ends."""
+        """Monitors a process and returns a Ref. When the process exits, handle_info gets (Atom("DOWN"), ref, Atom("process"), process, reason)."""
         ref = _Ref()
         self._do(_lib.hm_monitor, to, byref(ref))
         return Ref(Atom(_lib.hm_node_name_text(ref.node).decode()), (ref.creation, *ref.id[:ref.words]))
 
 def serve(name, server, *arguments):
-    """Starts server(*arguments) under this name, and again whenever it ends."""
+    """Starts server(*arguments) under this name, and restarts it whenever it exits."""
     start = _Start(name=_atom(name), restart=True)
     slots = _Class(module=_atom(server.__name__), **_SLOTS)
     _kept.append((server, arguments, slots))
     _check(_lib.hm_server_start(_node, byref(slots), byref(start), len(_kept) - 1, None))
 
 def export(module, *functions, binaries=str):
-    """Others can call module.function with as many arguments as it takes."""
+    """Lets other nodes call each function as module.function, with every arity up to 16 that it accepts."""
     for function, arity in [(function, arity) for function in functions for arity in range(17)]:
         try:
             inspect.signature(function).bind(*[None] * arity)
@@ -285,7 +287,7 @@ def export(module, *functions, binaries=str):
         _check(_lib.hm_export(_node, byref(entry), 1))
 
 def main(start):
-    """Runs a node as hm_main of hermod.h does, with what start(argument) serves and exports. Its exit status."""
+    """Runs a node, like hm_main in hermod.h, and returns the exit status. start(argument) starts the servers and exports the functions."""
     def load(node, argument):
         _node.value = node
         try:

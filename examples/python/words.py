@@ -1,4 +1,4 @@
-"""Suggests words for those that are spelled wrong, and does statistics: python3 words.py NAME"""
+"""Suggests corrections for misspelled words, and exports statistics functions: python3 words.py NAME"""
 import difflib
 import os
 import signal
@@ -53,7 +53,7 @@ class Words(hermod.Server):
 
 
 def end_with_parent():
-    """The standard input of a program that a port started is closed when the port is, or its VM ends."""
+    """Stops the node when its standard input closes. That happens when the port that started it closes, or its VM exits."""
     while os.read(0, 4096):
         pass
     os.kill(os.getpid(), signal.SIGTERM)

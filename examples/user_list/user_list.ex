@@ -1,10 +1,10 @@
 defmodule Presence.UserList do
   @moduledoc """
-  Who is there, on all connected nodes; only what changes travels between them.
+  Tracks the users on all connected nodes. The nodes send each other only the changes.
 
-  A file to copy: it needs nothing else. It takes the place of the server of the same name in "Building Presence feature in Elixir"
-  (the same calls, the same registered name), and speaks with Hermod's `user_list`, with others of its own kind, and as the article does with
-  servers that know no more than that.
+  Copy this file into your application; it has no dependencies. It replaces the server of the same name in the article "Building
+  Presence feature in Elixir", with the same calls and the same registered name. It exchanges changes with Hermod's `user_list` and
+  with other copies of this module. With servers that know only the article's protocol, it uses that protocol.
 
       children = [Presence.UserList]
 
@@ -12,9 +12,10 @@ defmodule Presence.UserList do
       Presence.UserList.get_users()
       Presence.UserList.remove_user(1)
 
-  Each list has one writer, its node, who counts its changes: version V is the list after V of them. Changes are sent as the delta
-  between two versions; a gap is asked for. Every `interval` one other server is told which version of each list is here, and who has
-  less asks for the rest, from whoever has it. What the servers say is at the top of c_src/services/users/user_wire.h of Hermod.
+  Each node is the only writer of its own list, and counts the changes: version V is the list after V changes. A node sends the delta
+  between two versions. A server that finds a gap requests the missing changes. Every `interval`, a server sends its version of each
+  list to one other server. If that server is behind, it requests the rest from a server that has it.
+  Hermod's c_src/services/users/user_wire.h describes the messages.
   """
   use GenServer
 
@@ -27,17 +28,17 @@ defmodule Presence.UserList do
 
   ## Client
 
-  @doc "Options: `:interval`, in milliseconds, between two comparisons with others (3000)."
+  @doc "Starts the server. The option `:interval` is the time between version comparisons, in milliseconds. It defaults to 3000."
   def start_link(options \\ []), do: GenServer.start_link(__MODULE__, options, name: @name)
 
-  @doc "Adds a user of this node: a map with `:id`."
+  @doc "Adds a user on this node. The user is a map with `:id`."
   def add_user(user), do: GenServer.cast(@name, {:add_user, user})
 
   @doc "Removes the users of this node with this id."
   def remove_user(%{id: id}), do: remove_user(id)
   def remove_user(id), do: GenServer.cast(@name, {:remove_user, id})
 
-  @doc "The users of all nodes: this one's, the newest first, and the others'."
+  @doc "Returns the users of all nodes. This node's users come first, newest first."
   def get_users, do: GenServer.call(@name, :get_users)
 
   ## Server

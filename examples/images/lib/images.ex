@@ -1,18 +1,18 @@
 defmodule Images do
   @moduledoc """
-  Thumbnails of JPEG files, made by libjpeg in four sandboxed workers beside this VM.
+  Makes thumbnails of JPEG files. libjpeg runs in four sandboxed workers outside this VM.
 
-  The C code is in `c_src/`. What is wrong with a picture comes as a text, what happened to the worker that
-  worked on it as `t:Hermod.reason/0`: `{:signal, :sigsegv}`, `:timeout`.
+  The C code is in `c_src/`. If the picture is invalid, the error is a string. If the worker fails, the error is
+  a `t:Hermod.reason/0`, such as `{:signal, :sigsegv}` or `:timeout`.
   """
   use Hermod, otp_app: :images, size: 4, sandbox: [optional: Mix.env() != :prod]
 
   @type reason :: String.t() | Hermod.reason()
 
   @doc """
-  The picture again, its longer side `size` pixels or less.
+  Returns a thumbnail whose longer side has at most `size` pixels.
 
-  It has `timeout` milliseconds, then the work on it is ended.
+  The work is stopped after `timeout` milliseconds.
 
       {:ok, small} = Images.thumbnail(File.read!("holiday.jpg"), 200)
   """
@@ -20,7 +20,7 @@ defmodule Images do
   def thumbnail(jpeg, size, timeout \\ 5000), do: ask(:thumbnail, [jpeg, size], timeout)
 
   @doc """
-  What the header of the file says.
+  Returns the information in the file's header.
 
       iex> Images.info(File.read!("holiday.jpg"))
       {:ok, %{width: 4032, height: 3024, color: :ycbcr, progressive: false}}
@@ -29,10 +29,10 @@ defmodule Images do
   def info(jpeg), do: ask(:info, [jpeg])
 
   @doc """
-  How the camera was held: 1 for upright, up to 8, as the Exif standard has it.
+  Returns the Exif orientation, from 1 (upright) to 8.
 
-  Its C code believes what is in the file, which is a mistake that was left there to show what it costs: some
-  files crash it.
+  The C code has a deliberate bug, to show what happens on a crash. It trusts an offset in the file, so some
+  files crash the worker.
   """
   @spec rough_orientation(binary()) :: {:ok, 1..8} | {:error, reason()}
   def rough_orientation(jpeg), do: ask(:rough_orientation, [jpeg])

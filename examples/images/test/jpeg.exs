@@ -1,13 +1,13 @@
 defmodule Jpeg do
   @moduledoc """
-  Writes JPEG files for the tests, from nothing.
+  Generates JPEG files for the tests, without a library.
 
-  A picture consists of squares of 8 x 8 pixels in one grey each. That needs a single number for each
-  square, and hardly a compressor: the two Huffman tables have codes of one length.
+  A picture consists of grey squares of 8 x 8 pixels. Each square needs only one number, so the encoder is
+  minimal: in both Huffman tables, all codes have the same length.
   """
   import Bitwise
 
-  @doc "A picture of these lines of squares, from 0 for black to 255 for white."
+  @doc "Returns a picture with these rows of squares, from 0 for black to 255 for white."
   def squares(lines) do
     levels = List.flatten(lines)
     steps = Enum.zip_with(levels, [128 | levels], &-/2)
@@ -19,16 +19,16 @@ defmodule Jpeg do
     ])
   end
 
-  @doc "The same with Exif data, as a camera writes it."
+  @doc "Adds Exif data with an orientation to a picture, as a camera does."
   def with_orientation(<<0xFFD8::16, rest::binary>>, orientation) do
     tiff = <<"MM", 42::16, 8::32, 1::16, 0x0112::16, 3::16, 1::32, orientation::16, 0::16, 0::32>>
     <<0xFFD8::16, segment(0xE1, "Exif\0\0" <> tiff)::binary, rest::binary>>
   end
 
   @doc """
-  A grey picture in so many progressive steps, of which each but the first changes nothing.
+  Returns a grey progressive picture with the given number of scans. Only the first scan changes anything.
 
-  libjpeg goes through all squares for each of them, though it is only some bytes long.
+  Each scan is only a few bytes long, but libjpeg goes through all squares for it.
   """
   def progressive(width, height, steps) do
     count = div(width + 7, 8) * div(height + 7, 8)

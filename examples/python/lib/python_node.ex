@@ -1,17 +1,17 @@
 defmodule PythonNode do
   @moduledoc """
-  Runs a Python program with hermod.py as a node beside this one, for as long as this process lives.
+  Runs a Python program that uses hermod.py as a separate node, for as long as this process lives.
 
       children = [{PythonNode, "words.py"}]
 
-  Then its servers are `{Words, PythonNode.name("words.py")}` and so on. This node needs a name, too (`iex --sname me -S mix`).
+  Address its servers like `{Words, PythonNode.name("words.py")}`. This node needs a name too (`iex --sname me -S mix`).
   """
   use GenServer
 
   @spec start_link(Path.t()) :: GenServer.on_start()
   def start_link(script), do: GenServer.start_link(__MODULE__, script)
 
-  @doc "The node of a program: `words_me@host` is that of words.py when this one is `me@host`."
+  @doc "Returns a program's node name. If this node is `me@host`, words.py runs as `words_me@host`."
   @spec name(Path.t()) :: node()
   def name(script), do: :"#{Path.basename(script, ".py")}_#{node()}"
 

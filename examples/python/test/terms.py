@@ -1,4 +1,4 @@
-"""What test/hermod_test.exs asks of hermod.py."""
+"""The Python side of test/hermod_test.exs, which tests hermod.py."""
 import os
 import sys
 

@@ -1,6 +1,6 @@
 defmodule Re2 do
   @moduledoc """
-  Regular expressions by RE2. `mix compile` makes the functions of `c_src/regex.cpp`.
+  Regular expressions with RE2. `mix compile` generates the functions from `c_src/regex.cpp`.
   """
   use Hermod, otp_app: :re2
 end

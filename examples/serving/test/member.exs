@@ -1,10 +1,10 @@
 defmodule Member do
-  @moduledoc "Runs `./serving` as a node of its own while this process lives."
+  @moduledoc "Runs `./serving` as a separate node while this process lives."
   use GenServer
 
   def start_link({name, argument}), do: GenServer.start_link(__MODULE__, {name, argument})
 
-  @doc "Ends the program as a crash does."
+  @doc "Kills the program, to simulate a crash."
   def kill(member), do: GenServer.call(member, :kill)
 
   @impl true

@@ -1,12 +1,12 @@
 defmodule NxClient do
   @moduledoc """
-  What `Nx.Serving.batched_run/2` of Nx 0.13.1 does when the serving is on other nodes, and what a tensor is: for tests without Nx.
+  Replaces Nx in the tests. It builds tensors, and acts like `Nx.Serving.batched_run/2` of Nx 0.13.1 for a serving on other nodes.
   """
 
-  @doc "Nx' application starts this scope of `:pg`."
+  @doc "The `:pg` scope that the Nx application starts."
   def start, do: :pg.start(Nx.Serving.PG)
 
-  @doc "Up to Nx 0.9.2 the group is `Nx.Serving` for all servings; since then each has one of its name."
+  @doc "Up to Nx 0.9.2, all servings share the group `Nx.Serving`. In later releases, each has a group with its own name."
   def batched_run(name, input, group \\ nil), do: try_member(name, input, group || name, 3)
 
   defp try_member(_name, _input, _group, 0), do: exit(:noproc)
@@ -27,7 +27,7 @@ defmodule NxClient do
     end
   end
 
-  @doc "32-bit floats: a list, or a list of rows."
+  @doc "Builds a tensor of 32-bit floats from a list, or from a list of rows."
   def tensor([row | _] = rows) when is_list(row),
     do: tensor(floats(Enum.concat(rows)), {length(rows), length(row)})
 

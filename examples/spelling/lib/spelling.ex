@@ -1,6 +1,6 @@
 defmodule Spelling do
   @moduledoc """
-  Checks words with Hunspell. `mix compile` makes `correct/1` of `c_src/spelling.c`.
+  Checks words with Hunspell. `mix compile` generates `correct/1` from `c_src/spelling.c`.
 
   The dictionary is named in `config/runtime.exs`.
   """
