@@ -183,7 +183,7 @@ defmodule Presence.UserList do
     monitor(put_in(state.nodes[node], :asked), {@bell, node}, {:bell, node})
   end
 
-  # build the programs and libraries in build/gcc (default)
+  # A node that has the name but does not answer within two ticks gets the article's protocol.
   defp ask_again({node, :asked}, state) do
     tell({@bell, node}, hello(state, true))
     put_in(state.nodes[node], :asked_again)
