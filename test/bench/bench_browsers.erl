@@ -1,7 +1,7 @@
-%% Phoenix Channels on a BEAM, for that side of the figure browsers: what Phoenix does for a broadcast, without Phoenix. A process for each socket, and one
-%% for its channel, which is what is in the Registry, with the process of the socket as its fastlane (Phoenix.Channel.Server.dispatch/3). The worker
-%% of Phoenix.PubSub makes one frame of a broadcast and sends it to the processes of the sockets, and each of them calls gen_tcp:send. Everything else that
-%% Phoenix, Plug and the web server do and keep for a socket is left out.
+%% The BEAM's side of the benchmark `browsers': it does what Phoenix Channels does for a broadcast, without Phoenix.
+%% Each socket has a process, and so does its channel. The channel process is in the Registry, with the socket process as its fastlane
+%% (Phoenix.Channel.Server.dispatch/3). The Phoenix.PubSub worker encodes a broadcast once and sends the frame to the socket processes. Each of them calls
+%% gen_tcp:send. All other work and state that Phoenix, Plug and the web server have for a socket is omitted.
 -module(bench_browsers).
 -behaviour(gen_server).
 -export([start/0, init/1, handle_call/3, handle_cast/2]).
@@ -9,7 +9,7 @@
 -define(REGISTRY, 'Elixir.Bench.PubSub').
 -define(WORKER, 'Elixir.Bench.PubSub.Adapter').
 
-%% The port.
+%% Starts the server and returns its TCP port.
 start() ->
     Us = self(),
     spawn(fun() ->

@@ -1,23 +1,23 @@
-%% The figure bytes: how fast messages of some size come and go, what that costs who receives them, and what they and small calls do to each other.
+%% The benchmark `bytes': the throughput of messages of several sizes, the receiver's CPU time, and how these messages and small calls slow each other down.
 %%
-%% A caller that has one call after the other makes few while it has to wait and many while it has not, so its median leaves out the long waits. One that
-%% calls now and then meets them all. Its calls to a node that does nothing else show what the load does to the callers' own VM.
+%% A caller that calls back to back makes few calls while they are slow and many while they are fast, so its median hides the long waits. A caller that pauses
+%% between calls sees them all. Its calls to an idle node show how the load affects the callers' own VM.
 %%
-%% The rate beside small calls is not judged, because Hermod gives those calls priority on purpose.
+%% Throughput during small calls has no target, because Hermod gives those calls priority on purpose.
 -module(bench_bytes).
 -export([run/2, calls_beside/2]).
 
 -define(PATIENCE, 120000).
--define(CALLERS, 4). % of answers, results and calls
--define(ALONE, 1000). % small calls
+-define(CALLERS, 4). % concurrent callers for answers, results and calls
+-define(ALONE, 1000). % number of small calls without other traffic
 -define(NOW_AND_THEN_MS, 2).
-%% Of each measurement, and of warming up: then the small calls of the round before are forgotten (dist/flow/pacer.h).
+%% The length of each measurement and of the warm-up. After that time, the pacer has forgotten the previous round's small calls (dist/flow/pacer.h).
 -define(SPAN_MS, 300).
 
 -type target() :: {node(), string()}.
 -type way() :: messages_out | answers | results | messages_in | calls_in.
 
-%% How many targets are missed.
+%% Returns how many targets are missed.
 -spec run(target(), target()) -> non_neg_integer().
 run(Hermod, Beam) ->
     lists:sum([bench_load:rows(io_lib:format("~ts, ~ts", [Size, title(Way)]), fun(T) -> once(Way, T, Bytes, Count) end, Hermod, Beam,
@@ -37,7 +37,7 @@ title(results) -> "results of functions to a BEAM";
 title(messages_in) -> "messages of a BEAM";
 title(calls_in) -> "calls of a BEAM".
 
-%% To the node that is measured.
+%% Inward traffic goes to the measured node.
 -spec is_inward(way()) -> boolean().
 is_inward(Way) -> Way =:= messages_in orelse Way =:= calls_in.
 
@@ -64,7 +64,7 @@ once(Way, {Node, Pid}, Size, Count) ->
     Result#{rate := Rate * Size / 1.0e6, beside_us => Beside, beside => Beside / Alone, rate_beside => SendsPerUs * Count * Size,
             rare_us => Rare, elsewhere_us => Elsewhere}.
 
-%% How often it went.
+%% Returns how many times Send ran.
 -spec repeat(fun(() -> ok)) -> pos_integer().
 repeat(Send) -> repeat(Send, erlang:monotonic_time(millisecond) + ?SPAN_MS).
 
@@ -73,7 +73,7 @@ repeat(Send, End) ->
     Send(),
     case erlang:monotonic_time(millisecond) < End of true -> 1 + repeat(Send, End); false -> 1 end.
 
-%% The median of small calls with pauses of so many ms, and how often Send went in a µs.
+%% Returns the median latency of small calls that are Pause ms apart, and how many times Send ran per µs.
 -spec beside(fun(() -> ok), node(), non_neg_integer()) -> {float(), float()}.
 beside(Send, Node, Pause) ->
     Self = self(),
@@ -82,7 +82,7 @@ beside(Send, Node, Pause) ->
     Pid ! stop,
     receive {Pid, P50} -> {P50, Times / Us} end.
 
-%% Small calls now and then while Load runs once. Each counts for as long as it took: what somebody meets who calls at any moment.
+%% Makes occasional small calls while Load runs once. Each is weighted by its duration, which gives the latency of a call at a random moment.
 -spec calls_beside(fun(() -> map()), node()) -> map().
 calls_beside(Load, Node) ->
     Self = self(),

@@ -1,5 +1,5 @@
-%% The load generator, and who writes the report. Runs on a node of its own, started by `run`; both servers are
-%% driven through the same functions, turn by turn, so that what else the machine does hits both.
+%% The load generator, which also writes the report. `run` starts it on a separate node. It drives both servers with the same functions and in alternating
+%% turns, so that other load on the machine affects both equally.
 %%
 %% From the environment: BENCH_FIGURES, BENCH_ROUNDS and BENCH_BROWSERS; BENCH_HERMOD, BENCH_BEAM, BENCH_FLOODER as
 %% "node@host pid" (the two servers that are measured, and a Hermod that floods the first); BENCH_START_HERMOD
@@ -60,7 +60,7 @@ report(Figures) ->
             [io:format("  ~ts: ~ts, ~ts of the BEAM's~n", [Title, Label, number(Ratio)]) || {Title, Label, Ratio} <- lists:reverse(Behind)]
     end.
 
-%% ---- the figures: rounds of {Name => Number} for each side, and which of them has a target ----
+%% ---- the benchmarks: rounds of {Name => Number} for each side, and their targets ----
 
 figure(casts, Hermod, Beam) ->
     rows("casts from one BEAM process", fun casts/1, Hermod, Beam,
@@ -115,7 +115,7 @@ figure(pg, Hermod, Beam) ->
          [{in_ms, "ms until it knows a BEAM's", {ratio_at_most, 1.1}},
           {out_ms, "ms until a BEAM knows its", {ratio_at_most, 1.1}}, {bytes, "bytes each", {at_most, 64.0}}]);
 
-%% On nodes of its own: subscribers that stayed would hear what later figures publish, and take a processor from all that follow.
+%% Uses separate nodes. Leftover subscribers would receive what later benchmarks publish, and take CPU from them.
 figure(pubsub, _, _) ->
     Servers = [start_node(IsHermod) || IsHermod <- [true, false]],
     [Hermod, Beam] = [{Node, Pid} || {_, Node, _, Pid} <- Servers],
@@ -221,13 +221,13 @@ percentile(Percent, Sorted) ->
     Time = lists:nth(max(1, length(Sorted) * Percent div 100), Sorted),
     erlang:convert_time_unit(Time, native, nanosecond) / 1000.
 
-%% The least of five, as what else the machine does only adds; in turns, so that it hits both sizes alike.
+%% Takes the minimum of five runs, since other load only adds time. The two sizes alternate, so that such load affects both equally.
 growth({Node, Pid}, What, N) ->
     {Fews, Manys} = lists:unzip([{growth(Node, Pid, What, N), growth(Node, Pid, What, 10 * N)} || _ <- lists:seq(1, 5)]),
     {Few, Many} = {lists:min(Fews), lists:min(Manys)},
     #{few => Few, many => Many, flat => Many / Few}.
 
-%% Of large messages all is counted until the last has come, or the kernel's buffers would take most of the few.
+%% Measures until the last large message has arrived. There are only a few, so the kernel's buffers would otherwise absorb most of them.
 growth(Node, Pid, large, Count) ->
     Message = {self(), binary:copy(<<"x">>, 70000)},
     #{cpu_us := Us} = measure(Pid, Count, fun() ->
@@ -240,7 +240,7 @@ growth(Node, _, What, Count) ->
     {ok, Ns} = gen_server:call({growth, Node}, {What, Count, none}, ?PATIENCE),
     Ns / 1000.
 
-%% A busy server that is traced as much as is allowed: a thousand events, and again in the next second.
+%% A busy server that is traced at the maximum rate, a thousand events per second.
 trace({Node, _} = Target) ->
     Busy = spawn_link(fun() -> busy(Node) end),
     Plain = beside(Target),
@@ -289,7 +289,7 @@ subscriber(N, Collector) -> receive <<"m", _/binary>> -> subscriber(N - 1, Colle
 
 flood(From, {Node, Pid} = Target, Count) ->
     reset(Target),
-    %% Connected before the clock runs.
+    %% Connect before the measurement starts.
     {ok, _, _} = gen_server:call({bench, From}, {flood, Node, 1, warm}, ?PATIENCE),
     reset(Target),
     Before = cpu_ns(Pid),
@@ -297,7 +297,7 @@ flood(From, {Node, Pid} = Target, Count) ->
         gen_server:call({bench, From}, {flood, Node, Count, {item, binary:copy(<<"i">>, 26)}}, ?PATIENCE),
     #{rate => Count * 1.0e6 / Us, cpu_us => (cpu_ns(Pid) - Before) / 1000 / Count}.
 
-%% From the moment that the command is given to a shell that becomes it, as `time' would see it.
+%% The start time counts from when the command is given to a shell that execs it, as with `time'.
 start(IsHermod) ->
     {Us, Node, Port, Pid} = start_node(IsHermod),
     Idle = resident_kb(Pid),
@@ -313,13 +313,13 @@ memory(IsHermod) ->
     stop_node(Node, Port, Pid),
     #{kb => After, bytes => (After - Before) * 1024 / ?IDLE}.
 
-%% A scope is started beside one that is full already; then it, too, is full, and one starts here. What is measured ends when
-%% the new scope answers a call that came behind all the groups.
+%% Measures pg synchronisation in both directions. First the node starts a scope that is already full here. Then this node starts a scope that is already full
+%% there. Each measurement ends when the new scope answers a call that was sent after all the groups.
 pg(IsHermod) ->
     {_, Node, Port, Pid} = start_node(IsHermod),
     Members = [spawn(fun() -> receive stop -> ok end end) || _ <- lists:seq(1, ?MEMBERS_EACH)],
     InMs = pg_learn(Node, bench_in, Members),
-    %% Of a second scope: the memory in which the first one arrived is kept for a while.
+    %% Measure memory with a second scope, because the buffers in which the first one arrived are kept for a while.
     Before = resident_kb(Pid),
     pg_learn(Node, bench_again, Members),
     After = resident_kb(Pid),
@@ -349,7 +349,7 @@ pg_learn(Node, Scope, Members) ->
         false = gen_server:call({Scope, Node}, {demonitor, make_ref()}, ?PATIENCE)
     end).
 
-%% The subscribers are here.
+%% The subscribers run on this node.
 publish_to({Node, Pid}, On, Count, Size, Times) ->
     Alone = publish_with(Node, On, Count, Size, Times, fun(Publish) -> measure(Pid, Count * Times, Publish) end),
     maps:merge(publish_with(Node, On, Count, Size, Times, fun(Publish) -> bench_bytes:calls_beside(Publish, Node) end), Alone).
@@ -371,7 +371,7 @@ publish_with(Node, On, Count, Size, Times, How) ->
     await(fun() -> 0 =:= gen_server:call({To, Node}, {subscriber_count, Topic}, ?PATIENCE) end),
     Result.
 
-%% Processes of this node that each hear so many messages of a size. Us is told when all of them have, by the one that ends them with itself.
+%% Starts Count local processes that each receive Times messages of this size. Their owner reports to Us when all are done. They exit when it does.
 listeners(Count, Size, Times, Us) ->
     Self = self(),
     Owner = spawn(fun() ->
@@ -399,8 +399,8 @@ dispatch({Node, Pid}, Size, Times) ->
         #{}
     end).
 
-%% A node publishes, and others have the subscribers: each of them gets one message for all of its own, in Hermod's cluster from one service pubsub to the
-%% next, in the BEAM's from coordinator to coordinator, as with Phoenix.PubSub and Hermes. CPU is that of all these nodes.
+%% One node publishes, and the subscribers are on other nodes. Each node gets one message for all its subscribers. Hermod sends it between the pubsub services.
+%% The BEAM sends it between coordinators, as Phoenix.PubSub and Hermes do. CPU is the total of all these nodes.
 cluster(Count) ->
     Sides = [Hermod, Beam] = [begin
         Started = [start_node(IsHermod) || _ <- lists:seq(0, Count)],
@@ -419,7 +419,7 @@ cluster(Count) ->
     [stop_node(Node, Port, Pid) || {_, _, _, Started} <- Sides, {_, Node, Port, Pid} <- Started],
     Missed.
 
-%% So many on each of them, and the publisher knows of all.
+%% Makes sure that each node has Each subscribers, and that the publisher knows of all.
 subscribers({IsHermod, [Publisher | Others], _, _}, Each) ->
     More = case get({subscribers, Publisher}) of undefined -> Each; Have -> Each - Have end,
     put({subscribers, Publisher}, Each),
@@ -431,7 +431,7 @@ subscribers({IsHermod, [Publisher | Others], _, _}, Each) ->
         end
     end).
 
-%% together: one behind the other. alone: each when the call for the one before was answered.
+%% How is `together' to publish back to back, or `alone' to wait for the answer to the previous call.
 publish_in({IsHermod, [Publisher | Others], Pids, _}, Each, Size, Times, How) ->
     Payload = binary:copy(<<"x">>, Size),
     [ok = gen_server:call({bench_pubsub, N}, {expect, Each * Times}, ?PATIENCE) || N <- Others],
@@ -444,12 +444,12 @@ publish_in({IsHermod, [Publisher | Others], Pids, _}, Each, Size, Times, How) ->
     end),
     Result#{floor_us => case IsHermod of true -> floor(Size, Times, length(Others)) / Each; false -> Cpu end}.
 
-%% CPU for each message to each of the readers (floor.c).
+%% The CPU time per message and reader (floor.c).
 floor(Size, Times, Readers) ->
     Command = lists:join(" ", [os:getenv("HOME") ++ "/floor" | [integer_to_list(N) || N <- [Size, Times, Readers]]]),
     list_to_float(string:trim(os:cmd(lists:flatten(Command)))).
 
-%% The rate of a publication is that of calls one after the other; with one topic and with all of them.
+%% Measures the publish rate with sequential calls, first with one topic and then with all topics.
 topics() ->
     {_, Node, Port, Pid} = start_node(true),
     Publish = fun(Topic) ->
@@ -465,7 +465,7 @@ topics() ->
     Before = resident_kb(Pid),
     {ok, Us} = gen_server:call({bench_pubsub, Node}, {topics, ?TOPICS}, ?PATIENCE),
     After = resident_kb(Pid),
-    %% A binary topic is a term of 5 bytes and its text.
+    %% A binary topic takes 5 bytes plus its text.
     Text = lists:sum([5 + byte_size(<<"bench:", (integer_to_binary(I))/binary>>) || I <- lists:seq(0, ?TOPICS - 1)]),
     All = lists:min([Publish(<<"bench:1">>) || _ <- lists:seq(1, 20)]),
     stop_node(Node, Port, Pid),
@@ -490,7 +490,7 @@ nodes() ->
     [stop_node(N, Port, Pid) || {_, N, Port, Pid} <- Started],
     #{subscribe_s => (Subscribed - Before) / 1.0e9, deliver_ms => Ms}.
 
-%% One change after the other, so that none are told together. This node is the only other one, and the one that is told; then it tells.
+%% Makes one change at a time, so that changes are not batched. This node is the only peer. It first receives changes, and then sends them.
 users(IsHermod, Way, N) ->
     {_, Node, Port, Pid} = start_node(IsHermod, case IsHermod of true -> " --connect-all false --user-list-max-users 200000"; false -> " -connect_all false" end),
     [ok = rpc:call(Node, bench_users, start, []) || not IsHermod],
@@ -520,7 +520,7 @@ user(I) -> #{id => I, name => <<"user ", (integer_to_binary(I))/binary>>}.
 change(I, N) when I rem 2 =:= 1 -> {add_user, user(N + I)};
 change(I, N) -> {remove_user, N + I - 1}.
 
-%% What node's list tells to. changes: after it has said hello, and was answered.
+%% The process that receives Node's list updates. With `changes', it first exchanges hello messages.
 peer(Us, lists, Node) ->
     register(user_list, self()),
     Us ! {self(), ready, none},
@@ -539,7 +539,7 @@ peer_hears(Us, Node) ->
     end,
     peer_hears(Us, Node).
 
-%% Last: the version that is told, or how many users there are in the list.
+%% Last is the version to wait for, or the number of users in the list.
 tell(Peer, Node, Change, Last) ->
     gen_server:cast({user_list, Node}, Change),
     await_told(Peer, Last),
@@ -556,7 +556,7 @@ octets(Node) ->
     {ok, [{recv_oct, Octets}]} = inet:getstat(Port, [recv_oct]),
     Octets.
 
-%% The last change of its own list is asked for behind them: when that is told, they were heard.
+%% After the changes, it requests the last change of the node's own list. The answer shows that the node has processed them.
 heard_changes(Pid, List, Peer, Users, Version) ->
     Say = fun(M) -> gen_server:cast(List, M) end,
     N = length(Users),
@@ -583,7 +583,7 @@ heard_lists(Node, Pid, Users) ->
     end),
     Us.
 
-%% A node of its own, and all browsers (browsers.c).
+%% Starts a separate node, and all browsers (browsers.c).
 browsers(IsHermod, N) ->
     Free = free_port(),
     Options = io_lib:format(" --phoenix-pubsub Bench.PubSub --channels ~b --channel 'bench:*' --channels-connections ~b --channels-timeout 3600", [Free, N]),
@@ -597,7 +597,7 @@ browsers(IsHermod, N) ->
     Result = measure(Pid, N, fun() -> #{join_ms => elapsed_ms(Join)} end),
     {Started, Client, Result#{idle => (Idle - Before) / N, joined => (resident_kb(Pid) - Before) / N}}.
 
-%% What was measured when they joined.
+%% Returns the figures that were measured when the browsers joined.
 -spec stop_browsers({tuple(), port(), Figures}) -> Figures.
 stop_browsers({{_, Node, Port, Pid}, Client, Figures}) ->
     port_close(Client),
@@ -616,7 +616,7 @@ line_of(Port) ->
         {Port, {exit_status, Status}} -> exit({browsers, Status})
     after ?PATIENCE -> exit({browsers, silent}) end.
 
-%% As Phoenix.PubSub does it, one message for the node. together: one broadcast behind the other. alone: each when all browsers have had the one before.
+%% Sends one message per node, as Phoenix.PubSub does. `together' broadcasts back to back. `alone' waits until all browsers have the previous broadcast.
 broadcast({{_, Node, _, Pid}, Client, _}, N, How) ->
     Message = #{'__struct__' => 'Elixir.Phoenix.Socket.Broadcast', topic => ?ROOM, event => <<"new_msg">>, payload => #{text => binary:copy(<<"x">>, 100)}},
     Broadcast = fun(Times) ->
@@ -634,7 +634,7 @@ broadcast({{_, Node, _, Pid}, Client, _}, N, How) ->
     ClientUs = (cpu_ns(integer_to_list(ClientPid)) - ClientBefore) / 1000 / (N * ?BROADCASTS),
     Result#{busy => Us * Rate / 1.0e6, client_busy => ClientUs * Rate / 1.0e6}.
 
-%% They know each other through this node.
+%% The nodes discover each other through this node.
 await_mesh(Nodes) -> await(fun() -> lists:all(fun(N) -> Nodes -- [N | rpc:call(N, erlang, nodes, [])] =:= [] end, Nodes) end).
 
 await(Fun) ->
@@ -669,7 +669,7 @@ start_node(IsHermod, Arguments) ->
     Us = erlang:convert_time_unit(erlang:monotonic_time() - Began, native, microsecond),
     {os_pid, Pid} = erlang:port_info(Port, os_pid),
     ok = file:write_file(os:getenv("HOME") ++ "/started", [integer_to_list(Pid), $\n], [append]),
-    %% A BEAM answers pings before it has booted, and SIGTERM only after that.
+    %% A BEAM answers pings before it has booted, but handles SIGTERM only afterwards.
     await_server(Node, 1000),
     {Us, Node, Port, integer_to_list(Pid)}.
 
@@ -719,7 +719,7 @@ measure(Pids, Count, Fun) ->
     Cpu = lists:sum([cpu_ns(Pid) || Pid <- Pids]) - CpuBefore,
     More#{rate => Count * 1.0e9 / Elapsed, cpu_us => Cpu / 1000 / Count}.
 
-%% What the scheduler gave to all threads of a process so far.
+%% The CPU time that all threads of an OS process have used so far.
 cpu_ns(Pid) ->
     Files = filelib:wildcard("/proc/" ++ Pid ++ "/task/*/schedstat"),
     lists:sum([case file:read_file(F) of
@@ -737,7 +737,7 @@ resident_kb(Pid) ->
 rows(Title, Fun, Hermod, Beam, Rows) ->
     rows(list_to_integer(os:getenv("BENCH_ROUNDS")), Title, Fun, Hermod, Beam, Rows).
 
-%% Who goes first changes with each round.
+%% The two sides take turns going first.
 rows(Rounds, Title, Fun, Hermod, Beam, Rows) ->
     Results = [case Round rem 2 of
                    1 -> H = Fun(Hermod), {H, Fun(Beam)};
@@ -751,14 +751,15 @@ rows(Rounds, Title, Fun, Hermod, Beam, Rows) ->
         row(Label, hd(Numbers), lists:last(Numbers), Target)
     end || {Key, Label, Target} <- Rows]).
 
-%% For the end of the report. Of a rate more is better, of everything else less; the rest are no figures of the two servers.
+%% Notes where Hermod is behind, for the end of the report. Higher is better for rates, and lower for the rest. The first clause skips figures that do not
+%% measure the two servers.
 note_behind(_, Key, _, _) when Key =:= floor_us; Key =:= busy; Key =:= client_busy; Key =:= beside -> ok;
 note_behind(Title, Key, Label, [Ours, Theirs]) ->
     Ratio = median(Ours) / max(median(Theirs), 1.0e-9),
     IsBehind = case Key =:= rate of true -> Ratio < 1; false -> Ratio > 1 end,
     IsBehind andalso put(behind, [{Title, Label, Ratio} | get(behind)]).
 
-%% What has no counterpart on a BEAM.
+%% Reports a measurement that has no BEAM counterpart.
 alone(Title, Fun, Rows) ->
     Ours = [Fun() || _ <- lists:seq(1, list_to_integer(os:getenv("BENCH_ROUNDS")))],
     io:format("~n~ts~n", [Title]),
@@ -775,7 +776,7 @@ row(Label, Ours, Theirs, Target) ->
     io:format("  ~-42ts ~26ts ~26ts ~8ts  ~ts~n", [Label, spread(Ours), spread(Theirs), number(Ratio), Text]),
     Missed.
 
-%% A row without a target is still compared with the BEAM at the end of the report. One that is information is not.
+%% A row without a target is still compared with the BEAM at the end of the report. A row marked `information' is not.
 verdict(Target, _, _) when Target =:= none; Target =:= information -> {"", 0};
 verdict({ratio_at_least, Goal}, _, Ratio) -> verdict("H/B >= ", Goal, Ratio >= Goal);
 verdict({ratio_at_most, Goal}, _, Ratio) -> verdict("H/B <= ", Goal, Ratio =< Goal);
@@ -791,7 +792,7 @@ spread([Number]) -> number(Number);
 spread(Numbers) ->
     [number(median(Numbers)), " [", number(lists:min(Numbers)), "-", number(lists:max(Numbers)), "]"].
 
-%% Three figures that matter.
+%% Three significant digits.
 number(N) when N >= 1.0e6 -> io_lib:format("~.2fM", [N / 1.0e6]);
 number(N) when N >= 1.0e4 -> io_lib:format("~bk", [round(N / 1000)]);
 number(N) when N >= 100 -> io_lib:format("~b", [round(N)]);

@@ -1,10 +1,10 @@
-%% What a call of native code costs with each transport, beside the other ways to call something: a dirty NIF, a port with {packet, 4} behind a
-%% gen_server, a gen_server of this VM, a function on a second BEAM. One VM calls them all in short turns, so that other load hits all of them alike.
+%% Measures a native call with each transport. It compares that with a dirty NIF, a {packet, 4} port behind a gen_server, a local gen_server, and a function on
+%% a second BEAM. One VM calls them all in short turns, so that other load affects them equally.
 -module(bench_native).
 -behaviour(gen_server).
 -export([run/1, measure/1, start_used/1, target/3, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
-%% Turns are for each round, calls for each turn.
+%% TURNS is per round, and CALLS is per turn.
 -define(TURNS, 40).
 -define(CALLS, 100).
 -define(APART_TURNS, 6).
@@ -16,7 +16,7 @@
 -define(CALLERS, 16).
 -define(CALLS_EACH, 200).
 -define(BUSY_TURNS, 4).
--define(BUSY_MS, 50).       % of a turn: on busy cores a call can take microseconds or milliseconds
+-define(BUSY_MS, 50).       % length of a turn: on busy cores a call can take microseconds or milliseconds
 -define(SETTLE_MS, 1200).   % a VM still has work in the first second after a child has started
 -define(IDLE_MS, 1000).
 -define(NO_CPU, 1.0).       % in ms per second: a thousandth of a core counts as none
@@ -27,7 +27,7 @@
 -type call() :: fun((term()) -> term()).
 -type column() :: #{Way :: atom() => float()}.
 
-%% Returns how many targets are missed. In a new VM with the flags that an application has: the load generator's schedulers don't spin.
+%% Returns how many targets are missed. Runs in a new VM with an application's usual flags, because the load generator's schedulers don't spin.
 -spec run(node()) -> non_neg_integer().
 run(Beam) ->
     Arguments = ["-hidden", "-pa", os:getenv("HOME") | string:lexemes(os:getenv("BENCH_CARRIER"), " ")],
@@ -160,7 +160,7 @@ idle(Node) ->
         target(Name ++ ": the worker", OfWorker, ?NO_CPU) + target(Name ++ ": added to the VM", OfVm - Bare, ?NO_CPU)
     end || {Name, Options} <- [{"default transport", []}, {"shared memory", [{transport, shared_memory}]}]]).
 
-%% A child that has just answered calls, and the OS pid of its worker.
+%% Starts a child and makes some calls to it. Returns the child and its worker's OS pid.
 -spec start_used([{atom(), term()}]) -> {pid(), string()}.
 start_used(Options) ->
     Child = start(bench_idle, Options),
@@ -168,7 +168,7 @@ start_used(Options) ->
     _ = call_times(fun(M) -> echo(bench_idle, M) end, ?SMALL, ?CALLS),
     {Child, integer_to_list(os_pid(bench_idle))}.
 
-%% In ms per second, for each OS process.
+%% Returns each OS process's CPU time, in ms per second.
 -spec idle_cpu([string()]) -> [float()].
 idle_cpu(OsPids) ->
     timer:sleep(?SETTLE_MS),
@@ -181,13 +181,13 @@ idle_cpu(OsPids) ->
 -spec rounds() -> pos_integer().
 rounds() -> list_to_integer(os:getenv("BENCH_ROUNDS")).
 
-%% The sorted times of each way.
+%% Returns the sorted times for each way of calling.
 -spec in_turns([way()], pos_integer(), fun((call()) -> [integer()])) -> #{atom() => [integer()]}.
 in_turns(Ways, Turns, Turn) ->
     All = [{Key, in_new_process(fun() -> Turn(Call) end)} || _ <- lists:seq(1, rounds() * Turns), {Key, _, Call} <- Ways],
     maps:from_list([{Key, lists:sort(lists:append(proplists:get_all_values(Key, All)))} || {Key, _, _} <- Ways]).
 
-%% So that no call pays for a garbage collection of the earlier turns' times.
+%% Runs Fun in a new process, so that no call pays for garbage-collecting the times of earlier turns.
 -spec in_new_process(fun(() -> Result)) -> Result.
 in_new_process(Fun) ->
     Self = self(),
@@ -213,7 +213,7 @@ times_until(Call, EndMs) ->
     Time = call_time(Call, ?SMALL),
     case erlang:monotonic_time(millisecond) < EndMs of true -> [Time | times_until(Call, EndMs)]; false -> [Time] end.
 
-%% One time: until all callers are done.
+%% Measures the time until all callers are done.
 -spec time_of_callers(call()) -> [integer()].
 time_of_callers(Call) ->
     Before = erlang:monotonic_time(),

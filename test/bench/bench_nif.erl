@@ -1,4 +1,4 @@
-%% The module of module/bench_nif.c.
+%% The Erlang module for the NIFs in module/bench_nif.c.
 -module(bench_nif).
 -export([empty/0, echo/1, crash/0, bcrypt/0, photo/0, thumbnail/1, fill/0, query/2]).
 -on_load(load/0).
@@ -7,7 +7,7 @@
 -spec load() -> ok | {error, term()}.
 load() -> erlang:load_nif(os:getenv("HOME") ++ "/bench_nif", 0).
 
-%% A statement with one integer parameter.
+%% Runs a statement with one integer parameter.
 -spec query(binary(), integer()) -> [[term()]].
 query(Sql, Parameter) ->
     Statement = prepare(Sql),

@@ -1,7 +1,7 @@
-%% The figure nifs: the same NIF libraries inside a VM, in workers with each transport, and on a peer node. They are bench_nif and Debian's jiffy.
+%% The benchmark `nifs' runs two NIF libraries, bench_nif and Debian's jiffy, inside a VM, in workers with each transport, and on a peer node.
 %%
-%% One VM has the libraries, a second one has them in workers, and a third one in workers with shared memory. The second one also calls the first,
-%% which is then the peer. The four places take turns.
+%% The first VM loads the libraries itself. The second runs them in workers, and the third in workers with shared memory. The second VM also calls the first as
+%% its peer. The four setups take turns.
 -module(bench_nifs).
 -export([run/0, prepare/1, times/3, restart_ms/0]).
 
@@ -51,7 +51,7 @@ prepare({workers, Options}) ->
     end, ?MODULES),
     bench_nif:fill().
 
-%% With the number of calls in a turn.
+%% The workloads, each with its number of calls per turn.
 -spec works(node()) -> [{string(), work(), pos_integer()}].
 works(Inside) ->
     Item = fun(N) -> #{<<"id">> => N, <<"name">> => <<"the item with the number ", (integer_to_binary(N))/binary>>, <<"price">> => N / 4,
@@ -64,7 +64,7 @@ works(Inside) ->
      {"SQLite reads 10 000 rows", {bench_nif, query, [<<"select * from items where id > ?">>, 0]}, 5},
      {"SQLite reads one row, in four calls", {bench_nif, query, [<<"select * from items where id = ?">>, 7]}, 200}].
 
-%% The median of each place.
+%% Returns the median for each setup.
 -spec measure(string(), work(), pos_integer(), [{node(), node() | local}]) -> [float()].
 measure(Name, Work, Calls, Places) ->
     Turns = [[erpc:call(Caller, ?MODULE, times, [Work, Where, Calls]) || {Caller, Where} <- Places]
@@ -73,7 +73,7 @@ measure(Name, Work, Calls, Places) ->
     io:format("  ~-46ts~ts~n", [Name, [io_lib:format(" ~10.1f", [Us]) || Us <- Medians]]),
     Medians.
 
-%% In nanoseconds.
+%% Returns the call times in nanoseconds.
 -spec times(work(), node() | local, pos_integer()) -> [integer()].
 times({Module, Function, Arguments}, Where, Calls) ->
     [begin
@@ -82,14 +82,14 @@ times({Module, Function, Arguments}, Where, Calls) ->
         erlang:monotonic_time(nanosecond) - Before
     end || _ <- lists:seq(1, Calls)].
 
-%% From the exception of a call that has crashed to the answer of the next call.
+%% Measures from the exception of a crashed call to the answer to the next call.
 -spec restart_ms() -> float().
 restart_ms() ->
     logger:set_primary_config(level, none),
     median([begin
         try bench_nif:crash() of _ -> exit(no_crash) catch error:_ -> ok end,
         {Us, ok} = timer:tc(fun bench_nif:empty/0),
-        timer:sleep(200), % for the log, which looks up the line of the crash
+        timer:sleep(200), % give the logger time to look up the line of the crash
         Us
     end || _ <- lists:seq(1, ?RESTARTS)]) / 1000.
 

@@ -1,7 +1,7 @@
-%% What a pool answers when it is offered more calls than it can run, beside as many ports behind a gen_server with a plain queue.
+%% Measures how a pool behaves when it gets more calls than it can run. It is compared with the same number of ports behind a gen_server with a plain queue.
 %%
-%% Calls arrive at a fixed rate, whatever happens to earlier ones. Each sleeps 10 ms in C and has a timeout of 500 ms. The capacity is what the same workers
-%% answer to callers that wait for each answer.
+%% Calls arrive at a fixed rate, whatever happens to earlier ones. Each sleeps 10 ms in C and has a timeout of 500 ms. The capacity is the rate that the same
+%% workers reach when callers wait for each answer.
 -module(bench_overload).
 -behaviour(gen_server).
 -export([run/0, init/1, handle_call/3, handle_cast/2, handle_info/2]).

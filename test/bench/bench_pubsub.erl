@@ -1,5 +1,5 @@
-%% Subscribers on a BEAM: a Registry, as Hermes and Phoenix.PubSub have one, and a coordinator that dispatches what other
-%% nodes send. module/bench_pubsub.c is the same in C and says what it does; keep the two alike.
+%% Subscribers on a BEAM: a Registry, as in Hermes and Phoenix.PubSub, and a coordinator that dispatches messages from other nodes.
+%% module/bench_pubsub.c is the C version and describes the behaviour. Keep the two alike.
 -module(bench_pubsub).
 -behaviour(gen_server).
 -export([start/0, init/1, handle_call/3, handle_cast/2, handle_info/2]).
@@ -37,7 +37,7 @@ handle_call({publish, Message, N}, _, S) ->
     [publish(Message) || _ <- lists:seq(1, N)],
     {reply, Began, S}.
 
-%% Subscribers of other nodes: monitored, in a set of their own. Those of this one: the Registry.
+%% Remote subscribers are monitored and kept in a separate map. Local ones are in the Registry.
 handle_cast({subscribe, Topic, Pid}, #{remote := Remote} = S) ->
     monitor(process, Pid),
     {noreply, S#{remote := Remote#{Pid => Topic}}};

@@ -1,5 +1,4 @@
-%% The server that is measured, on a BEAM. module/bench_server.c is the same in C and says what it does;
-%% keep the two alike.
+%% The BEAM version of the measured server. module/bench_server.c is the C version and describes the behaviour. Keep the two alike.
 -module(bench_server).
 -behaviour(gen_server).
 -export([start/0, bytes/1, init/1, handle_call/3, handle_continue/2, handle_cast/2, handle_info/2]).
@@ -9,7 +8,7 @@ start() ->
     {ok, _} = gen_server:start({local, beside}, ?MODULE, bench, []),
     ok.
 
-%% As a server or a library has it: made once, and given to whoever asks.
+%% The binary is made once and shared by all callers, as a real server or library would do.
 bytes(Size) ->
     case persistent_term:get(?MODULE, <<>>) of
         Bytes when byte_size(Bytes) =:= Size -> Bytes;

@@ -1,5 +1,5 @@
-%% The figure typed: what a typed function costs beside one that decodes its arguments by hand, what a sandbox adds,
-%% and what a million handles leave behind.
+%% The benchmark `typed' compares a typed function with one that decodes its arguments by hand. It also measures the overhead of a sandbox, and the memory that
+%% a million handles leave behind.
 -module(bench_typed).
 -export([run/0, measure/0]).
 
@@ -9,7 +9,7 @@
 -define(HANDLES, 1000000).
 -define(WARM_HANDLES, 20000).
 
-%% Returns how many targets are missed. In a new VM with the flags that an application has.
+%% Returns how many targets are missed. Runs in a new VM with an application's usual flags.
 -spec run() -> non_neg_integer().
 run() ->
     {ok, Peer, _} = peer:start_link(#{connection => standard_io, args => ["-pa", os:getenv("HOME"), os:getenv("HOME") ++ "/lib/hermod/ebin"]}),
@@ -18,7 +18,7 @@ run() ->
 -spec measure() -> non_neg_integer().
 measure() ->
     Load = {load, os:getenv("HOME") ++ "/bench_typed.so"},
-    %% A child for each kind of call: a worker that had the turn before would still be awake, and so answer sooner.
+    %% Each kind of call gets its own child. A worker that ran the previous turn would still be awake, and would answer sooner.
     _ = [{ok, _} = hermod:start_link([{name, Name}, Load | Options])
          || {Name, Options} <- [{bench_by_hand, []}, {bench_typed, []}, {bench_sandboxed, [{sandbox, true}]}, {bench_handles, [{transport, shared_memory}]}]],
     Turns = ?TURNS * list_to_integer(os:getenv("BENCH_ROUNDS")),
@@ -52,7 +52,7 @@ handles() ->
               [Us / 1.0e6, VmBefore div 1024, Vm div 1024, WorkerBefore div 1024, Worker div 1024]),
     bench_native:target("memory of the VM, after to before", Vm / VmBefore, 1.1) + bench_native:target("of the worker", Worker / WorkerBefore, 1.1).
 
-%% Of the VM and the worker, when so many handles have come and gone.
+%% The memory of the VM and the worker, after the given number of handles were created and freed.
 -spec memory_after(non_neg_integer()) -> {pos_integer(), pos_integer()}.
 memory_after(0) ->
     garbage_collect(),

@@ -1,5 +1,5 @@
-%% A list of users as the article "Building Presence feature in Elixir" has it in its last form, for the BEAM's side of the figure
-%% users: every change sends the whole list to the other nodes. {load, Users} and meet are the benchmark's.
+%% The BEAM's side of the benchmark `users': the final user list of the article "Building Presence feature in Elixir".
+%% Every change sends the whole list to the other nodes. The calls {load, Users} and meet were added for the benchmark.
 -module(bench_users).
 -behaviour(gen_server).
 -export([start/0, init/1, handle_call/3, handle_cast/2]).

@@ -1,4 +1,4 @@
-/* What native code is mostly called by: a port with {packet, 4} that gives back what it gets. With an argument it first sleeps so many ms. */
+/* A {packet, 4} port that echoes its input. Ports are the usual way to call native code. With an argument, it first sleeps that many ms. */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
-# Debian folders to try things in, for the scripts beside this one, which source it. They speak with say.
+# Functions that create Debian root folders and run commands in them. The scripts in this folder source this file, and print messages with say.
 #
-# A folder is made once, by debootstrap, and kept in ~/.cache/hermod/debian; it may be removed at any time nothing runs in it. What runs in one sees a
-# copy, has mounts and process ids of its own, and leaves nothing behind; what is compiled there comes from and goes into the machine's ccache.
+# debootstrap creates each root once, in ~/.cache/hermod/debian. You can remove a root whenever nothing runs in it. A command sees a copy of the root, has its
+# own mounts and process ids, and leaves nothing behind. It shares the machine's ccache.
 # shellcheck shell=bash
 
 cache=${HERMOD_DEBIAN_DIR:-${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/hermod/debian}
@@ -11,7 +11,7 @@ die() {
     exit 1
 }
 
-# For what a machine can't do: .ci/run shows the last line.
+# Skips a test that this machine cannot run. .ci/run shows the last line as the reason.
 not_here() {
     say "$*"
     exit 77
@@ -31,7 +31,7 @@ debian_check() {
     [ -n "$mirror" ] || not_here 'apt has no mirror of Debian here: name one with HERMOD_DEBIAN_MIRROR'
 }
 
-# Sets folder to that of a release: debian_folder trixie. Bare: what debootstrap makes of minbase, and the lists of apt.
+# Sets $folder to the root of a release: debian_folder trixie. The root has only debootstrap's minbase and apt's package lists.
 debian_folder() {
     local codename=$1
     folder=$cache/$codename
@@ -53,8 +53,8 @@ debian_folder() {
     exec 8>&-
 }
 
-# Runs a command in a copy of the folder, which is gone afterwards: debian_run FOLDER SHARED COMMAND... SHARED is /mnt there; with $keep, the copy
-# becomes this folder when the command has worked.
+# Runs a command in a temporary copy of the root: debian_run FOLDER SHARED COMMAND...
+# SHARED is mounted at /mnt. If $keep is set and the command succeeds, the copy is kept under that path.
 debian_run() {
     unshare --mount --pid --fork --kill-child -- bash -c '
         set -e

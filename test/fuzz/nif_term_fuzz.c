@@ -1,5 +1,5 @@
 /* layer: nif */
-/* What the decoder accepts is identical to its copy, also after that copy was encoded and decoded again. No resource is left held. */
+/* A term that the decoder accepts must equal its copy, even after the copy is encoded and decoded again. No resource may leak. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* layer: vm
- * A worker that writes anything into the shared page, at any moment. The VM's end must return, and no answer may be larger than its capacity.
+ * Simulates a worker that writes arbitrary data into the shared page at any moment. The VM's side must return, and no answer may exceed its capacity.
  *
  * The input is a list of calls, each a struct step. The calls are made twice. First this thread writes each step between the request and the wait, which is
  * repeatable. Then another thread writes all steps over and over. The whole input is also searched for node names. */
@@ -16,7 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 enum { MAX_STEPS = 32, RACING_ROUNDS = 128, WAIT_NS = 1000 };
 
 struct step {
-    uint32_t capacity;                                                /* of the caller */
+    uint32_t capacity;                                                /* the caller's capacity */
     uint32_t state, size, exports_size, answer_capacity, is_sleeping; /* what the worker writes */
 };
 

@@ -1,5 +1,6 @@
 /* layer: base
- * Text for a terminal or a log: wherever it is cut, nothing in the line hides, acts or turns what follows. The first byte is the room. */
+ * Text for a terminal or a log, truncated at any point, must have no hidden, control or direction-changing characters that affect what follows. The first
+ * input byte sets the buffer size. */
 #include <assert.h>
 #include <stdlib.h>
 
@@ -13,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     if (size == 0)
         return 0;
     size_t capacity = LEAST_CAPACITY + (size_t)data[0];
-    char *line = malloc(capacity); /* of just this size, for the sanitizer */
+    char *line = malloc(capacity); /* exactly this size, so that the sanitizer sees an overflow */
     assert(line);
     size_t used = text_show_line(bytes_of(data + 1, size - 1), line, capacity);
     assert(used == strlen(line));

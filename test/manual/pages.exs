@@ -1,22 +1,22 @@
-# Plays pages of the manual: elixir pages.exs PAGE...
+# Runs the commands on pages of the manual, and compares their output: elixir pages.exs PAGE...
 #
-# Blocks of a page are what somebody sees who follows it from the top to the end, in terminals that stay open:
+# A page's blocks show what a reader sees who follows it from top to bottom, in terminals that stay open:
 #
-#   ```console   lines with `$ ` are commands, the others what is printed. A command that goes on until Ctrl-C (`^C` on a line of its own, or the end of
-#                the page) lets the next block begin when it has printed its lines; a block without a command shows what such a terminal prints later.
-#   ```elixir    lines with `iex> ` go into the iex that was started last. Where nothing is printed behind one, any value may be.
-#   a file       its first line is a comment with its path, dice.c. `iex -S mix` runs in a project with the page's files, and with what its table
-#                "file | add" says. Any other block is not played.
+#   ```console   Lines with `$ ` are commands, and the others are their output. A command may run until Ctrl-C (`^C` on its own line) or the end of
+#                the page. The next block begins once it has printed its lines. A block without a command shows that terminal's later output.
+#   ```elixir    Lines with `iex> ` go to the most recently started iex. If the page shows no result for a line, any value is accepted.
+#   a file       Its first line is a comment with its path, such as dice.c. `iex -S mix` runs in a project with the page's files and the additions
+#                from its table "file | add". Any other block is skipped.
 #
-# The node of `make run` runs from the beginning, and where a page starts no iex, there is one that is connected to it and names it `node`. `hermod start`
-# without a name takes its place, and a command that still runs ends when it is typed again.
+# The node of `make run` runs from the beginning. If a page starts no iex, it gets one that is connected to that node, with the node's name in `node`. `hermod
+# start` without a name replaces that node. A command that is still running is stopped when it is typed again.
 #
-# `...` stands for anything. Pids, references, times, ports and amounts may be others than on the page, and `vm` is this machine. `make run` has been
-# done but for the start of the node, and lines with sudo are left out.
+# `...` matches anything. Pids, references, times, ports and amounts may differ from the page, and `vm` stands for this machine. `make run` only starts the
+# node, since the build is already done. Lines with sudo are skipped.
 
 defmodule Terminal do
   @moduledoc false
-  # A program with what it has printed so far, and how far that was looked at.
+  # A running program, its output so far, and how much of that was already checked.
   use GenServer
 
   @spec open(String.t(), Path.t()) :: pid()
@@ -70,7 +70,7 @@ end
 
 defmodule Page do
   @moduledoc false
-  # The blocks of a page, and the steps of a block.
+  # Splits a page into blocks, and a block into steps.
 
   @type block :: {language :: String.t(), line :: pos_integer(), text :: [String.t()]}
 
@@ -127,7 +127,7 @@ end
 
 defmodule Printed do
   @moduledoc false
-  # Compares what a page prints with what was printed.
+  # Compares the output that a page shows with the real output.
 
   @log ~r/^\d\d:\d\d:\d\d\.\d{3} \[.*$/m
   @prompt ~r/^(?:(?:iex|\.\.\.)(?:\(\S+\))?\d*> ?)+/m
@@ -208,7 +208,7 @@ defmodule Player do
     expression({"node = :\"hermod@#{host()}\"; true = Node.connect(node)", ""}, 1, state)
   end
 
-  # Where a page has one that may be taken here
+  # Replaces a port on the page, which may be in use on this machine
   defp free_port do
     {:ok, socket} = :gen_tcp.listen(0, [])
     {:ok, port} = :inet.port(socket)
@@ -235,7 +235,7 @@ defmodule Player do
     state
   end
 
-  # What a terminal prints that goes on
+  # A block without a command: the later output of a running terminal
   defp command({nil, printed}, line, state), do: state.terminals |> hd() |> follow(printed, {"", line, state})
   defp command({"sudo " <> _, _}, _, state), do: state
   defp command({"make run", printed}, line, state), do: command({"hermod start", printed}, line, state)
@@ -271,7 +271,7 @@ defmodule Player do
     %{counted(state) | shell: terminal}
   end
 
-  # What takes the place of a program that runs: the same command, or any node without a name
+  # Stops the running program that this command replaces: the same command, or any node without a name
   defp again(typed, step, state) do
     case Map.pop(state.running, place(typed)) do
       {nil, _} ->
@@ -286,7 +286,7 @@ defmodule Player do
 
   defp place(typed), do: if(typed =~ ~r/^hermod start\b(?!.*name )/, do: "hermod start", else: typed)
 
-  # Ctrl-C ends it
+  # Waits for a running command's output, and stops the command if the page shows Ctrl-C
   defp follow(terminal, printed, {_, _, state} = step) do
     lines = String.replace_suffix(printed, "^C", "")
     wait(terminal, step, lines, fn {text, _} -> Printed.among?(lines, text) end)
@@ -316,7 +316,7 @@ defmodule Player do
 
   defp counted(state), do: %{state | steps: state.steps + 1}
 
-  # A program that has ended prints nothing more
+  # Fails at once if the program has exited, since it prints nothing more
   defp wait(terminal, step, expected, good?, until \\ System.monotonic_time(:millisecond) + @patience) do
     {text, status} = printed = Terminal.printed(terminal)
 

@@ -1,7 +1,7 @@
 defmodule MyApp.MixProject do
   use Mix.Project
 
-  # An application as people have it, with native code by Hermod; test/native_app/run makes it a fresh one and runs its tests.
+  # A typical application that runs native code with Hermod. test/native_app/run runs its tests in a fresh copy.
   def project do
     [
       app: :my_app,

@@ -29,7 +29,7 @@ class Browser:
         self.home = tempfile.mkdtemp(prefix="hermod-page.")
         ours_in, theirs_out = os.pipe()
         theirs_in, ours_out = os.pipe()
-        # The browser reads descriptor 3 and writes 4; ours must be out of the way of these.
+        # The browser reads descriptor 3 and writes descriptor 4, so our descriptors must have other numbers.
         theirs_in, theirs_out = away(theirs_in), away(theirs_out)
         shell = f'exec "$0" "$@" 3<&{theirs_in} 4>&{theirs_out} {theirs_in}<&- {theirs_out}>&-'
         self.process = subprocess.Popen(
@@ -120,7 +120,7 @@ class Browser:
 
     def complaints(self):
         """What the console, the policy or a script complained about, and requests to elsewhere."""
-        self.value("0")  # events that came before the answer are read with it
+        self.value("0")  # this also reads the events that came before the answer
         found = []
         for event in self.events:
             params = event.get("params", {})

@@ -1,4 +1,4 @@
-# A BEAM node with something to show: members of groups, subscribers, presences, users, a chat, and traffic. Some of the names are hostile.
+# A BEAM node that gives the status page something to show: group members, subscribers, presences, users, a chat, and traffic. Some names are hostile.
 [target, role] = System.argv()
 node = String.to_atom(target)
 true = Node.connect(node)

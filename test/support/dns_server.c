@@ -51,7 +51,7 @@ static void put_record(struct writer *out, const struct dns_server_record *recor
     writer_fini(&data);
 }
 
-/* The type of the question, and where it ends. */
+/* Returns the type of the question, and stores where it ends. */
 static uint16_t read_question(const uint8_t *query, size_t size, char name[256], size_t *end) {
     size_t at = HEADER, used = 0;
     while (at < size && query[at]) {
@@ -63,7 +63,7 @@ static uint16_t read_question(const uint8_t *query, size_t size, char name[256],
     return get_be16(query + at + 1);
 }
 
-/* false: no answer at all. */
+/* Returns false if the query gets no answer at all. */
 static bool answer(const struct dns_server *server, const uint8_t *query, size_t size, size_t limit, struct writer *out) {
     enum { ANSWER = 0x8180, TRUNCATED = 0x200 };
     char name[256] = "";
@@ -153,7 +153,7 @@ static void on_accept(struct evconnlistener *listener, evutil_socket_t fd, struc
 
 void dns_server_init(struct dns_server *server, struct event_base *base, const char *name) {
     *server = (struct dns_server){.name = name};
-    /* A port of which both kinds are free */
+    /* Find a port that is free for both UDP and TCP */
     while (!server->tcp) {
         struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
         socklen_t size = sizeof at;
@@ -183,7 +183,7 @@ void dns_server_close_tcp(struct dns_server *server) {
 }
 
 void dns_server_fini(struct dns_server *server) {
-    event_base_loop(event_get_base(server->udp), EVLOOP_NONBLOCK); /* streams whose other end is closed */
+    event_base_loop(event_get_base(server->udp), EVLOOP_NONBLOCK); /* frees streams that the client has closed */
     dns_server_close_tcp(server);
     close(event_get_fd(server->udp));
     event_free(server->udp);

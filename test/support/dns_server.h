@@ -1,7 +1,7 @@
 /*
- * A DNS server for tests, in the loop of whoever asks it: on a port of 127.0.0.1, over UDP and TCP.
+ * A DNS server for tests. It runs in the client's event loop, and listens on a port of 127.0.0.1 over UDP and TCP.
  *
- * It knows what is in records, and the test changes it as it likes.
+ * It answers from `records`, which the test may change at any time.
  */
 #ifndef HM_TEST_DNS_SERVER_H
 #define HM_TEST_DNS_SERVER_H
@@ -20,22 +20,22 @@ struct dns_server {
     struct event *udp;
     struct evconnlistener *tcp;
     char address[32]; /* 127.0.0.1:PORT */
-    const char *name; /* of all records, and of nothing else */
+    const char *name; /* the name of all records; no other name exists */
     struct dns_server_record {
         uint16_t type;
         const char *text; /* an address, or the target of an SRV record */
     } records[DNS_SERVER_RECORDS];
     size_t count;
-    size_t limit;  /* bytes of a datagram; what is over is truncated. 0: 4096 */
-    bool keeps_none; /* of an answer that is truncated */
-    int codes[64]; /* what questions of a type get instead of an answer; 0: nothing */
-    int datagrams, streams; /* questions */
+    size_t limit;  /* maximum datagram size; longer answers are truncated. 0 means 4096 */
+    bool keeps_none; /* a truncated answer has no records at all */
+    int codes[64]; /* the error code to return for each query type; 0 answers normally */
+    int datagrams, streams; /* the number of queries over UDP and over TCP */
 };
 
 void dns_server_init(struct dns_server *server, struct event_base *base, const char *name);
 void dns_server_add(struct dns_server *server, uint16_t type, const char *text);
 void dns_server_close_tcp(struct dns_server *server);
-/* After whoever has asked it. */
+/* Call this after freeing the clients. */
 void dns_server_fini(struct dns_server *server);
 
 #endif

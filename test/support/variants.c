@@ -42,7 +42,7 @@ static void put_utf16(struct variant *variant, bool big, uint32_t unit) {
     variant->size += 2;
 }
 
-/* Of what is in these samples, which have no character beyond U+FFFF. */
+/* Handles only characters up to U+FFFF, which is all that the samples contain. */
 static void encode(struct variant *variant, const struct maker *maker, unsigned encoding) {
     bool big = encoding == BIG || encoding == BIG_UNMARKED;
     variant->bytes = malloc(2 * maker->size + 4);
@@ -95,7 +95,7 @@ struct variant variant_of(const char *sample, unsigned ways, unsigned seed) {
     }
     for (unsigned more = ways & VARIANT_ENDS ? pick(&maker, 3) : 0; more; more--)
         put(&maker, ends[end]);
-    /* Without a mark nobody can know but by the first letters. */
+    /* Without a byte-order mark, only the first letters reveal UTF-16, so they must be ASCII. */
     if (BYTES + encoding >= LITTLE_UNMARKED && ((maker.text[0] | maker.text[1]) & 0x80))
         encoding -= LITTLE_UNMARKED - LITTLE;
     encode(&variant, &maker, BYTES + encoding);

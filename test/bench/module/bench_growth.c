@@ -1,6 +1,6 @@
 /*
- * What one of many costs: a node does something N times while N of the same wait, and answers how many nanoseconds of CPU each took. bench_load asks for
- * two N; what grows with them searches where it could find.
+ * Measures how the cost of an operation grows. The node does something N times while N of the same kind are pending, and returns the CPU nanoseconds per
+ * operation. bench_load asks for two values of N. A cost that grows with N points to a search where a lookup would do.
  *
  *     gen_server:call({growth, Node}, {timers, 100000, none}) -> {ok, 130.5}
  */
@@ -32,7 +32,7 @@ static enum hm_verdict answer(hm_process *self, double nanoseconds, int64_t coun
     return HM_CONTINUE;
 }
 
-/* ---- timers that are taken back, the oldest first ---- */
+/* ---- cancelling timers, the oldest first ---- */
 
 static enum hm_verdict timers(hm_process *self) {
     uint64_t *numbers = calloc((size_t)wanted, sizeof *numbers);
@@ -49,7 +49,7 @@ static enum hm_verdict timers(hm_process *self) {
     return answer(self, taken, wanted);
 }
 
-/* ---- answers to calls that wait ---- */
+/* ---- answering pending calls ---- */
 
 static enum hm_verdict office_call(hm_process *self, hm_term question, const hm_from *from) {
     (void)question;
@@ -107,7 +107,7 @@ static enum hm_verdict functions(hm_process *self) {
     return HM_CONTINUE;
 }
 
-/* To itself, so that they all lie in the mailbox. */
+/* The process sends to itself, so that all messages queue up in its mailbox. */
 static enum hm_verdict send_plain_messages(hm_process *self) {
     done_count = 0;
     begun = cpu_ns();
@@ -130,7 +130,7 @@ static enum hm_verdict plain_message(hm_process *self) {
 
 static const struct hm_server_class member = {.module = "growth_member"};
 
-/* The members of one group end, the oldest first. */
+/* The members of one group exit, the oldest first. */
 static enum hm_verdict members(hm_process *self) {
     hm_node *node = hm_node_of(self);
     hm_pid *pids = calloc((size_t)wanted, sizeof *pids);
@@ -179,7 +179,7 @@ static enum hm_verdict groups(hm_process *self) {
     return answer(self, taken, wanted);
 }
 
-/* ---- large messages to another node, each from a process of its own ---- */
+/* ---- large messages to another node, each from a separate process ---- */
 
 static enum hm_verdict pass_on(hm_process *self, hm_term message) {
     hm_term to, payload;

@@ -1,4 +1,4 @@
-/* The same as port_echo.c for an application's native code: a function and a server that give back what they get, and a function that sleeps. */
+/* The counterpart of port_echo.c for workers: a function and a server that echo their input, and a function that sleeps. */
 #include <hermod/native.h>
 #include <unistd.h>
 

@@ -1,5 +1,5 @@
 /*
- * An ordinary NIF library for the figure nifs, with the work of three common packages: bcrypt, a thumbnail, and SQLite.
+ * An ordinary NIF library for the benchmark `nifs`. It does the work of three common packages: bcrypt, a thumbnail, and SQLite.
  * A query takes the same steps on the same schedulers as with exqlite.
  */
 #include <crypt.h>
@@ -30,7 +30,7 @@ NIF(empty) {
     return enif_make_atom(env, "ok");
 }
 
-/* The dirty NIF of the figure native. */
+/* The dirty NIF for the benchmark `native`. */
 NIF(echo) {
     (void)env;
     return argv[0];
@@ -41,7 +41,7 @@ NIF(crash) {
     abort();
 }
 
-/* With the cost 10. */
+/* Hashes with cost factor 10. */
 NIF(bcrypt) {
     static _Thread_local struct crypt_data data;
     const char *hash = crypt_r("correct horse", "$2b$10$abcdefghijklmnopqrstuu", &data);
@@ -151,7 +151,7 @@ NIF(release) {
     return enif_make_atom(env, "ok");
 }
 
-/* The table is made by a call, so that it does not count as time of a restart. */
+/* A call creates the table, so that creating it does not count as restart time. */
 NIF(fill) {
     static const char SQL[] = "create table items (id integer primary key, name text, price real);"
                               "with recursive n(i) as (select 1 union all select i + 1 from n where i < 10000)"

@@ -1,4 +1,4 @@
-/* One function with a type and without, and handles of 64 bytes. */
+/* The same function in a typed and an untyped version, and handles of 64 bytes. */
 #include <hermod/native.h>
 #include <stdlib.h>
 

@@ -1,4 +1,4 @@
-/* A GenServer in C, and what it does with processes of the VM. */
+/* A GenServer in C that interacts with processes of the VM. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -18,7 +18,7 @@ static int init(hm_process *self, void *argument) {
     return 0;
 }
 
-/* C calls Elixir: the answer of MyApp.Cache is the answer of this server. */
+/* C calls Elixir: this server replies with the answer that it got from MyApp.Cache. */
 static enum hm_verdict answered(hm_process *self, void *from, int error, hm_term reply) {
     if (self && error)
         hm_reply(self, from, "{error, ~s}", hm_strerror(error));

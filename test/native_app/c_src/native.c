@@ -1,4 +1,4 @@
-/* What an application has, and what goes wrong with it. */
+/* Typical native functions of an application, and functions that fail in various ways. */
 #include <hermod/native.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,7 +36,7 @@ static enum hm_outcome os_pid(struct hm_function_call *call) {
     return HM_VALUE;
 }
 
-/* Its last words come first. */
+/* Prints a line and then crashes. The line must still reach the log. */
 static enum hm_outcome parse(struct hm_function_call *call) {
     int *volatile nowhere = (int *)8;
     (void)call;
@@ -85,15 +85,15 @@ static enum hm_outcome leak(struct hm_function_call *call) {
     return HM_VALUE;
 }
 
-/* For AddressSanitizer: without it nobody notices. */
+/* A buffer overread that only AddressSanitizer detects. */
 static enum hm_outcome beyond(struct hm_function_call *call) {
     char *eight = calloc(1, 8);
-    hm_put_int64(call->result, eight[atoi("8")]); /* one beyond */
+    hm_put_int64(call->result, eight[atoi("8")]); /* one past the end */
     free(eight);
     return HM_VALUE;
 }
 
-/* n messages to whoever called, then the answer. */
+/* Sends n messages to the caller, then returns the answer. */
 static enum hm_outcome stream(struct hm_function_call *call) {
     int64_t n;
     if (!hm_get_int64(call->arguments[0], &n))

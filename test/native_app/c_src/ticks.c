@@ -51,7 +51,7 @@ static void terminate(hm_process *self, hm_term reason) {
     free(hm_data(self));
 }
 
-/* GenStage.stream casts {'$demand', forward} to whoever it subscribes to. */
+/* GenStage.stream casts {'$demand', forward} to the producers that it subscribes to. */
 static enum hm_verdict on_cast(hm_process *self, hm_term message) {
     (void)self;
     return hm_match(message, "{'$demand', _}") ? HM_CONTINUE : HM_UNKNOWN;

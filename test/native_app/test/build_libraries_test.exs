@@ -1,5 +1,5 @@
 defmodule MyApp.BuildLibrariesTest do
-  # What runs is what the files say, for each kind of library. In the VM of build_test.exs.
+  # Checks that the running code matches the source files, for each kind of library. Runs in the VM of build_test.exs.
   use ExUnit.Case
   import MyApp.Project
 

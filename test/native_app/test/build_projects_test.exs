@@ -1,5 +1,5 @@
 defmodule MyApp.BuildProjectsTest do
-  # Where the library is, and when it is built, in each kind of project. In the VM of build_test.exs.
+  # Checks where and when the library is built, in each kind of project. Runs in the VM of build_test.exs.
   use ExUnit.Case
   import MyApp.Project
   alias Hermod.Compiler.Flags
@@ -17,7 +17,7 @@ defmodule MyApp.BuildProjectsTest do
     sh("mkdir -p priv; cc -shared -fPIC -I'#{Application.app_dir(:hermod, "include")}' -o #{file} by_hand.c")
   end
 
-  # Another VM, which finds the compiled Hermod of this one
+  # Runs a command whose VM uses the Hermod that this VM compiled
   defp with_hermod(command),
     do: sh("unset MIX_DEPS_PATH; export ERL_FLAGS='-pa #{Application.app_dir(:hermod, "ebin")}'; #{command}")
 
@@ -69,7 +69,7 @@ defmodule MyApp.BuildProjectsTest do
       paths = ["priv/native.so", Path.expand("priv/native.so"), Application.app_dir(app, "priv/native.so")]
       assert Enum.map(paths, &value(load: &1)) == [2, 2, 2]
 
-      # A node of the cluster does not start without its file
+      # A cluster node does not start if its file is missing
       start_supervised!({:hermod, sname: "#{app}_#{System.pid()}", load: "priv/native.so:native"})
 
       make_by_hand("priv/native.so", 1)

@@ -1,5 +1,5 @@
 defmodule MyApp.BuildTest do
-  # In a VM of its own (mix test --only build): it changes the C code of this copy of the application.
+  # Runs in a separate VM (mix test --only build), because it changes the C code of this copy of the application.
   use ExUnit.Case
   import MyApp.Facts
   alias Mix.Task.Compiler.Diagnostic
@@ -17,7 +17,7 @@ defmodule MyApp.BuildTest do
     end)
   end
 
-  # As in iex, which asks Mix the same way.
+  # Recompiles through Mix, as iex does.
   defp compile do
     Mix.Task.reenable("compile.hermod")
     ExUnit.CaptureIO.with_io(:stderr, fn -> Mix.Task.run("compile.hermod", []) end)

@@ -1,5 +1,5 @@
 defmodule MyApp.ClusterTest do
-  # In a VM of its own (mix test --only cluster): it gets a name, and with it other pids than it had.
+  # Runs in a separate VM (mix test --only cluster), because it gives the VM a node name, which changes its pids.
   use ExUnit.Case
   import MyApp.Facts
   alias MyApp.Counter
@@ -13,7 +13,7 @@ defmodule MyApp.ClusterTest do
     assert Hermod.call(MyApp.Text, :vowels, ["hello"]) == {:ok, 2}
     assert Hermod.call(MyApp.Text, :echo, [self()]) == {:ok, self()}
 
-    # Its programs hear of the name by a new connection; until then a call of a server may find nobody
+    # The workers learn the name when they reconnect. Until then, a call to a server may fail
     eventually(fn ->
       try do
         GenServer.call(Counter, {:add, 1})
@@ -33,7 +33,7 @@ defmodule MyApp.ClusterTest do
     assert :erpc.call(other, :gen_server, :call, [here, {:add, 1}]) == {:ok, value + 1}
     assert :erpc.call(other, :sys, :get_state, [here]) == %{value: value + 1}
 
-    # The one that subscribes lives for that call only, and the program hears of its end
+    # The subscriber lives only for that call, and the worker is notified when it exits
     logged(~r/the subscriber is gone/, fn ->
       assert :erpc.call(other, :gen_server, :call, [here, :subscribe]) == :ok
     end)
@@ -59,7 +59,7 @@ defmodule MyApp.ClusterTest do
     assert {:ok, _} = GenServer.call({:message_server, member}, {:connect, "ann"})
     assert Process.whereis(:message_server) == nil
 
-    # Whoever fell is started again
+    # A child that crashed is restarted
     monitor = Process.monitor({:message_server, member})
     [{_, child, _, _}] = Supervisor.which_children(supervisor)
     Process.exit(child, :kill)

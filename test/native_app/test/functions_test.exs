@@ -11,7 +11,7 @@ defmodule MyApp.FunctionsTest do
 
   defp busy(name), do: Enum.count(Hermod.info(name).programs, & &1.busy)
 
-  # A call that is under way, in a process of its own.
+  # Starts a call that hangs, in a separate process.
   defp hang(name, timeout) do
     before = busy(name)
     task = Task.async(fn -> Hermod.call(name, :hang, [], timeout) end)

@@ -1,5 +1,5 @@
 defmodule MyApp.NifsTest do
-  # `nifs:` of mix.exs, with NIF libraries of our own. Each command runs in a new VM, which must not map a listed library.
+  # Tests `nifs:` in mix.exs with our own NIF libraries. Each command runs in a new VM, which must not map a listed library.
   use ExUnit.Case
   import MyApp.Project
 
@@ -86,7 +86,7 @@ defmodule MyApp.NifsTest do
     write(file, mix_file(app, config))
   end
 
-  # Another VM, which finds the compiled Hermod of this one
+  # Runs a command whose VM uses the Hermod that this VM compiled
   defp with_hermod(command),
     do: sh("unset MIX_DEPS_PATH; export ERL_FLAGS='-pa #{Application.app_dir(:hermod, "ebin")}'; #{command}")
 

@@ -3,7 +3,7 @@ defmodule MyApp.ServersTest do
   import MyApp.Facts
   alias MyApp.{Counter, Ticks}
 
-  # What a test does to the program is over before the next one begins.
+  # Wait until the worker has recovered from the previous test.
   setup do
     back()
     :ok
@@ -80,7 +80,7 @@ defmodule MyApp.ServersTest do
     assert GenServer.call(Counter, {:ask, {:get, & &1.answer}}) == 42
   end
 
-  # What is small and what is large goes to the program and comes back in different ways. Nobody reads before all is sent.
+  # Small and large messages take different paths to the worker and back. Nothing is read until everything is sent.
   test "messages keep their order, whatever their sizes" do
     sizes = [10, 40_000, 20, 400_000, 32_768, 30, 40, 1_000_000, 32_600, 50]
 

@@ -1,5 +1,5 @@
 defmodule MyApp.SharedMemoryTest do
-  # The suites worker_* try the transport itself
+  # The worker_* suites test the transport itself
   use ExUnit.Case
 
   defmodule Shared do

@@ -1,5 +1,5 @@
 defmodule MyApp.SignatureTest do
-  # How signatures are found and read, and what `use Hermod` makes of unusual ones
+  # Tests how signatures are found and read, and what `use Hermod` generates for unusual ones
   use ExUnit.Case
   import ExUnit.CaptureIO
 
@@ -93,7 +93,7 @@ defmodule MyApp.SignatureTest do
     include = Path.join(Mix.Project.deps_paths()[:hermod], "include")
     source = Path.join(folder, "a.c")
     File.write!(source, "#include <hermod/define.h>\nHM_DEF(int, f, (int, n)) { return n; }")
-    # Those systems' C libraries are not here
+    # The C libraries of those systems are not installed here
     File.write!(Path.join(folder, "string.h"), "unsigned long strlen(const char *);")
 
     for clang <- List.wrap(System.find_executable("clang")),

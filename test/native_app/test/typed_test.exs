@@ -1,5 +1,5 @@
 defmodule MyApp.TypedTest do
-  # The functions that `use Hermod` generates of c_src/typed.c
+  # Tests the functions that `use Hermod` generates from c_src/typed.c
   use ExUnit.Case
   alias MyApp.Typed
 

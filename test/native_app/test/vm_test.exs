@@ -1,5 +1,5 @@
 defmodule MyApp.VmTest do
-  # What becomes of programs when their VM is killed.
+  # Tests what happens to workers when their VM is killed.
   use ExUnit.Case
   import MyApp.Facts
 

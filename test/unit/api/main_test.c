@@ -101,7 +101,7 @@ static void assert_prints(struct run *run, const char *text) {
         fail_msg("no \"%s\" in: %s", text, run->text);
 }
 
-/* The status as a shell gives it. */
+/* Returns the exit status in a shell's format. */
 static int end_of(struct run *run) {
     int status;
     while (prints(run, "\xff"))
@@ -111,7 +111,7 @@ static int end_of(struct run *run) {
     return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
 }
 
-/* Registers the node that comes next, for as long as the connection is open. lib/kernel/src/erl_epmd.erl, ALIVE2_X_RESP. */
+/* Registers the next node that connects, for as long as its connection is open. See ALIVE2_X_RESP in lib/kernel/src/erl_epmd.erl. */
 static int serve_epmd(void) {
     static const unsigned char yes[] = {118, 0, 0, 0, 0, 4};
     unsigned char request[512];

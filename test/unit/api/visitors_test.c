@@ -14,7 +14,7 @@
 #include "otp/global/member.h"
 
 #if defined(__SANITIZE_ADDRESS__)
-enum { VISITORS = 200, MAX_NAMES = 2 * VISITORS }; /* it keeps what was freed, and with it the names that were in there */
+enum { VISITORS = 200, MAX_NAMES = 2 * VISITORS }; /* ASan keeps freed memory, and with it the names that were stored there */
 #else
 enum { VISITORS = 200, MAX_NAMES = 60 };
 #endif

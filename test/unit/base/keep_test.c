@@ -1,4 +1,4 @@
-/* What large messages used is kept for the next, and goes back when none comes. */
+/* Memory that large messages used is kept for the next ones, and returned to the system when none arrives. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +16,7 @@
 
 enum { MIB = 1024 * 1024, LARGE = 16 * MIB, REST_MS = 20 };
 
-/* A sanitizer has a malloc of its own, and so have other C libraries. */
+/* Sanitizers and other C libraries have a different malloc, so the effect cannot be measured there. */
 #ifdef __SANITIZE_ADDRESS__
 static const bool can_be_told = false;
 #else
@@ -49,7 +49,7 @@ static long faults(void) {
     return usage.ru_minflt;
 }
 
-/* A message of that size comes and goes; how many pages the kernel had to find for it. Something small is left behind it. */
+/* Allocates and frees a message of this size, and returns the page faults that it caused. A small allocation stays in the heap after it. */
 static long use(size_t size, void **small) {
     long before = faults();
     struct block *block = block_new(size);
@@ -78,9 +78,9 @@ static void what_large_messages_used_is_kept_until_none_comes(void **state) {
     free(small);
 }
 
-/* A program whose next large message may come after any pause. */
+/* A program whose next large message may arrive after a pause of any length. */
 static void as_much_as_was_asked_for_is_kept_for_ever(void **state) {
-    void *none = &keep; /* nothing is left behind it */
+    void *none = &keep; /* not NULL, so use() makes no small allocation */
     (void)state;
     if (!can_be_told)
         skip();

@@ -1,4 +1,4 @@
-/* Writing to those who do not read: never waits, tears no line, and leaves the descriptor that others share as it was. */
+/* Writing to a reader that has stalled never blocks, never splits a line, and leaves the shared descriptor's flags unchanged. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -30,7 +30,7 @@ static void append(struct text *text, const char *more, size_t size) {
     text->size += size;
 }
 
-/* Until there is no room. What was taken is in sent. */
+/* Writes lines until the outlet is full. `sent` collects the accepted ones. */
 static void fill(struct outlet *outlet, struct text *sent) {
     for (unsigned i = 0; i < MORE_THAN_FITS; i++) {
         char line[200];
@@ -44,7 +44,7 @@ static void fill(struct outlet *outlet, struct text *sent) {
     fail_msg("it is never full");
 }
 
-/* So much as is on its way. A terminal makes \r\n of each \n. */
+/* Reads the given number of bytes. A terminal turns each \n into \r\n. */
 static void drain(int reader, struct text *seen, size_t size) {
     char part[4096];
     while (seen->size < size) {
@@ -63,7 +63,7 @@ static void check(struct outlet *outlet, int reader) {
     int flags = fcntl(outlet->fd, F_GETFL);
     for (int round = 0; round < 3; round++) {
         fill(outlet, &sent);
-        assert_int_equal(fcntl(outlet->fd, F_GETFL), flags); /* whoever shares it waits as before */
+        assert_int_equal(fcntl(outlet->fd, F_GETFL), flags); /* other users of the descriptor still block */
         drain(reader, &seen, sent.size - outlet->rest_size);
     }
     assert_true(outlet_line(outlet, "end\n", 4));
@@ -82,7 +82,7 @@ static void a_terminal(void **state) {
     assert_int_equal(openpty(&reader, &writer, NULL, NULL, NULL), 0);
     struct outlet outlet = {.fd = writer};
     check(&outlet, reader);
-    /* One that belongs to somebody else cannot be opened again. */
+    /* Simulate a descriptor that belongs to another user, and so cannot be reopened. */
     outlet_open(&outlet, writer);
     assert_true(outlet.own >= 0);
     close(outlet.own);

@@ -18,7 +18,7 @@ static void ring(struct alarm *alarm) {
     fail_msg("an alarm that was cleared fired: %p", (void *)alarm);
 }
 
-/* The loop sleeps without a timeout, so an alarm that is cleared leaves its time behind, and nothing comes of it. */
+/* The loop sleeps without a timeout. A cleared alarm still wakes it at the old time, but does not fire. */
 static void an_alarm_is_no_timer_of_libevent(void **state) {
     (void)state;
     struct event_base *base = event_base_new();
@@ -62,7 +62,7 @@ static void what_a_peer_has_not_read_is_known(void **state) {
     const struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = address.sin6_port, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     assert_int_equal(connect(from, (const void *)&to, sizeof to), 0);
     int accepted = accept(listener, NULL, NULL), ends[] = {from, accepted};
-    for (int i = 0; i < 2; i++) { /* of an IPv6 socket, too */
+    for (int i = 0; i < 2; i++) { /* an IPv6 socket, too */
         struct platform_unread *unread = platform_unread_open(ends[i]);
         assert_non_null(unread);
         assert_int_equal(write(ends[i], bytes, sizeof bytes), sizeof bytes);

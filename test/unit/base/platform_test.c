@@ -42,7 +42,7 @@ static void sockets_neither_block_nor_are_inherited(void **state) {
     close(listener);
 }
 
-/* ---- a loop that is woken ---- */
+/* ---- waking a loop ---- */
 
 static struct platform_wake wake;
 static int woken;
@@ -77,7 +77,7 @@ static void a_thread_wakes_the_loop_and_never_waits_for_it(void **state) {
     event_base_free(base);
 }
 
-/* ---- where a thread is ---- */
+/* ---- backtraces ---- */
 
 static void a_backtrace_has_a_line_for_each_frame(void **state) {
     (void)state;
@@ -95,7 +95,7 @@ static void a_backtrace_has_a_line_for_each_frame(void **state) {
     close(ends[1]);
     assert_true(read(ends[0], text, sizeof text - 1) > 0);
     close(ends[0]);
-    /* As src/native/hermod_backtrace.erl reads it. */
+    /* The format that src/native/hermod_backtrace.erl parses. */
     assert_int_equal(regcomp(&form, "^.*\\([^ ]*\\+0x[0-9a-f]+\\) ?\\[0x[0-9a-f]+\\]$", REG_EXTENDED | REG_NOSUB), 0);
     int lines = 0;
     for (char *line = strtok(text, "\n"); line; line = strtok(NULL, "\n"), lines++)
@@ -109,7 +109,7 @@ static void a_backtrace_has_a_line_for_each_frame(void **state) {
 static void what_is_allocated_shows(void **state) {
     (void)state;
 #if defined(__SANITIZE_ADDRESS__)
-    skip(); /* which has an allocator of its own */
+    skip(); /* the sanitizer has its own allocator */
 #endif
     enum { MUCH = 32 * 1024 * 1024 };
     struct platform_heap before = platform_heap();

@@ -9,7 +9,7 @@
 
 #include <hermod/text.h>
 
-/* The text in a block of exactly its size, so that a sanitizer sees a read beyond it. */
+/* Copies the text into a block of exactly its size, so that a sanitizer sees a read beyond it. */
 static char *exact(const char *text, size_t size) {
     char *copy = malloc(size ? size : 1);
     assert_non_null(copy);
@@ -54,7 +54,7 @@ static void what_cannot_be_seen_goes(void **state) {
     BECOMES("\u202Egnp.exe", "gnp.exe");
     BECOMES("a\u2067b", "ab");
     STAYS("a\u2067b\u2069");
-    BECOMES("a\u2067b\x1B]\u2069\x07", "ab"); /* its end goes with the sequence */
+    BECOMES("a\u2067b\x1B]\u2069\x07", "ab"); /* the end of the isolate is removed with the escape sequence */
 }
 
 static void control_characters_go(void **state) {
@@ -129,7 +129,7 @@ static void broken_utf8_is_replaced(void **state) {
     BECOMES("\xEF\xBF", "\uFFFD");
 }
 
-/* Whatever comes in: the result is clean, and cleaning it again changes nothing. */
+/* For any input, the result is clean, and cleaning it again changes nothing. */
 static void random_bytes_become_clean(void **state) {
     (void)state;
     static const unsigned char likely[] = {0x1B, '[', ']',  0x07, 0xC2, 0x9B, 0x9D, 0x9C,

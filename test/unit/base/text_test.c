@@ -1,4 +1,4 @@
-/* Text of many scripts, and what hides or turns text. */
+/* Text in many scripts, and characters that hide text or change its direction. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -24,8 +24,8 @@ static void expect_line(const char *text, const char *expected) {
     assert_int_equal(hm_is_clean(text, strlen(text)), strcmp(text, expected) == 0);
 }
 
-/* What people write, and see: Persian with a joiner, Malayalam and Sinhala with theirs, Khmer with its invisible spaces, Hebrew and Arabic with marks of
- * direction, a quotation in another one, a family, a flag, a keycap, a heart. */
+/* Legitimate text: Persian, Malayalam and Sinhala with joiners, Khmer with invisible spaces, Hebrew and Arabic with direction marks, a nested quotation, and
+ * emoji for a family, a flag, a keycap and a heart. */
 static const char *const written[] = {
     "Reykjavík", "東京　タワー", "กรุงเทพ", "ঢাকা র‍্যাব", "ರಾಜ್‍ಕುಮಾರ್", "می‌خواهم", "അവന്‍", "ශ්‍රී ලංකා", "ភាសា​ខ្មែរ", "שלום!\u200F", "\u061C؟ نعم",
     "he said \u2067שלום\u2069.", "\u202Bשלום \u202Aa\u202C\u202C.", "👨‍👩‍👧", "🧑🏽‍🌾",
@@ -49,7 +49,7 @@ static void what_hides_or_turns_is_shown(void **state) {
     expect_line("x\u202Etxt\u202C", "x\\u202etxt\\u202c");
     expect_line("a\u2067b", "a\\u2067b");
     expect_line("a\u2069b", "a\\u2069b");
-    expect_line("\u202B\u2066a\u202C\u2069b", "\\u202b\u2066a\\u202c\u2069b"); /* an isolate keeps the end from what began before */
+    expect_line("\u202B\u2066a\u202C\u2069b", "\\u202b\u2066a\\u202c\u2069b"); /* inside an isolate, U+202C cannot close an embedding that began outside */
     expect_line("a\u2028b\n\x1b[2J\xc2\x9b", "a\\u2028b\\x0a\\x1b[2J\\x9b");
     expect_line("👨\u202E\U000E0041", "👨\\u202e\\u{e0041}");
     expect_line("x\U000E0041\U000E0042", "x\\u{e0041}\\u{e0042}");
@@ -128,7 +128,7 @@ static void names_that_look_the_same_are(void **state) {
     assert_int_equal(hm_fold_name(a, 4, "änn", 4), 0);
 }
 
-/* utf8proc sorts marks, for which many take long. */
+/* utf8proc sorts combining marks, which is slow when there are many. */
 static void a_name_of_many_marks_is_refused_at_once(void **state) {
     enum { COUNT = 500000 };
     char *name = malloc(2 * COUNT), folded[64];
@@ -139,7 +139,7 @@ static void a_name_of_many_marks_is_refused_at_once(void **state) {
     free(name);
 }
 
-/* String.printable? of Elixir 1.14, character by character. */
+/* Compares with String.printable? of Elixir 1.14, character by character. */
 static void text_is_what_the_shells_take_for_it(void **state) {
     static const uint32_t ranges[][2] = {{7, 13}, {27, 27}, {32, 127}, {160, 0xd7ff}, {0xe000, 0xfffd}, {0x10000, 0x10ffff}};
     uint32_t at = 0;

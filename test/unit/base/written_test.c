@@ -1,4 +1,4 @@
-/* Lines as editors save them. The files that are read with it have their variants in their own tests. */
+/* Reading lines as different editors save them. Each file format that uses this reader tests its variants in its own test. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,7 +12,7 @@
 #include "base/written.h"
 #include "support/variants.h"
 
-/* All lines, each with a | behind it. */
+/* `expected` has all lines, each followed by a |. */
 static void expect(const char *bytes, size_t size, bool paragraphs, const char *expected) {
     for (int from_file = 0; from_file < 2; from_file++) {
         struct written written = {.paragraphs = paragraphs};
@@ -64,9 +64,9 @@ static void every_encoding_is_read(void **state) {
     EXPECT("a\0\n\0b\0", "a|b|");
     EXPECT("\0a\0\n\0b", "a|b|");
     EXPECT("\xff\xfe\xe4\0\xac\x20\x3d\xd8\x00\xde", "\xc3\xa4\xe2\x82\xac\xf0\x9f\x98\x80|");
-    EXPECT("\xff\xfe\x3d\xd8" "a\0", "\xef\xbf\xbd|"); /* half an emoji takes what follows along */
+    EXPECT("\xff\xfe\x3d\xd8" "a\0", "\xef\xbf\xbd|"); /* a lone surrogate also consumes the next character */
     EXPECT("\xff\xfe" "a", "");
-    EXPECT("gr\xfc\xdf\n", "gr\xfc\xdf|"); /* Latin-1 stays what it is */
+    EXPECT("gr\xfc\xdf\n", "gr\xfc\xdf|"); /* Latin-1 stays unchanged */
 }
 
 static void a_zero_is_told(void **state) {

@@ -1,4 +1,4 @@
-/* What browsers say as terms, and terms as Jason 1.4 and Decimal 3.1 encode them (with Elixir 1.14 and OTP 25). */
+/* Decoding browsers' JSON to terms, and encoding terms as Jason 1.4 and Decimal 3.1 do (with Elixir 1.14 and OTP 25). */
 #include "etf_cmocka.h"
 
 #include "etf/json.h"
@@ -153,7 +153,7 @@ static void what_json_lacks_is_refused(void **state) {
     writer_fini(&out);
 }
 
-/* Of old peers: an atom of Latin-1. */
+/* Old peers send Latin-1 atoms. */
 static void old_atoms(void **state) {
     hm_term term = BYTES("d\0\1\xe9");
     struct writer out;
@@ -164,7 +164,7 @@ static void old_atoms(void **state) {
     drop(term);
 }
 
-/* Deeper than a node would take it: not checked. */
+/* Builds nested lists without checking them, so they can be deeper than a node accepts. */
 static hm_term nested(unsigned depth) {
     hm_build *build = hm_build_new();
     hm_term term;
@@ -344,13 +344,13 @@ static void limits_of_what_is_read(void **state) {
     assert_int_equal(read_text(bytes_of(text, JSON_DEPTH + 1), build, why), HM_ELIMIT);
     hm_build_free(build);
     expect_filled('[', ',', JSON_VALUES, ']', HM_ELIMIT);
-    expect_filled('"', ',', JSON_VALUES, '"', 0); /* a text is one value, whatever it has */
+    expect_filled('"', ',', JSON_VALUES, '"', 0); /* a string is one value, whatever it contains */
     expect_filled('1', '0', JSON_DIGITS - 2, '0', 0);
     expect_filled('1', '0', JSON_DIGITS - 1, '0', HM_ELIMIT);
     expect_filled('-', '1', JSON_DIGITS - 2, '0', 0);
 }
 
-/* Who trusts the text has no limits but those of terms; a builder keeps what it had. */
+/* Trusted text has only the limits of terms. After an error, a builder keeps what it had. */
 static void texts_of_our_own(void **state) {
     hm_build *build = hm_build_new();
     char why[256], *digits = malloc(19001), *printed;

@@ -22,7 +22,7 @@ static void put(hm_build *build) {
     hm_put_nil(build);
 }
 
-/* false: there was no memory for it. */
+/* Returns false if an allocation failed. */
 static bool give(hm_build *build, bool away) {
     struct block *block = NULL;
     put(build);

@@ -1,4 +1,4 @@
-/* Binaries that are not copied: whole terms for whoever reads them, and released once. */
+/* Lent binaries are not copied. Readers still see whole terms, and the memory is released once. */
 #include "etf_cmocka.h"
 
 #include <stdlib.h>
@@ -33,7 +33,7 @@ static void lend(hm_build *build, size_t from, size_t size) {
     hm_put_binary_lent(build, memory + from, size, release, memory);
 }
 
-/* {Tag, #{a => Binary, b => [Binary, 7]}}, with whatever puts a binary. */
+/* Builds {Tag, #{a => Binary, b => [Binary, 7]}}. `put` adds each binary. */
 static void put_answer(hm_build *build, void (*put)(hm_build *build, size_t from, size_t size)) {
     hm_put_tuple(build, 2);
     hm_put_atom(build, "ok");
@@ -88,7 +88,7 @@ static void given_away_they_stay_where_they_are(void **state) {
     assert_int_equal(in_place, 2);
     struct block *whole = parts_join(block);
     assert_is_answer(block_bytes(whole));
-    /* From anywhere, in pieces of any size. */
+    /* The block can be read from any offset, in pieces of any size. */
     for (size_t at = 0; at < block->size; at += 997)
         assert_int_equal(*block_piece(block, at).at, whole->at[at]);
     block_release(whole);

@@ -1,4 +1,4 @@
-/* Arguments of patterns that are not what the pattern says, as people write them. */
+/* Format and pattern arguments whose C type differs from what the pattern says, as often happens in users' code. */
 #include "etf_cmocka.h"
 
 #include <math.h>
@@ -66,7 +66,7 @@ static void texts_that_are_there_or_not(void **state) {
     assert_int_equal(hm_build_error(build), HM_EINVAL);
 }
 
-/* Written down, such an argument comes to the macro in halves. */
+/* The comma in a compound literal splits it into two macro arguments. */
 static void a_term_may_be_written_down(void **state) {
     (void)state;
     static const unsigned char seven[] = {97, 7};
@@ -100,7 +100,7 @@ static void results_have_any_type(void **state) {
     assert_int_equal(got.narrow, 300);
     assert_int_equal(got.byte, 255);
     assert_true(got.natural == 4000000000 && got.real == 5);
-    /* A number for which there is no room is another number. */
+    /* A number that does not fit the variable does not match. */
     assert_false(hm_match(term, "{_, ~i, _, _, _}", &got.byte));
     assert_false(hm_match(term, "{_, _, _, ~i, _}", &got.x));
     assert_false(hm_match(term, "{~u, _, _, _, _}", &got.x));
@@ -114,7 +114,7 @@ static void marks_are_the_same_for_both(void **state) {
     hm_put_format(build, "{~s, ~c, ~c}", "Ann", "Bob", "\xC3\xA9");
     assert_true(hm_match(hm_build_term(build), "{~s, ~c, _}", &text, &list));
     assert_true(text.size == 3 && memcmp(text.at, "Ann", 3) == 0 && list.size == 3 && memcmp(list.at, "Bob", 3) == 0);
-    assert_false(hm_match(hm_build_term(build), "{_, _, ~c}", &list)); /* its bytes are no text */
+    assert_false(hm_match(hm_build_term(build), "{_, _, ~c}", &list)); /* its bytes are not valid text */
     assert_false(hm_match(hm_build_term(build), "{~p, _, _}", &id));
     assert_false(hm_match(hm_build_term(build), "{~r, _, _}", &id));
     assert_false(pattern_trouble.any);

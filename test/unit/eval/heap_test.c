@@ -1,4 +1,4 @@
-/* Collections: what is reached stays as it was, and is copied no more than it has to be. */
+/* Garbage collection: reachable data stays unchanged, and is not copied more than necessary. */
 #include "eval_fixture.h"
 
 enum { ROOTS = 64, LIMIT = 1 << 20 };
@@ -89,7 +89,7 @@ static void leaves_what_has_survived(void **state) {
     end(&heap, atoms);
 }
 
-/* Much is needed and much more is not: only what is needed counts against the limit. */
+/* There is much live data and even more garbage. Only the live data counts against the limit. */
 static void is_not_exhausted_by_what_nobody_needs(void **state) {
     struct heap heap;
     struct roots roots;

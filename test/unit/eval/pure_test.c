@@ -1,4 +1,4 @@
-/* What may run on another node, and what has to stay. */
+/* Which code may run on another node, and which must run here. */
 #include "eval_fixture.h"
 
 #include "eval/pure.h"
@@ -94,7 +94,7 @@ static void looks_into_funs(void **state) {
     machine_fini(&m);
 }
 
-/* Only what a fun uses counts, and what that has captured in turn. */
+/* Only the variables that a fun uses count, and what those have captured in turn. */
 static void looks_at_what_they_captured(void **state) {
     struct machine m;
     machine_init(&m, *state, &ROOMY, NULL);

@@ -1,4 +1,4 @@
-/* A broken link leaves nothing behind once it is unlinked. Links among living processes: process_test.c; to other nodes: the suites. */
+/* A broken link leaves nothing behind once it is unlinked. process_test.c tests links between live processes, and the suites test links to other nodes. */
 #include "node_fixture.h"
 
 #include "node/links.h"

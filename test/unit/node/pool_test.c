@@ -1,4 +1,4 @@
-/* Work on other threads, and how it learns that nobody waits for it any more. The work here ends only when it is unwanted, so a failing test hangs. */
+/* Work on other threads, and how it learns that it was cancelled. The work here returns only when it is unwanted, so a failing test hangs. */
 #include "node_fixture.h"
 
 #include <sched.h>
@@ -157,7 +157,7 @@ static void a_caller_who_does_not_watch_is_watched(void **state) {
     assert_int_equal(pool_work(server, &caller, look_once, done, &short_one), HM_OK);
     await_done(&short_one, server);
     assert_false(short_one.unwanted);
-    assert_true(LIST_EMPTY(&server->watching)); /* no more */
+    assert_true(LIST_EMPTY(&server->watching)); /* the caller is no longer monitored */
     assert_int_equal(pool_work(server, &caller, work_until_unwanted, done, &errand), HM_OK);
     await_begin(&errand);
     fixture_tell(client, "stop");

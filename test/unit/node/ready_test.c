@@ -1,7 +1,7 @@
 /* Processes that wait for a peer's backpressure to end. */
 #include "neighbour_fixture.h"
 
-enum { LARGE = 2 * 1024 * 1024 }; /* more than the mark, and than a socket takes */
+enum { LARGE = 2 * 1024 * 1024 }; /* more than the backpressure limit, and more than a socket takes */
 
 static struct neighbours them;
 static struct seen seen;
@@ -108,7 +108,7 @@ static void nobody_hears_for_a_process_that_ended(void **state) {
     assert_int_equal(told, 0);
 }
 
-/* To a peer that does not read. */
+/* Sends to a peer that does not read, until there is backpressure. */
 static void send_until_there_is_no_room(void) {
     event_del(&them.other.channel->read_event);
     for (int i = 0; hm_has_room(sender, them.peer); i++) {

@@ -1,4 +1,4 @@
-/* What happens to a process that another node has spawned for a process that has exited meanwhile. */
+/* What happens to a remotely spawned process if the process that requested it has exited meanwhile. */
 #include "neighbour_fixture.h"
 
 #include "node/spawn_out.h"
@@ -29,7 +29,7 @@ static void answer(const struct neighbours *them, const struct control *request)
     hm_build_free(pid);
 }
 
-/* How many exit signals of each kind it gets when the answer comes too late. */
+/* Counts the exit signals of each kind that the new process gets when the spawn reply comes too late. */
 static struct seen_there come_too_late(bool for_self) {
     static const unsigned char empty[] = {106}; /* [] */
     struct neighbours them;

@@ -1,4 +1,4 @@
-/* A program's own memory on its way to another node: in answers, functions' results and messages to many; released once, whatever happens. */
+/* Lent memory that is sent to another node in replies, function results and messages to many processes. It is always released exactly once. */
 #include "star_fixture.h"
 
 #include <hermod/function.h>
@@ -16,7 +16,7 @@ static void release(void *arg) {
     released++;
 }
 
-/* {~b, 7} with the memory. */
+/* Builds {Binary, 7} with the lent memory. */
 static void put(hm_build *build) {
     hm_put_tuple(build, 2);
     hm_put_binary_lent(build, memory, sizeof memory, release, memory);
@@ -116,7 +116,7 @@ static hm_pid remote(void) {
     return pid;
 }
 
-/* Memory that is copied is released at once, before most of it is written. */
+/* If the memory were copied, it would be released at once, before most of it is written. */
 static void it_is_sent_from_where_it_is(void) {
     assert_int_equal(released, 0);
     run_until(&released, 1);
@@ -161,7 +161,7 @@ static enum hm_verdict on_aliased(hm_process *self, hm_term message) {
     return HM_CONTINUE;
 }
 
-/* A caller elsewhere may have the answer sent to an alias here. */
+/* A remote caller may have the reply sent to an alias on this node. */
 static void an_alias_of_this_node_reads_it_whole(void **state) {
     static const struct hm_server_class aliased = {.module = "aliased", .init = star_keep_process, .info = on_aliased};
     struct hm_start start = {.name = NULL};

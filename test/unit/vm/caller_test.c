@@ -1,4 +1,4 @@
-/* Both ends of the shared page in one process. The test does what the watchdog does: it opens the page and the pipe anew, as descriptors 3 and 4. */
+/* Both ends of the shared page in one process. Like the watchdog, the test reopens the page and the pipe as descriptors 3 and 4. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* The settings of a private child, whatever its parent's environment has for a daemon. */
+/* The settings of a private child do not depend on the daemon settings in its parent's environment. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

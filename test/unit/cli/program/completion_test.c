@@ -1,4 +1,4 @@
-/* The completion of fish and of zsh, in these shells themselves: what each offers at the end of a line. Bash is tested in help_test.c. */
+/* Tests completion in real fish and zsh shells: what each offers at the end of a line. Bash is tested in help_test.c. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +16,7 @@
 /* The folder of the test: the scripts, and a program `hermod' that knows two nodes. */
 static char folder[] = "/tmp/hermod_completion_XXXXXX";
 
-/* A zsh completes at a terminal only. It writes down what is offered, and ends at the next key. */
+/* zsh completes only on a terminal. This driver records the offered words, and exits at the next key. */
 static const char zsh_driver[] = "zmodload zsh/zpty\n"
                                  "zpty it zsh -f -i\n"
                                  "zpty -w it \"PROMPT= RPROMPT=; unset zle_bracketed_paste; autoload -Uz compinit; compinit -C -d $1/dump; source $1/zsh\n"

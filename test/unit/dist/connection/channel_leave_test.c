@@ -24,7 +24,7 @@ static void expect_last_words(int fd) {
     assert_int_equal(recv(fd, bytes, sizeof bytes, 0), 0);
 }
 
-/* This peer never closes, and the node does not wait for it for ever. */
+/* This peer never closes the connection, and the node waits only a limited time for it. */
 static void a_beam_reads_the_end_and_may_still_write(void **state) {
     (void)state;
     struct pair *pair = pair_new();

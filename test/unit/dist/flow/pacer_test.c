@@ -1,4 +1,4 @@
-/* When bulk data gives way, with a clock of the test's own. */
+/* When bulk data gives way to other traffic. The test controls the clock. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -41,10 +41,10 @@ static void a_connection_is_shared_for_a_while(void **state) {
 static void messages_that_gain_nothing_do_not_share_it(void **state) {
     (void)state;
     struct pacer pacer = with_large_message();
-    pacer_queued(&pacer, one, SMALL, MIB);     /* it keeps its order */
-    pacer_queued(&pacer, other, MIB / 2, MIB); /* it is as large */
+    pacer_queued(&pacer, one, SMALL, MIB);     /* the same sender: it cannot overtake */
+    pacer_queued(&pacer, other, MIB / 2, MIB); /* another sender, but also large */
     assert_false(pacer_begin_write(&pacer, true, at_ms(0)));
-    pacer_queued(&pacer, one, SMALL, 0); /* it waits for nothing */
+    pacer_queued(&pacer, one, SMALL, 0); /* nothing is queued ahead of it */
     assert_false(pacer_begin_write(&pacer, true, at_ms(0)));
 }
 

@@ -1,4 +1,4 @@
-/* Which buffer a BEAM is asked for, with a clock of the test's own. */
+/* Which buffer size a BEAM is asked to use. The test controls the clock. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Look-ups of hosts, with a getaddrinfo of this test's own that the test can hold up. */
+/* Host lookups, with a mock getaddrinfo that the test can block. */
 #include "unit/dist/dist_cmocka.h"
 
 #include <event2/event.h>
@@ -23,7 +23,7 @@ struct result {
     union address address;
 };
 
-/* The letters of a name before its dot: 4 and 6 are its families, h holds up both families, and s holds up IPv6. */
+/* The characters before a name's dot control the mock: 4 and 6 are its address families, h blocks both families, and s blocks IPv6. */
 static bool has(const char *host, char letter) {
     return memchr(host, letter, strcspn(host, ".")) != NULL;
 }

@@ -1,4 +1,4 @@
-/* Queries to a DNS server of this test's own, on a loopback port of the same loop. */
+/* Queries to a mock DNS server, which runs on a loopback port in the same loop. */
 #include "unit/dist/dist_cmocka.h"
 
 #include <event2/event.h>
@@ -17,7 +17,7 @@ struct fixture {
     struct dns *dns;
     int records, done;
     enum dns_outcome outcome;
-    char texts[256]; /* the first of them */
+    char texts[256]; /* the texts of the first records */
 };
 
 static int set_up(void **state) {

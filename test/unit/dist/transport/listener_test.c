@@ -1,4 +1,4 @@
-/* Sockets of this machine; those of the network are in the suites. */
+/* Tests local sockets. The suites test network sockets. */
 #include "unit/dist/dist_cmocka.h"
 
 #include <errno.h>

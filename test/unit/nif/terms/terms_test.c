@@ -47,7 +47,7 @@ static int reset(void **state) {
     return 0;
 }
 
-/* Also shows that no part of these bytes is a term. */
+/* Also checks that no prefix of these bytes is a term. */
 static ERL_NIF_TERM decode_whole(const uint8_t *bytes, size_t size) {
     for (size_t part = 0; part < size; part++)
         assert_true(term_decode(env, bytes, part, &decoder) == TERM_NONE);

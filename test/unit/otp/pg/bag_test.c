@@ -11,7 +11,7 @@
 
 enum { MOST = 3000, STEPS = 60000 };
 
-/* The same, as simply as it can be done. */
+/* A reference model of the bag: a plain array. */
 struct model {
     struct pg_member members[MOST];
     uint32_t count;
@@ -37,7 +37,7 @@ static void compare(struct bag *bag, const struct model *model) {
     assert_int_equal(at, model->count);
 }
 
-/* Grows and shrinks several times; few different members, so that many are there more than once. */
+/* The bag grows and shrinks several times. There are few distinct members, so many occur more than once. */
 static void behaves_as_an_array(void **state) {
     (void)state;
     struct model *model = calloc(1, sizeof *model);

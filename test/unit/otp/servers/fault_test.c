@@ -1,4 +1,4 @@
-/* What a program does wrong costs the server that did it, or the one call, and nobody else. */
+/* A programming error affects only the server or the call that made it. */
 #include "unit/otp/otp_fixture.h"
 
 #include <hermod/function.h>
@@ -7,7 +7,7 @@
 
 #include "node/pool.h"
 
-/* What is wrong comes late, as in a pattern that is needed once a month. */
+/* The error shows only at run time, like a bad format that is used once a month. */
 static void work_wrongly(void *arg) {
     hm_build *build = hm_build_new();
     (void)arg;
@@ -72,7 +72,7 @@ static enum hm_verdict on_outcome(hm_process *self, void *arg, int error, hm_ter
     return HM_CONTINUE;
 }
 
-/* Without a timeout: who gets no answer would wait for ever. */
+/* The call has no timeout, so a missing answer would hang the test. */
 static void expect_failure(struct fixture *fixture, hm_pid pid, bool system, const char *request, const char *reason) {
     struct outcome outcome = {0};
     hm_build *build = hm_build_new();
@@ -94,7 +94,7 @@ static void an_answer_that_is_none_is_told_to_the_caller(void **state) {
     expect_failure(fixture, pid, false, "infinite", "badarg");
     expect_failure(fixture, pid, false, "nothing", "badarg");
     expect_failure(fixture, pid, true, "get_state", "badarg");
-    fixture_call(fixture, hm_to_pid(pid), "hello"); /* it goes on */
+    fixture_call(fixture, hm_to_pid(pid), "hello"); /* the server keeps running */
     expect_text(fixture, "{t,fine}");
     fixture_call(fixture, hm_to_pid(pid), "nobody");
     expect_text(fixture, "{t,fine}");
