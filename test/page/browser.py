@@ -76,7 +76,7 @@ class Browser:
             self.events.append(message)
 
     def open(self, url, width, height, dark=False, phone=False):
-        """A tab with nothing of an earlier one."""
+        """Opens a tab that shares no state with earlier ones."""
         self.session = None
         self.events = []
         context = self.call("Target.createBrowserContext")["browserContextId"]
@@ -99,7 +99,7 @@ class Browser:
         return answer["result"].get("value")
 
     def wait(self, expression, seconds=60):
-        """Until it is true: facts are waited for, not time."""
+        """Waits until the expression is true."""
         deadline = time.monotonic() + seconds
         while not self.value(expression):
             if time.monotonic() > deadline:
@@ -119,7 +119,7 @@ class Browser:
             file.write(base64.b64decode(data))
 
     def complaints(self):
-        """What the console, the policy or a script complained about, and requests to elsewhere."""
+        """Returns the errors from the console, the security policy and scripts, and the requests to other origins."""
         self.value("0")  # this also reads the events that came before the answer
         found = []
         for event in self.events:
