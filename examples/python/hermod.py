@@ -1,29 +1,31 @@
-"""GenServers and functions in Python that Elixir and Erlang call, in a node of their cluster. Copy this file next to yours.
+"""Write GenServers and functions in Python. They run in a node that Elixir and Erlang can call. Copy this file next to your own.
 
     class Counter(hermod.Server):
         state = 0                            # what :sys.get_state shows
 
         def handle_call(self, request, sender):
             self.state += 1
-            return self.state                # the reply; or hermod.LATER, and some day self.reply(sender, value)
+            return self.state                # the reply; or return hermod.LATER and call self.reply(sender, value) later
 
     def start(argument):
         hermod.serve("Counter", Counter)     # GenServer.call({Counter, node}, :next)
         hermod.export("Math", math.gcd)      # :erpc.call(node, Math, :gcd, [4, 6])
 
-    sys.exit(hermod.main(start))             # the node, until Ctrl-C or SIGTERM; python3 counter.py --help
+    sys.exit(hermod.main(start))             # runs the node until Ctrl-C or SIGTERM; see python3 counter.py --help
 
-An exception ends the server, which starts again. Its caller exits with a RuntimeError that has the traceback in its message, as with a server
-in Elixir; SystemExit(reason) is exit(reason). The exception of a function is its caller's error. Functions run on threads. Handlers run on the
-main thread, one at a time, and everybody waits for a slow one. hermod.UNKNOWN is what they return for a message that is not for them.
+An exception in a handler crashes the server, which then restarts. The caller exits with a RuntimeError whose message holds the traceback, as it
+does when an Elixir server raises. SystemExit(reason) acts like exit(reason). An exception in a function is raised in its caller.
+
+Functions run on threads. Handlers run on the main thread, one at a time, so a slow handler blocks the whole node. A handler returns
+hermod.UNKNOWN for a message that it does not handle.
 
     nil, true, false    None, True, False       atom         Atom("ok"); a module is Atom("Elixir.Counter")
     integer, float      int of any size, float  tuple, list  tuple, list; a charlist is a list of int
     binary              str or bytes            map          dict, in which 1, 1.0 and True are one key
-    pid, reference      Pid, Ref                other terms  Term, which can be sent as it came
+    pid, reference      Pid, Ref                other terms  Term, which can be sent back unchanged
 
-str and bytes are sent as binaries. A binary that comes is a str when it is UTF-8, else bytes; with `binaries = bytes` in a server, or
-export(..., binaries=bytes), it is always bytes. Needs Python 3.9 and libhermod.so.0.
+str and bytes are sent as binaries. A received binary becomes a str if it is valid UTF-8, and bytes otherwise. To always get bytes, set
+`binaries = bytes` in a server, or use export(..., binaries=bytes). This module needs Python 3.9 and libhermod.so.0.
 """
 import ctypes
 import inspect
@@ -38,12 +40,12 @@ from ctypes import POINTER, byref, c_bool, c_char_p, c_int, c_size_t, c_uint, c_
 from dataclasses import make_dataclass
 from functools import partialmethod
 
-LATER, UNKNOWN = object(), object()  # what a handler may return in place of a reply
+LATER, UNKNOWN = object(), object()  # a handler may return these instead of a reply
 Atom = make_dataclass("Atom", [("text", str)], frozen=True)
 Pid = make_dataclass("Pid", [("node", Atom), ("numbers", tuple)], frozen=True)
 Ref = make_dataclass("Ref", [("node", Atom), ("numbers", tuple)], frozen=True)
 Term = make_dataclass("Term", [("data", bytes)], frozen=True)
-Atom.__module__ = Pid.__module__ = Ref.__module__ = Term.__module__ = __name__  # pickle looks there
+Atom.__module__ = Pid.__module__ = Ref.__module__ = Term.__module__ = __name__  # pickle looks up a class in its module
 
 def _pack(form, *values, then=()):
     return struct.pack(">" + form, *values) + b"".join([_encode(value) for value in then])
@@ -54,7 +56,7 @@ def _encode(value):
             return encode(value)
     raise TypeError(f"a {type(value).__name__} is not an Erlang term: {value!r:.100}")
 
-_ENCODE = {  # the first type that fits; as in https://www.erlang.org/doc/apps/erts/erl_ext_dist.html
+_ENCODE = {  # the first matching type wins; see https://www.erlang.org/doc/apps/erts/erl_ext_dist.html
     Atom: lambda v: _pack("BH", 118, len(v.text.encode())) + v.text.encode(),
     type(None): lambda v: _encode(Atom("nil")),
     bool: lambda v: _encode(Atom(str(v).lower())),
@@ -91,13 +93,13 @@ class _Reader(io.BytesIO):
         try:
             size, make = _DECODE[self.number(1)]
             return make(self, self.number(size))
-        except (KeyError, TypeError, RecursionError):  # a fun or port, [a | b], a list as a key, nested too deep for Python
+        except (KeyError, TypeError, RecursionError):  # a fun or port, [a | b], a list as a key, or nesting too deep for Python
             term = _Term()
             _check(_lib.hm_term_check(self.address + begin, len(self.getbuffer()) - begin, False, None, byref(term)))
             self.seek(begin)
             return Term(self.read(term.size))
 
-_DECODE = {  # tag: the size of the number that follows, and what that begins
+_DECODE = {  # tag: (size of the number after the tag, function that decodes the term)
     70: (8, lambda r, n: struct.unpack(">d", n.to_bytes(8, "big"))[0]),
     88: (0, lambda r, n: Pid(r.term(), (r.number(4), r.number(4), r.number(4)))),
     90: (2, lambda r, n: Ref(r.term(), tuple([r.number(4) for _ in range(n + 1)]))),
@@ -125,7 +127,7 @@ class _Term(_struct(bytes=c_void_p, size=c_size_t)):
         term, data = cls(), _encode(value)
         if _lib.hm_term_check(data, len(data), True, None, byref(term)):
             raise ValueError(f"not an Erlang term: {value!r:.100}")
-        term.data = data  # which the struct points to
+        term.data = data  # keeps alive the bytes that the struct points to
         return term
 
     def read(self, binaries=str):
@@ -156,18 +158,18 @@ _Start = _struct(name=c_char_p, link=_Pid, leader=_Pid, trap_exit=c_bool, restar
 _Class = _struct(module=c_char_p, **{slot: c_void_p for slot in "init call cast info next timeout terminate state".split()})
 _Function = _struct(module=c_char_p, function=c_char_p, arity=c_uint, handler=c_void_p, argument=c_void_p, on_pool=c_bool)
 _Called = _struct(process=c_void_p, caller=_Pid, arity=c_uint, arguments=POINTER(_Term), result=c_void_p, argument=c_void_p)
-_node, _lib = c_void_p(), ctypes.CDLL("libhermod.so.0")  # which brings libevent_core
+_node, _lib = c_void_p(), ctypes.CDLL("libhermod.so.0")  # this also loads libevent_core
 _TYPES = dict(p=c_void_p, s=c_char_p, i=c_int, l=c_size_t, b=c_bool, v=None, A=_Address, C=POINTER(_Called), F=_Sender, P=_Pid, T=_Term)
-# The result and the arguments of each function.
+# The result type and the argument types of each function, as letters of _TYPES.
 for _line in """hm_main=iipp hm_strerror=si hm_export=ippl hm_server_start=ippppp hm_self=Pp hm_stop=ipsT hm_reply_term=ippT hm_from_keep=Fp
         hm_from_free=vp hm_send=ipAT hm_cast=ipAT hm_monitor=ipAp hm_put_term=vpT hm_term_check=iplbpp hm_get_pid=bpTp hm_node_find=pps
         hm_node_name_text=sp""".split():
     _symbol, _types = _line.split("=")
     getattr(_lib, _symbol).restype, *getattr(_lib, _symbol).argtypes = [_TYPES[letter] for letter in _types]
-_servers, _kept = {}, [None]  # the servers that run, by hm_process; what C has the place of
+_servers, _kept = {}, [None]  # the running servers by hm_process; the objects that C refers to
 
 def _call(function, *arguments):
-    """Makes terms and addresses of values, which have to live until the function has returned."""
+    """Calls a C function. Converts values to terms and addresses, and keeps those alive until it returns."""
     made = [kind.of(value) if kind in (_Term, _Address) else value for kind, value in zip(function.argtypes, arguments)]
     return function(*made)
 
@@ -175,23 +177,23 @@ def _check(error):
     if error:
         raise RuntimeError(_lib.hm_strerror(error).decode())
 
-def _atom(name):  # text with a capital letter in front is a module of Elixir
+def _atom(name):  # a name that starts with a capital letter is an Elixir module
     return (name.text if isinstance(name, Atom) else "Elixir." * name[:1].isupper() + name).encode()
 
 def _exception(error):
-    """One of Elixir's: its message is the last line of the traceback, and then the rest."""
+    """Converts a Python exception to an Elixir one. The message is the last line of the traceback, followed by the rest."""
     last = traceback.format_exception_only(type(error), error)
     lines = last + traceback.format_exception(type(error), error, error.__traceback__.tb_next)[:-len(last)]
     message = "".join(lines).rstrip().encode("utf-8", "backslashreplace").decode()
     return {Atom("__struct__"): Atom("Elixir.RuntimeError"), Atom("__exception__"): True, Atom("message"): message}
 
 def _callback(types, function):
-    """The address of a function, for C."""
+    """Returns a C function pointer for a Python function."""
     _kept.append(ctypes.CFUNCTYPE(*[_TYPES[letter] for letter in types])(function))
     return ctypes.cast(_kept[-1], c_void_p).value
 
 def _run(process, name, message, *sender):
-    """Runs a handler of a server, which ends with what it raises."""
+    """Runs a server's handler. If the handler raises, the server exits with that exception."""
     server = _servers[process]
     try:
         try:
@@ -247,7 +249,7 @@ _SLOTS = dict(
 _FUNCTION = _callback("iC", _function)
 
 class Server:
-    """What handlers do when there are none, and what they can call. `to` is a Pid, a name, or (name, node); self.pid is the own Pid."""
+    """The base class of servers. In its methods, `to` is a Pid, a name, or (name, node). self.pid is the server's own Pid."""
     binaries, state = str, None
     handle_call = handle_cast = handle_info = lambda self, *message: UNKNOWN
 
@@ -261,31 +263,31 @@ class Server:
     cast = partialmethod(_do, _lib.hm_cast)  # (to, message)
 
     def monitor(self, to):
-        """handle_info gets (Atom("DOWN"), this Ref, Atom("process"), who, reason) when it ends."""
+        """Monitors a process and returns a Ref. When the process exits, handle_info gets (Atom("DOWN"), ref, Atom("process"), process, reason)."""
         ref = _Ref()
         self._do(_lib.hm_monitor, to, byref(ref))
         return Ref(Atom(_lib.hm_node_name_text(ref.node).decode()), (ref.creation, *ref.id[:ref.words]))
 
 def serve(name, server, *arguments):
-    """Starts server(*arguments) under this name, and again whenever it ends."""
+    """Starts server(*arguments) under this name, and restarts it whenever it exits."""
     start = _Start(name=_atom(name), restart=True)
     slots = _Class(module=_atom(server.__name__), **_SLOTS)
     _kept.append((server, arguments, slots))
     _check(_lib.hm_server_start(_node, byref(slots), byref(start), len(_kept) - 1, None))
 
 def export(module, *functions, binaries=str):
-    """Others can call module.function with as many arguments as it takes."""
+    """Lets other nodes call each function as module.function, with every arity up to 16 that it accepts."""
     for function, arity in [(function, arity) for function in functions for arity in range(17)]:
         try:
             inspect.signature(function).bind(*[None] * arity)
-        except TypeError:  # not with that many
+        except TypeError:  # the function does not accept this arity
             continue
         _kept.append((function, binaries))
         entry = _Function(_atom(module), function.__name__.encode(), arity, _FUNCTION, len(_kept) - 1, True)
         _check(_lib.hm_export(_node, byref(entry), 1))
 
 def main(start):
-    """Runs a node as hm_main of hermod.h does, with what start(argument) serves and exports. Its exit status."""
+    """Runs a node, like hm_main in hermod.h, and returns the exit status. start(argument) starts the servers and exports the functions."""
     def load(node, argument):
         _node.value = node
         try:
@@ -295,6 +297,6 @@ def main(start):
             traceback.print_exc()
             return 1
     sys.setrecursionlimit(max(sys.getrecursionlimit(), 6000))  # messages are nested up to 1024 deep, with up to five calls for each level
-    signal.signal(signal.SIGINT, signal.SIG_DFL)  # a second Ctrl-C ends it at once
+    signal.signal(signal.SIGINT, signal.SIG_DFL)  # a second Ctrl-C exits at once
     words = [os.path.splitext(sys.argv[0])[0].encode(), *map(os.fsencode, sys.argv[1:]), None]
     return _lib.hm_main(len(words) - 1, (c_char_p * len(words))(*words), _callback("ips", load))

@@ -1,10 +1,10 @@
 defmodule Presence.UserList do
   @moduledoc """
-  Who is there, on all connected nodes; only what changes travels between them.
+  Tracks the users on all connected nodes. The nodes send each other only the changes.
 
-  A file to copy: it needs nothing else. It takes the place of the server of the same name in "Building Presence feature in Elixir"
-  (the same calls, the same registered name), and speaks with Hermod's `user_list`, with others of its own kind, and as the article does with
-  servers that know no more than that.
+  Copy this file into your application; it has no dependencies. It replaces the server of the same name in the article "Building
+  Presence feature in Elixir", with the same calls and the same registered name. It exchanges changes with Hermod's `user_list` and
+  with other copies of this module. With servers that know only the article's protocol, it uses that protocol.
 
       children = [Presence.UserList]
 
@@ -12,32 +12,33 @@ defmodule Presence.UserList do
       Presence.UserList.get_users()
       Presence.UserList.remove_user(1)
 
-  Each list has one writer, its node, who counts its changes: version V is the list after V of them. Changes are sent as the delta
-  between two versions; a gap is asked for. Every `interval` one other server is told which version of each list is here, and who has
-  less asks for the rest, from whoever has it. What the servers say is at the top of c_src/services/users/user_wire.h of Hermod.
+  Each node is the only writer of its own list, and counts the changes: version V is the list after V changes. A node sends the delta
+  between two versions. A server that finds a gap requests the missing changes. Every `interval`, a server sends its version of each
+  list to one other server. If that server is behind, it requests the rest from a server that has it.
+  Hermod's c_src/services/users/user_wire.h describes the messages.
   """
   use GenServer
 
   @name :user_list
-  # Has the name who understands more than the article's protocol; nothing else is ever sent to it.
+  # A node registers this name if it understands deltas. The name receives only hello messages.
   @bell :user_list_delta
-  # So many changes of each list are kept for those who missed some.
+  # The number of changes that each list keeps, for servers that missed some.
   @kept 1000
   @pause 20
 
   ## Client
 
-  @doc "Options: `:interval`, in milliseconds, between two comparisons with others (3000)."
+  @doc "Starts the server. The option `:interval` is the time between version comparisons, in milliseconds. It defaults to 3000."
   def start_link(options \\ []), do: GenServer.start_link(__MODULE__, options, name: @name)
 
-  @doc "Adds a user of this node: a map with `:id`."
+  @doc "Adds a user on this node. The user is a map with `:id`."
   def add_user(user), do: GenServer.cast(@name, {:add_user, user})
 
   @doc "Removes the users of this node with this id."
   def remove_user(%{id: id}), do: remove_user(id)
   def remove_user(id), do: GenServer.cast(@name, {:remove_user, id})
 
-  @doc "The users of all nodes: this one's, the newest first, and the others'."
+  @doc "Returns the users of all nodes. This node's users come first, newest first."
   def get_users, do: GenServer.call(@name, :get_users)
 
   ## Server
@@ -50,10 +51,11 @@ defmodule Presence.UserList do
     state = %{
       interval: Keyword.get(options, :interval, 3000),
       own: new_list(),
-      # the others that speak of changes, by pid; in turns they are told our versions
+      # the servers that understand deltas, by pid; they take turns receiving our versions
       members: %{},
       turns: [],
-      # the other nodes: :asked, or :syncs when they speak as the article does; what those sent; who watches what
+      # nodes: each other node's protocol (:asked until it is known, :syncs for the article's)
+      # synced: the lists that :syncs nodes sent; monitors: what each reference monitors
       nodes: %{},
       synced: %{},
       monitors: %{},
@@ -95,7 +97,7 @@ defmodule Presence.UserList do
         {:noreply, put_in(state.synced[node], users)}
 
       true ->
-        # Its server is new to us, and was not there when it was sent our users.
+        # This server is new to us, so it was not running when we sent our users.
         state = monitor(state, {@name, node}, {:server, node})
         {:noreply, speak_in_syncs(put_in(state.synced[node], users), node)}
     end
@@ -146,7 +148,7 @@ defmodule Presence.UserList do
     {:noreply, Enum.reduce(lists, state, fn {pid, from}, state -> answer(state, who, pid, from) end)}
   end
 
-  # What a later form of it says, and users without an id.
+  # Ignore messages of later protocol versions, and users without an id.
   def handle_cast(_, state), do: {:noreply, state}
 
   @impl true
@@ -175,13 +177,13 @@ defmodule Presence.UserList do
 
   ## Nodes
 
-  # What it is sent depends on the answer: a hello, or that nobody has the name.
+  # Finds out the node's protocol. It answers with a hello, or the monitor reports that the name is not registered.
   defp ask(node, state) do
     tell({@bell, node}, hello(state, true))
     monitor(put_in(state.nodes[node], :asked), {@bell, node}, {:bell, node})
   end
 
-  # Whoever has the name and has not answered in two ticks is served as the article's servers are.
+  # A node that has the name but does not answer within two ticks gets the article's protocol.
   defp ask_again({node, :asked}, state) do
     tell({@bell, node}, hello(state, true))
     put_in(state.nodes[node], :asked_again)
@@ -197,7 +199,7 @@ defmodule Presence.UserList do
 
   defp monitor(state, process, what), do: put_in(state.monitors[Process.monitor(process)], what)
 
-  # Then nodedown follows, and to ask would be to connect again.
+  # A nodedown message follows. Asking the node again would reconnect to it.
   defp down(state, {what, _}, :noconnection) when what != :member, do: state
   defp down(state, {:member, pid}, :noconnection), do: remove_member(state, pid)
 
@@ -229,12 +231,12 @@ defmodule Presence.UserList do
     %{state | members: Map.delete(state.members, pid), turns: List.delete(state.turns, pid)}
   end
 
-  # A node that has just gone is not connected to again for this.
+  # :noconnect avoids reconnecting to a node that has just disconnected.
   defp tell(to, message), do: :erlang.send(to, {:"$gen_cast", message}, [:noconnect])
 
   defp hello(state, answer), do: {:hello, 1, node(), self(), state.own.version, answer}
 
-  ## What is behind
+  ## Catching up
 
   defp heard(state, pid, version, teller) do
     case state.members do
@@ -246,7 +248,8 @@ defmodule Presence.UserList do
     end
   end
 
-  # Twice in a row it says that it has not come as far as what is here: then somebody else spoke for it.
+  # If a list's owner twice in a row reports an older version than ours, another server gave us wrong data. We then
+  # fetch the whole list again.
   defp contradicted(state, pid, {pid, version}) do
     member = state.members[pid]
     count = if version < member.list.version, do: member.contradicted + 1, else: 0
@@ -255,7 +258,7 @@ defmodule Presence.UserList do
 
   defp contradicted(state, _, _), do: state
 
-  # By the second tick after it was heard of it should have come.
+  # Requests the changes of a version that has not arrived by the second tick after it was announced.
   defp look_after(pid, state) do
     member = state.members[pid]
 
@@ -303,11 +306,11 @@ defmodule Presence.UserList do
     %{state | turns: rest ++ [next]}
   end
 
-  ## What changes
+  ## Local changes
 
   defp changed(state, own), do: {:noreply, flush_later(%{state | own: own, dirty: true})}
 
-  # What comes together is sent together.
+  # Delays sending, so that changes that happen close together go into one message.
   defp flush_later(%{flushing: true} = state), do: state
 
   defp flush_later(state) do
@@ -329,7 +332,7 @@ defmodule Presence.UserList do
     %{state | members: members, dirty: false}
   end
 
-  ## Lists: the users with the version that brought them, and the last changes by version
+  ## Lists: each user with the version that added it, and the latest changes by version
 
   defp new_list, do: %{version: 0, users: %{}, log: %{}}
 
@@ -347,7 +350,7 @@ defmodule Presence.UserList do
     list.users |> Enum.sort_by(&(-elem(&1, 1))) |> Enum.map(&elem(&1, 0))
   end
 
-  # The changes, or the list where that is less or there is no other way.
+  # Returns the changes since `from`. Returns the whole list if that is smaller, or if the changes are no longer kept.
   defp since(list, pid, from) do
     if from != :all and list.version - from <= map_size(list.users) + 10 and Map.has_key?(list.log, from + 1) do
       {:delta, pid, from, list.version, for(version <- (from + 1)..list.version, do: list.log[version])}
@@ -356,7 +359,7 @@ defmodule Presence.UserList do
     end
   end
 
-  ## The name by which others know that more than the article's protocol is spoken here
+  ## The registered name that tells other nodes that this one understands deltas
 
   @doc false
   def bell(server) do
@@ -366,7 +369,7 @@ defmodule Presence.UserList do
     ring(server)
   end
 
-  # That of a server which has just ended gives it back.
+  # The helper of a server that has just exited may still hold the name. Wait until it exits too.
   defp take_name do
     Process.register(self(), @bell)
   rescue
