@@ -98,7 +98,7 @@ struct job *calls_new_job(struct link_frame *frame, bool is_shared) {
 
 ERL_NIF_TERM enif_schedule_nif(ErlNifEnv *env, const char *name, int flags, ERL_NIF_TERM (*function)(ErlNifEnv *, int, const ERL_NIF_TERM[]), int argc,
                                const ERL_NIF_TERM argv[]) {
-    if (strlen(name) > NAME_MAX_BYTES || flags < 0 || flags >= JOB_KINDS || argc < 0)
+    if (strlen(name) > NAME_MAX_BYTES || flags < 0 || flags >= JOB_CALL_KINDS || argc < 0)
         return enif_make_badarg(env);
     /* The running step may still read its own arguments, so they are not overwritten. */
     ERL_NIF_TERM *copy = env_allocate(env, ((size_t)argc + 1) * sizeof *copy);

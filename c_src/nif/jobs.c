@@ -96,7 +96,7 @@ static void pool_wake_and_unlock(void) {
 static bool pool_step(struct job *job) {
     enum job_kind kind = job->kind;
     pool_wake_and_unlock();
-    thread_type = ERL_NIF_THR_NORMAL_SCHEDULER + (int)kind;
+    thread_type = ERL_NIF_THR_NORMAL_SCHEDULER + (kind == JOB_DESTRUCTOR ? 0 : (int)kind);
     bool goes_on = job->run(job);
     pthread_mutex_lock(&pool.lock);
     pool.queues[kind].running--;

@@ -11,8 +11,9 @@
 #include <pthread.h>
 #include <stdbool.h>
 
-/* The values are the flags of an ErlNifFunc. */
-enum job_kind { JOB_NORMAL, JOB_DIRTY_CPU, JOB_DIRTY_IO, JOB_KINDS };
+/* The first values are the flags of an ErlNifFunc. Destructors have a limit of their own, so blocked ones can't keep a call from running. */
+enum job_kind { JOB_NORMAL, JOB_DIRTY_CPU, JOB_DIRTY_IO, JOB_DESTRUCTOR, JOB_KINDS };
+enum { JOB_CALL_KINDS = JOB_DESTRUCTOR };
 
 struct job {
     /* Returns true to be queued again, under the job's current kind. Returns false when the job is done; it may have freed itself. */
@@ -21,7 +22,7 @@ struct job {
     struct job *next;
 };
 
-/* `read_job` blocks until the VM has sent a job, and must never wait for another job. At first one normal job runs at a time, and no dirty one. */
+/* `read_job` blocks until the VM has sent a job, and must never wait for another job. At first one normal job runs at a time, and none of another kind. */
 void jobs_start(struct job *(*read_job)(void));
 void jobs_set_limit(enum job_kind kind, unsigned limit);
 /* Borrows the job until it is done. Any thread. */

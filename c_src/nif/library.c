@@ -27,7 +27,7 @@ static struct {
 } library;
 
 static struct {
-    unsigned schedulers[JOB_KINDS];
+    unsigned schedulers[JOB_CALL_KINDS];
     char otp_release[VERSION_BYTES], erts_version[VERSION_BYTES];
 } vm;
 
@@ -69,7 +69,7 @@ static ERL_NIF_TERM entry_check(ErlNifEnv *env, const ErlNifEntry *entry) {
         return load_error(env, "bad_lib", "That '%s' NIF library needs version %d.%d of the NIF interface, and Hermod has %d.%d.", entry->name, entry->major,
                           entry->minor, ERL_NIF_MAJOR_VERSION, ERL_NIF_MINOR_VERSION);
     for (const ErlNifFunc *function = entry->funcs; function < entry->funcs + entry->num_of_funcs; function++) {
-        if (function->flags >= JOB_KINDS)
+        if (function->flags >= JOB_CALL_KINDS)
             return load_error(env, "bad_lib", "Illegal flags field value %u for NIF %s:%s/%u", function->flags, entry->name, function->name, function->arity);
         for (const ErlNifFunc *earlier = entry->funcs; earlier < function; earlier++)
             if (earlier->arity == function->arity && strcmp(earlier->name, function->name) == 0)
@@ -119,10 +119,9 @@ static bool load_run(struct job *job) {
     ErlNifEnv *env = &load->env;
     ERL_NIF_TERM result = library_load(env, load->path, load->info);
     link_write(LINK_RESULT, 0, enif_make_tuple(env, 3, enif_make_int(env, 0), enif_make_atom(env, "return"), result));
-    /* A destructor must be able to run while a call waits for it. */
-    jobs_set_limit(JOB_NORMAL, vm.schedulers[JOB_NORMAL] > 2 ? vm.schedulers[JOB_NORMAL] : 2);
-    jobs_set_limit(JOB_DIRTY_CPU, vm.schedulers[JOB_DIRTY_CPU]);
-    jobs_set_limit(JOB_DIRTY_IO, vm.schedulers[JOB_DIRTY_IO]);
+    for (int kind = 0; kind < JOB_CALL_KINDS; kind++)
+        jobs_set_limit(kind, vm.schedulers[kind]);
+    jobs_set_limit(JOB_DESTRUCTOR, vm.schedulers[JOB_NORMAL]);
     enif_clear_env(env);
     free(load);
     return false;
@@ -153,9 +152,9 @@ struct job *library_new_load_job(struct link_frame *frame) {
     enif_clear_env(env);
 
     const ERL_NIF_TERM *elements = elements_of(env, link_take_term(frame, env), LOAD_ELEMENTS);
-    const ERL_NIF_TERM *schedulers = elements_of(env, elements[LOAD_SCHEDULERS], JOB_KINDS);
+    const ERL_NIF_TERM *schedulers = elements_of(env, elements[LOAD_SCHEDULERS], JOB_CALL_KINDS);
     ErlNifTime monotonic_ns = 0, offset_ns = 0;
-    for (int kind = 0; kind < JOB_KINDS; kind++)
+    for (int kind = 0; kind < JOB_CALL_KINDS; kind++)
         is_valid = is_valid && enif_get_uint(env, schedulers[kind], &vm.schedulers[kind]);
     is_valid = is_valid && enif_get_int64(env, elements[LOAD_MONOTONIC], &monotonic_ns) && enif_get_int64(env, elements[LOAD_OFFSET], &offset_ns) &&
                text_of(env, elements[LOAD_PATH], load->path, sizeof load->path) &&

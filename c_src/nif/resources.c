@@ -85,7 +85,7 @@ static void resource_on_unused(struct counted *counted) {
         free(resource);
         return;
     }
-    resource->destruction = (struct job){.run = resource_destruct, .kind = JOB_NORMAL};
+    resource->destruction = (struct job){.run = resource_destruct, .kind = JOB_DESTRUCTOR};
     resource->cleanup_round = cleanup_begin();
     jobs_add(&resource->destruction);
 }

@@ -8,7 +8,7 @@
 all() ->
     case target:kind() of
         hermod -> [load_errors_say_why, on_load_checks_the_functions, refused_resources_are_given_back, only_the_cookie_opens_the_socket,
-                   a_call_follows_the_destructors, a_blocked_destructor_does_not_block_calls, {group, worker}, {group, vm}];
+                   a_call_follows_the_destructors, blocked_destructors_do_not_block_calls, {group, worker}, {group, vm}];
         beam -> []
     end.
 
@@ -276,15 +276,15 @@ a_call_follows_the_destructors(_) ->
      end || Number <- lists:seq(1, 100)],
     ?assertEqual(0, probe_nif:number(Old)).
 
-a_blocked_destructor_does_not_block_calls(_) ->
+blocked_destructors_do_not_block_calls(_) ->
     load_with(worker, [{transport, socket}]),
     ok = probe_nif:load(library("probe_nif"), ?INFO),
     ok = probe_nif:block_destructors(true),
-    _ = probe_nif:box(1),
-    erlang:garbage_collect(),
+    Numbers = lists:seq(1, erlang:system_info(schedulers) + 1),
+    elsewhere(fun() -> length([probe_nif:box(Number) || Number <- Numbers]) end),
     [?assertEqual(0, probe_nif:last_destroyed()) || _ <- lists:seq(1, 1000)],
     ok = probe_nif:block_destructors(false),
-    await_destroyed(1).
+    target:wait(fun() -> probe_nif:last_destroyed() > 0 end).
 
 %% The library has echo/1 and added/1. Each version of the module is loaded while the previous one is current.
 on_load_checks_the_functions(_) ->

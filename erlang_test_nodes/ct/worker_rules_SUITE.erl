@@ -9,7 +9,7 @@ all() ->
     case target:kind() of
         hermod -> [terms_are_never_larger_than_measured, mutated_frames_are_judged, new_funs_are_counted, a_call_without_time_left_does_not_start,
                    rare_slow_calls_count_only_under_overload, a_call_behind_too_many_is_refused, the_past_refuses_nobody, a_hopeless_burst_is_refused_early,
-                   the_handles_of_a_caller_are_swept_when_it_exits];
+                   callers_that_exit_together_share_a_sweep];
         beam -> []
     end.
 
@@ -122,10 +122,18 @@ a_hopeless_burst_is_refused_early(_) ->
 
 %% ---- handles
 
-the_handles_of_a_caller_are_swept_when_it_exits(_) ->
-    Holder = spawn(timer, sleep, [infinity]),
-    {_, Table} = hermod_handles:from_wire(binary_to_term(<<?VERSION, ?HANDLE_REF(1, 7)>>), hermod_handles:new(1, 1)),
-    Watching = hermod_handles:watch(Holder, Table),
-    exit(Holder, kill),
-    receive {hermod_handles, _, process, Holder, _} -> ok after ?PATIENCE -> error(not_watched) end,
-    ?assertMatch({[{7, 1}], _}, hermod_handles:holder_exited(Holder, Watching)).
+%% A sweep for each exit would collect the owner's garbage as many times.
+callers_that_exit_together_share_a_sweep(_) ->
+    Numbers = lists:seq(1, 100),
+    Watching = lists:foldl(fun(Number, Table) ->
+        {_, Table1} = hermod_handles:from_wire(binary_to_term(<<?VERSION, ?HANDLE_REF(1, Number)>>), Table),
+        hermod_handles:watch(spawn(fun() -> ok end), Table1)
+    end, hermod_handles:new(1, 1), Numbers),
+    Exited = lists:foldl(fun(_, Table) ->
+        receive {hermod_handles, _, process, Holder, _} -> hermod_handles:holder_exited(Holder, Table) after ?PATIENCE -> error(not_watched) end
+    end, Watching, Numbers),
+    {messages, Messages} = process_info(self(), messages),
+    ?assertEqual([orphans], [Sweep || {hermod_handles, Sweep} <- Messages, Sweep =/= newest]),
+    {[], Sweeping} = hermod_handles:sweep(orphans, Exited),
+    {Dead, _} = receive {hermod_handles, Young} when is_tuple(Young) -> hermod_handles:sweep(Young, Sweeping) after 0 -> error(no_sweep) end,
+    ?assertEqual([{Number, 1} || Number <- Numbers], lists:sort(Dead)).

@@ -168,8 +168,7 @@ handle_info({hermod_handles, Sweep}, State = #state{handles = Handles}) ->
     {Dead, Handles1} = hermod_handles:sweep(Sweep, Handles),
     {noreply, release(Dead, State#state{handles = Handles1})};
 handle_info({hermod_handles, _, process, Holder, _}, State = #state{handles = Handles}) ->
-    {Dead, Handles1} = hermod_handles:holder_exited(Holder, Handles),
-    {noreply, release(Dead, State#state{handles = Handles1})};
+    {noreply, State#state{handles = hermod_handles:holder_exited(Holder, Handles)}};
 handle_info({{hermod_nif_questions, Monitor}, _, process, _, _}, State = #state{questions = Questions}) when Questions =/= undefined ->
     {IsAwaited, Questions1} = hermod_nif_questions:went_down(Monitor, Questions),
     {noreply, send([hermod_nif_frames:down(Monitor) || IsAwaited], State#state{questions = Questions1})};

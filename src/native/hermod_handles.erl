@@ -25,13 +25,15 @@
     newest = [] :: [pos_integer()],       % the handles for which no sweep has been started yet
     last = [] :: [pos_integer()],         % the handles in the last term that from_wire/2 converted
     holders = #{} :: #{pid() => [pos_integer()]},
-    is_sweeping_all = false :: boolean()
+    orphans = [] :: [pos_integer()],      % the handles of holders that have exited, for the next sweep
+    is_sweeping_all = false :: boolean(),
+    full_gc_at = erlang:monotonic_time() :: integer() % the earliest time for the next full garbage collection
 }).
 -opaque table() :: #table{}.
 
 -type weak() :: binary().
 %% The owner of a table receives {hermod_handles, sweep()}, and passes it to sweep/2.
--opaque sweep() :: newest | {young, DelaysMs :: [pos_integer()], [pos_integer()]} | {all, After :: integer()}.
+-opaque sweep() :: newest | orphans | {young, DelaysMs :: [pos_integer()], [pos_integer()]} | {all, After :: integer()}.
 
 %% The indexes of a handle's array
 -define(MARK, 1).
@@ -47,6 +49,7 @@
 -define(CHUNK, 500).      % how many handles a sweep checks before the owner does other work
 -define(PER_HOLDER, 32).
 -define(LATEST, 8).       % how many handles sweep_latest/1 checks; each adds some tenths of a microsecond to every call
+-define(FULL_GC_PAUSE, 30). % the pause after a full garbage collection, as a multiple of its duration
 -define(WEAK_BYTES, 12).
 
 %% ---- used by callers
@@ -122,11 +125,11 @@ watch(Pid, Table = #table{last = Last, holders = Holders}) ->
     _ = is_map_key(Pid, Holders) orelse erlang:monitor(process, Pid, [{tag, ?MODULE}]),
     Table#table{last = [], holders = Holders#{Pid => lists:sublist(Last ++ maps:get(Pid, Holders, []), ?PER_HOLDER)}}.
 
-%% Sweeps the handles of an exited process, and returns what sweep/2 does. The VM frees a heap shortly after it reports the exit, so a second sweep follows.
--spec holder_exited(pid(), table()) -> {[{Number :: pos_integer(), Exports :: non_neg_integer()}], table()}.
-holder_exited(Pid, Table = #table{holders = Holders}) ->
-    garbage_collect(),
-    sweep({young, [1], lists:usort(maps:get(Pid, Holders, []))}, Table#table{holders = maps:remove(Pid, Holders)}).
+%% Starts a sweep of the handles of an exited process. All exits that are already in the owner's mailbox share that sweep.
+-spec holder_exited(pid(), table()) -> table().
+holder_exited(Pid, Table = #table{holders = Holders, orphans = Orphans}) ->
+    _ = Orphans =:= [] andalso (self() ! {?MODULE, orphans}),
+    Table#table{holders = maps:remove(Pid, Holders), orphans = maps:get(Pid, Holders, []) ++ Orphans}.
 
 import(Number, Exports, Table = #table{entries = Entries}) ->
     {Known, Before} = case ets:lookup(Entries, Number) of
@@ -188,14 +191,17 @@ later(Ms, Sweep) -> erlang:send_after(Ms, self(), {?MODULE, Sweep}).
 %% Returns the objects that have lost their handles, each with its count of exports. Collects the owner's garbage, which would keep handles alive.
 -spec sweep(sweep(), table()) -> {[{Number :: pos_integer(), Exports :: non_neg_integer()}], table()}.
 sweep(newest, Table = #table{newest = Newest}) ->
-    garbage_collect(),
-    start_young(Newest),
-    {[], keep_sweeping_all(Table#table{newest = []})};
+    start_young(?YOUNG_MS, Newest),
+    {[], keep_sweeping_all(collect(Table#table{newest = []}))};
+sweep(orphans, Table = #table{orphans = Orphans}) ->
+    start_young([1], lists:usort(Orphans)), % the VM frees a heap shortly after it reports the exit, so a second sweep follows
+    {[], collect(Table#table{orphans = []})};
 sweep({young, Delays, Numbers}, Table = #table{entries = Entries}) ->
     {Dead, Alive} = find_dead([Entry || Number <- Numbers, Entry <- ets:lookup(Entries, Number)], Entries),
     _ = [later(hd(Delays), {young, tl(Delays), Alive}) || Alive =/= [], Delays =/= []],
     {Dead, Table};
 sweep({all, After}, Table = #table{entries = Entries}) ->
+    _ = After < 0 andalso garbage_collect(),
     case next_entries(After, ?CHUNK, Entries, []) of
         [] ->
             {[], keep_sweeping_all(Table#table{is_sweeping_all = false})};
@@ -213,18 +219,31 @@ sweep_latest(#table{entries = Entries}) ->
         '$end_of_table' ->
             [];
         {Latest, _} ->
-            garbage_collect(self(), [{type, minor}]),
-            {Dead, _} = partition(Latest, Entries),
-            garbage_collect(self(), [{type, minor}]),
-            Dead
+            collect_young(),
+            element(1, find_dead(Latest, Entries))
     end.
 
-start_young([]) ->
+start_young(_, []) ->
     ok;
-start_young(Numbers) ->
+start_young(Delays, Numbers) ->
     {Chunk, Rest} = try lists:split(?CHUNK, Numbers) catch error:badarg -> {Numbers, []} end,
-    self() ! {?MODULE, {young, ?YOUNG_MS, Chunk}},
-    start_young(Rest).
+    self() ! {?MODULE, {young, Delays, Chunk}},
+    start_young(Delays, Rest).
+
+%% A full collection takes time in proportion to the owner's callers, so it is limited to a share of the owner's time. A minor one misses only a handle
+%% that has reached the old heap. The next sweep of all handles finds that one.
+collect(Table = #table{full_gc_at = At}) ->
+    case erlang:monotonic_time() of
+        Began when Began >= At ->
+            garbage_collect(),
+            Now = erlang:monotonic_time(),
+            Table#table{full_gc_at = Now + ?FULL_GC_PAUSE * (Now - Began)};
+        _ ->
+            collect_young(),
+            Table
+    end.
+
+collect_young() -> garbage_collect(self(), [{type, minor}]).
 
 keep_sweeping_all(Table = #table{is_sweeping_all = IsSweeping}) ->
     case count(Table) of
@@ -242,16 +261,13 @@ next_entries(After, Left, Entries, Found) ->
         _ -> Found
     end.
 
-find_dead(Chunk, Entries) ->
-    Result = partition(Chunk, Entries),
-    garbage_collect(),
-    Result.
-
 %% Deletes the dead entries. This is a fold, because each exception inside a list comprehension would walk its whole stack.
-partition(Chunk, Entries) ->
-    lists:foldl(fun({Number, Weak, Exports}, {Dead, Alive}) ->
+find_dead(Chunk, Entries) ->
+    Result = lists:foldl(fun({Number, Weak, Exports}, {Dead, Alive}) ->
         case strong(Weak) of
             dead -> ets:delete(Entries, Number), {[{Number, Exports} | Dead], Alive};
             _ -> {Dead, [Number | Alive]}
         end
-    end, {[], []}, Chunk).
+    end, {[], []}, Chunk),
+    collect_young(), % the decoded references would keep their handles alive
+    Result.
