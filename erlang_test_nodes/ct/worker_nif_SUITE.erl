@@ -8,7 +8,8 @@
 all() ->
     case target:kind() of
         hermod -> [load_errors_say_why, on_load_checks_the_functions, refused_resources_are_given_back, only_the_cookie_opens_the_socket,
-                   a_call_follows_the_destructors, blocked_destructors_do_not_block_calls, {group, worker}, {group, vm}];
+                   a_call_follows_the_destructors, blocked_destructors_do_not_block_calls, on_load_gets_no_prologue,
+                   {group, worker}, {group, vm}];
         beam -> []
     end.
 
@@ -296,13 +297,24 @@ on_load_checks_the_functions(_) ->
     ?assertEqual({error, {bad_lib, "Function not declared as nif growing_nif:added/1"}}, load_growing_nif(["-nifs([echo/1]).", "added(_) -> in_erlang."])),
     ?assertEqual({error, {bad_lib, "Function not found growing_nif:added/1"}}, load_growing_nif([])).
 
-%% Returns what load_nif has returned in on_load.
-load_growing_nif(More) ->
+%% Without -nifs, newer compilers mark the on_load function as a possible NIF. With a prologue, it fails in a VM that keeps frame pointers (+JPperf).
+on_load_gets_no_prologue(_) ->
+    {beam_file, _, _, _, _, Functions} = beam_disasm:file(patch_growing_nif(["-nifs([echo/1, init/0])."])),
+    [Code] = [Body || {function, init, 0, _, Body} <- Functions],
+    BeforeOnLoad = lists:takewhile(fun(Instruction) -> Instruction =/= on_load end, Code),
+    ?assertMatch([{func_info, _, _, _}, {label, _}], lists:dropwhile(fun(Instruction) -> element(1, Instruction) =/= func_info end, BeforeOnLoad)).
+
+patch_growing_nif(More) ->
     Init = io_lib:format("init() -> on_load_checks_the_functions ! erlang:load_nif(~tp, 0), ok.", [library("refused_function")]),
     Texts = ["-module(growing_nif).", "-on_load(init/0)."] ++ More ++ [lists:flatten(Init), "echo(_) -> in_erlang."],
     Forms = [element(2, {ok, _} = erl_parse:parse_form(element(2, erl_scan:string(Text)))) || Text <- Texts],
     {ok, growing_nif, Original} = compile:forms(Forms, [export_all]),
     {ok, Beam} = hermod_nif_patch:patch(Original, probe, [unruly:transport(), {start_timeout, ?PATIENCE}]),
+    Beam.
+
+%% Returns what load_nif has returned in on_load.
+load_growing_nif(More) ->
+    Beam = patch_growing_nif(More),
     _ = code:purge(growing_nif),
     {module, growing_nif} = code:load_binary(growing_nif, "growing_nif.beam", Beam),
     next().

@@ -141,9 +141,11 @@ functions([]) ->
     [].
 
 %% Returns {AtomIndex, Arity} for each function that may be a NIF. nif_start marks a function listed in -nifs, and need not be its first instruction.
+%% The on_load function gets no prologue. The VM enters it at the last label before the instruction on_load, which would skip the setup of its stack frame.
 possible_nifs(Functions, Atoms) ->
-    case [{F, Arity} || [{func_info, [_, F, Arity], _} | Body] <- Functions, lists:keymember(nif_start, 1, Body)] of
-        [] -> [{F, Arity} || [{func_info, [_, F, Arity], _} | Body] <- Functions, not lists:keymember(on_load, 1, Body), not is_generated(element(F, Atoms))];
+    Others = [{{F, Arity}, Body} || [{func_info, [_, F, Arity], _} | Body] <- Functions, not lists:keymember(on_load, 1, Body)],
+    case [Function || {Function, Body} <- Others, lists:keymember(nif_start, 1, Body)] of
+        [] -> [Function || {Function = {F, _}, _} <- Others, not is_generated(element(F, Atoms))];
         Declared -> Declared
     end.
 
