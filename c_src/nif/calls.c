@@ -51,11 +51,11 @@ static bool call_step(struct job *job) {
  * Runs as a normal job, which cannot start while the library is being loaded.
  *
  * Only a call that runs alone waits for destructors. With several calls, a destructor may need a lock that a long call holds, and this call may be the one
- * that interrupts it.
+ * that interrupts it. A call through shared memory does not wait, because the VM has not looked for unused resources before it.
  */
 static bool call_begin(struct job *job) {
     struct call *call = (struct call *)job;
-    if (calls_running++ == 0)
+    if (calls_running++ == 0 && !call->is_shared)
         cleanup_await();
     const ErlNifFunc *function = library_find(call->name, (unsigned)call->env.scheduled.argc);
     if (!function)

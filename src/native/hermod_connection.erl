@@ -347,11 +347,9 @@ start_call(Call = #call{id = Id, request = Request, gives = Keys}, State = #stat
     end.
 
 %% Code that was written for the VM expects the destructor of a collected resource to run before its next call.
-release_latest(State = #state{protocol = nif, calls = Calls, handles = Handles}) when map_size(Calls) =:= 0 ->
-    case hermod_handles:sweep_latest(Handles) of
-        [] -> State;
-        Dead -> release(Dead, State#state{is_socket_next = true})
-    end;
+%% With shared memory most calls bypass this process, so the sweep would only cost time.
+release_latest(State = #state{protocol = nif, channel = undefined, calls = Calls, handles = Handles}) when map_size(Calls) =:= 0 ->
+    release(hermod_handles:sweep_latest(Handles), State);
 release_latest(State) ->
     State.
 
