@@ -1,6 +1,7 @@
 %% The limits of a call on the calling node. That node's erl_eval evaluates the bodies of these functions; limited.c binds their variables.
 %% A process that is over a limit exits by a signal, which the function cannot catch: {'$limit', Which}, or killed for its heap.
 %% Every call pays for each form and each variable of call/0 and wait/0, so they have few.
+%% No receive here has a timeout, because that can crash the VM under erl_eval (scripts/make-library).
 -module('$limited').
 -export([call/0, check_structs/0, wait/0, watch/0]).
 -include("protocols.hrl").
@@ -31,10 +32,13 @@ check_structs() -> ?REFUSE_COLLECTIONS(Structs).
 -spec wait() -> term().
 wait() ->
     Ref = monitor(process, Pid),
-    receive {'DOWN', _, _, _, _} -> ok
-    after 10 ->
-        {Body, Bindings} = binary_to_term(Watch),
-        erl_eval:expr(Body, Bindings ++ [{'Pid', Pid}, {'Ref', Ref}], none, none, value)
+    erlang:send_after(10, self(), check),
+    receive
+        {'DOWN', _, _, _, _} ->
+            ok;
+        check ->
+            {Body, Bindings} = binary_to_term(Watch),
+            erl_eval:expr(Body, Bindings ++ [{'Pid', Pid}, {'Ref', Ref}], none, none, value)
     end.
 
 %% Checks Pid every 10 ms for what max_heap_size does not cover: Bytes of large binaries, more than Atoms new atoms, Ms without waiting,
@@ -68,8 +72,10 @@ watch() ->
                     Count - NewBase > Atoms -> exit(Pid, {'$limit', atoms});
                     Busy =/= none, Busy > Ms -> exit(Pid, {'$limit', steps});
                     true ->
-                        receive {'DOWN', Ref, _, _, _} -> ok
-                        after 10 -> Check(Busy, NewBase, {Now, Count, Work, Wait}, false)
+                        erlang:send_after(10, self(), check),
+                        receive
+                            {'DOWN', Ref, _, _, _} -> ok;
+                            check -> Check(Busy, NewBase, {Now, Count, Work, Wait}, false)
                         end
                  end
          end
