@@ -66,7 +66,7 @@ call(Channel, Frame, Call) ->
         false -> busy % a larger frame needs a dirty scheduler, and waiting for one could exceed the caller's timeout
     end.
 
-%% Like call/3, but for the connection, while the channel is not open to callers.
+%% Runs a call like call/3. The connection uses it while the channel is not open to callers.
 -spec exchange(channel(), Frame :: iodata()) -> outcome() | busy.
 exchange(Channel, Frame) ->
     case iolist_size(Frame) of
