@@ -1,6 +1,6 @@
 defmodule Mix.Tasks.Compile.HermodProgram do
   @moduledoc false
-  # Gets priv/hermod, the program that runs the C code of applications. Here and not in lib/, since it has to run before that is compiled.
+  # Unpacks or builds the executables in priv/. This module is not in lib/, because it has to run before lib/ is compiled.
   use Mix.Task.Compiler
 
   @program "priv/hermod"
@@ -11,7 +11,7 @@ defmodule Mix.Tasks.Compile.HermodProgram do
     if Mix.Utils.stale?(Enum.flat_map(@sources, &Path.wildcard/1), [@program]), do: get(), else: :noop
   end
 
-  # What rebar3 calls, too
+  # rebar3 runs the same script.
   defp get do
     escript = Path.join(:code.root_dir(), "bin/escript")
     place = Application.get_env(:hermod, :prebuilt) |> List.wrap() |> Enum.map(&absolute/1)
@@ -20,7 +20,7 @@ defmodule Mix.Tasks.Compile.HermodProgram do
       System.cmd(escript, ["scripts/get-program" | place], into: IO.stream(), stderr_to_stdout: true)
 
     if status == 0 do
-      # Mix has linked priv into _build before there was one
+      # Mix links priv/ into _build only if the folder exists, so it has to look again.
       Mix.Project.build_structure()
       :ok
     else
@@ -28,7 +28,7 @@ defmodule Mix.Tasks.Compile.HermodProgram do
     end
   end
 
-  # A folder is meant as seen from the application, and Mix compiles a dependency in its own
+  # A relative path starts at the application's folder, but Mix compiles a dependency in the dependency's folder.
   defp absolute(place) do
     if place =~ ~r"^https?://", do: place, else: Path.expand(place, Path.dirname(Mix.Project.deps_path()))
   end
@@ -40,7 +40,7 @@ end
 defmodule Hermod.MixProject do
   use Mix.Project
 
-  # The one place of the number is the C header.
+  # The version is defined only in the C header.
   @version "include/hermod/hermod.h"
            |> Path.expand(__DIR__)
            |> File.read!()

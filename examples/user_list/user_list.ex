@@ -21,10 +21,10 @@ defmodule Presence.UserList do
 
   @name :user_list
   # A node registers this name if it understands deltas. The name receives only hello messages.
-  @bell :user_list_delta
+  @delta_name :user_list_delta
   # The number of changes that each list keeps, for servers that missed some.
-  @kept 1000
-  @pause 20
+  @kept_changes 1000
+  @flush_delay_ms 20
 
   ## Client
 
@@ -45,7 +45,7 @@ defmodule Presence.UserList do
 
   @impl true
   def init(options) do
-    {:ok, _} = :proc_lib.start_link(__MODULE__, :bell, [self()])
+    {:ok, _} = :proc_lib.start_link(__MODULE__, :relay, [self()])
     :ok = :net_kernel.monitor_nodes(true)
 
     state = %{
@@ -99,16 +99,16 @@ defmodule Presence.UserList do
       true ->
         # This server is new to us, so it was not running when we sent our users.
         state = monitor(state, {@name, node}, {:server, node})
-        {:noreply, speak_in_syncs(put_in(state.synced[node], users), node)}
+        {:noreply, use_syncs(put_in(state.synced[node], users), node)}
     end
   end
 
   def handle_cast({:hello, 1, node, pid, version, answer}, state) when node(pid) == node and pid != self() do
     new = not Map.has_key?(state.members, pid)
     state = if new, do: add_member(state, pid), else: state
-    state = heard(state, pid, version, pid)
+    state = note_version(state, pid, version, pid)
     state = if new or answer, do: put_in(state.members[pid].sent, 0), else: state
-    if answer, do: tell(pid, hello(state, false))
+    if answer, do: cast(pid, hello(state, false))
     {:noreply, flush_later(state)}
   end
 
@@ -129,23 +129,23 @@ defmodule Presence.UserList do
 
   def handle_cast({:full, pid, version, users}, state) when is_list(users) do
     case state.members do
-      %{^pid => %{list: list, anew: anew} = member} when version > list.version or anew ->
+      %{^pid => %{list: list, refetch: refetch} = member} when version > list.version or refetch ->
         users = for {%{id: _} = user, i} <- Enum.with_index(users), reduce: %{}, do: (all -> Map.put_new(all, user, version - i))
         list = %{new_list() | version: version, users: users}
-        {:noreply, put_in(state.members[pid], %{member | list: list, anew: false, contradicted: 0})}
+        {:noreply, put_in(state.members[pid], %{member | list: list, refetch: false, conflicts: 0})}
 
       _ ->
         {:noreply, state}
     end
   end
 
-  def handle_cast({:vector, teller, versions}, state) when is_map_key(state.members, teller) do
-    state = Enum.reduce(versions, state, fn {pid, version}, state -> heard(state, pid, version, teller) end)
-    {:noreply, Enum.reduce(versions, state, &contradicted(&2, teller, &1))}
+  def handle_cast({:vector, source, versions}, state) when is_map_key(state.members, source) do
+    state = Enum.reduce(versions, state, fn {pid, version}, state -> note_version(state, pid, version, source) end)
+    {:noreply, Enum.reduce(versions, state, &note_conflict(&2, source, &1))}
   end
 
-  def handle_cast({:want, who, lists}, state) when is_map_key(state.members, who) do
-    {:noreply, Enum.reduce(lists, state, fn {pid, from}, state -> answer(state, who, pid, from) end)}
+  def handle_cast({:want, requester, lists}, state) when is_map_key(state.members, requester) do
+    {:noreply, Enum.reduce(lists, state, fn {pid, from}, state -> answer(state, requester, pid, from) end)}
   end
 
   # Ignore messages of later protocol versions, and users without an id.
@@ -168,9 +168,9 @@ defmodule Presence.UserList do
 
   def handle_info(:tick, state) do
     Process.send_after(self(), :tick, state.interval)
-    state = Enum.reduce(Map.keys(state.members), state, &look_after/2)
+    state = Enum.reduce(Map.keys(state.members), state, &request_overdue/2)
     state = Enum.reduce(state.nodes, state, &ask_again/2)
-    {:noreply, tell_vector(state)}
+    {:noreply, send_vector(state)}
   end
 
   def handle_info(_, state), do: {:noreply, state}
@@ -179,21 +179,21 @@ defmodule Presence.UserList do
 
   # Finds out the node's protocol. It answers with a hello, or the monitor reports that the name is not registered.
   defp ask(node, state) do
-    tell({@bell, node}, hello(state, true))
-    monitor(put_in(state.nodes[node], :asked), {@bell, node}, {:bell, node})
+    cast({@delta_name, node}, hello(state, true))
+    monitor(put_in(state.nodes[node], :asked), {@delta_name, node}, {:relay, node})
   end
 
   # A node that has the name but does not answer within two ticks gets the article's protocol.
   defp ask_again({node, :asked}, state) do
-    tell({@bell, node}, hello(state, true))
+    cast({@delta_name, node}, hello(state, true))
     put_in(state.nodes[node], :asked_again)
   end
 
-  defp ask_again({node, :asked_again}, state), do: speak_in_syncs(state, node)
+  defp ask_again({node, :asked_again}, state), do: use_syncs(state, node)
   defp ask_again({_, _}, state), do: state
 
-  defp speak_in_syncs(state, node) do
-    tell({@name, node}, {:sync, node(), ordered(state.own)})
+  defp use_syncs(state, node) do
+    cast({@name, node}, {:sync, node(), ordered(state.own)})
     put_in(state.nodes[node], :syncs)
   end
 
@@ -203,9 +203,9 @@ defmodule Presence.UserList do
   defp down(state, {what, _}, :noconnection) when what != :member, do: state
   defp down(state, {:member, pid}, :noconnection), do: remove_member(state, pid)
 
-  defp down(state, {:bell, node}, _) do
+  defp down(state, {:relay, node}, _) do
     case state.nodes do
-      %{^node => asked} when asked in [:asked, :asked_again] -> speak_in_syncs(state, node)
+      %{^node => asked} when asked in [:asked, :asked_again] -> use_syncs(state, node)
       _ -> state
     end
   end
@@ -222,7 +222,7 @@ defmodule Presence.UserList do
   defp add_member(state, pid) do
     old = for other <- Map.keys(state.members), node(other) == node(pid), do: other
     state = Enum.reduce(old, monitor(state, pid, {:member, pid}), &remove_member(&2, &1))
-    member = %{list: new_list(), sent: 0, heard: 0, teller: pid, overdue: false, anew: false, contradicted: 0}
+    member = %{list: new_list(), sent: 0, announced: 0, source: pid, overdue: false, refetch: false, conflicts: 0}
     state = %{state | synced: Map.delete(state.synced, node(pid)), turns: state.turns ++ [pid]}
     put_in(put_in(state.members[pid], member).nodes[node(pid)], :deltas)
   end
@@ -232,16 +232,16 @@ defmodule Presence.UserList do
   end
 
   # :noconnect avoids reconnecting to a node that has just disconnected.
-  defp tell(to, message), do: :erlang.send(to, {:"$gen_cast", message}, [:noconnect])
+  defp cast(to, message), do: :erlang.send(to, {:"$gen_cast", message}, [:noconnect])
 
   defp hello(state, answer), do: {:hello, 1, node(), self(), state.own.version, answer}
 
   ## Catching up
 
-  defp heard(state, pid, version, teller) do
+  defp note_version(state, pid, version, source) do
     case state.members do
-      %{^pid => member} when version > member.list.version and version > member.heard ->
-        put_in(state.members[pid], %{member | heard: version, teller: teller})
+      %{^pid => member} when version > member.list.version and version > member.announced ->
+        put_in(state.members[pid], %{member | announced: version, source: source})
 
       _ ->
         state
@@ -250,46 +250,46 @@ defmodule Presence.UserList do
 
   # If a list's owner twice in a row reports an older version than ours, another server gave us wrong data. We then
   # fetch the whole list again.
-  defp contradicted(state, pid, {pid, version}) do
+  defp note_conflict(state, pid, {pid, version}) do
     member = state.members[pid]
-    count = if version < member.list.version, do: member.contradicted + 1, else: 0
-    put_in(state.members[pid], %{member | contradicted: count, anew: member.anew or count >= 2})
+    count = if version < member.list.version, do: member.conflicts + 1, else: 0
+    put_in(state.members[pid], %{member | conflicts: count, refetch: member.refetch or count >= 2})
   end
 
-  defp contradicted(state, _, _), do: state
+  defp note_conflict(state, _, _), do: state
 
   # Requests the changes of a version that has not arrived by the second tick after it was announced.
-  defp look_after(pid, state) do
+  defp request_overdue(pid, state) do
     member = state.members[pid]
 
     cond do
-      member.anew ->
+      member.refetch ->
         want(pid, pid, :all)
         state
 
-      member.heard <= member.list.version ->
-        put_in(state.members[pid], %{member | heard: 0, overdue: false})
+      member.announced <= member.list.version ->
+        put_in(state.members[pid], %{member | announced: 0, overdue: false})
 
       member.overdue ->
-        want(member.teller, pid, member.list.version)
-        put_in(state.members[pid], %{member | heard: 0, overdue: false})
+        want(member.source, pid, member.list.version)
+        put_in(state.members[pid], %{member | announced: 0, overdue: false})
 
       true ->
         put_in(state.members[pid].overdue, true)
     end
   end
 
-  defp want(whom, pid, version), do: tell(whom, {:want, self(), [{pid, version}]})
+  defp want(server, pid, version), do: cast(server, {:want, self(), [{pid, version}]})
 
-  defp answer(state, who, pid, from) when pid == self() do
-    if from == :all or from < state.own.version, do: tell(who, since(state.own, pid, from))
-    put_in(state.members[who].sent, state.own.version)
+  defp answer(state, requester, pid, from) when pid == self() do
+    if from == :all or from < state.own.version, do: cast(requester, since(state.own, pid, from))
+    put_in(state.members[requester].sent, state.own.version)
   end
 
-  defp answer(state, who, pid, from) do
+  defp answer(state, requester, pid, from) do
     case state.members do
-      %{^pid => %{list: list, anew: false}} when from == :all or from < list.version ->
-        tell(who, since(list, pid, from))
+      %{^pid => %{list: list, refetch: false}} when from == :all or from < list.version ->
+        cast(requester, since(list, pid, from))
 
       _ ->
         :ok
@@ -298,11 +298,11 @@ defmodule Presence.UserList do
     state
   end
 
-  defp tell_vector(%{turns: []} = state), do: state
+  defp send_vector(%{turns: []} = state), do: state
 
-  defp tell_vector(%{turns: [next | rest]} = state) do
-    theirs = for {pid, %{anew: false, list: list}} <- state.members, do: {pid, list.version}
-    tell(next, {:vector, self(), [{self(), state.own.version} | theirs]})
+  defp send_vector(%{turns: [next | rest]} = state) do
+    theirs = for {pid, %{refetch: false, list: list}} <- state.members, do: {pid, list.version}
+    cast(next, {:vector, self(), [{self(), state.own.version} | theirs]})
     %{state | turns: rest ++ [next]}
   end
 
@@ -314,18 +314,18 @@ defmodule Presence.UserList do
   defp flush_later(%{flushing: true} = state), do: state
 
   defp flush_later(state) do
-    Process.send_after(self(), :flush, @pause)
+    Process.send_after(self(), :flush, @flush_delay_ms)
     %{state | flushing: true}
   end
 
   defp flush(state) do
     syncs = for {node, :syncs} <- state.nodes, state.dirty, do: node
     sync = if syncs != [], do: {:sync, node(), ordered(state.own)}
-    Enum.each(syncs, &tell({@name, &1}, sync))
+    Enum.each(syncs, &cast({@name, &1}, sync))
 
     members =
       for {pid, member} <- state.members, into: %{} do
-        if member.sent < state.own.version, do: tell(pid, since(state.own, self(), member.sent))
+        if member.sent < state.own.version, do: cast(pid, since(state.own, self(), member.sent))
         {pid, %{member | sent: state.own.version}}
       end
 
@@ -338,7 +338,7 @@ defmodule Presence.UserList do
 
   defp apply_change(list, change) do
     version = list.version + 1
-    log = list.log |> Map.put(version, change) |> Map.delete(version - @kept)
+    log = list.log |> Map.put(version, change) |> Map.delete(version - @kept_changes)
     %{list | version: version, log: log, users: change_users(list.users, change, version)}
   end
 
@@ -362,36 +362,36 @@ defmodule Presence.UserList do
   ## The registered name that tells other nodes that this one understands deltas
 
   @doc false
-  def bell(server) do
+  def relay(server) do
     Process.monitor(server)
     take_name()
     :proc_lib.init_ack({:ok, self()})
-    ring(server)
+    relay_hellos(server)
   end
 
   # The helper of a server that has just exited may still hold the name. Wait until it exits too.
   defp take_name do
-    Process.register(self(), @bell)
+    Process.register(self(), @delta_name)
   rescue
     ArgumentError ->
-      ref = Process.monitor(@bell)
+      ref = Process.monitor(@delta_name)
 
       receive do
         {:DOWN, ^ref, _, _, _} -> take_name()
       end
   end
 
-  defp ring(server) do
+  defp relay_hellos(server) do
     receive do
       {:"$gen_cast", {:hello, _, _, _, _, _} = hello} ->
         GenServer.cast(server, hello)
-        ring(server)
+        relay_hellos(server)
 
       {:DOWN, _, _, ^server, _} ->
         :ok
 
       _ ->
-        ring(server)
+        relay_hellos(server)
     end
   end
 end

@@ -51,6 +51,7 @@
 -define(LATEST, 8).       % how many handles sweep_latest/1 checks; each adds some tenths of a microsecond to every call
 -define(FULL_GC_PAUSE, 30). % the pause after a full garbage collection, as a multiple of its duration
 -define(WEAK_BYTES, 12).
+-define(BEFORE_FIRST, -1). % where a sweep of all handles starts: below every handle's number
 
 %% ---- used by callers
 
@@ -201,7 +202,7 @@ sweep({young, Delays, Numbers}, Table = #table{entries = Entries}) ->
     _ = [later(hd(Delays), {young, tl(Delays), Alive}) || Alive =/= [], Delays =/= []],
     {Dead, Table};
 sweep({all, After}, Table = #table{entries = Entries}) ->
-    _ = After < 0 andalso garbage_collect(),
+    _ = After =:= ?BEFORE_FIRST andalso garbage_collect(),
     case next_entries(After, ?CHUNK, Entries, []) of
         [] ->
             {[], keep_sweeping_all(Table#table{is_sweeping_all = false})};
@@ -248,7 +249,7 @@ collect_young() -> garbage_collect(self(), [{type, minor}]).
 keep_sweeping_all(Table = #table{is_sweeping_all = IsSweeping}) ->
     case count(Table) of
         Count when Count > 0, not IsSweeping ->
-            later(max(?OLD_MS, Count div ?OLD_PER_MS), {all, -1}),
+            later(max(?OLD_MS, Count div ?OLD_PER_MS), {all, ?BEFORE_FIRST}),
             Table#table{is_sweeping_all = true};
         _ ->
             Table

@@ -97,7 +97,7 @@ await_workers(State = #state{workers = Workers}) ->
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}} | {noreply, #state{}}.
 handle_call(info, _, State) ->
     Waiting = lists:sum([hermod_queue:size(Queue) || Queue <- hermod_slots:queues(State)]),
-    {reply, #{waiting => Waiting, programs => [hermod_slots:describe(Slot, State) || Slot <- hermod_slots:slots(State)]}, State};
+    {reply, #{waiting => Waiting, programs => [hermod_slots:describe(Slot, State) || Slot <- hermod_slots:numbers(State)]}, State};
 handle_call(loaded, _, State = #state{loaded = Loaded}) ->
     {reply, Loaded, State};
 handle_call(restart, From, State = #state{restarting = Restarting}) ->
@@ -256,7 +256,7 @@ replace(_, _, State) ->
 %% ---- restarts
 
 restart_all(State) ->
-    lists:foldl(fun restart_slot/2, State, hermod_slots:slots(State)).
+    lists:foldl(fun restart_slot/2, State, hermod_slots:numbers(State)).
 
 %% A worker that is starting or waiting is retired, because it may already have loaded the old file.
 restart_slot(Slot, State = #state{workers = Workers}) ->

@@ -7,7 +7,7 @@
 %%   - a standby that is starting, because the current worker is stuck in a cancelled call while other calls wait;
 %%   - retired workers that finish their call, because a successor or standby has taken over.
 -module(hermod_slots).
--export([slots/1, find_worker/3, store/3, running/1, queues/1, is_in_last_call/2, describe/2, publish_routes/1, start_worker/3, ensure_successor/2]).
+-export([numbers/1, find_worker/3, store/3, running/1, queues/1, is_in_last_call/2, describe/2, publish_routes/1, start_worker/3, ensure_successor/2]).
 -export([start_standbys/1, start_next/3, stop/3, kill/4, kill_stuck/3, lose_handles/1, fail/2]).
 
 -include("hermod_call.hrl").
@@ -18,8 +18,8 @@
 -define(BAD_STARTS_MS, 10000).
 -define(PAUSE_MS, 1000).
 
--spec slots(#state{}) -> [pos_integer()].
-slots(#state{context = #{options := #{size := Size}}}) -> lists:seq(1, Size).
+-spec numbers(#state{}) -> [Slot :: pos_integer()].
+numbers(#state{context = #{options := #{size := Size}}}) -> lists:seq(1, Size).
 
 %% Returns the slot's worker that has one of these roles.
 -spec find_worker(Slot :: pos_integer(), [role()], #state{}) -> pid() | undefined.
