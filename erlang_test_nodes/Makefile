@@ -14,7 +14,7 @@ CFLAGS ?= -O2 -g
 .PHONY: beams subject cxx
 beams: $(OUT)/ebin/.erlang $(OUT)/ebin/.elixir $(OUT)/lib/hermod/ebin/.erlang
 cxx: $(OUT)/cxx.so
-subject: $(OUT)/subject.so $(OUT)/native.so $(OUT)/unruly.so $(OUT)/typed.so $(OUT)/probe_nif.so $(patsubst %,$(OUT)/refused_%.so,version symbol duplicate function)
+subject: $(OUT)/subject.so $(OUT)/native.so $(OUT)/unruly.so $(OUT)/typed.so $(OUT)/probe_nif.so $(patsubst %,$(OUT)/refused_%.so,version symbol duplicate function size)
 
 # Compiles the modules that changed, or all of them when a header changed.
 $(OUT)/ebin/.erlang: $(wildcard $(HERE)/src/*.erl $(HERE)/src/*.hrl $(HERE)/ct/*.erl $(ROOT)/src/native/*.hrl)

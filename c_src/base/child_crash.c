@@ -28,6 +28,7 @@ static bool has_thread_stacks;
 /* What is known about the crash. A process crashes only once. */
 static atomic_uintptr_t thread; /* 0 until a thread crashes */
 static int first;               /* the signal of that crash */
+static pid_t sender;            /* the other process that has sent it, or 0 */
 static void *place;             /* where the signal occurred; NULL on an unsupported architecture */
 static bool called;             /* `place` is a return address */
 static void *frames[FRAMES];
@@ -40,6 +41,17 @@ static void find_place(const siginfo_t *info, struct platform_registers *registe
     if (called)
         platform_take_back_call(registers);
     memcpy(&place, &registers->place, sizeof place);
+}
+
+/* snprintf is not async-signal-safe. */
+static void report_sender(void) {
+    static const char words[] = "sent by process ";
+    char digits[16], *at = digits + sizeof digits;
+    *--at = '\n';
+    for (pid_t rest = sender; rest > 0; rest /= 10)
+        *--at = (char)('0' + rest % 10);
+    (void)!write(report_fd, words, sizeof words - 1);
+    (void)!write(report_fd, at, (size_t)(digits + sizeof digits - at));
 }
 
 static void report(void) {
@@ -62,6 +74,8 @@ static void report(void) {
             frames[i] = (char *)frames[i] - 1;
     (void)!write(report_fd, report_heading, strlen(report_heading));
     platform_backtrace_write(frames + begin, count - begin, report_fd);
+    if (sender > 0)
+        report_sender();
 }
 
 static void end_with(int number) {
@@ -83,6 +97,7 @@ static void on_crash(int number, siginfo_t *info, void *context) {
         end_with(first);
     }
     first = number;
+    sender = info->si_code == SI_USER && info->si_pid != getpid() ? info->si_pid : 0;
     struct platform_registers before, registers;
     if (platform_get_registers(context, &before)) {
         registers = before;

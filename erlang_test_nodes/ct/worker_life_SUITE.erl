@@ -8,7 +8,8 @@
 
 all() ->
     case target:kind() of
-        hermod -> [a_status_is_no_signal, a_crash_names_its_line, folders_with_any_name, a_closed_connection_ends_the_worker,
+        hermod -> [a_status_is_no_signal, a_crash_names_its_line, a_signal_names_its_sender, a_crash_elsewhere_names_the_library,
+                   folders_with_any_name, a_closed_connection_ends_the_worker,
                    descendants_end_with_the_worker, descendants_end_with_the_vm, a_killed_watchdog_ends_the_worker, descendants_have_default_signals,
                    a_cancelled_call_keeps_its_worker, a_stuck_worker_holds_nobody_up, a_worker_with_state_has_its_grace, stuck_workers_do_not_pile_up,
                    a_timeout_holds_while_the_pool_is_suspended, busy_means_never_started, overload_is_refused_and_kills_nobody,
@@ -59,6 +60,17 @@ a_crash_names_its_line(_) ->
          {error, {signal, _}} = call(fail, [How]),
          unruly:is_sanitized() orelse logged(["ended: ", Signal, " in ", place()])
      end || {How, Signal} <- [{write, "SIGSEGV"}, {{raise, 5}, "SIGTRAP"}, {{raise, 11}, "SIGSEGV"}, {abort, "SIGABRT"}]].
+
+a_signal_names_its_sender(_) ->
+    start([]),
+    Shell = string:trim(os:cmd("sh -c 'echo $$; kill -SEGV " ++ integer_to_list(os_pid()) ++ "'")),
+    unruly:is_sanitized() orelse logged(["ended: SIGSEGV in .*\n  the signal was sent by the OS process ", Shell, "$"]).
+
+%% A destructor such as xmlFreeDoc leaves no frame of the application's library.
+a_crash_elsewhere_names_the_library(_) ->
+    Frames = hermod_backtrace:frames(<<"/lib/libc.so.6(+0x8aeec)[0x1]\n/lib/libc.so.6(abort+0xd3)[0x2]\n/lib/libxml2.so.2(+0x10)[0x3]\n"
+                                       "/lib/libxml2.so.2(xmlFreeDoc+0x20)[0x4]\n/priv/hermod(hm_node_run+0x30)[0x5]\n">>),
+    ?assertEqual(<<" in libc.so.6+0x8aeec\n    called from xmlFreeDoc">>, iolist_to_binary(hermod_backtrace:describe(Frames, ["/ebin/native.so"]))).
 
 place() ->
     case os:find_executable("addr2line") of

@@ -8,7 +8,7 @@
 all() ->
     case target:kind() of
         hermod -> [a_child_is_confined, a_nif_library_is_confined, the_log_names_each_denial_once,
-                   the_log_names_a_replaced_folder, a_crash_names_its_line, memory_is_limited,
+                   the_log_names_a_replaced_folder, a_crash_names_its_line, memory_is_limited, too_little_memory_is_named,
                    threads_are_limited, the_environment_is_that_of_env, proc_self_is_the_worker, a_missing_path_is_named,
                    without_landlock, without_seccomp];
         beam -> []
@@ -174,6 +174,19 @@ memory_is_limited(_) ->
             stop(),
             start([{memory, 512 bsl 20}]),
             ?assertEqual([enomem, eperm, ok], [attempt(map, 600), attempt(map_shared, 1), attempt(map, 10)])
+    end.
+
+too_little_memory_is_named(_) ->
+    case unruly:is_sanitized() of
+        true ->
+            {skip, "AddressSanitizer reserves terabytes of addresses"};
+        false ->
+            process_flag(trap_exit, true),
+            Sandbox = {sandbox, [{memory, 512 bsl 20}]},
+            {error, {program, _, Lines}} = hermod:start_link([{name, too_large}, {load, built("refused_size.so")}, {start_timeout, ?PATIENCE}, Sandbox]),
+            Listing = {probe_nif, probe, [{start_timeout, ?PATIENCE}, Sandbox]},
+            {error, {load_failed, Text}} = hermod_nif:load_nif(built("refused_size"), 0, {Listing, #{}}),
+            [?assertMatch({match, _}, re:run(Said, "the sandbox option memory \\(536870912 bytes\\) may be too low")) || Said <- [Lines, Text]]
     end.
 
 threads_are_limited(_) ->

@@ -99,6 +99,7 @@ mismatches_say_where(_) ->
                                     {options, [{level, 300}], "value.level: expected int8 (-128..127), got 300"},
                                     {options, [{1, 1}], "value: expected one of the keys caseless, level, locale, got 1"},
                                     {options, [1], "value: expected a keyword list, got [1]"}]],
+    ?assert(lists:suffix("timeout; the options of the call go into a second list", refusal(options, [{timeout, 1}]))),
     ?assert(length(refusal(int, lists:seq(1, 100000))) < 300),
     ?assertEqual([{2, <<"b: expected int, got 0.5">>}], problem(fun() -> call(step, [1, 0.5]) end)).
 

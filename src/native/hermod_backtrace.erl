@@ -4,7 +4,7 @@
 %% Line numbers come from binutils' addr2line, which reads the debug information. If the tool or that information is
 %% missing, the description has only the symbols that the worker reported.
 -module(hermod_backtrace).
--export([frames/1, describe/2]).
+-export([frames/1, sender/1, describe/2]).
 -export_type([frame/0]).
 
 -type frame() :: {File :: binary(), Symbol :: binary(), Offset :: binary()}.
@@ -24,6 +24,14 @@ frames(Backtrace) ->
         nomatch -> []
     end.
 
+%% Returns a line about the OS process that has sent the signal. The text is empty if the worker has caused the signal itself.
+-spec sender(binary()) -> unicode:chardata().
+sender(Backtrace) ->
+    case re:run(Backtrace, "^sent by process (\\d{1,10})\\n\\z", [multiline, {capture, all_but_first, binary}]) of
+        {match, [OsPid]} -> ["\n  the signal was sent by the OS process ", OsPid];
+        nomatch -> ""
+    end.
+
 %% Returns a text such as " in parse at native.c:14", plus a line for each caller. The text is empty if there are no
 %% frames. Loaded lists the application's libraries.
 -spec describe([frame()], Loaded :: [file:filename()]) -> unicode:chardata().
@@ -34,11 +42,15 @@ describe(Frames = [Innermost | _], Loaded) ->
     Own = [Frame || Frame = {File, _, _} <- Frames, is_map_key(File, Files)],
     Locations = maps:fold(fun(Bytes, File, Found) -> maps:merge(Found, look_up(File, [F || F = {B, _, _} <- Own, B =:= Bytes])) end, #{}, Files),
     [First | Callers] = case {[Location || Frame <- Own, Location <- maps:get(Frame, Locations, [])], Own} of
-        {[], []} -> [symbol(Innermost)];
+        {[], []} -> [symbol(Frame) || Frame <- [Innermost | lists:sublist(named_callers(Frames), ?MAX_LOCATIONS - 1)]];
         {[], _} -> [symbol(Frame) || Frame <- lists:sublist(without_runtime(Own), ?MAX_LOCATIONS)];
         {Lines, _} -> lists:sublist(Lines, ?MAX_LOCATIONS)
     end,
     [" in ", printable(First), [["\n    called from ", printable(Caller)] || Caller <- Callers]].
+
+%% Returns the callers in other shared libraries that have a name. They show which library has called abort, for example.
+named_callers([{Innermost, _, _} | Callers]) ->
+    [Frame || Frame = {File, Symbol, _} <- Callers, File =/= Innermost, Symbol =/= <<>>, re:run(File, "\\.so[.0-9]*$", [{capture, none}]) =:= match].
 
 printable(Text) -> hermod_guard:printable(iolist_to_binary(Text)).
 

@@ -11,7 +11,7 @@ raise({bad_result, Problem} = Reason, [_], Module, Function, Arguments) when is_
     blame_result(Reason, hermod_guard:printable(Problem), Module, Function, Arguments);
 raise({hermod_badarg, Position, Name, Path, Text}, _, Module, Function, Arguments) when is_integer(Position), is_binary(Name), is_binary(Path),
                                                                                         is_binary(Text) ->
-    Problem = iolist_to_binary([text(<<Path/binary, ": ", Text/binary>>), other_child(Position, Text, Arguments)]),
+    Problem = iolist_to_binary([text(<<Path/binary, ": ", Text/binary>>), other_child(Position, Text, Arguments), call_option(Text)]),
     Cause = case Name of <<>> -> string:trim(Problem, leading, ": "); _ -> <<(text(Name))/binary, Problem/binary>> end,
     explained(badarg, #{cause => #{Position => Cause}, argument => {Position, text(Name), Problem}}, Module, Function, Arguments);
 raise({hermod_badarg, Text}, _, Module, Function, Arguments) when is_binary(Text) ->
@@ -32,6 +32,10 @@ other_child(Position, Text, Arguments) when Position >= 1, Position =< length(Ar
     end;
 other_child(_, _, _) ->
     [].
+
+%% Callers easily put the call's options into the function's own keyword list.
+call_option(Text) ->
+    ["; the options of the call go into a second list" || re:run(Text, "^expected one of the keys .*, got :?(timeout|name)$", [{capture, none}]) =:= match].
 
 text(Bytes) ->
     case unicode:characters_to_binary(Bytes) of
@@ -58,7 +62,7 @@ blame_result(Reason, Problem, Module, Function, Arguments) ->
 -spec blame_arguments(module(), atom(), [term()]) -> no_return().
 blame_arguments(Module, Function, Arguments) ->
     Cause = #{general => <<"the worker has refused the arguments as too large or too deep, or has no memory for them; "
-                           "for more than 128 MiB, raise its --max-frame in the option args">>},
+                           "to allow more than 128 MiB, give the child an option such as args: [\"--max-frame\", \"512M\"]">>},
     explained(system_limit, #{cause => Cause}, Module, Function, length(Arguments)).
 
 %% Returns the caller's stack trace without Hermod's own functions.

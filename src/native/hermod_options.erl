@@ -1,7 +1,8 @@
 %% @private
 %% Reads and checks the options of a child, and builds a worker's command line from them.
 -module(hermod_options).
--export([read/1, read_nif/2, configured/2, warn_of_config/1, default/1, library/1, command/1, explain/1]).
+-export([read/1, read_nif/2, configured/2, warn_of_config/1, misspelt/2, foreign_keys/2, default/1, is_nif_option/1, nif_option_names/0]).
+-export([library/1, command/1, explain/1]).
 -export_type([options/0]).
 
 -type options() :: #{
@@ -71,9 +72,24 @@ config(_, _) ->
 -spec warn_of_config([{atom(), term()}] | #{atom() => term()}) -> ok.
 warn_of_config(Given) ->
     #{otp_app := App, name := Name} = maps:merge(?DEFAULTS, to_map(Given)),
-    _ = [logger:warning("~ts: the configuration has the key ~tp, which is ignored; did you mean ~ts?", [hermod_output:label(Name), Key, Nearest])
-         || {Key, _} <- config(App, Name), {Distance, Nearest} <- [nearest(Key)], Distance > 0, Distance < ?TYPING_ERRORS],
-    ok.
+    lists:foreach(fun(Text) -> logger:warning("~ts: ~ts", [hermod_output:label(Name), Text]) end, misspelt(App, Name)).
+
+%% Returns a warning for each key of the configuration that looks like a misspelt option.
+-spec misspelt(App :: term(), Key :: term()) -> [unicode:chardata()].
+misspelt(App, Key) ->
+    [io_lib:format("the configuration has the key ~tp, which is ignored; did you mean ~ts?", [Name, Nearest])
+     || {Name, _} <- config(App, Key), {Distance, Nearest} <- [nearest(Name)], Distance > 0, Distance < ?TYPING_ERRORS].
+
+%% Returns the keys of the configuration that resemble no option.
+-spec foreign_keys(App :: term(), Key :: term()) -> [term()].
+foreign_keys(App, Key) ->
+    [Name || {Name, _} <- config(App, Key), element(1, nearest(Name)) >= ?TYPING_ERRORS].
+
+-spec is_nif_option(term()) -> boolean().
+is_nif_option(Key) -> lists:member(Key, ?NIF_KEYS).
+
+-spec nif_option_names() -> unicode:chardata().
+nif_option_names() -> lists:join(", ", lists:map(fun atom_to_list/1, ?NIF_KEYS)).
 
 -spec default(atom()) -> term().
 default(Key) -> map_get(Key, ?DEFAULTS).
@@ -180,7 +196,7 @@ explain({unknown, Key}) ->
         false -> ["unknown option ", Given, "; the options are ", lists:join(", ", known())]
     end;
 explain({not_for_nifs, Key}) ->
-    io_lib:format("~tp is not an option of a NIF library; the options are ~ts", [Key, lists:join(", ", lists:map(fun atom_to_list/1, ?NIF_KEYS))]);
+    io_lib:format("~tp is not an option of a NIF library; the options are ~ts", [Key, nif_option_names()]);
 explain({wrong, name, undefined}) -> "the option name is missing";
 explain({wrong, Key, Value}) -> io_lib:format("~ts cannot be ~ts: it must be ~ts", [Key, show(Value), allowed(Key)]);
 explain({no_options, Given}) -> io_lib:format("not a list of options: ~tp", [Given]);

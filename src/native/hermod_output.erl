@@ -165,7 +165,7 @@ log({crash, Status, Backtrace, LastLines}, State = #state{os_pid = OsPid, counts
         [_ | _] -> ["\n  its last output:" | [["\n    ", Line] || Line <- LastLines]];
         _ -> ""
     end,
-    log(error, "the worker (~b) ended: ~ts~ts~ts", [OsPid, cause(Status), Location, LastOutput], State),
+    log(error, "the worker (~b) ended: ~ts~ts~ts~ts", [OsPid, cause(Status), Location, hermod_backtrace:sender(Backtrace), LastOutput], State),
     State#state{locations = Locations#{Frames => Location}}.
 
 cause({signal, Signal}) when is_atom(Signal) -> [if C >= $a, C =< $z -> C - $a + $A; true -> C end || C <- atom_to_list(Signal)];

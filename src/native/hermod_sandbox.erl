@@ -3,7 +3,7 @@
 %%
 %% The rules list what is allowed. So a new kind of signal or question is forbidden until it is added here.
 -module(hermod_sandbox).
--export([read/2, watchdog_options/3, judge/3]).
+-export([read/2, watchdog_options/3, memory_hint/2, judge/3]).
 -export_type([sandbox/0]).
 
 -include("hermod_dist.hrl").
@@ -65,6 +65,14 @@ watchdog_options(#{read := Read, write := Write, memory := Memory, optional := I
     Options = [{"--sandbox", [if IsOptional -> "optional"; true -> "required" end]}, {"--read", Read}, {"--write", Write},
                {"--memory", [integer_to_list(Memory) || is_integer(Memory)]}, {"--library", Libraries}, {"--keep", Variables}],
     lists:append([[Name, Value] || {Name, Values} <- Options, Value <- Values]).
+
+%% Returns a line that names the option `memory' if these lines have the loader's message for a lack of address space.
+-spec memory_hint([binary()], sandbox() | false) -> [binary()].
+memory_hint(Lines, #{memory := Bytes}) when is_integer(Bytes) ->
+    [iolist_to_binary(io_lib:format("the sandbox option memory (~b bytes) may be too low for the libraries", [Bytes]))
+     || re:run(Lines, "failed to map segment|cannot map zero-fill pages|Out of memory", [{capture, none}]) =:= match];
+memory_hint(_, _) ->
+    [].
 
 %% ---- signals
 

@@ -269,10 +269,17 @@ ended(Status, Data = #data{watchdog = Watchdog, address = Address, connection = 
     end.
 
 finish(Data = #data{watchdog = Watchdog, why = Why, status = Status, was_ready = WasReady, context = Context}) ->
+    Lines = hermod_watchdog:last_lines(Watchdog),
     %% A worker that fails during the child's first start is not logged, because start_link returns the reason
     ShouldReport = Why =/= stopped andalso (WasReady orelse (Why =/= replaced andalso not map_get(is_first_start, Context))),
     _ = ShouldReport andalso report_end(Data),
-    {stop, {shutdown, #{why => Why, status => Status, last_lines => hermod_watchdog:last_lines(Watchdog)}}}.
+    Hint = hermod_sandbox:memory_hint(Lines, option(sandbox, Data)),
+    {stop, {shutdown, #{why => with_memory_hint(Why, Data), status => Status, last_lines => Lines ++ Hint}}}.
+
+with_memory_hint({load_nif, Reason, Text}, Data) ->
+    {load_nif, Reason, iolist_to_binary(lists:join("; ", [Text | hermod_sandbox:memory_hint([Text], option(sandbox, Data))]))};
+with_memory_hint(Why, _) ->
+    Why.
 
 report_end(Data = #data{watchdog = Watchdog, why = Why, status = Status}) ->
     case Why of

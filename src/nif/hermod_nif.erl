@@ -41,20 +41,10 @@ load_nif(Path, Info, {Listing = {Module, _, _}, Own}) ->
     File = filename:absname(hermod_system:os_text(Path) ++ ".so"),
     persistent_term:put({?MODULE, name, Module}, binary_to_atom(<<"hermod_nif ", (atom_to_binary(Module))/binary>>)),
     unload(Module),
-    load(#library{listing = Listing, own = Own, file = File, info = Info, given = given(Listing), functions = []}).
+    hermod_nif_config:warn(Listing),
+    load(#library{listing = Listing, own = Own, file = File, info = Info, given = hermod_nif_config:options(Listing), functions = []}).
 
-%% While a release boots, the shared memory NIF may not be loaded yet. The transport is then ignored, and reconfigure/0 applies it later.
-given(Listing = {_, App, Options}) ->
-    Given = maps:from_list(Options ++ lists:append([hermod_options:configured(App, Key) || Key <- config_keys(Listing)])),
-    IsTooEarly = code:get_mode() =:= embedded andalso not erlang:module_loaded(hermod_shm_nif),
-    maps:to_list(if IsTooEarly -> maps:remove(transport, Given); true -> Given end).
-
-%% In the configuration, as in the `nifs' list, a package's application name applies to all its modules.
-config_keys({Module, _, _}) ->
-    [Package || {ok, Package} <- [application:get_application(Module)]] ++ [Module].
-
-load(Library = #library{listing = Listing = {Module, App, _}, own = Own}) ->
-    lists:foreach(fun(Key) -> hermod_options:warn_of_config([{otp_app, App}, {name, Key}]) end, config_keys(Listing)),
+load(Library = #library{listing = {Module, _, _}, own = Own}) ->
     case start(Library) of
         {ok, Module, Functions} ->
             case [Nif || Nif <- Functions, not maps:get(Nif, Own, false)] of
@@ -111,8 +101,10 @@ stop(Module) ->
 %% Restarts the libraries whose configuration has changed. A release reads runtime.exs only after it has loaded its modules.
 -spec reconfigure() -> ok | {error, term()}.
 reconfigure() ->
-    Changed = [Library#library{given = Given} || {{?MODULE, _}, Library = #library{listing = Listing}} <- persistent_term:get(),
-                                                 Given <- [given(Listing)], Given =/= Library#library.given],
+    Libraries = [Library || {{?MODULE, _}, Library = #library{}} <- persistent_term:get()],
+    lists:foreach(fun(#library{listing = Listing}) -> hermod_nif_config:warn(Listing) end, Libraries),
+    Changed = [Library#library{given = Given} || Library = #library{listing = Listing, given = Before} <- Libraries,
+                                                 Given <- [hermod_nif_config:options(Listing)], Given =/= Before],
     hd([Error || Library = #library{listing = {Module, _, _}} <- Changed, ok <- [stop(Module)], {error, _} = Error <- [load(Library)]] ++ [ok]).
 
 %% ---- calls

@@ -1,10 +1,14 @@
 /*
- * NIF libraries that cannot be loaded. The Makefile defines REFUSED_version, REFUSED_symbol, REFUSED_duplicate or REFUSED_function.
+ * NIF libraries that cannot be loaded. The Makefile defines REFUSED_version, REFUSED_symbol, REFUSED_duplicate, REFUSED_function or REFUSED_size.
  */
 #include <erl_nif.h>
 
 int enif_of_the_future(void);
 ErlNifEntry *nif_init(void);
+
+#ifdef REFUSED_size
+char too_large_for_a_small_sandbox[1 << 30];
+#endif
 
 static ERL_NIF_TERM echo(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]) {
     return argc ? argv[0] : enif_make_badarg(env);

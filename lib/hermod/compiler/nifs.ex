@@ -24,19 +24,29 @@ defmodule Hermod.Compiler.Nifs do
   @spec restore() :: :ok
   def restore, do: with([] <- update([]), do: :ok, else: (problems -> refuse(problems)))
 
-  @doc "Logs a warning if the current project lists NIFs, and does not run the compiler that moves them."
+  @doc "Logs a warning if the current project lists NIFs, but Mix does not run the compiler that moves them."
   @spec warn_without_compiler() :: :ok
   def warn_without_compiler do
     config = Mix.Project.config()
 
-    if Keyword.keyword?(config[:hermod]) and List.wrap(config[:hermod][:nifs]) != [] and
-         :hermod not in List.wrap(config[:compilers]) do
-      :logger.warning(
-        "hermod: nifs: has no effect, because mix.exs lacks compilers: [:hermod] ++ Mix.compilers()"
-      )
-    end
+    cond do
+      not Keyword.keyword?(config[:hermod]) or List.wrap(config[:hermod][:nifs]) == [] ->
+        :ok
 
-    :ok
+      Mix.Project.umbrella?(config) ->
+        :logger.warning(
+          "hermod: nifs: has no effect in the root of an umbrella; " <>
+            "move it to the mix.exs of an application that depends on the package"
+        )
+
+      :hermod not in List.wrap(config[:compilers]) ->
+        :logger.warning(
+          "hermod: nifs: has no effect, because mix.exs lacks compilers: [:hermod] ++ Mix.compilers()"
+        )
+
+      true ->
+        :ok
+    end
   end
 
   @doc "Returns the modules that load a NIF, by application."

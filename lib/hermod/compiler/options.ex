@@ -28,6 +28,10 @@ defmodule Hermod.Compiler.Options do
   def read(given) do
     known = Keyword.keys(@defaults)
 
+    unless is_map(given) or Keyword.keyword?(given) do
+      Mix.raise("hermod: in mix.exs: expected a keyword list such as [nifs: [:vix]], got #{inspect(given)}")
+    end
+
     for {key, _} <- given, key not in known do
       Mix.raise("hermod: in mix.exs: unknown option #{inspect(key)}; the options are #{inspect(known)}")
     end
@@ -47,7 +51,7 @@ defmodule Hermod.Compiler.Options do
   defp option(:nifs, value) do
     case :hermod_nif_build.read(List.wrap(value)) do
       {:ok, entries} -> entries
-      {:bad_entry, item} -> refuse(:nifs, item, "a module, an application, or one of them with options")
+      {:bad_entry, item} -> refuse(:nifs, item, "a module, an application, or a pair like {:vix, size: 2}")
       {:bad_options, name, problem} -> Mix.raise("hermod: in mix.exs: nifs: #{inspect(name)}: #{problem}")
     end
   end

@@ -53,7 +53,7 @@ defmodule Mix.Tasks.Compile.Hermod do
     Mix.Task.reenable("compile.hermod")
 
     if :hermod_system.is_supported() do
-      options = Options.read(Keyword.get(Mix.Project.config(), :hermod, []))
+      options = Options.read(Mix.Project.config()[:hermod] || [])
       Output.remove_from_priv(root())
       Nifs.patch(options.nifs)
       result = if Options.sources(options) == [], do: no_sources(options), else: compile(options, arguments)

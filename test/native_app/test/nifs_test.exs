@@ -163,13 +163,27 @@ defmodule MyApp.NifsTest do
         Application.ensure_all_started(:logger)
         Application.put_env(#{inspect(app)}, :tiny, size: "2")
         {:error, _} = Code.ensure_loaded(Tiny.Nif)
-        Application.put_env(#{inspect(app)}, :tiny, size: 2, timout: 5)
+        Application.put_env(#{inspect(app)}, :tiny, size: 2, timout: 5, own_setting: 1)
+        Application.put_env(#{inspect(app)}, Tiny.Nif, pool_size: 3)
+        Application.put_env(#{inspect(app)}, Tiny, sandbox: true)
+        Application.put_env(:logger, Tiny.Nif, size: 3)
+        Application.put_all_env(tiny: [max_calls: 1, timeout: 5])
         [_, _] = Hermod.info(Tiny.Nif).programs
         Logger.flush()
         """)
 
       assert output =~ ~s(the options of Tiny.Nif: size cannot be "2")
       assert output =~ "did you mean timeout?"
+      assert output =~ "the key pool_size, which is ignored; the options are size, "
+
+      for {key, place} <- [sandbox: ":#{app}, Tiny", size: ":logger, Tiny.Nif", max_calls: ":tiny"] do
+        assert output =~
+                 ~s(Tiny.Nif: #{key} in "config #{place}" has no effect on the worker; ) <>
+                   ~s(write "config :#{app}, Tiny.Nif, #{key}: ...")
+      end
+
+      refute output =~ "own_setting"
+      refute output =~ "timeout in"
     end)
   end
 
@@ -222,6 +236,11 @@ defmodule MyApp.NifsTest do
         project("apps/second/mix.exs", :second, second, config)
         run("#{inspect(place)} = place.(Tiny.Nif, :tiny)")
       end
+
+      write("mix.exs", mix_file(:all, apps_path: "apps", compilers: [:hermod], hermod: [nifs: [:tiny]]))
+
+      assert run("Application.ensure_all_started(:hermod); Logger.flush()") =~
+               "nifs: has no effect in the root of an umbrella"
     end)
   end
 
@@ -238,11 +257,13 @@ defmodule MyApp.NifsTest do
       assert output =~ "These modules load a NIF: Tiny.Nif\n"
     end)
 
-    for {nifs, message} <- [
-          {["Tiny"], ~r/nifs: expected a module/},
-          {[tiny: [size: 0]], ~r/nifs: :tiny: size cannot/}
+    for {options, message} <- [
+          {[nifs: ["Tiny"]], ~r/nifs: expected a module/},
+          {[nifs: [:tiny, size: 2]], ~r/a pair like {:vix, size: 2}, got {:size, 2}/},
+          {[nifs: [tiny: [size: 0]]], ~r/nifs: :tiny: size cannot/},
+          {[:tiny], ~r/expected a keyword list such as \[nifs: /}
         ] do
-      with_project([hermod: [nifs: nifs]], fn _ -> assert_raise Mix.Error, message, &compile/0 end)
+      with_project([hermod: options], fn _ -> assert_raise Mix.Error, message, &compile/0 end)
     end
   end
 

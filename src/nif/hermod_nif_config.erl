@@ -1,0 +1,54 @@
+%% @private
+%% Reads the options of a NIF library from the `nifs' list and the application's configuration, and warns of configuration that has no effect.
+-module(hermod_nif_config).
+-export([options/1, warn/1]).
+
+%% A package may use these names for settings of its own.
+-define(COMMON_KEYS, [size, timeout, env, transport]).
+
+%% While a release boots, the shared memory NIF may not be loaded yet. The transport is then ignored, and hermod_nif:reconfigure/0 applies it later.
+-spec options(hermod_nif:listing()) -> [{atom(), term()}].
+options({Module, App, Listed}) ->
+    Given = maps:from_list(Listed ++ lists:append([hermod_options:configured(App, Key) || Key <- keys(Module)])),
+    IsTooEarly = code:get_mode() =:= embedded andalso not erlang:module_loaded(hermod_shm_nif),
+    maps:to_list(if IsTooEarly -> maps:remove(transport, Given); true -> Given end).
+
+%% In the configuration, as in the `nifs' list, a package's application name applies to all its modules.
+keys(Module) -> package(Module) ++ [Module].
+
+package(Module) -> [Package || {ok, Package} <- [application:get_application(Module)]].
+
+%% Logs each warning once. An ignored `sandbox' would otherwise go unnoticed.
+-spec warn(hermod_nif:listing()) -> ok.
+warn({Module, App, _}) ->
+    Warnings = lists:append([hermod_options:misspelt(App, Key) || Key <- keys(Module)]) ++ unknown(Module, App) ++ misplaced(Module, App),
+    lists:foreach(fun(Text) -> warn_once(unicode:characters_to_binary([hermod_output:label(Module), ": ", Text])) end, Warnings).
+
+warn_once(Text) ->
+    _ = persistent_term:get({?MODULE, Text}, false) orelse logger:warning("~ts", [Text]),
+    persistent_term:put({?MODULE, Text}, true).
+
+%% An application may keep its own settings under its own modules, but has no reason to do so under a dependency's NIF module.
+unknown(Module, App) ->
+    [io_lib:format("the configuration has the key ~tp, which is ignored; the options are ~ts", [Key, hermod_options:nif_option_names()])
+     || package(Module) =/= [App], Key <- hermod_options:foreign_keys(App, Module)].
+
+%% Finds options under the wrong application, under a shorter name such as Bcrypt for Bcrypt.Base, and among the package's own settings.
+misplaced(Module, App) ->
+    Dependency = package(Module) -- [App],
+    Others = [Other || {Other, _, _} <- application:loaded_applications(), Other =/= App],
+    Places = [{Other, Key} || Other <- Others, Key <- keys(Module)] ++ [{App, Key} || Dependency =/= [], Key <- namespaces(Module, App)],
+    Found = [{[show(Owner), ", ", show(Key)], Owner, hermod_options:configured(Owner, Key)} || {Owner, Key} <- Places]
+        ++ [{show(Package), Package, application:get_all_env(Package)} || Package <- Dependency],
+    [io_lib:format("~ts in \"config ~ts\" has no effect on the worker; write \"config ~ts, ~ts, ~ts: ...\"", [Name, Place, show(App), show(Module), Name])
+     || {Place, Owner, Options} <- Found, {Name, _} <- Options, hermod_options:is_nif_option(Name),
+        not (lists:member(Owner, Dependency) andalso lists:member(Name, ?COMMON_KEYS))].
+
+namespaces(Module, App) ->
+    [Key || {Key, _} <- application:get_all_env(App), string:prefix(atom_to_list(Module), atom_to_list(Key) ++ ".") =/= nomatch].
+
+show(Atom) ->
+    case atom_to_list(Atom) of
+        "Elixir." ++ Alias -> Alias;
+        Name -> [$: | Name]
+    end.
