@@ -253,8 +253,8 @@ $(B)/libhermod.so: $(B)/libhermod.so.$(ABI)
 # ---- unit tests ----
 
 # cmocka does not tell the compiler that a failed assertion never returns, so "uninitialized" warnings are often wrong here. Test tables also hold string
-# literals that span two lines on purpose.
-TEST_CFLAGS = $(HM_CFLAGS) -Wno-unused-parameter \
+# literals that span two lines on purpose. With the sanitizers, optimizing the tests' own code would make it compile four times as long.
+TEST_CFLAGS = $(HM_CFLAGS) -Wno-unused-parameter $(if $(filter asan,$(VARIANT)),-O0) \
 	$(if $(findstring clang,$(CC)),-Wno-sometimes-uninitialized -Wno-string-concatenation,-Wno-maybe-uninitialized)
 $(B)/test/%.o: test/%.c $(B)/.flags
 	$(call say,CC,$<)
@@ -407,8 +407,9 @@ asan: ## run the tests with AddressSanitizer, LeakSanitizer and UndefinedBehavio
 portable: ## run unit tests and suites with the portable implementations (PORTABLE=1), on Linux
 	@$(side_by_side) PORTABLE=1 beam unit
 
+# clang's warnings don't depend on the optimizer.
 clang: ## build everything with clang, with warnings as errors
-	@$(MAKE) --no-print-directory VARIANT=clang CC=clang everything
+	@$(MAKE) --no-print-directory VARIANT=clang CC=clang CFLAGS=-O0 everything
 
 .PHONY: everything
 everything: all unit-build fuzz-replay-build examples
@@ -542,7 +543,8 @@ check-containers: ## build the image, and run it next to an iex container
 	@test/distribution/containers
 
 .PHONY: release-check
-release-check: ## run the checks that only a release needs: archives for all systems, Hex package, Debian packages, image
+release-check: ## run the checks that only a release needs: portable code, archives for all systems, Hex package, Debian packages, image
+	@$(MAKE) --no-print-directory portable
 	@$(MAKE) --no-print-directory check-prebuilt BUILT_TARGETS=
 	@$(MAKE) --no-print-directory check-hex
 	@$(MAKE) --no-print-directory check-packages
