@@ -65,7 +65,7 @@ uint8_t *writer_reserve(struct writer *w, size_t size) {
     if (w->error)
         return NULL;
     if (size <= w->capacity - w->size)
-        return w->at + w->size;
+        return w->at ? w->at + w->size : NULL; /* adding even 0 to NULL is undefined */
     if (size > w->cap || w->size > w->cap - size) {
         w->error = HM_ELIMIT;
         return NULL;

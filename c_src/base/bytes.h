@@ -135,7 +135,7 @@ void writer_fini(struct writer *w);
 /* Empty again and no error; keeps its memory. */
 void writer_reset(struct writer *w);
 /* Room for size more bytes at the end: their place, or NULL (error set). The caller fills them, then adds the size that
- * it used to w->size. */
+ * it used to w->size. For size 0, a writer that has no memory yet returns NULL without an error. */
 uint8_t *writer_reserve(struct writer *w, size_t size);
 void writer_put(struct writer *w, const void *bytes, size_t size);
 /* size more bytes, unset, before all others: their place, or NULL (error set). Up to 200 of them or so find room there when much was written; else what
