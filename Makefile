@@ -261,6 +261,9 @@ $(B)/test/%.o: test/%.c $(B)/.flags
 	$(Q)mkdir -p $(@D)
 	$(Q)$(COMPILE) $(TEST_CFLAGS) -Ic_src -Itest $(EVENT_CFLAGS) -c -o $@ $<
 
+# lld links the many test programs in half the time. Older versions don't know $(RELR).
+TEST_LDFLAGS := $(if $(shell command -v ld.lld),-fuse-ld=lld $(filter-out $(RELR),$(HM_LDFLAGS)),$(HM_LDFLAGS))
+
 # The helpers are an archive, so that a test links only those that it uses. A helper may need a higher layer than the test links.
 $(B)/libsupport.a: $(SUPPORT_OBJS) $(B)/.supportobjs
 	$(Q)rm -f $@
@@ -269,7 +272,7 @@ $(B)/libsupport.a: $(SUPPORT_OBJS) $(B)/.supportobjs
 define unit_layer
 $(B)/test/unit/$1/%_test: $(B)/test/unit/$1/%_test.o $(B)/libsupport.a $(call archives_upto,$1) $(B)/.ldflags
 	$$(call say,LINK,$$@)
-	$$(Q)$$(CC) $$(HM_LDFLAGS) $$(if $$(filter %_oom_test,$$@),$$(WRAP_ALLOC)) -o $$@ $$< \
+	$$(Q)$$(CC) $$(TEST_LDFLAGS) $$(if $$(filter %_oom_test,$$@),$$(WRAP_ALLOC)) -o $$@ $$< \
 		-Wl,--start-group $(B)/libsupport.a $(call archives_upto,$1) $(if $(filter etf,$(upto_$1)),$$(EI_LIB)) -Wl,--end-group \
 		$$(CMOCKA_LIBS) $(call needs_tls,$1) $$(EVENT_LIBS) $(call needs_crypto,$1) $$(SANDBOX_LIBS) -ldl
 endef
@@ -302,7 +305,7 @@ check: all ## check exported symbols, includes per layer, generated files and lo
 define fuzz_target
 $(B)/test/fuzz/$1_replay: $(B)/test/fuzz/$1_fuzz.o $(B)/test/fuzz/replay.o $(call archives_upto,$2) $(B)/.ldflags
 	$$(call say,LINK,$$@)
-	$$(Q)$$(CC) $$(HM_LDFLAGS) -o $$@ $(B)/test/fuzz/$1_fuzz.o $(B)/test/fuzz/replay.o \
+	$$(Q)$$(CC) $$(TEST_LDFLAGS) -o $$@ $(B)/test/fuzz/$1_fuzz.o $(B)/test/fuzz/replay.o \
 		-Wl,--start-group $(call archives_upto,$2) $$(EI_LIB) -Wl,--end-group $$(EVENT_LIBS) $(call needs_crypto,$2) -ldl
 
 $(B)/test/fuzz/$1_fuzz: $(B)/test/fuzz/$1_fuzz.o $(call archives_upto,$2) $(B)/.ldflags
