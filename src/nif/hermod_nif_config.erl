@@ -31,7 +31,7 @@ warn_once(Text) ->
 %% An application may keep its own settings under its own modules, but has no reason to do so under a dependency's NIF module.
 unknown(Module, App) ->
     [io_lib:format("the configuration has the key ~tp, which is ignored; the options are ~ts", [Key, hermod_options:nif_option_names()])
-     || package(Module) =/= [App], Key <- hermod_options:foreign_keys(App, Module)].
+     || package(Module) -- [App] =/= [], Key <- hermod_options:foreign_keys(App, Module)].
 
 %% Finds options under the wrong application, under a shorter name such as Bcrypt for Bcrypt.Base, and among the package's own settings.
 misplaced(Module, App) ->

@@ -50,9 +50,14 @@ defmodule Hermod.Compiler.Options do
 
   defp option(:nifs, value) do
     case :hermod_nif_build.read(List.wrap(value)) do
-      {:ok, entries} -> entries
-      {:bad_entry, item} -> refuse(:nifs, item, "a module, an application, or a pair like {:vix, size: 2}")
-      {:bad_options, name, problem} -> Mix.raise("hermod: in mix.exs: nifs: #{inspect(name)}: #{problem}")
+      {:ok, entries} ->
+        entries
+
+      {:bad_entry, item} ->
+        refuse(:nifs, item, "a module, an application, or a pair like {:vix, timeout: 5000}")
+
+      {:bad_options, name, problem} ->
+        Mix.raise("hermod: in mix.exs: nifs: #{inspect(name)}: #{problem}")
     end
   end
 

@@ -259,7 +259,7 @@ defmodule MyApp.NifsTest do
 
     for {options, message} <- [
           {[nifs: ["Tiny"]], ~r/nifs: expected a module/},
-          {[nifs: [:tiny, size: 2]], ~r/a pair like {:vix, size: 2}, got {:size, 2}/},
+          {[nifs: [:tiny, size: 2]], ~r/a pair like {:vix, timeout: 5000}, got {:size, 2}/},
           {[nifs: [tiny: [size: 0]]], ~r/nifs: :tiny: size cannot/},
           {[:tiny], ~r/expected a keyword list such as \[nifs: /}
         ] do
