@@ -43,9 +43,11 @@ enum command_bit {
     IN_STATUS = 1 << 16,
     IN_TOP = 1 << 17,
     IN_LOG = 1 << 20,
+    IN_CHECK = 1 << 21,
+    IN_DAEMON = IN_START | IN_CHECK, /* check judges the options of start */
     IN_TERMS = IN_CALL | IN_CAST | IN_SEND | IN_RPC | IN_SPAWN,
     IN_TOOLS = IN_PING | IN_TERMS | IN_SUB | IN_PUB | IN_PRESENCE | IN_WATCH | IN_STATUS | IN_TOP | IN_LOG | IN_TRACE,
-    IN_NODES = IN_START | IN_TOOLS | IN_CHAT | IN_DISCOVER,
+    IN_NODES = IN_DAEMON | IN_TOOLS | IN_CHAT | IN_DISCOVER,
     IN_ALL = IN_NODES | IN_NAMES,
 };
 
