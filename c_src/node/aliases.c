@@ -56,11 +56,11 @@ void *alias_argument(const struct alias *alias, alias_receive *receive) {
     return alias->receive == receive ? alias->arg : NULL;
 }
 
-void aliases_deliver(struct alias *alias, hm_term message, struct block *shared) {
+void aliases_deliver(struct alias *alias, const hm_pid *sender, hm_term message, struct block *shared) {
     if (alias->receive)
         alias->receive(alias->arg, message, shared);
     else
-        process_deliver_term(alias->process, message, shared);
+        process_deliver_from(alias->process, NULL, sender, message, shared);
 }
 
 void aliases_on_end(hm_process *process) {

@@ -54,6 +54,7 @@ static void put_into_mailbox(const struct hm_node *node, const struct fanout *fa
         return;
     }
     message->from = fanout->message.from;
+    message->origin = fanout->message.origin;
     message->untraced = fanout->message.untraced;
     process_deliver(process, message);
 }
@@ -164,7 +165,7 @@ int fanout_send(hm_process *sender, const hm_pid to[], size_t count, hm_term mes
     }
     *fanout = (struct fanout){.sender = sender, .block = block};
     fanout->message = (struct message){
-        .kind = MESSAGE_TERM, .term = message, .shared = block, .from = {.node = sender->on_behalf}, .untraced = node->trace_quiet};
+        .kind = MESSAGE_TERM, .term = message, .shared = block, .from = sender->pid, .origin = sender->on_behalf, .untraced = node->trace_quiet};
     if (!shared)
         fanout->message.term.bytes = block->at;
     *here = count - list_receivers(node, fanout, to, count);

@@ -78,6 +78,8 @@ struct hm_node {
     uint32_t max_mailbox;
     struct mono slow_told; /* when a slow server was last named in the log */
     struct block *handled; /* where the message lies that is being handled, or NULL; what is sent on of it need not be copied */
+    const hm_process *receiver; /* the process that is handling an ordinary message, or NULL */
+    const hm_pid *sender;       /* of that message */
     uint32_t max_pg_groups, max_pg_members, max_pg_monitors; /* otp/pg; 0: its defaults */
     struct {
         uint32_t max, max_events, max_rate; /* otp/trace; 0: its defaults */

@@ -143,19 +143,23 @@ static enum hm_verdict handle_exit(hm_process *process, struct message *message)
     return verdict;
 }
 
-static enum hm_verdict handle_term(hm_process *process, const struct message *message) {
-    process->origin = message->from.node;
+static enum hm_verdict handle_term(struct hm_node *node, hm_process *process, const struct message *message) {
+    process->origin = message->origin;
     if (!LIST_EMPTY(&process->calls) && calls_take(process, message->term))
         return HM_CONTINUE;
     if (!message->untraced)
-        trace_message(process, message->from.node, message->term);
-    return receive(process, message->term);
+        trace_message(process, message->origin, message->term);
+    node->receiver = process;
+    node->sender = &message->from;
+    enum hm_verdict verdict = receive(process, message->term);
+    node->receiver = NULL;
+    return verdict;
 }
 
 static enum hm_verdict handle(hm_process *process, struct message *message) {
     switch (message->kind) {
     case MESSAGE_TERM:
-        return handle_term(process, message);
+        return handle_term(process->node, process, message);
     case MESSAGE_DOWN:
         if (!monitors_take(process, message))
             return HM_CONTINUE;
@@ -267,7 +271,7 @@ void process_hand(hm_process *process, const struct message *message) {
     process->running = true;
     process->node->handled = message->shared;
     pattern_trouble.is_asked = true;
-    enum hm_verdict verdict = judge(process, handle_term(process, message));
+    enum hm_verdict verdict = judge(process, handle_term(process->node, process, message));
     pattern_trouble.is_asked = false;
     process->node->handled = NULL;
     process->handled++;
@@ -512,14 +516,16 @@ void process_deliver(hm_process *process, struct message *message) {
 }
 
 int process_deliver_term(hm_process *process, hm_term term, struct block *shared) {
-    return process_deliver_from(process, NULL, term, shared);
+    return process_deliver_from(process, NULL, NULL, term, shared);
 }
 
-int process_deliver_from(hm_process *process, const hm_node_name *origin, hm_term term, struct block *shared) {
+int process_deliver_from(hm_process *process, const hm_node_name *origin, const hm_pid *sender, hm_term term, struct block *shared) {
     struct message *message = message_new(MESSAGE_TERM, term, shared);
     if (!message)
         return HM_ENOMEM;
-    message->from.node = origin;
+    message->origin = origin;
+    if (sender)
+        message->from = *sender;
     message->untraced = process->node->trace_quiet;
     process_deliver(process, message);
     return HM_OK;

@@ -113,8 +113,8 @@ int process_deliver_term(hm_process *process, hm_term term, struct block *shared
  * those of hm_send. A pattern (hm_castf) says the same, and has to be read for it. */
 hm_build *process_cast_begin(hm_process *self);
 int process_send_built(hm_process *self, hm_address to, hm_build *build);
-/* The same for a message that another node sent, or had sent. */
-int process_deliver_from(hm_process *process, const hm_node_name *origin, hm_term term, struct block *shared);
+/* Like process_deliver_term, with the values for hm_origin and hm_sender. Both may be NULL. */
+int process_deliver_from(hm_process *process, const hm_node_name *origin, const hm_pid *sender, hm_term term, struct block *shared);
 /* An exit signal. HM_ENOMEM: not when it is untrappable, then it needs no memory. */
 int process_deliver_exit(hm_process *process, hm_pid from, hm_term reason, bool untrappable);
 

@@ -41,6 +41,14 @@ const hm_node_name *hm_origin(const hm_process *self) {
     return self->origin;
 }
 
+hm_pid hm_sender(const hm_process *self) {
+    const struct hm_node *node = self->node;
+    if (node->receiver != self)
+        return HM_NO_PID;
+    /* A worker's VM does not know who wrote to a proxy process, and names the proxy. An answer to it would come back here. */
+    return node->dist.is_worker && node->sender->node != node->name ? HM_NO_PID : *node->sender;
+}
+
 void hm_trap_exit(hm_process *self, bool trap) {
     self->trap_exit = trap;
 }

@@ -32,7 +32,7 @@ static int deliver(struct hm_node *node, hm_pid from, hm_process *process, hm_te
             return HM_OK;
         fanout_settle(node);
     }
-    return process_deliver_from(process, sender ? sender->on_behalf : NULL, message, shared);
+    return process_deliver_from(process, sender ? sender->on_behalf : NULL, &from, message, shared);
 }
 
 /* To many, of whom those of this node are served at once (*here of them), or nobody: false. */
@@ -132,7 +132,7 @@ int route_send_alias(struct hm_node *node, hm_pid from, const hm_ref *ref, hm_te
         node->counters.messages_local++;
         settle_earlier_sends(node, from);
         if (alias)
-            aliases_deliver(alias, message, shared);
+            aliases_deliver(alias, &from, message, shared);
         else
             node->counters.dead_letters++;
         return HM_OK;

@@ -24,8 +24,8 @@ static void dead_letter(struct hm_node *node, struct peer *peer, const struct co
               control_op_name(control->op));
 }
 
-static void deliver(struct hm_node *node, struct peer *peer, hm_process *process, hm_term payload, struct block *shared) {
-    if (process_deliver_from(process, peer_name(peer), payload, shared) == HM_OK)
+static void deliver(struct hm_node *node, struct peer *peer, hm_process *process, const hm_pid *sender, hm_term payload, struct block *shared) {
+    if (process_deliver_from(process, peer_name(peer), sender, payload, shared) == HM_OK)
         return;
     log_error(&node->log, "signal.memory", "no memory for a message of %zu bytes; it is lost", payload.size);
     if (process->keeps_track)
@@ -89,21 +89,21 @@ void signals_handle(struct hm_node *node, struct peer *peer, const struct contro
     case CONTROL_SEND:
         process = process_lookup(node, control->to);
         if (process)
-            deliver(node, peer, process, payload, shared);
+            deliver(node, peer, process, &control->from, payload, shared);
         else
             dead_letter(node, peer, control);
         return;
     case CONTROL_SEND_NAME:
         process = registry_lookup(node, control->name);
         if (process)
-            deliver(node, peer, process, payload, shared);
+            deliver(node, peer, process, &control->from, payload, shared);
         else
             dead_letter(node, peer, control);
         return;
     case CONTROL_SEND_ALIAS: {
         struct alias *alias = aliases_lookup(node, &control->ref);
         if (alias)
-            aliases_deliver(alias, payload, shared);
+            aliases_deliver(alias, &control->from, payload, shared);
         else
             dead_letter(node, peer, control);
         return;

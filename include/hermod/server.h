@@ -86,6 +86,9 @@ HM_API hm_pid hm_group_leader(const hm_process *self);
 /* The node that sent the message which is being handled, or had it sent by a process that it started here; NULL: this node. What a pid inside the
  * message says about that may be made up. */
 HM_API const hm_node_name *hm_origin(const hm_process *self);
+/* The process that sent the message which is being handled, like erlang_msg.from of erl_interface. It works in call, cast and info. HM_NO_PID if the
+ * peer named no sender, and for everything that no process sent as a message: timers, exits, 'DOWN', nodeup and callbacks. */
+HM_API hm_pid hm_sender(const hm_process *self);
 /* process_flag(trap_exit, ...): with true, exits of linked processes and exit/2 come to info as {'EXIT', Pid, Reason} instead of ending this one;
  * kill ends it all the same. */
 HM_API void hm_trap_exit(hm_process *self, bool trap);

@@ -102,7 +102,7 @@ static void close_node(struct fuzz *fuzz) {
 
 static void deliver(struct fuzz *fuzz, hm_process *process, hm_term message) {
     if (process)
-        process_deliver_from(process, fuzz->peer, message, NULL);
+        process_deliver_from(process, fuzz->peer, NULL, message, NULL);
 }
 
 static hm_process *newest(const struct hm_node *node) {

@@ -187,7 +187,7 @@ static void on_sbcast(hm_process *self, hm_pid from, hm_term name, hm_term messa
     hm_process *process =
         hm_get_atom(name, &text) ? registry_lookup(self->node, bytes_of(text.at, text.size)) : NULL;
     if (process) {
-        process_deliver_from(process, self->origin, message, NULL);
+        process_deliver_from(process, self->origin, NULL, message, NULL);
         hm_sendf(self, hm_to_pid(from), "{rex, ~a, ~a}", node, node);
     } else {
         hm_sendf(self, hm_to_pid(from), "{rex, ~a, {nonexisting_name, ~t}}", node, name);

@@ -212,7 +212,7 @@ static void a_task_has_the_rights_of_who_told_it(void **state) {
     const hm_node_name *peer = names_intern(fixture->node->names, "m@host", 6);
     hm_build *build = hm_build_new();
     hm_put_format(build, "{~p, ref, ~p, [], {m, wait, []}}", probe, probe);
-    assert_int_equal(process_deliver_from(process_lookup(fixture->node, pid), peer, hm_build_term(build), NULL), HM_OK);
+    assert_int_equal(process_deliver_from(process_lookup(fixture->node, pid), peer, NULL, hm_build_term(build), NULL), HM_OK);
     hm_build_free(build);
     fixture_run(fixture);
     assert_ptr_equal(waiting->on_behalf, peer);
@@ -230,7 +230,7 @@ static void a_task_runs_again_with_the_same_rights(void **state) {
     hm_build *build = hm_build_new();
     hm_put_format(build, "{'$gen_call', {~p, t}, {start_task, [{n@host, ~p, ~p}, [], {m, wait, []}], transient, nil}}", probe, probe, probe);
     hm_process *supervisor = process_lookup(fixture->node, hm_whereis(fixture->node, "tasks"));
-    assert_int_equal(process_deliver_from(supervisor, peer, hm_build_term(build), NULL), HM_OK);
+    assert_int_equal(process_deliver_from(supervisor, peer, NULL, hm_build_term(build), NULL), HM_OK);
     hm_build_free(build);
     fixture_run(fixture);
     expect_children(fixture, 1);

@@ -108,7 +108,7 @@ static void a_worker_has_the_rights_of_the_node_that_asked(void **state) {
     hm_build *build = hm_build_new(); /* whoever it claims to come from */
     hm_put_format(build, "{~p, {call, m, wait, [], user}}", fixture->probe.process->pid);
     hm_process *server = process_lookup(fixture->node, hm_whereis(fixture->node, "rex"));
-    assert_int_equal(process_deliver_from(server, peer, hm_build_term(build), NULL), HM_OK);
+    assert_int_equal(process_deliver_from(server, peer, NULL, hm_build_term(build), NULL), HM_OK);
     hm_build_free(build);
     fixture_run(fixture);
     assert_ptr_equal(waiting->on_behalf, peer);

@@ -149,7 +149,7 @@ static void from_outside(struct fixture *fixture, hm_pid to, const char *pattern
     va_start(arguments, pattern);
     hm_put_vformat(build, pattern, arguments);
     va_end(arguments);
-    assert_int_equal(process_deliver_from(process_lookup(fixture->node, to), peer, hm_build_term(build), NULL), HM_OK);
+    assert_int_equal(process_deliver_from(process_lookup(fixture->node, to), peer, NULL, hm_build_term(build), NULL), HM_OK);
     hm_build_free(build);
     fixture_run(fixture);
 }
