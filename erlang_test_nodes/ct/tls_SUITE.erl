@@ -9,7 +9,8 @@ all() ->
      who_has_no_certificate, with_and_without_tls, a_killed_node_is_gone_and_comes_back] ++ own(target:kind()).
 
 own(hermod) ->
-    [keys_are_negotiated_anew, keys_are_updated, the_other_side_is_told_what_is_wrong, changed_certificates_are_read_again, junk_ends_its_own_connection, tools_speak_it_too, options_that_make_no_sense];
+    [keys_are_negotiated_anew, keys_are_updated, the_other_side_is_told_what_is_wrong, changed_certificates_are_read_again, junk_ends_its_own_connection, tools_speak_it_too, options_that_make_no_sense,
+     nodes_share_a_certificate, server_and_client_certificates];
 own(beam) -> [].
 
 init_per_suite(C) ->
@@ -22,6 +23,7 @@ init_per_suite(C) ->
             ok = certificates:issue(Ours, file(Dir, "node"), certificates:own_names()),
             ok = certificates:issue(Ours, file(Dir, "elsewhere"), ["elsewhere.example"]),
             ok = certificates:issue(Theirs, file(Dir, "foreign"), certificates:own_names()),
+            [ok = certificates:issue(Ours, file(Dir, atom_to_list(Use)), certificates:own_names(), Use) || Use <- [server, client]],
             [{dir, Dir} | C];
         _ -> {skip, "makes certificates of its own"}
     end.
@@ -238,6 +240,42 @@ tools_speak_it_too(C) ->
         {0, _, _} = Tool(["ping", atom_to_list(N), "--tls-cert", file(C, "node"), "--tls-verify", "none"], [])
     end).
 
+tool_ping(#{node := Node}, Args) ->
+    {Status, _, Text} = target:run(target:hermod(), ["ping", atom_to_list(Node), "--cookie", target:cookie() | Args]),
+    {Status, Text}.
+
+tool_is_refused(Node, Args, Expected) ->
+    {3, Text} = tool_ping(Node, Args),
+    ?assertNotEqual(nomatch, re:run(Text, Expected), Text).
+
+nodes_share_a_certificate(C) ->
+    #{args := Args} = tls(C, hermod, "node", "ours"),
+    #{args := OtherCa} = tls(C, hermod, "node", "theirs"),
+    Name = ["--tls-peer-name", "elsewhere.example"],
+    with([{hermod, #{args => Name ++ Args}}, {beam, tls(C, beam, "node", "ours")}, {beam, tls(C, beam, "elsewhere", "ours")}], fun(T, B, Shared) ->
+        {0, _} = tool_ping(Shared, Name ++ Args),
+        {0, _} = tool_ping(B, ["--tls-peer-name", "127.0.0.1" | Args]),
+        tool_is_refused(Shared, Args, "give --tls-peer-name"),
+        tool_is_refused(B, Name ++ Args, "not for elsewhere.example"),
+        tool_is_refused(Shared, Name ++ OtherCa, "that we do not accept"),
+        true = dials(B, T, Shared)
+    end).
+
+server_and_client_certificates(C) ->
+    #{args := Server} = tls(C, hermod, "server", "ours"),
+    Renewed = file(C, "renewed_client"),
+    {ok, _} = file:copy(file(C, "foreign"), Renewed),
+    Beam = {beam, tls(C, beam, "node", "ours")},
+    with([{hermod, #{args => ["--hidden", "--tls-client-cert", Renewed | Server]}}, Beam, Beam], fun(T, B, Other) ->
+        pong = ping(B, T),
+        false = dials(B, T, Other),
+        replace(proplists:get_value(dir, C), file(C, "client"), Renewed),
+        true = dials(B, T, Other),
+        tool_is_refused(T, Server, "give --tls-client-cert"),
+        {0, _} = tool_ping(B, ["--tls-client-cert", file(C, "client"), "--tls-ca", file(C, "ours")]),
+        tool_is_refused(B, ["--tls-client-cert", file(C, "client"), "--tls-ca", file(C, "theirs")], "that we do not accept")
+    end).
+
 options_that_make_no_sense(C) ->
     Node = file(C, "node"),
     ok = file:write_file(file(C, "empty"), ""),
@@ -253,4 +291,10 @@ options_that_make_no_sense(C) ->
          {["--tls-cert", Node, "--tls-key", file(C, "foreign"), "--tls-ca", file(C, "ours")], "no private key for the certificate"},
          {["--tls-cert", file(C, "empty"), "--tls-ca", file(C, "ours")], "no certificate in PEM format"},
          {["--tls-cert", Node, "--tls-ca", file(C, "empty")], "no certificate of an authority"},
+         {["--tls-peer-name", "shop"], "needs a certificate"},
+         {["--tls-client-cert", Node], "needs a certificate"},
+         {["--tls-cert", Node, "--tls-verify", "none", "--tls-peer-name", "shop"], "cannot be checked"},
+         {["--tls-cert", Node, "--tls-ca", Node, "--tls-peer-name", ".example"], "must be one host name"},
+         {["--tls-cert", Node, "--tls-ca", Node, "--tls-client-key", Node], "needs --tls-client-cert"},
+         {["--tls-cert", Node, "--tls-ca", Node, "--tls-client-cert", Node, "--tls-client-key", file(C, "foreign")], "no private key"},
          {["--tls-verify", "some"], "all, dialled, none|all\\|dialled\\|none"}]].

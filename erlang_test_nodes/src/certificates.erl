@@ -2,11 +2,12 @@
 %%
 %%   authority(Dir, Name) -> Authority     Dir/Name.pem is its certificate
 %%   issue(Authority, File, Names)         a key and a certificate for these hosts, in one file; Names: host names, or addresses as tuples
+%%   issue(Authority, File, Names, Use)    the same for one use: server, client or any
 %%   own_names() -> Names                  the host names that nodes of this machine use
 %%   optfile(File, Pem, Ca, More)          the -ssl_dist_optfile of a node that has Pem and trusts Ca; More: [{server | client, Options}]
 %%   erl_args(OptFile) -> [string()]
 -module(certificates).
--export([authority/2, issue/3, own_names/0, optfile/4, erl_args/1, main/1]).
+-export([authority/2, issue/3, issue/4, own_names/0, optfile/4, erl_args/1, main/1]).
 
 -include_lib("public_key/include/public_key.hrl").
 
@@ -17,11 +18,17 @@ authority(Dir, Name) ->
     ok = write(filename:join(Dir, Name ++ ".pem"), [{'Certificate', Der, not_encrypted}]),
     Root.
 
-issue(Authority, File, Names) ->
+issue(Authority, File, Names) -> issue(Authority, File, Names, any).
+issue(Authority, File, Names, Use) ->
     Alternatives = #'Extension'{extnID = ?'id-ce-subjectAltName', critical = false, extnValue = [general(N) || N <- Names]},
-    Made = public_key:pkix_test_data(#{root => Authority, intermediates => [], peer => [{extensions, [Alternatives]} | ?OWN]}),
+    Made = public_key:pkix_test_data(#{root => Authority, intermediates => [], peer => [{extensions, [Alternatives | usage(Use)]} | ?OWN]}),
     {Type, Key} = proplists:get_value(key, Made),
     write(File, [{'Certificate', proplists:get_value(cert, Made), not_encrypted}, {Type, Key, not_encrypted}]).
+
+usage(any) -> [];
+usage(Use) ->
+    Purpose = maps:get(Use, #{server => ?'id-kp-serverAuth', client => ?'id-kp-clientAuth'}),
+    [#'Extension'{extnID = ?'id-ce-extKeyUsage', critical = false, extnValue = [Purpose]}].
 
 general(Address) when is_tuple(Address), tuple_size(Address) =:= 4 -> {iPAddress, list_to_binary(tuple_to_list(Address))};
 general(Address) when is_tuple(Address) -> {iPAddress, << <<W:16>> || W <- tuple_to_list(Address) >>};

@@ -118,6 +118,11 @@ struct hm_options {
     /* Asks BEAMs with much traffic to enlarge the read buffer of their connection to this node, and logs it. Aligned, because the padding behind the last
      * field of a shorter struct holds anything. */
     bool tune_peers __attribute__((aligned(8)));
+
+    /* The name or address that the certificate of every dialled node must have. NULL: the host in that node's name. */
+    const char *tls_peer_name __attribute__((aligned(8)));
+    const char *tls_client_certificate; /* presented to dialled nodes; NULL: tls_certificate */
+    const char *tls_client_key;         /* its private key; NULL: in the same file */
 };
 
 #ifdef __cplusplus

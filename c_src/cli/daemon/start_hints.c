@@ -5,11 +5,21 @@
 
 #include <hermod/hermod.h>
 
+static void put_tls_variable(FILE *out, const char *name, const char *value) {
+    fprintf(out, "  export HERMOD_TLS_%s='", name);
+    for (; *value; value++)
+        if (*value == '\'')
+            fputs("'\\''", out);
+        else
+            fputc(*value, out);
+    fputs("'\n", out);
+}
+
 /* The other terminal may stand in another folder. */
 static void put_file(FILE *out, const char *name, const char *path) {
     char *whole = path ? realpath(path, NULL) : NULL;
     if (path)
-        fprintf(out, "  export HERMOD_TLS_%s='%s'\n", name, whole ? whole : path);
+        put_tls_variable(out, name, whole ? whole : path);
     free(whole);
 }
 
@@ -26,6 +36,10 @@ static void put_exports(FILE *out, const struct settings *settings, const struct
     put_file(out, "CERT", settings->tls_cert);
     put_file(out, "KEY", settings->tls_key);
     put_file(out, "CA", settings->tls_ca);
+    put_file(out, "CLIENT_CERT", settings->tls_client_cert);
+    put_file(out, "CLIENT_KEY", settings->tls_client_key);
+    if (settings->tls_peer_name)
+        put_tls_variable(out, "PEER_NAME", settings->tls_peer_name);
 }
 
 /* What erl has no option for in iex goes through --erl. Without epmd, iex must neither look for it nor take

@@ -66,6 +66,9 @@ void node_setup_init(struct node_setup *setup, const struct settings *settings) 
     o->tls_certificate = settings->tls_cert;
     o->tls_key = settings->tls_key;
     o->tls_authorities = settings->tls_ca;
+    o->tls_peer_name = settings->tls_peer_name;
+    o->tls_client_certificate = settings->tls_client_cert;
+    o->tls_client_key = settings->tls_client_key;
     o->net_ticktime_ms = (uint32_t)settings->net_ticktime_ms;
     o->net_tickintensity = (uint32_t)settings->net_tickintensity;
     o->setup_ms = (uint32_t)settings->setup_ms;

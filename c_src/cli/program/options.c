@@ -27,8 +27,8 @@ const struct option option_table[] = {
      .help = "The secret that all nodes of a cluster share. Defaults to the cookie in ~/.erlang.cookie, which is created if it is missing. Other "
              "users of this machine can see command lines, so prefer the file or $HERMOD_COOKIE."},
     {"hidden", NULL, KIND_FLAG, GROUP_NAME, IN_DAEMON, FIELD(hidden),
-     .help = "Stay out of Node.list() and of :global on the other nodes, so that libraries give this node none of the application's work. "
-             "It is connected only to nodes that ask, and to those of --connect and --discover."},
+     .help = "Stay out of Node.list() and of :global on the other nodes. Most libraries then give this node none of the application's work, "
+             "but some need a setting, too (docs/cluster.md). A hidden node is connected only to nodes that ask, and to those of --connect and --discover."},
     {"connect-all", "true|false", KIND_BOOL, GROUP_NAME, IN_DAEMON, FIELD(connect_all), .fallback = "true",
      .help = "Connect to every node that a connected node knows, and take part in :global. Must be the same on all "
              "nodes of a cluster."},
@@ -62,7 +62,7 @@ const struct option option_table[] = {
      .help = "Do not ask epmd where other nodes are: they all listen on this port."},
     {"no-epmd", NULL, KIND_FLAG, GROUP_NETWORK, IN_DAEMON | IN_CHAT, FIELD(no_epmd),
      .help = "Do without epmd. Other nodes must know this node's port: set it with --port, or read it from the line printed when the node is ready. "
-             "To connect to other nodes, this node needs --dial-port."},
+             "This node expects other nodes on --dial-port, or else on its own --port if that is a single port."},
     {"start-epmd", "true|false", KIND_BOOL, GROUP_NETWORK, IN_DAEMON | IN_CHAT, FIELD(start_epmd),
      .fallback = "true",
      .help = "Start epmd when none is running on this machine."},
@@ -74,7 +74,8 @@ const struct option option_table[] = {
      .help = "Addresses on which the epmd of this machine listens, separated by commas. The loopback address is always included."},
     {"net-ticktime", "SECONDS", KIND_SECONDS, GROUP_NETWORK, IN_DAEMON | IN_CHAT, FIELD(net_ticktime_ms),
      .fallback = "60", .min = 1000, .max = 86400000,
-     .help = "A node that is silent for this long is considered down. Must be the same on all nodes."},
+     .help = "A node that is silent for this long is considered down. Do not set less than the other nodes have. This node ticks "
+             "often enough for peers with a shorter time."},
     {"net-tickintensity", "N", KIND_NUMBER, GROUP_NETWORK, IN_DAEMON | IN_CHAT, FIELD(net_tickintensity),
      .fallback = "4", .min = 4, .max = 1000,
      .help = "How many ticks make up --net-ticktime. More of them make the time until a dead node is "
@@ -84,7 +85,7 @@ const struct option option_table[] = {
      .help = "How long a peer may be silent during connection setup."},
     {"tls-cert", "FILE", KIND_FILE, GROUP_NETWORK, IN_NODES, FIELD(tls_cert),
      .help = "Use TLS between nodes, like a BEAM with -proto_dist inet_tls, and present this certificate (PEM, followed by its chain). It must be "
-             "valid for the host in this node's name. Any of the four TLS options turns TLS on. Either all nodes use TLS, or none."},
+             "valid for the name that peers expect, usually this node's host. Any TLS option turns TLS on. Either all nodes use TLS, or none."},
     {"tls-key", "FILE", KIND_FILE, GROUP_NETWORK, IN_NODES, FIELD(tls_key),
      .help = "The private key of --tls-cert. By default it is read from the certificate's file."},
     {"tls-ca", "FILE", KIND_FILE, GROUP_NETWORK, IN_NODES, FIELD(tls_ca),
@@ -92,6 +93,12 @@ const struct option option_table[] = {
     {"tls-verify", "WHO", KIND_CHOICE, GROUP_NETWORK, IN_NODES, FIELD(tls_verify), .fallback = "all", .choices = "all|dialled|none",
      .help = "Which peers must present a certificate signed by a trusted CA: every node (all), only nodes that this one connects to (dialled), or "
              "none. With none, connections are open to man-in-the-middle attacks."},
+    {"tls-peer-name", "NAME", KIND_TEXT, GROUP_NETWORK, IN_NODES, FIELD(tls_peer_name),
+     .help = "For nodes that share one certificate: when connecting to a node, expect a certificate for NAME instead of one for the node's host."},
+    {"tls-client-cert", "FILE", KIND_FILE, GROUP_NETWORK, IN_NODES, FIELD(tls_client_cert),
+     .help = "Present this certificate when connecting to a node. --tls-cert is then used only for accepted connections."},
+    {"tls-client-key", "FILE", KIND_FILE, GROUP_NETWORK, IN_NODES, FIELD(tls_client_key),
+     .help = "The private key of --tls-client-cert. By default it is read from the certificate's file."},
     {"metrics", "[ADDRESS:]PORT", KIND_TEXT, GROUP_NETWORK, IN_DAEMON, FIELD(metrics),
      .help = "Serve a status page for a browser and metrics for Prometheus (/metrics) over HTTP. PORT alone listens on this "
              "machine's loopback addresses; another address, such as 0.0.0.0:9100, needs --metrics-token."},

@@ -127,7 +127,7 @@ struct settings {
     uint64_t dial_port, epmd_port;
     char *epmd_address;
     uint64_t net_ticktime_ms, net_tickintensity, setup_ms;
-    char *tls_cert, *tls_key, *tls_ca;
+    char *tls_cert, *tls_key, *tls_ca, *tls_peer_name, *tls_client_cert, *tls_client_key;
     uint64_t tls_verify; /* enum hm_tls, from HM_TLS_ALL on */
     char *metrics, *metrics_token, *metrics_cert, *metrics_key;
     uint64_t metrics_connections, metrics_timeout_ms;

@@ -271,7 +271,8 @@ enum option_source option_source(const struct settings *settings, const char *na
 }
 
 bool settings_speak_tls(const struct settings *settings) {
-    return settings->tls_cert || settings->tls_key || settings->tls_ca || option_source(settings, "tls-verify") != SOURCE_DEFAULT;
+    return settings->tls_cert || settings->tls_key || settings->tls_ca || settings->tls_peer_name || settings->tls_client_cert ||
+           settings->tls_client_key || option_source(settings, "tls-verify") != SOURCE_DEFAULT;
 }
 
 /* ---- all of them ---- */

@@ -114,6 +114,10 @@ int64_t tls_expiry(const struct tls *tls) {
     return own && tls_library.read_time(tls_library.not_after(own), &end) == 1 ? (int64_t)timegm(&end) : 0;
 }
 
+int64_t tls_client_expiry(const struct tls *tls) {
+    return tls->client ? tls_expiry(tls->client) : 0;
+}
+
 static void warn_of_end(const struct tls *tls) {
     int64_t end = tls_expiry(tls), left = end - (int64_t)time(NULL);
     if (end && left <= 0)
@@ -155,7 +159,7 @@ static SSL_CTX *context_of(struct tls *tls) {
 
 SSL *tls_end(struct tls *tls, bool accepts) {
     bool checks = accepts ? tls->accepted : tls->dialled;
-    SSL *ssl = tls_library.ssl_new(context_of(tls));
+    SSL *ssl = tls_library.ssl_new(context_of(!accepts && tls->client ? tls->client : tls));
     if (!ssl)
         return NULL;
     tls_library.set_verify(ssl, !checks ? SSL_VERIFY_NONE : accepts ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_PEER, NULL);
@@ -211,9 +215,33 @@ int tls_new(const struct tls_files *files, bool dialled, bool accepted, const st
     return HM_OK;
 }
 
+int tls_set_client(struct tls *tls, const char *certificate, const char *key, char *why, size_t capacity) {
+    const struct tls_files files = {certificate, key, tls->files.authorities};
+    return tls_new(&files, tls->dialled, tls->accepted, tls->log, &tls->client, why, capacity);
+}
+
+/* OpenSSL checks no name if it is given an empty one, and accepts every subdomain for one that begins with a dot. */
+int tls_set_peer_name(struct tls *tls, const char *name, char *why, size_t capacity) {
+    size_t size = strlen(name);
+    bool valid = size > 0 && size <= TLSEXT_MAXLEN_host_name && name[0] != '.';
+    for (size_t i = 0; i < size; i++)
+        valid = valid && name[i] >= ' ' && name[i] <= '~' && name[i] != ',';
+    if (!valid) {
+        snprintf(why, capacity, "--tls-peer-name must be one host name or IP address, such as shop.internal");
+        return HM_EINVAL;
+    }
+    tls->peer_name = strdup(name);
+    if (tls->peer_name)
+        return HM_OK;
+    snprintf(why, capacity, "%s", hm_strerror(HM_ENOMEM));
+    return HM_ENOMEM;
+}
+
 void tls_free(struct tls *tls) {
     if (!tls)
         return;
+    tls_free(tls->client);
+    free(tls->peer_name);
     for (unsigned i = 0; i < 3; i++)
         free((void *)(uintptr_t)file_at(&tls->files, i));
     tls_library.context_free(tls->context);

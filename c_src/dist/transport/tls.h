@@ -27,8 +27,15 @@ struct tls_files {
 int tls_new(const struct tls_files *files, bool dialled, bool accepted, const struct log *log, struct tls **tls, char *why, size_t capacity);
 void tls_free(struct tls *tls); /* NULL is allowed. When its connections are closed */
 
+/* Dials with another certificate. Call it once, before the first connection. key may be NULL. Errors as in tls_new. */
+int tls_set_client(struct tls *tls, const char *certificate, const char *key, char *why, size_t capacity);
+/* Expects this name or address, instead of the host, in the certificates of dialled nodes. Call it once. Keeps a copy. HM_EINVAL, HM_ENOMEM. */
+int tls_set_peer_name(struct tls *tls, const char *name, char *why, size_t capacity);
+
 /* When the own certificate ends, in seconds since 1970; 0: there is none. It is said in the log two weeks before, when it is read. */
 int64_t tls_expiry(const struct tls *tls);
+/* The same for the certificate of tls_set_client. */
+int64_t tls_client_expiry(const struct tls *tls);
 
 /* The server's end of a connection, for who carries its bytes in another way than transport_tls.c (libevent): an SSL of OpenSSL, the caller's. NULL without
  * memory. */

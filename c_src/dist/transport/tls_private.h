@@ -4,6 +4,7 @@
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <openssl/x509v3.h>
 #include <sys/stat.h>
 
 #include "base/lazy.h"
@@ -32,6 +33,8 @@ enum { TLS_RECORD = SSL3_RT_MAX_PLAIN_LENGTH };
     entry(stack_value, OPENSSL_sk_value)                      \
     entry(not_after, X509_get0_notAfter)                      \
     entry(read_time, ASN1_TIME_to_tm)                         \
+    entry(key_usage, X509_get_extended_key_usage)             \
+    entry(own, SSL_get_certificate)                           \
     entry(ssl_new, SSL_new)                                   \
     entry(ssl_free, SSL_free)                                 \
     entry(ssl_control, SSL_ctrl)                              \
@@ -79,6 +82,8 @@ struct tls {
     struct tls_files files;
     struct stat read[3]; /* what the files were */
     bool dialled, accepted;
+    struct tls *client; /* has the certificate for dialling; NULL: the same as for accepting */
+    char *peer_name;    /* NULL: the host of each dialled node */
     const struct log *log;
     unsigned char record[TLS_RECORD]; /* what is written as one lies here together */
 };

@@ -71,6 +71,11 @@ BIO_METHOD *tls_make_socket(void) {
 
 /* ---- what goes wrong ---- */
 
+static bool shows_server_certificate(const struct tls_session *session) {
+    X509 *own = library.own(session->ssl);
+    return own && !(library.key_usage(own) & XKU_SSL_CLIENT); /* without the extension, all bits are set */
+}
+
 /* A sentence about the peer, without its name. The first problem is the cause of those that follow. */
 static void explain(struct transport *transport) {
     struct tls_session *session = transport->tls;
@@ -83,14 +88,20 @@ static void explain(struct transport *transport) {
     if (transport->problem)
         return;
     transport->problem = text;
-    if (verified == X509_V_ERR_HOSTNAME_MISMATCH || verified == X509_V_ERR_IP_ADDRESS_MISMATCH)
-        snprintf(text, capacity, "shows a certificate that is not for the host in its name");
+    bool other_name = verified == X509_V_ERR_HOSTNAME_MISMATCH || verified == X509_V_ERR_IP_ADDRESS_MISMATCH;
+    if (other_name && session->tls->peer_name)
+        snprintf(text, capacity, "shows a certificate that is not for %.180s (--tls-peer-name)", session->tls->peer_name);
+    else if (other_name)
+        snprintf(text, capacity, "shows a certificate that is not for the host in its name: if the nodes share a certificate, give --tls-peer-name");
     else if (verified != X509_V_OK && reason == SSL_R_CERTIFICATE_VERIFY_FAILED)
         snprintf(text, capacity, "shows a certificate that we do not accept: %s", library.verify_text(verified));
     else if (reason == SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE)
         snprintf(text, capacity, "shows no certificate, and this node wants one (tls-verify)");
     else if (reason == SSL_R_WRONG_VERSION_NUMBER || reason == SSL_R_HTTP_REQUEST)
         snprintf(text, capacity, "does not speak TLS, and this node does: a BEAM does with -proto_dist inet_tls");
+    else if (reason > SSL_AD_REASON_OFFSET && session->dialled && shows_server_certificate(session))
+        snprintf(text, capacity, "ends the connection: %s. Our certificate is not valid for a client: give --tls-client-cert one that is",
+                 words ? words : "a TLS alert");
     else if (reason > SSL_AD_REASON_OFFSET)
         snprintf(text, capacity, "ends the connection: %s. Does it accept our certificate?", words ? words : "a TLS alert");
     else
@@ -251,7 +262,7 @@ static SSL *new_ssl(struct tls *tls, const char *host, struct tls_session *sessi
         library.bio_set_init(bio, 1);
         library.set_bio(ssl, bio, bio);
     }
-    if (bio && (!host || expect(ssl, host, tls->dialled)))
+    if (bio && (!host || expect(ssl, tls->peer_name ? tls->peer_name : host, tls->dialled)))
         return ssl;
     library.ssl_free(ssl);
     return NULL;
