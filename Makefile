@@ -43,10 +43,10 @@ ABI := 0
 SYSTEM := $(shell $(CC) -dumpmachine)
 IS_LINUX := $(findstring linux,$(SYSTEM))
 
-PROGRAM_LAYERS := base etf dist node otp eval api services discovery http channels cli
+PROGRAM_LAYERS := base etf dist node otp eval api discovery launch services http channels cli
 # nif is a separate program, hermod-nif. vm is the NIF library hermod-shm.so, which is built only on Linux.
 LAYERS := $(PROGRAM_LAYERS) nif $(if $(IS_LINUX),vm)
-LIB_LAYERS := base etf dist node otp eval api
+LIB_LAYERS := base etf dist node otp eval api discovery launch
 HAVE_LAYERS := $(foreach l,$(LAYERS),$(if $(wildcard c_src/$l/*.c c_src/$l/*/*.c),$l))
 
 # upto_X: the layers a file of layer X may call, itself included.

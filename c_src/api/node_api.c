@@ -15,6 +15,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "api/node_tls.h"
 #include "dist/lookup/resolve.h"
 #include "dist/transport/tls.h"
 #include "etf/ids.h"
@@ -134,19 +135,6 @@ static void set_dist(struct hm_node *node, const struct hm_options *options) {
         keep_init(&dist->keep, dist->alarms, options->keep_memory, KEEP_BUSY > options->keep_memory ? KEEP_BUSY : options->keep_memory, dist->tick_interval_ms);
 }
 
-static int set_tls(struct hm_node *node, const struct hm_options *options, char *why, size_t capacity) {
-    const struct tls_files files = {options->tls_certificate, options->tls_key, options->tls_authorities};
-    bool all = options->tls == HM_TLS_ALL, dialled = all || options->tls == HM_TLS_DIALLED;
-    char text[512];
-    if (!files.certificate && !options->no_listen)
-        return explain(why, capacity, HM_EINVAL, "%s", "a node that speaks TLS needs a certificate (--tls-cert)");
-    if (!files.authorities && dialled)
-        return explain(why, capacity, HM_EINVAL, "%s",
-                       "a node that speaks TLS needs the CA that signs its peers' certificates (--tls-ca)");
-    int error = tls_new(&files, dialled, all, &node->log, &node->dist.tls, text, sizeof text);
-    return error == HM_OK ? HM_OK : explain(why, capacity, error, "%s", text);
-}
-
 static int pick_creation(struct hm_node *node) {
     do {
         if (getentropy(&node->dist.creation, sizeof node->dist.creation) != 0)
@@ -233,7 +221,7 @@ int hm_node_new(struct event_base *base, const struct hm_options *given, hm_node
     if ((error = pick_creation(node)) != HM_OK)
         goto fail;
     set_dist(node, options);
-    if (options->tls != HM_TLS_OFF && (error = set_tls(node, options, why, capacity)) != HM_OK) {
+    if ((error = node_tls_new(options, &node->log, &node->dist.tls, why, capacity)) != HM_OK) {
         hm_node_free(node);
         return error;
     }

@@ -299,6 +299,8 @@ static void collect_labelled(void *arg, size_t metric, hm_metrics_out *out) {
     case CERTIFICATE:
         if (node->dist.tls)
             put(out, "tls-cert", (uint64_t)tls_expiry(node->dist.tls));
+        if (node->dist.tls && tls_client_expiry(node->dist.tls))
+            put(out, "tls-client-cert", (uint64_t)tls_client_expiry(node->dist.tls));
         break;
     }
 }
