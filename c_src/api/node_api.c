@@ -118,6 +118,8 @@ static void set_dist(struct hm_node *node, const struct hm_options *options) {
                                       .start = node->epmd_start};
     dist->dial_port = options->dial_port;
     dist->no_epmd = options->no_epmd;
+    if (options->no_epmd && !options->dial_port && options->port_last <= options->port_first)
+        dist->dial_port = options->port_first; /* as -erl_epmd_port: one port for all nodes */
     dist->peer_names = options->long_names ? DIST_NAMES_LONG : DIST_NAMES_SHORT;
     dist->setup_ms = DEFAULT(options->setup_ms, 7000);
     dist->tick_intensity = DEFAULT(options->net_tickintensity, 4);
