@@ -351,6 +351,7 @@ static int on_init(hm_process *self, void *argument) {
         .prevent_overlapping_partitions = !node->global.allow_overlapping_partitions,
         .max_names = node->global.max_names ? node->global.max_names : DEFAULT_MAX_NAMES,
         .max_locks = node->global.max_locks ? node->global.max_locks : DEFAULT_MAX_LOCKS,
+        .setup_ms = node->dist.setup_ms,
     };
     global->member = global_member_new(&config, &ports, global);
     error = global->member ? HM_OK : HM_ENOMEM;
@@ -412,14 +413,23 @@ static bool is_actor(const struct global *global, hm_term message, hm_term *reas
            (hm_pid_equal(pid, global->pids[GLOBAL_LOCKER]) || hm_pid_equal(pid, global->pids[GLOBAL_REGISTRAR]));
 }
 
+/* If the node is not up, its nodedown lies in the mailbox already. It may have been a BEAM, so it counts as one. */
+static void on_nodeup(hm_process *self, const hm_node_name *node) {
+    struct global *global = hm_data(self);
+    bool up = is_up(self, node);
+    bool is_beam = !up || channel_is_beam(peer_channel(peers_find(self->node, node)));
+    if (up)
+        global_member_nodeup(global->member, node);
+    global_member_set_beam(global->member, node, is_beam);
+}
+
 static enum hm_verdict on_info(hm_process *self, hm_term message) {
     struct global *global = hm_data(self);
     struct hm_text node;
     hm_term ref_term, reason;
     hm_ref ref;
     if (hm_match(message, "{nodeup, ~a}", &node)) {
-        if (is_up(self, node_of(self, node))) /* else its nodedown lies in the mailbox already */
-            global_member_nodeup(global->member, node_of(self, node));
+        on_nodeup(self, node_of(self, node));
     } else if (hm_match(message, "{nodedown, ~a}", &node)) {
         if (node_of(self, node))
             global_member_nodedown(global->member, node_of(self, node));

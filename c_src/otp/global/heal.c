@@ -115,6 +115,12 @@ void heal_run(struct global_member *m) {
     int64_t now = m->ports->now_ms(m->arg);
     m->heal_ms = 0;
     HASH_ITER(hh, m->others, other, next) {
+        if (other->awaited_ms > now)
+            heal_at(m, other->awaited_ms);
+        else if (other->awaited_ms)
+            member_give_up(m, other);
+    }
+    HASH_ITER(hh, m->others, other, next) {
         if (other->up && other->retry_ms && now < other->retry_ms) {
             heal_at(m, other->retry_ms);
         } else if (other->up && other->retry_ms) { /* restart() has put it off */

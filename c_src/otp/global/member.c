@@ -144,7 +144,7 @@ void global_member_nodeup(struct global_member *m, const hm_node_name *node) {
     if (!other || m->failed)
         return;
     other->up = true;
-    bool tell = other->reaching && other->reach_in_sync;
+    bool tell = (other->reaching || other->awaited_ms) && other->reach_in_sync;
     other_stop_reaching(m, other);
     if (other->removing)
         partition_remove_again(m, other);
@@ -155,6 +155,12 @@ void global_member_nodeup(struct global_member *m, const hm_node_name *node) {
     if (m->config.connect_all)
         session_nodeup(m, other);
     go_on(m);
+}
+
+void global_member_set_beam(struct global_member *m, const hm_node_name *node, bool is_beam) {
+    struct other *other = other_find(m, node);
+    if (other)
+        other->is_beam = is_beam;
 }
 
 /* handle_nodedown/3. Names and locks of its processes go by their monitors. */
@@ -199,6 +205,26 @@ void global_member_nodedown(struct global_member *m, const hm_node_name *node) {
     go_on(m);
 }
 
+static void disconnect_all(struct global_member *m, hm_build *reply);
+
+static bool is_member(const struct other *other) {
+    return other->known != NOT_KNOWN || other->is_needed;
+}
+
+/* OTP reports the other node as lost, so that all drop it. The cause is more likely a setting of ours, so we are the one to go. */
+void member_give_up(struct global_member *m, struct other *other) {
+    bool leaves = is_member(other) && partition_would_overlap(m, other);
+    other_stop_reaching(m, other);
+    member_tell_syncers(m, other->name);
+    member_handle_down(m, other, DOWN_IGNORE);
+    if (leaves) {
+        log_warn(m->config.log, "global.leave", "this node leaves the cluster, because it has no connection to the member %s",
+                 hm_node_name_text(other->name));
+        disconnect_all(m, member_build(m));
+    }
+    other_drop_idle(m, other);
+}
+
 static bool reach_failed(struct global_member *m, const hm_ref *ref) {
     struct other *other, *next;
     HASH_ITER(hh, m->others, other, next) {
@@ -209,11 +235,14 @@ static bool reach_failed(struct global_member *m, const hm_ref *ref) {
             other_try_to_reach(m, other);
             return true;
         }
-        log_warn(m->config.log, "global.unreachable", "cannot connect to %s, which another node reported",
+        log_warn(m->config.log, "global.unreachable", "cannot connect to %s, which another node reported: `hermod check` finds the cause",
                  hm_node_name_text(other->name));
-        member_tell_syncers(m, other->name);
-        member_handle_down(m, other, DOWN_DISCONNECTED);
-        other_drop_idle(m, other);
+        if (!is_member(other)) {
+            member_give_up(m, other);
+        } else if (!other->awaited_ms) { /* it was told of us, and connects too */
+            other->awaited_ms = m->ports->now_ms(m->arg) + m->config.setup_ms;
+            heal_at(m, other->awaited_ms);
+        }
         return true;
     }
     return false;

@@ -68,6 +68,7 @@ struct global_config {
     hm_pid pids[GLOBAL_ACTORS];
     bool connect_all, prevent_overlapping_partitions;
     size_t max_names, max_locks;
+    uint32_t setup_ms; /* how long to wait for the connection of a member that we cannot connect to */
 };
 
 struct global_member *global_member_new(const struct global_config *config, const struct global_ports *ports, void *arg);
@@ -78,6 +79,8 @@ void global_member_fail(struct global_member *member); /* for ports that have no
 /* ---- events ---- */
 
 void global_member_nodeup(struct global_member *member, const hm_node_name *node);
+/* After nodeup. The loss of a BEAM is not reported: see partition.c. */
+void global_member_set_beam(struct global_member *member, const hm_node_name *node, bool is_beam);
 void global_member_nodedown(struct global_member *member, const hm_node_name *node);
 /* false: not for global. to_locker: it came to the locker's pid. */
 bool global_member_cast(struct global_member *member, hm_term message, bool to_locker);

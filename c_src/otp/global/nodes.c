@@ -120,7 +120,7 @@ void other_free(struct global_member *m, struct other *other) {
 
 void other_drop_idle(struct global_member *m, struct other *other) {
     if (!other->up && other->known == NOT_KNOWN && other->pending == NOT_KNOWN && !other->removing &&
-        !other->synced && !other->resolver && !other->reaching && !other->my_tag && !other->ignore_down)
+        !other->synced && !other->resolver && !other->reaching && !other->awaited_ms && !other->my_tag && !other->ignore_down)
         other_free(m, other);
 }
 
@@ -178,7 +178,8 @@ int64_t member_random_sleep(struct global_member *m, unsigned times) {
 void other_stop_reaching(struct global_member *m, struct other *other) {
     if (other->reaching)
         m->ports->demonitor(m->arg, &other->reach_ref);
-    other->reaching = false;
+    other->reaching = other->is_needed = false;
+    other->awaited_ms = 0;
 }
 
 void other_try_to_reach(struct global_member *m, struct other *other) {
@@ -193,7 +194,8 @@ void other_reach(struct global_member *m, struct other *other, bool in_sync) {
             member_tell_in_sync(m, other->name);
         return;
     }
-    other->reach_in_sync = (other->reaching && other->reach_in_sync) || in_sync;
+    other->reach_in_sync = ((other->reaching || other->awaited_ms) && other->reach_in_sync) || in_sync;
+    other->is_needed |= other->redials;
     if (other->reaching)
         return;
     other->reach_tries = REACH_TRIES;

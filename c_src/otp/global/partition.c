@@ -2,7 +2,8 @@
  * prevent_overlapping_partitions (global.erl "Prevent Overlapping Partitions Algorithm"): who loses a connection tells everybody it
  * knows, everybody passes that on once, and drops the node that was lost.
  *
- * As OTP: the effect of one broken link a - b is that all others drop both, since nobody can tell which of the two is in trouble.
+ * In OTP, the effect of one broken link a - b is that all others drop both. We do not report the loss of a BEAM, so that our own trouble
+ * cannot take an application's node out of its cluster. If that BEAM lives, it reports us, and all drop us. If not, all lose it anyway.
  */
 #include <stddef.h>
 #include <stdlib.h>
@@ -14,6 +15,7 @@
 enum {
     KEEP_MS = 60 * 60 * 1000, /* what was seen is remembered for an hour, as lost_conn_info_cleanup_time */
     SWEEP_MS = 10 * 60 * 1000,
+    RECENT_MS = 60 * 1000, /* news of a member may arrive after the report of its loss */
     MAX_LOSSES = 100000, /* pairs of nodes; over it the oldest goes */
 };
 
@@ -69,8 +71,16 @@ static bool is_on(const struct global_member *m) {
 }
 
 void partition_lost(struct global_member *m, const struct other *other) {
-    if (is_on(m))
+    if (is_on(m) && !other->is_beam)
         multicast(m, m->config.self, m->creation, ++m->next_tag, other->name, other->name);
+}
+
+bool partition_would_overlap(const struct global_member *m, const struct other *other) {
+    int64_t now = m->ports->now_ms(m->arg);
+    for (const struct loss *loss = m->losses; loss; loss = loss->hh.next)
+        if (loss->to == other->name && now - loss->seen_ms < RECENT_MS)
+            return false;
+    return is_on(m);
 }
 
 /* false: seen before. */

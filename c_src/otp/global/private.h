@@ -82,6 +82,7 @@ struct other {
     const hm_node_name *name;
     bool up;               /* a visible connection */
     int64_t known, pending; /* protocol version, or NOT_KNOWN */
+    bool is_beam;
     bool removing, synced;
     bool removed_late; /* removing, and told so on a connection over which he may turn out not to know us */
     bool again;            /* a session although the node is known */
@@ -109,6 +110,8 @@ struct other {
     struct resolution *resolution;
     /* Somebody wants to be told when it is connected, or cannot be. */
     bool reaching, reach_in_sync;
+    bool is_needed;     /* not known, but a member that we reconnect to */
+    int64_t awaited_ms; /* our attempts have failed: until when its own connection may come; 0: not awaited */
     unsigned reach_tries;
     hm_ref reach_ref;
     bool lost;
@@ -284,6 +287,8 @@ void other_drop_idle(struct global_member *m, struct other *other);
 void other_reach(struct global_member *m, struct other *other, bool in_sync);
 /* Another try, within the number that other_reach allows. */
 void other_try_to_reach(struct global_member *m, struct other *other);
+/* Neither side has connected in time. May free other, and close all connections. */
+void member_give_up(struct global_member *m, struct other *other);
 void other_stop_reaching(struct global_member *m, struct other *other);
 void member_tell_in_sync(struct global_member *m, const hm_node_name *node);
 
@@ -339,6 +344,8 @@ bool resolution_answer(struct global_member *m, uint64_t token, hm_term reply);
 void resolution_free(struct other *other);
 
 void partition_lost(struct global_member *m, const struct other *other);
+/* Would partitions overlap if we stayed without this member? Not if the cluster has just dropped it. */
+bool partition_would_overlap(const struct global_member *m, const struct other *other);
 void partition_on_lost(struct global_member *m, const struct global_message *message);
 void partition_on_remove(struct global_member *m, const struct global_message *message);
 /* It was removed while there was no connection to tell it so, and now there is one. */

@@ -26,7 +26,7 @@ struct lone {
         uint64_t token;
         const hm_node_name *to;
     } calls[16]; /* that wait for an answer */
-    unsigned call_count;
+    unsigned call_count, disconnects;
     unsigned answers; /* sent to pids */
     bool cut_off;     /* nobody is connected */
     uint32_t watched; /* the number of the one process that others watch; 0: all are */
@@ -110,7 +110,9 @@ static inline bool lone_is_connected(void *arg, const hm_node_name *node) {
 }
 
 static inline void lone_disconnect(void *arg, const hm_node_name *node) {
-    (void)arg, (void)node;
+    struct lone *lone = arg;
+    (void)node;
+    lone->disconnects++;
 }
 
 static inline void lone_set_timer(void *arg, enum global_timer timer, int64_t ms) {
@@ -169,7 +171,8 @@ static inline int lone_setup(void **state) {
                                    .connect_all = true,
                                    .prevent_overlapping_partitions = true,
                                    .max_names = 100,
-                                   .max_locks = 100};
+                                   .max_locks = 100,
+                                   .setup_ms = 7000};
     lone->member = global_member_new(&config, &lone_ports, lone);
     assert_non_null(lone->member);
     *state = lone;

@@ -46,6 +46,51 @@ static void test_dropped(void **state) {
     assert_non_null(strstr(sent, "third@host {remove_connection,me@host}\n"));
 }
 
+static void test_only_the_loss_of_a_beam_is_not_reported(void **state) {
+    struct lone *lone = *state;
+    for (int is_beam = 0; is_beam < 2; is_beam++) {
+        know_both(lone);
+        global_member_set_beam(lone->member, lone->third, is_beam);
+        global_member_nodedown(lone->member, lone->third);
+        assert_int_equal(strstr(lone_sent(lone), "lost_connection") == NULL, is_beam);
+        global_member_nodedown(lone->member, lone->peer);
+    }
+}
+
+/* Ends a millisecond before the wait for the third node does. */
+static void fail_to_reach_third(struct lone *lone) {
+    lone_join(lone, false, false);
+    lone_grant(lone);
+    for (int i = 0; i < 6; i++)
+        global_member_down(lone->member, &(hm_ref){0});
+    lone_pass_time(lone, 6999);
+    assert_int_equal(lone->disconnects, 0);
+}
+
+static void test_leaves_instead_of_reporting_an_unreachable_member(void **state) {
+    struct lone *lone = *state;
+    fail_to_reach_third(lone);
+    lone_pass_time(lone, 1);
+    assert_int_equal(lone->disconnects, 1);
+    assert_null(strstr(lone_sent(lone), "lost_connection"));
+}
+
+static void test_stays_if_the_unreachable_member_connects(void **state) {
+    struct lone *lone = *state;
+    fail_to_reach_third(lone);
+    global_member_nodeup(lone->member, lone->third);
+    lone_pass_time(lone, 1);
+    assert_int_equal(global_member_count(lone->member).known, 2);
+}
+
+static void test_stays_if_the_cluster_loses_the_unreachable_member(void **state) {
+    struct lone *lone = *state;
+    fail_to_reach_third(lone);
+    hear_lost(lone, "peer@host", 50, 1, "third@host");
+    lone_pass_time(lone, 1);
+    assert_int_equal(global_member_count(lone->member).known, 1);
+}
+
 #define TEST(function) cmocka_unit_test_setup_teardown(function, lone_setup, lone_teardown)
 
 int main(void) {
@@ -53,6 +98,10 @@ int main(void) {
         TEST(test_passed_on_once),
         TEST(test_strangers_are_not_passed_on),
         TEST(test_dropped),
+        TEST(test_only_the_loss_of_a_beam_is_not_reported),
+        TEST(test_leaves_instead_of_reporting_an_unreachable_member),
+        TEST(test_stays_if_the_unreachable_member_connects),
+        TEST(test_stays_if_the_cluster_loses_the_unreachable_member),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -579,7 +579,8 @@ static inline void sim_boot(struct sim *sim, int index) {
                                    .connect_all = true,
                                    .prevent_overlapping_partitions = true,
                                    .max_names = 1000,
-                                   .max_locks = 1000};
+                                   .max_locks = 1000,
+                                   .setup_ms = 7000};
     node->member = global_member_new(&config, &sim_ports, node);
     assert_non_null(node->member);
 }
