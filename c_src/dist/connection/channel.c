@@ -170,7 +170,7 @@ static void flush(struct channel *channel) {
     channel->stats.bytes_out += written;
     keep_note(&channel->dist->keep, written);
     if (written)
-        tick_written(&channel->tick);
+        tick_written(&channel->tick, mono_now());
     switch (result) {
     case OUTPUT_EMPTY:
     case OUTPUT_SERVED:

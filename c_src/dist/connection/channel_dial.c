@@ -95,7 +95,7 @@ static void on_resolved(void *arg, const struct addresses *addresses) {
         return;
     }
     if (dist->no_epmd) {
-        channel_down(channel, DOWN_NO_EPMD, "without epmd there must be a fixed port to connect to");
+        channel_down(channel, DOWN_NO_EPMD, "without epmd there must be a fixed port to connect to: set --dial-port");
         return;
     }
     channel_arm_setup(channel);

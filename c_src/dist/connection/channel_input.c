@@ -280,6 +280,8 @@ static bool read_socket(struct channel *channel, bool timeout) {
             input->was_used = true;
             keep_note(&channel->dist->keep, taken);
             tick_read(&channel->tick, now);
+            if (!channel->dist->is_worker && tick_is_owed(&channel->tick, output_pending(&channel->output) > 0, now))
+                channel_put_tick(channel);
             channel_note_traffic(channel);
         }
         if (!channel->dist->is_worker)

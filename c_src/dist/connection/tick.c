@@ -1,7 +1,9 @@
 #include "dist/connection/tick.h"
 
+enum { QUIET_MS = 500 }; /* short enough for a net_ticktime of 2 s */
+
 void tick_init(struct tick *tick, uint32_t interval_ms, uint32_t intensity, bool hidden, struct mono now) {
-    *tick = (struct tick){interval_ms, intensity, hidden, .last_read = now};
+    *tick = (struct tick){interval_ms, intensity, hidden, .last_read = now, .last_written = now};
 }
 
 /*
@@ -22,6 +24,10 @@ enum tick_action tick_fire(struct tick *tick, bool pending, struct mono now) {
     if (is_down(tick, now))
         return TICK_DOWN;
     return due ? TICK_SEND : TICK_NOTHING;
+}
+
+bool tick_is_owed(const struct tick *tick, bool pending, struct mono now) {
+    return !pending && mono_ms_between(tick->last_written, now) >= QUIET_MS;
 }
 
 bool tick_answer(const struct tick *tick, bool pending) {

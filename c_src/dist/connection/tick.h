@@ -20,7 +20,7 @@ struct tick {
     bool hidden;              /* one of the two sides is not PUBLISHED */
     bool was_read, was_written; /* since the timer fired last */
     unsigned silent;          /* how often the timer fired since the last byte */
-    struct mono last_read;
+    struct mono last_read, last_written;
 };
 
 enum tick_action { TICK_NOTHING, TICK_SEND, TICK_DOWN };
@@ -33,7 +33,8 @@ static inline void tick_read(struct tick *tick, struct mono now) {
     tick->last_read = now;
 }
 
-static inline void tick_written(struct tick *tick) {
+static inline void tick_written(struct tick *tick, struct mono now) {
+    tick->last_written = now;
     tick->was_written = true;
 }
 
@@ -43,5 +44,8 @@ enum tick_action tick_fire(struct tick *tick, bool pending, struct mono now);
 /* A tick came: answer it? Once in an interval and not after we wrote, or two of us would tick each other for
  * ever. */
 bool tick_answer(const struct tick *tick, bool pending);
+/* Something was read: tick now? The peer's tick time may be shorter than ours. It sends data or a tick in each of its
+ * intervals, so a tick in return keeps the connection without knowing that time. */
+bool tick_is_owed(const struct tick *tick, bool pending, struct mono now);
 
 #endif

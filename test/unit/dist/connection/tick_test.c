@@ -48,7 +48,7 @@ static void own_sleep_is_not_the_peers_silence(void **state) {
 static void ticks_when_nothing_was_written(void **state) {
     struct tick tick;
     tick_init(&tick, INTERVAL_MS, INTENSITY, false, at_ms(0));
-    tick_written(&tick);
+    tick_written(&tick, at_ms(0));
     tick_read(&tick, at_ms(1));
     assert_int_equal(tick_fire(&tick, false, at_ms(2000)), TICK_NOTHING);
     tick_read(&tick, at_ms(2001));
@@ -62,9 +62,9 @@ static void ticks_when_nothing_was_written(void **state) {
 static void ticks_hidden_peers_that_are_silent(void **state) {
     struct tick tick;
     tick_init(&tick, INTERVAL_MS, INTENSITY, true, at_ms(0));
-    tick_written(&tick);
+    tick_written(&tick, at_ms(0));
     assert_int_equal(tick_fire(&tick, false, at_ms(2000)), TICK_SEND);
-    tick_written(&tick);
+    tick_written(&tick, at_ms(0));
     tick_read(&tick, at_ms(2001));
     assert_int_equal(tick_fire(&tick, false, at_ms(4000)), TICK_NOTHING);
 }
@@ -75,11 +75,21 @@ static void answers_end(void **state) {
     tick_init(&a, INTERVAL_MS, INTENSITY, false, at_ms(0));
     tick_init(&b, INTERVAL_MS, INTENSITY, false, at_ms(0));
     assert_int_equal(tick_fire(&a, false, at_ms(2000)), TICK_SEND);
-    tick_written(&a);
+    tick_written(&a, at_ms(0));
     assert_true(tick_answer(&b, false));
     assert_false(tick_answer(&b, true));
-    tick_written(&b);
+    tick_written(&b, at_ms(0));
     assert_false(tick_answer(&a, false));
+}
+
+static void ticks_in_return_after_half_a_second_without_output(void **state) {
+    struct tick tick;
+    tick_init(&tick, INTERVAL_MS, INTENSITY, false, at_ms(0));
+    assert_false(tick_is_owed(&tick, false, at_ms(499)));
+    assert_true(tick_is_owed(&tick, false, at_ms(500)));
+    assert_false(tick_is_owed(&tick, true, at_ms(500)));
+    tick_written(&tick, at_ms(500));
+    assert_false(tick_is_owed(&tick, false, at_ms(999)));
 }
 
 int main(void) {
@@ -89,6 +99,7 @@ int main(void) {
         cmocka_unit_test(ticks_when_nothing_was_written),
         cmocka_unit_test(ticks_hidden_peers_that_are_silent),
         cmocka_unit_test(answers_end),
+        cmocka_unit_test(ticks_in_return_after_half_a_second_without_output),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
