@@ -3,12 +3,12 @@
 -module(resolver_SUITE).
 -include("conformance.hrl").
 -export([all/0, init_per_suite/1, end_per_suite/1]).
--export([name_server/1, hosts/1, domain/1, no_domain/1, failing_domain/1, search_dot/1, ndots/1, slow_server/1, slow_discovery/1]).
+-export([name_server/1, hosts/1, own_host/1, domain/1, no_domain/1, failing_domain/1, search_dot/1, ndots/1, slow_server/1, slow_discovery/1]).
 
 -define(HERE, {a, [{127, 0, 0, 1}]}).
 
 -spec all() -> [atom()].
-all() -> [name_server, hosts, domain, no_domain, failing_domain, search_dot, ndots, slow_server, slow_discovery].
+all() -> [name_server, hosts, own_host, domain, no_domain, failing_domain, search_dot, ndots, slow_server, slow_discovery].
 
 -spec init_per_suite([term()]) -> [term()] | {skip, string()}.
 init_per_suite(C) ->
@@ -111,6 +111,20 @@ domain(_) ->
     ?assertMatch({0, _, _}, target:run(Program, Args)),
     [target:stop(T) || T <- Ts],
     ok.
+
+%% As on Debian, the machine's name is 127.0.1.1. That is where a BEAM looks for the node.
+-spec own_host([term()]) -> ok.
+own_host(_) ->
+    Files = files(nobody(), "127.0.0.1 localhost\n127.0.1.1 box\n"),
+    lists:foreach(fun({Listen, Reachable}) ->
+        Name = target:unique("t"),
+        T = target:start(hermod, #{command => on_machine(Files, ["start", "--sname", Name, "--cookie", target:cookie(), "--listen", Listen])}),
+        {Program, Args} = on_machine(Files, ["ping", Name, "--cookie", target:cookie()]),
+        ?assertMatch({0, _, _}, target:run(Program, Args)),
+        ?assertEqual(Reachable, element(1, gen_tcp:connect({127, 0, 1, 1}, maps:get(port, T), [])) =:= ok),
+        ?assertEqual(Reachable, re:run(target:lines(T), "listen.address .*127.0.1.1") =:= nomatch),
+        target:stop(T)
+    end, [{"box", true}, {"127.0.1.1", true}, {"0.0.0.0", true}, {"127.0.0.1", false}]).
 
 -spec no_domain([term()]) -> ok.
 no_domain(_) ->

@@ -154,6 +154,18 @@ static void add_interfaces(struct addresses *addresses, enum dist_family family)
     freeifaddrs(all);
 }
 
+static void on_listed(void *arg, const char *text) {
+    add_literal(arg, DIST_FAMILY_ANY, text);
+}
+
+void resolve_listed(const char *host, struct addresses *addresses) {
+    addresses->count = 0;
+    if (strcasecmp(host, "localhost") == 0)
+        resolve_loopback(DIST_FAMILY_ANY, addresses);
+    else if (!add_literal(addresses, DIST_FAMILY_ANY, host))
+        dns_read_hosts(host, on_listed, addresses);
+}
+
 bool resolve_local(const char *host, enum dist_family family, struct addresses *addresses) {
     addresses->count = 0;
     if (add_literal(addresses, family, host))
@@ -161,7 +173,14 @@ bool resolve_local(const char *host, enum dist_family family, struct addresses *
     bool own = is_own_host(host);
     if (!own && strcasecmp(host, "localhost") != 0)
         return false;
-    resolve_loopback(family, addresses);
+    struct addresses listed;
+    resolve_listed(host, &listed);
+    for (int i = 0; i < FAMILIES; i++) {
+        for (unsigned k = 0; k < listed.count; k++)
+            if (listed.at[k].any.sa_family == families[i].family)
+                addresses_add(addresses, family, &listed.at[k].any);
+        add_literal(addresses, family, families[i].family == AF_INET ? "127.0.0.1" : "::1");
+    }
     if (own)
         add_interfaces(addresses, family);
     return true;

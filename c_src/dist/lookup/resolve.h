@@ -1,8 +1,8 @@
 /*
  * dist/lookup/resolve: from the host part of a node name to addresses, without ever blocking the loop.
  *
- * Literals, "localhost" and the name of this machine are answered from here: for our own machine that is the
- * loopback and every address of its interfaces, so that local nodes meet without DNS. Everything else is in
+ * Literals, "localhost" and the name of this machine are answered from here: for our own machine that is what /etc/hosts says,
+ * then the loopback and every address of its interfaces, so that local nodes meet without DNS. Everything else is in
  * /etc/hosts, or is asked of the C library (dist/lookup/dns_libc.h), each family by itself. Respects dist->family. One thread.
  */
 #ifndef HM_DIST_RESOLVE_H
@@ -42,6 +42,8 @@ void resolve_cancel(struct resolve *resolve); /* NULL is allowed */
 int resolve_own_host(bool long_names, char *host, size_t capacity);
 /* The part that needs no network. false: not one of the names above. */
 bool resolve_local(const char *host, enum dist_family family, struct addresses *addresses);
+/* The addresses that other programs find without DNS: a literal, localhost, or the entries of /etc/hosts. There may be none. */
+void resolve_listed(const char *host, struct addresses *addresses);
 /* What the node asks DNS with, made on first need; NULL without memory. */
 struct dns *dist_dns(struct dist *dist);
 /* The loopback addresses of this family. */

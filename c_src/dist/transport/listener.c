@@ -1,5 +1,6 @@
 #include "dist/transport/listener.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <event2/event.h>
 #include <event2/event_struct.h>
@@ -13,6 +14,7 @@
 
 #include "base/platform.h"
 #include "dist/lookup/resolve.h"
+#include "etf/names.h"
 
 enum { BACKLOG = 128, ACCEPT_BUDGET = 64, PAUSE_MS = 1000 };
 
@@ -155,6 +157,27 @@ static uint16_t port_of(int fd) {
     return getsockname(fd, &address.any, &size) == 0 ? address_port(&address) : 0;
 }
 
+static const char *address_text(const union address *address, char text[INET6_ADDRSTRLEN]) {
+    const void *bytes = address->any.sa_family == AF_INET ? (const void *)&address->in.sin_addr : &address->in6.sin6_addr;
+    return inet_ntop(address->any.sa_family, bytes, text, INET6_ADDRSTRLEN);
+}
+
+static void warn_if_name_leads_elsewhere(const struct dist *dist, const union address *bound) {
+    const char *at = dist->self ? strchr((const char *)node_name_bytes(dist->self).at, '@') : NULL;
+    union address any = {.in6 = {.sin6_family = bound->any.sa_family}};
+    struct addresses named;
+    char ours[INET6_ADDRSTRLEN], theirs[INET6_ADDRSTRLEN];
+    if (!at || address_equal(bound, &any))
+        return;
+    resolve_listed(at + 1, &named);
+    for (unsigned i = 0; i < named.count; i++)
+        if (address_equal(bound, &named.at[i]))
+            return;
+    if (named.count)
+        log_warn(dist->log, "listen.address", "this node listens on %s, but its name leads a BEAM to %s: change --listen or the name",
+                 address_text(bound, ours), address_text(&named.at[0], theirs));
+}
+
 int listener_open(struct dist *dist, const char *address, uint16_t first_port, uint16_t last_port,
                   struct listener **opened) {
     struct addresses addresses = {0};
@@ -181,6 +204,8 @@ int listener_open(struct dist *dist, const char *address, uint16_t first_port, u
         listener_close(listener);
         return HM_ENOMEM;
     }
+    if (addresses.count)
+        warn_if_name_leads_elsewhere(dist, &addresses.at[0]);
     *opened = listener;
     return HM_OK;
 }
