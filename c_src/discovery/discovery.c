@@ -152,6 +152,10 @@ int discovery_basename(const struct discovery *discovery, const char **basename,
                  discovery->spec.strategy->kind);
         return HM_EINVAL;
     }
+    if (given && strchr(given, '*') && discovery->spec.strategy != &discovery_dns) {
+        snprintf(why, capacity, "%s: a * in basename works only with dns", discovery->spec.strategy->kind);
+        return HM_EINVAL;
+    }
     *basename = given ? given : hm_node_name_of(discovery->options.node);
     *size = strcspn(*basename, "@");
     return HM_OK;

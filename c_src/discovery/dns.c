@@ -1,12 +1,13 @@
 /*
  * Nodes in DNS: libcluster's DNSPoll (and Kubernetes.DNS) with addresses, its Kubernetes.DNSSRV with SRV records. NAME is asked for
  * again and again. Who is gone from it is dialled no more, and stays connected: DNS may name some of many addresses at a time. libcluster
- * disconnects.
+ * disconnects. With a * in the basename, the epmd of each host is asked for the names that match.
  *
  * What is not answered takes nobody away: neither a server that is silent, nor a part of an answer, nor, when only one family of
  * addresses is answered for, the nodes of the other one. libcluster takes each of these for an empty answer.
  */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <event2/event.h>
@@ -14,6 +15,7 @@
 #include "base/clock.h"
 #include "dist/lookup/dns.h"
 #include "dist/lookup/resolve.h"
+#include "discovery/epmd_poll.h"
 #include "discovery/strategy.h"
 #include "node/node.h"
 
@@ -33,14 +35,41 @@ struct dns_strategy {
     const char *name, *basename;
     size_t basename_size;
     int64_t interval_ms;
+    char *pattern; /* the basename, if it has a *; else NULL, and the rest is unused */
+    struct epmd_poll *poll;
+    char **hosts; /* of this round; the size of a DNS answer limits their number */
+    size_t host_count;
 };
+
+static bool is_host(const void *wanted, const char *host) {
+    return strcmp(host, wanted) == 0;
+}
+
+static void add_host(struct dns_strategy *dns, const char *host) {
+    char **hosts = realloc(dns->hosts, (dns->host_count + 1) * sizeof *hosts);
+    if (hosts)
+        dns->hosts = hosts;
+    if (hosts && (hosts[dns->host_count] = strdup(host)))
+        dns->host_count++;
+    else
+        discovery_keep(dns->discovery, is_host, host);
+}
+
+static void drop_hosts(struct dns_strategy *dns) {
+    while (dns->host_count)
+        free(dns->hosts[--dns->host_count]);
+    free(dns->hosts);
+    dns->hosts = NULL;
+}
 
 static void on_record(void *arg, const char *host) {
     const struct question *question = arg;
-    const struct dns_strategy *dns = question->strategy;
+    struct dns_strategy *dns = question->strategy;
     char node[DISCOVERY_NAME_BYTES + 1];
     int size = snprintf(node, sizeof node, "%.*s@%s", (int)dns->basename_size, dns->basename, host);
-    if (size >= (int)sizeof node || !discovery_heard(dns->discovery, bytes_of(node, (size_t)size)))
+    if (dns->poll && size < (int)sizeof node && discovery_is_name(bytes_of(node, (size_t)size)))
+        add_host(dns, host);
+    else if (size >= (int)sizeof node || !discovery_heard(dns->discovery, bytes_of(node, (size_t)size)))
         discovery_junk(dns->discovery, "DNS", "an invalid node name");
 }
 
@@ -50,7 +79,8 @@ static bool is_open(const void *arg, const char *host) {
     return question->type == DNS_SRV || (question->type == DNS_AAAA) == (strchr(host, ':') != NULL);
 }
 
-static void end_round(struct dns_strategy *dns) {
+static void end_round(void *arg, const char *epmd_trouble) {
+    struct dns_strategy *dns = arg;
     struct timeval pause = timeval_of_ms(dns->interval_ms);
     const char *trouble = NULL;
     int failed = 0;
@@ -69,7 +99,8 @@ static void end_round(struct dns_strategy *dns) {
     if (trouble)
         discovery_failed(dns->discovery);
     discovery_round_end(dns->discovery);
-    discovery_trouble(dns->discovery, "discovery.dns", trouble);
+    discovery_trouble(dns->discovery, "discovery.dns", trouble ? trouble : epmd_trouble);
+    drop_hosts(dns);
     event_add(dns->timer, &pause);
 }
 
@@ -81,7 +112,10 @@ static void on_answer(void *arg, enum dns_outcome outcome) {
     for (int i = 0; i < dns->count; i++)
         if (dns->questions[i].ask)
             return;
-    end_round(dns);
+    if (dns->poll)
+        epmd_poll_ask(dns->poll, (const char *const *)dns->hosts, dns->host_count);
+    else
+        end_round(dns, NULL);
 }
 
 static void begin_round(evutil_socket_t fd, short what, void *arg) {
@@ -98,7 +132,18 @@ static void begin_round(evutil_socket_t fd, short what, void *arg) {
         is_asking = is_asking || question->ask;
     }
     if (!is_asking)
-        end_round(dns);
+        end_round(dns, NULL);
+}
+
+static int open_pattern(struct dns_strategy *dns, char *why, size_t capacity) {
+    const struct dist *dist = &discovery_options_of(dns->discovery)->node->dist;
+    if (dist->no_epmd) {
+        snprintf(why, capacity, "dns: a * in basename needs epmd, which tells the names: remove --no-epmd, or give the exact name");
+        return HM_EINVAL;
+    }
+    dns->pattern = strndup(dns->basename, dns->basename_size);
+    dns->poll = dns->pattern ? epmd_poll_open_matching(dns->discovery, dns->pattern, end_round, dns) : NULL;
+    return dns->poll ? HM_OK : HM_ENOMEM;
 }
 
 static int open_dns(struct discovery *discovery, void *state, char *why, size_t capacity) {
@@ -122,6 +167,8 @@ static int open_dns(struct discovery *discovery, void *state, char *why, size_t 
         error = dns_new(discovery_base(discovery), server, &dns->own);
     if (error == HM_EINVAL && dns->basename)
         snprintf(why, capacity, "dns: server is an address, or ADDRESS:PORT, not \"%.64s\"", server);
+    if (!error && memchr(dns->basename, '*', dns->basename_size))
+        error = open_pattern(dns, why, capacity);
     if (error)
         return error;
     struct timeval now = {0};
@@ -134,13 +181,16 @@ static void close_dns(struct discovery *discovery, void *state) {
     (void)discovery;
     for (int i = 0; i < dns->count; i++)
         dns_ask_cancel(dns->questions[i].ask);
+    epmd_poll_close(dns->poll);
+    drop_hosts(dns);
+    free(dns->pattern);
     dns_free(dns->own);
     if (dns->timer)
         event_free(dns->timer);
 }
 
 static const struct discovery_key keys[] = {
-    {"basename", KEY_TEXT, NULL, 0, 0, "the part of node names before the @ (node_basename); defaults to this node's"},
+    {"basename", KEY_TEXT, NULL, 0, 0, "the part of node names before the @ (node_basename), * for any text; defaults to this node's"},
     {"srv", KEY_FLAG, "false", 0, 0, "ask for SRV records: their targets are the hosts; else for A and AAAA"},
     {"server", KEY_TEXT, NULL, 0, 0, "ADDRESS[:PORT] of a DNS server; without it, those of /etc/resolv.conf"},
     {"interval", KEY_SECONDS, "5", 100, 86400000, "seconds between queries (polling_interval)"},

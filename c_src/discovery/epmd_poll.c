@@ -1,6 +1,7 @@
 #include "discovery/epmd_poll.h"
 
 #include <event2/event.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,6 +24,9 @@ struct epmd_poll {
     size_t count, next, failed; /* next: of this round */
     bool local, missed; /* missed: there was no memory for a part of this round */
     int64_t interval_ms;
+    const char *pattern; /* NULL: all names */
+    epmd_poll_done *done; /* NULL: the rounds are ours */
+    void *arg;
     unsigned running;
     char trouble[200];
     struct question questions[AT_ONCE];
@@ -31,6 +35,10 @@ struct epmd_poll {
 static void ask_next(struct epmd_poll *poll);
 
 static void end_round(struct epmd_poll *poll) {
+    if (poll->done) {
+        poll->done(poll->arg, poll->failed ? poll->trouble : NULL);
+        return;
+    }
     discovery_round_end(poll->discovery);
     discovery_trouble(poll->discovery, "discovery.epmd", poll->failed ? poll->trouble : NULL);
     if (discovery_has_missed(poll->discovery))
@@ -61,6 +69,9 @@ static void on_name(void *arg, const char *name, size_t size, uint16_t port, int
     struct epmd_poll *poll = question->poll;
     char node[DISCOVERY_NAME_BYTES + 1];
     if (name) {
+        snprintf(node, sizeof node, "%.*s", (int)size, name);
+        if (poll->pattern && fnmatch(poll->pattern, node, 0) != 0)
+            return;
         int used = snprintf(node, sizeof node, "%.*s@%s", (int)size, name, question->host);
         if (used >= (int)sizeof node || !discovery_heard_at(poll->discovery, bytes_of(node, (size_t)used), port))
             discovery_junk(poll->discovery, question->host, "an invalid node name");
@@ -113,6 +124,20 @@ struct epmd_poll *epmd_poll_open(struct discovery *discovery, const char *const 
         return poll;
     epmd_poll_close(poll);
     return NULL;
+}
+
+struct epmd_poll *epmd_poll_open_matching(struct discovery *discovery, const char *pattern, epmd_poll_done *done, void *arg) {
+    struct epmd_poll *poll = malloc(sizeof *poll);
+    if (poll)
+        *poll = (struct epmd_poll){.discovery = discovery, .pattern = pattern, .done = done, .arg = arg};
+    return poll;
+}
+
+void epmd_poll_ask(struct epmd_poll *poll, const char *const *hosts, size_t count) {
+    poll->hosts = hosts;
+    poll->count = count;
+    poll->next = poll->failed = 0;
+    ask_next(poll);
 }
 
 void epmd_poll_close(struct epmd_poll *poll) {

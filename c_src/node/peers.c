@@ -32,7 +32,7 @@ static unsigned hash_address(const void *address) {
     return (unsigned)((uintptr_t)address * 0x9E3779B97F4A7C15u >> 32);
 }
 
-enum { BACKOFF_FIRST_MS = 500, BACKOFF_LAST_MS = 30000, BACKOFF_REFUSED_MS = 600000, AGAIN_MS = 50 };
+enum { BACKOFF_FIRST_MS = 500, BACKOFF_NAMED_MS = 2000, BACKOFF_LAST_MS = 30000, BACKOFF_REFUSED_MS = 600000, AGAIN_MS = 50 };
 
 /* A control message that waits for the connection. */
 struct pending {
@@ -64,7 +64,10 @@ struct peer {
     struct event *timer; /* dial again; or: the peer's own connection did not come */
     uint32_t backoff_ms;
     bool is_refused; /* the last time */
-    struct mono up_since;
+    bool is_away;    /* the last attempt found no node */
+    bool is_named;   /* a candidate that the user has named */
+    enum down_reason logged_reason;
+    struct mono up_since, logged_at; /* logged: a failed attempt */
     uint32_t yields; /* in a row, of a node that does not listen */
     bool keep, candidate, yielded, visible, lost;
 };
@@ -274,6 +277,8 @@ static uint32_t spread(uint32_t ms) {
 
 static void dial_later(struct peer *peer) {
     uint32_t last_ms = peer->is_refused ? BACKOFF_REFUSED_MS : BACKOFF_LAST_MS;
+    if (peer->is_away && (peer->keep || peer->is_named)) /* a node that refuses or drops us logs each attempt, so it gets the long pauses */
+        last_ms = BACKOFF_NAMED_MS;
     struct timeval pause = timeval_of_ms(spread(peer->backoff_ms > last_ms ? last_ms : peer->backoff_ms));
     event_add(peer->timer, &pause);
     peer->backoff_ms = peer->backoff_ms * 2 > last_ms ? last_ms : peer->backoff_ms * 2;
@@ -371,6 +376,8 @@ static void went_down(struct peer *peer, const char *nodedown_reason, const char
     channel_stats_add(&node->counters.gone, &stats);
     enum log_level level = news_level(peer);
     peer->up = NULL;
+    peer->is_away = false;
+    peer->logged_at = (struct mono){0};
     if (mono_ms_between(peer->up_since, mono_now()) >= BACKOFF_LAST_MS)
         peer->backoff_ms = BACKOFF_FIRST_MS;
     log_write(&node->log, level, "peer.down", "node=%s %s", node_name_bytes(peer->name).at, why);
@@ -546,6 +553,10 @@ int peers_keep_candidate(struct peer *peer) {
     return dial(peer);
 }
 
+void peers_mark_named(struct peer *peer) {
+    peer->is_named = true;
+}
+
 bool peers_is_candidate(const struct peer *peer) {
     return peer->candidate;
 }
@@ -560,6 +571,17 @@ void peers_forget_candidate(struct peer *peer) {
         peer->dialing = NULL;
     }
     peers_drop_if_idle(peer);
+}
+
+/* Attempts that repeat by themselves and fail in the same way are news only twice a minute. */
+static void log_dial_failure(struct peer *peer, enum down_reason reason, const char *why) {
+    struct mono now = mono_now();
+    bool repeats = (peer->keep || peer->is_named) && peer->logged_at.ns && reason == peer->logged_reason &&
+                   mono_ms_between(peer->logged_at, now) < BACKOFF_LAST_MS;
+    log_write(&peer->node->log, repeats ? LOG_DEBUG : LOG_INFO, "peer.dial_failed", "node=%s %s", node_name_bytes(peer->name).at, why);
+    peer->logged_reason = reason;
+    if (!repeats)
+        peer->logged_at = now;
 }
 
 static void on_down(void *arg, struct channel *channel, enum down_reason reason, const char *detail) {
@@ -597,7 +619,9 @@ static void on_down(void *arg, struct channel *channel, enum down_reason reason,
             peers_drop_if_idle(peer);
             return;
         }
-        log_info(&node->log, "peer.dial_failed", "node=%s %s", node_name_bytes(peer->name).at, why);
+        log_dial_failure(peer, reason, why);
+        peer->is_away = reason == DOWN_NO_HOST || reason == DOWN_NO_EPMD || reason == DOWN_NO_NODE || reason == DOWN_REFUSED ||
+                        reason == DOWN_SETUP_TIMEOUT;
         if (!peer->up && !peer->accepting)
             give_up(peer, down_reason_error(reason), why);
         /* Somebody else's node, that was found: it will hardly change, and its owner reads of each attempt. */

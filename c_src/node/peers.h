@@ -28,6 +28,8 @@ int peers_connect(struct peer *peer, hm_connect_done *done, void *arg);
 int peers_keep(struct peer *peer);
 /* The same for somebody who says that the node is there, and may take it back; peers_keep goes on either way. */
 int peers_keep_candidate(struct peer *peer);
+/* The user has named this candidate: while it is away, it is tried as often as with peers_keep. */
+void peers_mark_named(struct peer *peer);
 bool peers_is_candidate(const struct peer *peer);
 /* Dials it no more unless something else needs it. A connection that is up stays. The peer may be gone after this. */
 void peers_forget_candidate(struct peer *peer);
