@@ -141,6 +141,10 @@ bool peer_takes_signals(const struct peer *peer) {
     return peer->up || peer->dialing || peer->accepting || peer->yielded;
 }
 
+bool peer_can_queue(const struct peer *peer, size_t size) {
+    return peer->pending_bytes + size <= peer->node->dist.output_high;
+}
+
 bool peer_is_visible(const struct peer *peer) {
     return peer->visible;
 }
@@ -226,7 +230,7 @@ static const unsigned char *keep_bytes(unsigned char **room, const unsigned char
 
 static int keep_pending(struct peer *peer, const struct control *control, hm_term payload, struct block *shared) {
     struct hm_node *node = peer->node;
-    if (peer->pending_bytes + payload.size > node->dist.output_high) {
+    if (!peer_can_queue(peer, payload.size)) {
         node->counters.pending_drops++;
         log_warn(&node->log, "peer.pending_full", "%s is not connected yet and %zu bytes wait for it: a message is dropped",
                  node_name_bytes(peer->name).at, peer->pending_bytes);
