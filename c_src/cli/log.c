@@ -6,8 +6,8 @@
 #include <hermod/rpc.h>
 
 #include "cli/node/tool.h"
-#include "cli/program/log_setting.h"
-#include "cli/program/suggest.h"
+#include "launch/options/log_setting.h"
+#include "launch/options/suggest.h"
 
 enum { SETTINGS_MAX = 64, MODULE_COLUMNS = 12 };
 

@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "cli/program/suggest.h"
 #include "cli/term_argument.h"
+#include "launch/options/suggest.h"
 
 enum { LOOK_AROUND_MS = 500 };
 

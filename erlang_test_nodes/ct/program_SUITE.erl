@@ -1,9 +1,9 @@
-%% A short program around hm_main, as a BEAM sees it: examples/counter. test/unit/api/main_test.c tests its output and how it exits.
+%% A short program around hm_main, as a BEAM sees it: examples/counter. test/unit/launch/main_test.c tests its output and how it exits.
 -module(program_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
 
-all() -> [short_name, long_name].
+all() -> [short_name, long_name, variables_apply, connects_and_discovers, tls_applies].
 
 init_per_suite(C) ->
     Program = filename:join(os:getenv("HERMOD_BUILD", "."), "examples/counter/counter"),
@@ -16,9 +16,10 @@ init_per_suite(C) ->
 end_per_suite(_) -> ok.
 
 %% The cookie comes from the environment, epmd's port too.
-start(C, Name) ->
-    T = target:start(hermod, #{name => target:unique("program"), command => {proplists:get_value(program, C), [Name]}, expect => exit,
-                               env => [{"HERMOD_COOKIE", target:cookie()}]}),
+start(C, Name) -> start(C, [Name], []).
+start(C, Args, Env) ->
+    T = target:start(hermod, #{name => target:unique("program"), command => {proplists:get_value(program, C), Args}, expect => exit,
+                               env => [{"HERMOD_COOKIE", target:cookie()} | Env]}),
     Line = target:await_line(T, " is ready$"),
     {T, list_to_atom(hd(string:split(binary_to_list(Line), " ")))}.
 
@@ -41,3 +42,33 @@ long_name(C) ->
     {T, Node} = start(C, Name),
     Node = list_to_atom(Name),
     counts(T, Node, target:start_peer(#{long => true, host => "127.0.0.1"})).
+
+variables_apply(C) ->
+    {Name, Port} = {target:unique("variables"), target:free_port()},
+    {T, Node} = start(C, [], [{"HERMOD_SNAME", Name}, {"HERMOD_HIDDEN", "true"}, {"HERMOD_PORT", integer_to_list(Port)}, {"HERMOD_DENY_RPC", "erlang"}]),
+    Peer = target:start_peer(),
+    ?ON(Peer, begin
+        pong = net_adm:ping(Node),
+        true = lists:member(Node, nodes(hidden)),
+        {port, Port, _} = erl_epmd:port_please(Name, {127, 0, 0, 1}),
+        {badrpc, {'EXIT', {undef, _}}} = rpc:call(Node, erlang, node, [])
+    end),
+    counts(T, Node, Peer).
+
+connects_and_discovers(C) ->
+    [Named = #{node := A}, Found = #{node := B}] = given:parallel([fun target:start_peer/0, fun target:start_peer/0]),
+    {T, Node} = start(C, ["--hidden", target:unique("dials"), "--connect", atom_to_list(A), "--discover", "static:" ++ atom_to_list(B)], []),
+    [target:wait(fun() -> ?ON(Peer, lists:member(Node, nodes(hidden))) end) || Peer <- [Named, Found]],
+    target:stop(Found),
+    counts(T, Node, Named).
+
+tls_applies(C) ->
+    Dir = filename:join(target:log_dir(), target:unique("tls")),
+    [Own, Ca, Conf] = [filename:join(Dir, File) || File <- ["node.pem", "ca.pem", "dist.conf"]],
+    ok = filelib:ensure_dir(Own),
+    ok = certificates:issue(certificates:authority(Dir, "ca"), Own, certificates:own_names()),
+    ok = certificates:optfile(Conf, Own, Ca, []),
+    {T, Node} = start(C, [target:unique("tls")], [{"HERMOD_TLS_CERT", Own}, {"HERMOD_TLS_CA", Ca}]),
+    {3, _, _} = target:run(target:hermod(), ["ping", atom_to_list(Node), "--cookie", target:cookie()]),
+    target:await_line(T, "does not speak TLS, and this node does"),
+    counts(T, Node, target:start_peer(#{args => certificates:erl_args(Conf)})).

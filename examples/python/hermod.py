@@ -298,5 +298,6 @@ def main(start):
             return 1
     sys.setrecursionlimit(max(sys.getrecursionlimit(), 6000))  # messages are nested up to 1024 deep, with up to five calls for each level
     signal.signal(signal.SIGINT, signal.SIG_DFL)  # a second Ctrl-C exits at once
-    words = [os.path.splitext(sys.argv[0])[0].encode(), *map(os.fsencode, sys.argv[1:]), None]
-    return _lib.hm_main(len(words) - 1, (c_char_p * len(words))(*words), _callback("ips", load))
+    words = [os.path.splitext(sys.argv[0])[0].encode(), *map(os.fsencode, sys.argv[1:])]
+    copies = [ctypes.create_string_buffer(word) for word in words]  # hm_main overwrites the value of --cookie
+    return _lib.hm_main(len(words), (c_void_p * (len(words) + 1))(*map(ctypes.addressof, copies)), _callback("ips", load))

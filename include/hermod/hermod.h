@@ -178,7 +178,8 @@ typedef void hm_connect_done(void *arg, int error, const char *text);
  * it is called from the loop, never before this function returns, and not at all on an error: HM_EINVAL (NULL, or this node), HM_ENOMEM,
  * HM_ENOCONNECTION (the node stops). */
 HM_API int hm_connect(hm_node *node, const hm_node_name *peer, hm_connect_done *done, void *arg);
-/* As hm_connect, but for ever: dials again with a growing pause (0.5 s to 30 s) whenever the peer is not connected. Errors as hm_connect. */
+/* As hm_connect, but for ever: dials again with a growing pause (up to 2 s; 30 s if the peer refuses) whenever the peer is not connected.
+ * Errors as hm_connect. */
 HM_API int hm_keep_connected(hm_node *node, const hm_node_name *peer);
 /*
  * A node that somebody says is there: dialled as by hm_keep_connected until hm_candidate_remove, but rarely while it refuses us (up to ten
@@ -236,7 +237,10 @@ typedef int hm_load_function(hm_node *node, const char *argument);
  * start is what `hermod start --load` calls, too: one function serves both. It runs before the node can be reached; its argument is the TEXT of
  * --argument TEXT, "" when none was given. May be NULL.
  *
- * The program takes [NAME [COOKIE]]; --help says what it reads besides. "NAME@HOST is ready" goes to standard output, the log to standard error. It
+ * The program takes [NAME [COOKIE]], and the options and variables of `hermod start` for name, cluster, network, TLS and limits. --help lists them.
+ * The value of --cookie is overwritten in argv, so that other users cannot read it.
+ *
+ * "NAME@HOST is ready" goes to standard output, the log to standard error. It
  * runs until SIGTERM or SIGINT, which end it in order; a second one ends it at once. What it returns is the exit status: 0 after a signal, 1 when it
  * could not start, 2 when the arguments are wrong; a sentence on standard error says why. Reads the environment, so call it from main.
  */

@@ -7,7 +7,7 @@
 
 #include "base/written.h"
 #include "cli/chat/text.h"
-#include "cli/program/suggest.h"
+#include "launch/options/suggest.h"
 
 enum { MESSAGE_BYTES = 8000 }; /* of one line */
 

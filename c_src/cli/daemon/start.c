@@ -24,9 +24,7 @@
 #include "base/platform.h"
 #include "cli/daemon/channels_setup.h"
 #include "cli/daemon/child.h"
-#include "cli/daemon/finder.h"
 #include "cli/daemon/hidden_check.h"
-#include "cli/daemon/idle_options.h"
 #include "cli/daemon/metrics_http.h"
 #include "cli/daemon/notify.h"
 #include "cli/daemon/orphans.h"
@@ -35,8 +33,11 @@
 #include "cli/node/loop.h"
 #include "cli/node/setup.h"
 #include "cli/program/command.h"
-#include "cli/program/suggest.h"
 #include "cli/trace/client.h"
+#include "launch/apply.h"
+#include "launch/finder.h"
+#include "launch/idle_options.h"
+#include "launch/options/suggest.h"
 #include "services/services.h"
 
 enum { SIGNALS = 3 };
@@ -328,25 +329,9 @@ static void announce(struct daemon *daemon) {
 /* Names are checked before the node starts, and dialled when it is there: a peer may look us up as soon as it
  * knows us. */
 static int read_connects(struct daemon *daemon, bool dial) {
-    const struct text_list *list = &daemon->settings->connect;
-    for (size_t i = 0; i < list->count; i++) {
-        struct node_argument node;
-        char why[WHY_BYTES];
-        int error = node_argument_read(&node, list->items[i], daemon->settings, why, sizeof why);
-        if (error)
-            return give_up(exit_code_of(error), "--connect: %s", why);
-        if (node.long_names && !daemon->settings->name)
-            return give_up(EXIT_USAGE,
-                           "--connect: %s has a long name, and this node a short one: start it with --name",
-                           node.text);
-        const hm_node_name *peer = hm_node_find(daemon->node, node.text);
-        if (!peer)
-            return give_up(EXIT_USAGE, "--connect: \"%s\" is not a node name", node.text);
-        /* A configuration that all nodes share may name this one, too. */
-        if (dial && strcmp(node.text, hm_node_name_of(daemon->node)) != 0 && (error = hm_keep_connected(daemon->node, peer)))
-            return give_up(exit_code_of(error), "--connect %s: %s", node.text, hm_strerror(error));
-    }
-    return EXIT_FINE;
+    char why[WHY_BYTES];
+    int error = apply_connects(daemon->node, daemon->settings, dial, why, sizeof why);
+    return error ? give_up(exit_code_of(error), "%s", why) : EXIT_FINE;
 }
 
 static void on_finder_log(void *arg, enum hm_log_level level, const char *id, const char *text) {
@@ -396,22 +381,6 @@ static void on_ready(void *arg, int error, const char *text) {
         finish(daemon, code);
 }
 
-static int explain_listen(const struct settings *settings, int error) {
-    const char *address = settings->listen ? settings->listen : "all addresses";
-    if (error == HM_ENOENT || error == HM_ENOCONNECTION || (error == HM_ESYSTEM && errno == EADDRNOTAVAIL))
-        return give_up(EXIT_USAGE, "--listen: this machine has no address %s%s%s", address, settings->family ? " of the family " : "",
-                       settings->family == HM_FAMILY_INET ? "inet" : settings->family ? "inet6" : "");
-    if (error != HM_ESYSTEM)
-        return give_up(exit_code_of(error), "cannot listen: %s", hm_strerror(error));
-    const char *cause = strerror(errno);
-    if (settings->port.first == 0)
-        return give_up(EXIT_FAILED, "cannot listen on %s: %s", address, cause);
-    if (settings->port.first == settings->port.last)
-        return give_up(EXIT_FAILED, "cannot listen on %s, port %u: %s", address, settings->port.first, cause);
-    return give_up(EXIT_FAILED, "cannot listen on %s, no port of %u-%u: %s", address, settings->port.first,
-                   settings->port.last, cause);
-}
-
 /* ---- run ---- */
 
 /* Each peer is a descriptor, and the soft limit is often 1024. macOS reports no hard limit, and refuses more than its kernel allows. */
@@ -441,18 +410,6 @@ static void find_manager(struct daemon *daemon) {
 static size_t kept_memory(bool is_child) {
     enum { KEEP_BYTES = 1024 * 1024, KEEP_OF_CHILD = 16 * KEEP_BYTES };
     return is_child ? KEEP_OF_CHILD : KEEP_BYTES;
-}
-
-static int set_rules(struct daemon *daemon, const struct text_list *rules, const char *option,
-                     int (*set)(hm_node *node, const char *rule)) {
-    for (size_t i = 0; i < rules->count; i++) {
-        int error = set(daemon->node, rules->items[i]);
-        if (error == HM_EINVAL)
-            return give_up(EXIT_USAGE, "--%s takes MODULE or NODE:MODULE, not \"%s\"", option, rules->items[i]);
-        if (error)
-            return give_up(exit_code_of(error), "--%s %s: %s", option, rules->items[i], hm_strerror(error));
-    }
-    return EXIT_FINE;
 }
 
 /* MyApp.Tasks is what Elixir's users call 'Elixir.MyApp.Tasks'. */
@@ -503,9 +460,8 @@ static int run_daemon(struct daemon *daemon) {
         return give_up(exit_code_of(error), "%s", why);
     if (settings->child && settings->watched && (code = child_become_worker(daemon->node)))
         return code;
-    if ((code = set_rules(daemon, &settings->allow_rpc, "allow-rpc", hm_rpc_allow)) ||
-        (code = set_rules(daemon, &settings->deny_rpc, "deny-rpc", hm_rpc_deny)))
-        return code;
+    if ((error = apply_rpc_rules(daemon->node, settings, why, sizeof why)))
+        return give_up(exit_code_of(error), "%s", why);
     if ((code = start_services(daemon)) || (code = start_task_supervisors(daemon)))
         return code;
     if ((code = load_all(daemon)))
@@ -517,9 +473,9 @@ static int run_daemon(struct daemon *daemon) {
         return give_up(exit_code_of(error), "%s", why);
     if (settings->channels && (error = channels_setup_open(daemon->node, settings, &daemon->services, &daemon->channels, why, sizeof why)))
         return give_up(exit_code_of(error), "%s", why);
-    error = hm_node_start(daemon->node, on_ready, daemon);
+    error = apply_start(daemon->node, settings, on_ready, daemon, why, sizeof why);
     if (error)
-        return explain_listen(settings, error);
+        return give_up(exit_code_of(error), "%s", why);
     while (!daemon->over)
         if (event_base_loop(daemon->base, 0) < 0)
             return give_up(EXIT_FAILED, "the event loop failed: %s", strerror(errno));

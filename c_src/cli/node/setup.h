@@ -10,8 +10,7 @@
 
 #include "cli/node/log_lines.h"
 #include "cli/program/options.h"
-
-enum { NODE_NAME_BYTES = 768 }; /* a@b with up to 255 characters */
+#include "launch/node_argument.h"
 
 struct node_setup {
     const struct settings *settings; /* borrowed */
@@ -33,20 +32,5 @@ void node_setup_name(struct node_setup *setup, const struct settings *settings, 
 /* hm_node_new with what was set up, and the log levels of modules. An error leaves *node NULL, or a node to be freed. The setup, whose log
  * has the node's name from now on, must stay as long as the node. */
 int node_setup_node(struct node_setup *setup, struct event_base *base, hm_node **node, char *why, size_t capacity);
-
-/* Another node as the user wrote it. */
-struct node_argument {
-    char text[NODE_NAME_BYTES]; /* "a@host" */
-    const char *host;           /* in text */
-    bool long_names;            /* its host part has a dot or is an IPv6 address */
-};
-
-/* Reads a, a@host, 'a@host' and :"a@host"; a alone is on this host, or on the host of --name. HM_ENAME with
- * why, also when its kind of name cannot be reached with the --sname or --name in the settings. */
-int node_argument_read(struct node_argument *argument, const char *text, const struct settings *settings,
-                       char *why, size_t capacity);
-
-/* The host part of short names: the host name up to its first dot. HM_ESYSTEM. */
-int short_host(char *host, size_t capacity);
 
 #endif

@@ -7,14 +7,6 @@
 
 #include <hermod/error.h>
 
-int complain(int error, char *why, size_t capacity, const char *format, ...) {
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(why, capacity, format, arguments);
-    va_end(arguments);
-    return error;
-}
-
 /* One write: lines of several processes on one terminal stay whole. */
 int give_up(int code, const char *format, ...) {
     char text[4096] = "hermod: ";

@@ -4,7 +4,7 @@
 #ifndef HM_CLI_PROGRAM_COMPLAIN_H
 #define HM_CLI_PROGRAM_COMPLAIN_H
 
-#include <stddef.h>
+#include "launch/options/why.h"
 
 /* The exit codes of every command. */
 enum exit_code {
@@ -18,8 +18,6 @@ enum exit_code {
     EXIT_RAISED = 7, /* what was called or spawned there raised an error, threw, or ended with another reason than normal */
 };
 
-/* Formats a sentence into why (capacity bytes); returns error, so that it can be returned. */
-int complain(int error, char *why, size_t capacity, const char *format, ...) __attribute__((format(printf, 4, 5)));
 /* "hermod: " and the message, on standard error. Returns code, so that it can be returned. */
 int give_up(int code, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* The exit code for an enum hm_error. */

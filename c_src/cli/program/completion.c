@@ -5,7 +5,7 @@
 #include "discovery/discovery.h"
 
 enum completion_value completion_value(const struct option *option) {
-    if (option->choices || option->words || option->kind == KIND_BOOL)
+    if (option->choices || option_words(option) || option->kind == KIND_BOOL)
         return VALUE_WORDS;
     if (!option->value)
         return VALUE_NONE;
@@ -17,7 +17,7 @@ enum completion_value completion_value(const struct option *option) {
 }
 
 void completion_put_words(FILE *out, const struct option *option) {
-    const char *const *word = option->words ? option->words() : NULL;
+    const char *const *word = option_words(option);
     for (const char *c = option->choices; c && *c; c++)
         fputc(*c == '|' ? ' ' : *c, out);
     for (const char *sep = ""; word && *word; word++, sep = " ")

@@ -54,11 +54,11 @@ static void put_wrapped(FILE *out, const char *text, size_t indent, size_t colum
 }
 
 void help_words(FILE *out, const struct option *option) {
-    const char *const *word = option->words ? option->words() : NULL;
+    const char *const *word = option_words(option);
     const char *sep = " There are: ";
     for (; word && *word; word++, sep = ", ")
         fprintf(out, "%s%s", sep, *word);
-    if (option->words)
+    if (option_words(option))
         fputc('.', out);
 }
 

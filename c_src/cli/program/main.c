@@ -15,8 +15,8 @@
 #include "cli/daemon/child.h"
 #include "cli/program/command.h"
 #include "cli/program/help.h"
-#include "cli/program/suggest.h"
 #include "cli/watchdog/watchdog.h"
+#include "launch/options/suggest.h"
 
 /* A descriptor 0 to 2 that is closed would become a socket, and what is printed would go to a peer. */
 static void hold_standard_files(void) {

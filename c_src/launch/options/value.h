@@ -1,10 +1,10 @@
 /*
- * cli/program/value: reads an option's value as people write it in a file or a variable, with quotes, whitespace and comments around it.
+ * launch/options/value: reads an option's value as people write it in a file or a variable, with quotes, whitespace and comments around it.
  */
-#ifndef HM_CLI_PROGRAM_VALUE_H
-#define HM_CLI_PROGRAM_VALUE_H
+#ifndef HM_LAUNCH_OPTIONS_VALUE_H
+#define HM_LAUNCH_OPTIONS_VALUE_H
 
-#include "cli/program/options.h"
+#include "launch/options/table.h"
 
 /* Finds the start of a comment: a # that is the first character or follows whitespace. Returns NULL if there is no comment. */
 char *value_comment(char *text);

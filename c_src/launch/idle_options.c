@@ -1,4 +1,4 @@
-#include "cli/daemon/idle_options.h"
+#include "launch/idle_options.h"
 
 #include <ctype.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include <hermod/log.h>
 #include <hermod/text.h>
 
-#include "cli/program/suggest.h"
+#include "launch/options/suggest.h"
 #include "otp/functions/mfa.h"
 
 extern char **environ; /* not every system declares it in a header (environ(7)) */

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "cli/program/suggest.h"
+#include "launch/options/suggest.h"
 
 static const char *const words[] = {
     "sname", "name", "start", "message_server", "net-ticktime", "net-tickintensity", "ping"};

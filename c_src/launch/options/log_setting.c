@@ -1,11 +1,11 @@
-#include "cli/program/log_setting.h"
+#include "launch/options/log_setting.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/program/complain.h"
-#include "cli/program/options.h"
-#include "cli/program/suggest.h"
+#include "launch/options/suggest.h"
+#include "launch/options/table.h"
+#include "launch/options/why.h"
 
 static const char *const levels[] = {"error", "warn", "info", "debug", "default"};
 enum { RESET = 4 };

@@ -1,8 +1,8 @@
 /*
- * cli/program/log_setting: LEVEL and MODULE=LEVEL, as --log-level and `hermod log' take them.
+ * launch/options/log_setting: LEVEL and MODULE=LEVEL, as --log-level and `hermod log' take them.
  */
-#ifndef HM_CLI_PROGRAM_LOG_SETTING_H
-#define HM_CLI_PROGRAM_LOG_SETTING_H
+#ifndef HM_LAUNCH_OPTIONS_LOG_SETTING_H
+#define HM_LAUNCH_OPTIONS_LOG_SETTING_H
 
 #include <hermod/log.h>
 

@@ -5,10 +5,10 @@
 #include <string.h>
 #include <strings.h>
 
-#include "cli/program/complain.h"
-#include "cli/program/log_setting.h"
-#include "cli/program/options.h"
-#include "cli/program/suggest.h"
+#include "launch/options/log_setting.h"
+#include "launch/options/suggest.h"
+#include "launch/options/table.h"
+#include "launch/options/why.h"
 
 static int complain_memory(char *why, size_t capacity) {
     return complain(HM_ENOMEM, why, capacity, "out of memory");

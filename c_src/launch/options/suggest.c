@@ -1,4 +1,4 @@
-#include "cli/program/suggest.h"
+#include "launch/options/suggest.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -12,7 +12,7 @@
 
 #include <hermod/error.h>
 
-#include "cli/program/options.h"
+#include "launch/options/table.h"
 #include "support/variants.h"
 
 struct file {

@@ -4,14 +4,13 @@
  * The help texts are written for the person who reads --help: a sentence or two, what it is for before what
  * it does.
  */
-#include "cli/program/options.h"
+#include "launch/options/table.h"
 
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/program/log_setting.h"
-#include "services/services.h"
+#include "launch/options/log_setting.h"
 
 #define FIELD(member) .field = offsetof(struct settings, member)
 
@@ -26,44 +25,44 @@ const struct option option_table[] = {
     {"cookie", "COOKIE", KIND_TEXT, GROUP_NAME, IN_NODES, FIELD(cookie), .secret = true,
      .help = "The secret that all nodes of a cluster share. Defaults to the cookie in ~/.erlang.cookie, which is created if it is missing. Other "
              "users of this machine can see command lines, so prefer the file or $HERMOD_COOKIE."},
-    {"hidden", NULL, KIND_FLAG, GROUP_NAME, IN_DAEMON, FIELD(hidden),
+    {"hidden", NULL, KIND_FLAG, GROUP_NAME, IN_DAEMON | IN_MAIN, FIELD(hidden),
      .help = "Stay out of Node.list() and of :global on the other nodes. Most libraries then give this node none of the application's work, "
              "but some need a setting, too (docs/cluster.md). A hidden node is connected only to nodes that ask, and to those of --connect and --discover."},
-    {"connect-all", "true|false", KIND_BOOL, GROUP_NAME, IN_DAEMON, FIELD(connect_all), .fallback = "true",
+    {"connect-all", "true|false", KIND_BOOL, GROUP_NAME, IN_DAEMON | IN_MAIN, FIELD(connect_all), .fallback = "true",
      .help = "Connect to every node that a connected node knows, and take part in :global. Must be the same on all "
              "nodes of a cluster."},
-    {"no-prevent-overlapping-partitions", NULL, KIND_FLAG, GROUP_NAME, IN_DAEMON,
+    {"no-prevent-overlapping-partitions", NULL, KIND_FLAG, GROUP_NAME, IN_DAEMON | IN_MAIN,
      FIELD(no_prevent_overlapping_partitions),
      .help = "When two nodes of the cluster lose each other, stay connected to both. Without this, :global drops "
              "nodes until those that are left are all connected to each other. Must be the same on all nodes."},
-    {"connect", "NODE", KIND_LIST, GROUP_NAME, IN_DAEMON, FIELD(connect),
+    {"connect", "NODE", KIND_LIST, GROUP_NAME, IN_DAEMON | IN_MAIN, FIELD(connect),
      .help = "Connect to this node, and again whenever the connection is lost. May be repeated; this node's own name is skipped."},
-    {"discover", "KIND[:OPTIONS]", KIND_LIST, GROUP_NAME, IN_DAEMON, FIELD(discover),
+    {"discover", "KIND[:OPTIONS]", KIND_LIST, GROUP_NAME, IN_DAEMON | IN_MAIN, FIELD(discover),
      .help = "Find other nodes and connect to them: static:NODE,... hosts:FILE local-epmd broadcast gossip nodefinder dns:NAME "
              "kubernetes:selector=LABELS; `hermod discover' lists their options, and shows what they find. May be repeated."},
-    {"config", "FILE", KIND_FILE, GROUP_NAME, IN_DAEMON, FIELD(config),
+    {"config", "FILE", KIND_FILE, GROUP_NAME, IN_DAEMON | IN_MAIN, FIELD(config),
      .help = "Read options from FILE: lines such as `net-ticktime = 8`, comments begin with #. The command "
              "line and the environment override the file."},
 
     /* ---- network ---- */
-    {"listen", "ADDRESS", KIND_TEXT, GROUP_NETWORK, IN_DAEMON | IN_CHAT, FIELD(listen),
+    {"listen", "ADDRESS", KIND_TEXT, GROUP_NETWORK, IN_DAEMON | IN_MAIN | IN_CHAT, FIELD(listen),
      .help = "Accept connections on this address only, or on a socket of this machine: unix:/run/name, or unix:@name for one without a file. "
              "Without it, on all addresses."},
-    {"port", "PORT[-PORT]", KIND_PORTS, GROUP_NETWORK, IN_DAEMON | IN_CHAT, FIELD(port),
+    {"port", "PORT[-PORT]", KIND_PORTS, GROUP_NETWORK, IN_DAEMON | IN_MAIN | IN_CHAT, FIELD(port),
      .help = "Accept connections on this port, or on the first free one of a range. Without it, on any "
              "free port; other nodes learn it from epmd."},
     {"family", "FAMILY", KIND_CHOICE, GROUP_NETWORK, IN_NODES, FIELD(family), .fallback = "any",
      .choices = "any|inet|inet6",
      .help = "IPv4 only (inet), IPv6 only (inet6), or both (any)."},
-    {"tune-peers", NULL, KIND_FLAG, GROUP_NETWORK, IN_DAEMON, FIELD(tune_peers),
+    {"tune-peers", NULL, KIND_FLAG, GROUP_NETWORK, IN_DAEMON | IN_MAIN, FIELD(tune_peers),
      .help = "Ask BEAMs with much traffic to enlarge the read buffer of their connection to this node. Messages of 2 to 192 KiB then reach them faster. "
              "Each change is logged."},
     {"dial-port", "PORT", KIND_NUMBER, GROUP_NETWORK, IN_NODES, FIELD(dial_port), .min = 1, .max = 65535,
      .help = "Do not ask epmd where other nodes are: they all listen on this port."},
-    {"no-epmd", NULL, KIND_FLAG, GROUP_NETWORK, IN_DAEMON | IN_CHAT, FIELD(no_epmd),
+    {"no-epmd", NULL, KIND_FLAG, GROUP_NETWORK, IN_DAEMON | IN_MAIN | IN_CHAT, FIELD(no_epmd),
      .help = "Do without epmd. Other nodes must know this node's port: set it with --port, or read it from the line printed when the node is ready. "
              "This node expects other nodes on --dial-port, or else on its own --port if that is a single port."},
-    {"start-epmd", "true|false", KIND_BOOL, GROUP_NETWORK, IN_DAEMON | IN_CHAT, FIELD(start_epmd),
+    {"start-epmd", "true|false", KIND_BOOL, GROUP_NETWORK, IN_DAEMON | IN_MAIN | IN_CHAT, FIELD(start_epmd),
      .fallback = "true",
      .help = "Start epmd when none is running on this machine."},
     {"epmd-port", "PORT", KIND_NUMBER, GROUP_NETWORK, IN_ALL, FIELD(epmd_port), .fallback = "4369", .min = 1,
@@ -72,15 +71,15 @@ const struct option option_table[] = {
     {"epmd-address", "ADDRESS", KIND_TEXT, GROUP_NETWORK, IN_ALL, FIELD(epmd_address),
      .variable = "ERL_EPMD_ADDRESS",
      .help = "Addresses on which the epmd of this machine listens, separated by commas. The loopback address is always included."},
-    {"net-ticktime", "SECONDS", KIND_SECONDS, GROUP_NETWORK, IN_DAEMON | IN_CHAT, FIELD(net_ticktime_ms),
+    {"net-ticktime", "SECONDS", KIND_SECONDS, GROUP_NETWORK, IN_DAEMON | IN_MAIN | IN_CHAT, FIELD(net_ticktime_ms),
      .fallback = "60", .min = 1000, .max = 86400000,
      .help = "A node that is silent for this long is considered down. Do not set less than the other nodes have. This node ticks "
              "often enough for peers with a shorter time."},
-    {"net-tickintensity", "N", KIND_NUMBER, GROUP_NETWORK, IN_DAEMON | IN_CHAT, FIELD(net_tickintensity),
+    {"net-tickintensity", "N", KIND_NUMBER, GROUP_NETWORK, IN_DAEMON | IN_MAIN | IN_CHAT, FIELD(net_tickintensity),
      .fallback = "4", .min = 4, .max = 1000,
      .help = "How many ticks make up --net-ticktime. More of them make the time until a dead node is "
              "noticed more exact."},
-    {"setup-time", "SECONDS", KIND_SECONDS, GROUP_NETWORK, IN_DAEMON | IN_CHAT, FIELD(setup_ms),
+    {"setup-time", "SECONDS", KIND_SECONDS, GROUP_NETWORK, IN_DAEMON | IN_MAIN | IN_CHAT, FIELD(setup_ms),
      .fallback = "7", .min = 100, .max = 120000,
      .help = "How long a peer may be silent during connection setup."},
     {"tls-cert", "FILE", KIND_FILE, GROUP_NETWORK, IN_NODES, FIELD(tls_cert),
@@ -128,7 +127,7 @@ const struct option option_table[] = {
              "be repeated."},
 
     /* ---- limits ---- */
-    {"max-half-open", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(max_half_open), .fallback = "128",
+    {"max-half-open", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_half_open), .fallback = "128",
      .min = 1, .max = 1000000,
      .help = "Connections that may be in setup at the same time; the next is refused."},
     {"metrics-connections", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(metrics_connections), .fallback = "32", .min = 1,
@@ -150,81 +149,81 @@ const struct option option_table[] = {
     {"channels-timeout", "SECONDS", KIND_SECONDS, GROUP_LIMITS, IN_DAEMON, FIELD(channels_timeout_ms), .fallback = "60", .min = 100,
      .max = 86400000,
      .help = "A browser that is silent for this long is disconnected. phoenix.js sends a heartbeat every 30 seconds."},
-    {"max-frame", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON, FIELD(max_frame), .fallback = "128M",
+    {"max-frame", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_frame), .fallback = "128M",
      .min = 64 * KIB, .max = 2 * GIB,
      .help = "The largest frame accepted from a peer. The message in a larger frame is dropped."},
-    {"max-message", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON, FIELD(max_message), .fallback = "512M",
+    {"max-message", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_message), .fallback = "512M",
      .min = 64 * KIB, .max = 1024 * GIB,
      .help = "The largest message that is reassembled from fragments. It also limits the total size of one peer's unfinished messages. Messages "
              "beyond it are dropped."},
-    {"max-fragments", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(max_fragments), .fallback = "4096",
+    {"max-fragments", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_fragments), .fallback = "4096",
      .min = 1, .max = 1000000,
      .help = "Unfinished fragmented messages that are collected for one peer. Further ones are dropped."},
-    {"max-depth", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(max_depth), .fallback = "1024", .min = 16,
+    {"max-depth", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_depth), .fallback = "1024", .min = 16,
      .max = HM_DEPTH_MAX,
      .help = "How deep a term may be nested."},
-    {"max-mailbox", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(max_mailbox), .fallback = "1000000",
+    {"max-mailbox", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_mailbox), .fallback = "1000000",
      .min = 1, .max = 4294967295,
      .help = "Messages that may wait for one process. More are dropped, counted and logged."},
-    {"max-names", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(max_names), .fallback = "65536", .min = 16,
+    {"max-names", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_names), .fallback = "65536", .min = 16,
      .max = 16777216,
      .help = "Different node names that this node remembers."},
-    {"max-discovered", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_DISCOVER, FIELD(max_discovered), .fallback = "1000",
+    {"max-discovered", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN | IN_DISCOVER, FIELD(max_discovered), .fallback = "1000",
      .min = 1, .max = 1000000,
      .help = "Nodes that one --discover may have found at the same time; further ones are ignored."},
-    {"max-processes", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(max_processes), .fallback = "1000000",
+    {"max-processes", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_processes), .fallback = "1000000",
      .min = 16, .max = 134217727,
      .help = "Processes that may exist at the same time."},
-    {"max-pg-groups", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(max_pg_groups), .fallback = "1000000",
+    {"max-pg-groups", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_pg_groups), .fallback = "1000000",
      .min = 1, .max = 4294967295,
      .help = "Process groups that one scope of pg may have, in the whole cluster."},
-    {"max-pg-members", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(max_pg_members),
+    {"max-pg-members", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_pg_members),
      .fallback = "10000000", .min = 1, .max = 4294967295,
      .help = "Memberships that one node may have in one scope of pg."},
-    {"max-pg-monitors", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(max_pg_monitors),
+    {"max-pg-monitors", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_pg_monitors),
      .fallback = "65536", .min = 1, .max = 4294967295,
      .help = "Processes that may watch the groups of one scope of pg, and peers that it may have."},
-    {"max-global-names", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(max_global_names), .fallback = "1000000",
+    {"max-global-names", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_global_names), .fallback = "1000000",
      .min = 16, .max = 134217727,
      .help = "Globally registered names that this node knows."},
-    {"max-global-locks", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(max_global_locks), .fallback = "100000",
+    {"max-global-locks", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_global_locks), .fallback = "100000",
      .min = 16, .max = 134217727,
      .help = "Holders of global locks on this node; further ones are refused."},
-    {"max-traces", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(max_traces), .fallback = "32", .min = 1, .max = 1000,
+    {"max-traces", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_traces), .fallback = "32", .min = 1, .max = 1000,
      .help = "Traces that may run at the same time."},
-    {"max-trace-events", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(max_trace_events), .fallback = "10000", .min = 1,
+    {"max-trace-events", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_trace_events), .fallback = "10000", .min = 1,
      .max = 100000000, .help = "The largest event limit that a trace may have."},
-    {"max-trace-rate", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(max_trace_rate), .fallback = "1000", .min = 1,
+    {"max-trace-rate", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(max_trace_rate), .fallback = "1000", .min = 1,
      .max = 1000000, .help = "The largest number of events in one second that a trace may have."},
-    {"trace-memory", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON, FIELD(trace_memory), .fallback = "16M", .min = 4 * KIB,
+    {"trace-memory", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(trace_memory), .fallback = "16M", .min = 4 * KIB,
      .max = 64 * GIB,
      .help = "Memory for recorded trace events. When it is full, the events of finished traces are evicted first; after that, a recording trace is stopped."},
-    {"eval-memory", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON, FIELD(eval_memory), .fallback = "32M",
+    {"eval-memory", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(eval_memory), .fallback = "32M",
      .min = 256 * KIB, .max = 64 * GIB,
      .help = "Memory that the values of one evaluated anonymous function may use."},
-    {"eval-total-memory", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON, FIELD(eval_total_memory), .fallback = "256M",
+    {"eval-total-memory", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(eval_total_memory), .fallback = "256M",
      .min = 256 * KIB, .max = 1024 * GIB,
      .help = "Memory that all anonymous functions under evaluation may use together."},
-    {"eval-depth", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(eval_depth), .fallback = "200000", .min = 64,
+    {"eval-depth", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(eval_depth), .fallback = "200000", .min = 64,
      .max = 4294967295,
      .help = "How deeply the calls and expressions of an evaluated anonymous function may nest."},
-    {"eval-steps", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON, FIELD(eval_steps), .fallback = "200000000", .min = 1000,
+    {"eval-steps", "N", KIND_NUMBER, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(eval_steps), .fallback = "200000000", .min = 1000,
      .max = 1000000000000,
      .help = "Steps that an evaluated anonymous function may take without waiting for a message."},
-    {"output-high", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON, FIELD(output_high), .fallback = "8M",
+    {"output-high", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(output_high), .fallback = "8M",
      .min = 4 * KIB, .max = 1024 * GIB,
      .help = "Backpressure starts when more than this is queued for a peer: its senders are told to slow down."},
-    {"output-low", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON, FIELD(output_low), .fallback = "1M", .min = 1,
+    {"output-low", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(output_low), .fallback = "1M", .min = 1,
      .max = 1024 * GIB,
      .help = "Backpressure ends when no more than this is queued for the peer."},
-    {"output-max", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON, FIELD(output_max), .min = 64 * KIB, .max = 1024 * GIB,
+    {"output-max", "BYTES", KIND_BYTES, GROUP_LIMITS, IN_DAEMON | IN_MAIN, FIELD(output_max), .min = 64 * KIB, .max = 1024 * GIB,
      .help = "A peer that does not read is disconnected when its output queue uses more memory than this. Defaults to 1G, or twice --output-high."},
 
     /* ---- services ---- */
     {"load", "FILE.so[:ARGUMENT]", KIND_LIST, GROUP_SERVICES, IN_DAEMON, FIELD(load),
      .help = "Load your own servers from a shared object; its hermod_load(node, ARGUMENT) starts them. May "
              "be repeated."},
-    {"without", "SERVICE", KIND_LIST, GROUP_SERVICES, IN_DAEMON, FIELD(without), .words = services_names,
+    {"without", "SERVICE", KIND_LIST, GROUP_SERVICES, IN_DAEMON, FIELD(without), .names_service = true,
      .help = "Do not start this built-in service. May be repeated."},
     {"child", NULL, KIND_FLAG, GROUP_SERVICES, IN_DAEMON, FIELD(child), .here = true,
      .help = "Be the private child of the program that starts this one, as an Elixir application does for its native code: hidden, on the loopback "
@@ -234,12 +233,12 @@ const struct option option_table[] = {
      .help = "Exit when standard input closes, so that the node never outlives the program that started it. For nodes that an application starts."},
     {"watched", NULL, KIND_FLAG, GROUP_SERVICES, IN_DAEMON, FIELD(watched), .here = true,
      .help = "Run under the watchdog of an Erlang or Elixir application, which sets this option itself. With --child, be one of its workers."},
-    {"allow-rpc", "[NODE:]MODULE", KIND_LIST, GROUP_SERVICES, IN_DAEMON, FIELD(allow_rpc),
+    {"allow-rpc", "[NODE:]MODULE", KIND_LIST, GROUP_SERVICES, IN_DAEMON | IN_MAIN, FIELD(allow_rpc),
      .help = "Let other nodes call functions of these modules only; * stands for anything, as in "
              "'*@10.0.0.7:erlang'. By default all modules are allowed. May be repeated."},
-    {"deny-rpc", "[NODE:]MODULE", KIND_LIST, GROUP_SERVICES, IN_DAEMON, FIELD(deny_rpc),
+    {"deny-rpc", "[NODE:]MODULE", KIND_LIST, GROUP_SERVICES, IN_DAEMON | IN_MAIN, FIELD(deny_rpc),
      .help = "Forbid other nodes to call functions of these modules, whatever --allow-rpc says. May be repeated."},
-    {"eval", "true|false", KIND_BOOL, GROUP_SERVICES, IN_DAEMON, FIELD(eval), .fallback = "true",
+    {"eval", "true|false", KIND_BOOL, GROUP_SERVICES, IN_DAEMON | IN_MAIN, FIELD(eval), .fallback = "true",
      .help = "Evaluate anonymous functions typed into a shell of another node, as in Node.spawn(node, fn -> IO.puts(node()) end)."},
     {"pg-scope", "SCOPE", KIND_LIST, GROUP_SERVICES, IN_DAEMON, FIELD(pg_scope),
      .help = "Start this scope of process groups (:pg) beside the default one, pg. May be repeated."},
@@ -391,7 +390,7 @@ const struct option option_table[] = {
      .choices = LOG_LEVEL_CHOICES,
      .help = "How much is logged on standard error; peer=debug sets the level of one module, the first word of the ids (`hermod log' "
              "lists them, and changes it later). Commands other than start log nothing of their own unless this is given. May be repeated."},
-    {"log-format", "FORMAT", KIND_CHOICE, GROUP_OUTPUT, IN_NODES, FIELD(log_format), .fallback = "text",
+    {"log-format", "FORMAT", KIND_CHOICE, GROUP_OUTPUT, IN_NODES & ~IN_MAIN, FIELD(log_format), .fallback = "text",
      .choices = "text|json",
      .help = "Lines of the log as text for people, or as JSON objects with time, level, id, node and message."},
     {"hints", NULL, KIND_FLAG, GROUP_OUTPUT, IN_DAEMON, FIELD(hints),

@@ -1,15 +1,15 @@
 /*
- * cli/daemon/finder: the --discover options of the daemon: whoever is found is dialled, again and again until it is lost.
+ * launch/finder: the --discover options of a node: whoever is found is dialled, again and again until it is lost.
  *
  * Owns the open discoveries and the list of what they found. A node that several of them found stays until all of
  * them lost it. Prints nothing.
  */
-#ifndef HM_CLI_DAEMON_FINDER_H
-#define HM_CLI_DAEMON_FINDER_H
+#ifndef HM_LAUNCH_FINDER_H
+#define HM_LAUNCH_FINDER_H
 
 #include <hermod/hermod.h>
 
-#include "cli/program/options.h"
+#include "launch/options/table.h"
 
 struct finder;
 

@@ -9,7 +9,7 @@
 
 #include <hermod/error.h>
 
-#include "cli/program/options.h"
+#include "launch/options/table.h"
 
 enum { MOST = 16 };
 

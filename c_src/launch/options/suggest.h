@@ -1,13 +1,13 @@
 /*
- * cli/program/suggest: which of the words we know did somebody mean with the one they typed.
+ * launch/options/suggest: which of the words we know did somebody mean with the one they typed.
  *
  *     struct suggestion best = suggestion_for("sane");
  *     suggestion_try(&best, "sname", 5);
  *     printf("unknown option%s\n", suggestion_text(&best, "--", buffer, sizeof buffer));   ; did you mean
  * --sname?
  */
-#ifndef HM_CLI_PROGRAM_SUGGEST_H
-#define HM_CLI_PROGRAM_SUGGEST_H
+#ifndef HM_LAUNCH_OPTIONS_SUGGEST_H
+#define HM_LAUNCH_OPTIONS_SUGGEST_H
 
 #include <stddef.h>
 

@@ -209,7 +209,9 @@ static void help_is_about_this_program(void **state) {
     (void)state;
     RUN(&program, "./shop", "--help");
     assert_int_equal(end_of(&program), 0);
-    assert_prints(&program, "Usage: shop [--argument TEXT] [NAME [COOKIE]]\n");
+    assert_prints(&program, "Usage: shop [OPTIONS] [--argument TEXT] [NAME [COOKIE]]\n");
+    assert_prints(&program, "--tls-cert FILE");
+    assert_null(strstr(program.text, "--metrics"));
     assert_null(strstr(program.text, "start \""));
 }
 
@@ -221,6 +223,15 @@ static void mistakes_have_a_sentence(void **state) {
         {2, {"shop", "--nope"}, "shop: there is no option --nope; see shop --help\n"},
         {2, {"shop", "a", "b", "c"}, "shop: one argument too many: c; see shop --help\n"},
         {2, {"shop", "--argument"}, "shop: --argument needs a text; see shop --help\n"},
+        {2, {"shop", "--metrics", "9100"}, "has no option --metrics: it belongs to hermod start"},
+        {2, {"shop", "--port"}, "--port needs a value"},
+        {2, {"shop", "--port", "x"}, "--port must be a port"},
+        {2, {"shop", "--hidden", "false"}, "--hidden takes no value"},
+        {2, {"shop", "a", "--sname=b"}, "NAME cannot be combined"},
+        {2, {"shop", "a", "b", "--cookie=c"}, "COOKIE cannot be combined"},
+        {1, {"shop", "--tls-ca=ca.pem"}, "needs a certificate"},
+        {1, {"shop", "--connect=a@127.0.0.1"}, "--connect: a@127.0.0.1 has a long name"},
+        {1, {"shop", "--discover=nope"}, "shop: --discover: "},
         {1, {"shop", "no name"}, "shop: \"no name\" is not a node name"},
         {1, {"shop", "a@localhost", "--argument=fail"}, "a@localhost cannot start: "},
     };
@@ -236,13 +247,34 @@ static void mistakes_have_a_sentence(void **state) {
     }
 }
 
+static void shares_settings_with_a_daemon(void **state) {
+    struct run program;
+    char path[] = "/tmp/hermod-main-XXXXXX";
+    (void)state;
+    int file = mkstemp(path);
+    assert_true(dprintf(file, "name = daemon@127.0.0.1\nno-epmd = true\nbus = hermes\n") > 0);
+    close(file);
+    setenv("HERMOD_METRICS", "9100", 1);
+    setenv("HERMOD_HIDEN", "true", 1);
+    RUN(&program, "shop", "--config", path, "shop@localhost");
+    unsetenv("HERMOD_METRICS");
+    unsetenv("HERMOD_HIDEN");
+    assert_prints(&program, " is ready\n");
+    unlink(path);
+    kill(program.pid, SIGTERM);
+    assert_int_equal(end_of(&program), 0);
+    assert_prints(&program, "shop@localhost is ready\n");
+    assert_prints(&program, "no effect on this program: $HERMOD_METRICS bus\n");
+    assert_prints(&program, "did you mean $HERMOD_HIDDEN?");
+}
+
 static void mistakes_in_the_environment(void **state) {
     struct run program;
     (void)state;
     setenv("ERL_EPMD_PORT", "4369x", 1);
     RUN(&program, "shop");
     assert_int_equal(end_of(&program), 1);
-    assert_prints(&program, "shop: $ERL_EPMD_PORT is not a port number: 4369x\n");
+    assert_prints(&program, "shop: $ERL_EPMD_PORT must be a number from 1 to 65535, not \"4369x\"\n");
     setenv("ERL_EPMD_PORT", port, 1);
     setenv("HERMOD_COOKIE", "", 1); /* as if it was not set */
     setenv("HOME", "/nowhere", 1);
@@ -257,6 +289,7 @@ int main(void) {
         cmocka_unit_test(runs_until_a_signal),          cmocka_unit_test(second_signal_ends_it_at_once),
         cmocka_unit_test(host_with_a_dot_is_a_long_name), cmocka_unit_test(is_called_after_its_file),
         cmocka_unit_test(help_is_about_this_program),   cmocka_unit_test(mistakes_have_a_sentence),
+        cmocka_unit_test(shares_settings_with_a_daemon),
         cmocka_unit_test(outlives_its_log),             cmocka_unit_test(mistakes_in_the_environment),
     };
     return cmocka_run_group_tests(tests, open_epmd, NULL);

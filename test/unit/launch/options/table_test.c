@@ -9,7 +9,7 @@
 
 #include <hermod/hermod.h>
 
-#include "cli/program/options.h"
+#include "launch/options/table.h"
 
 static int set(struct settings *settings, const char *name, const char *value, char *why) {
     const struct option *option = option_find(name, strlen(name));

@@ -20,10 +20,10 @@
 #include <hermod/error.h>
 
 #include "base/written.h"
-#include "cli/program/complain.h"
-#include "cli/program/options.h"
-#include "cli/program/suggest.h"
-#include "cli/program/value.h"
+#include "launch/options/suggest.h"
+#include "launch/options/table.h"
+#include "launch/options/value.h"
+#include "launch/options/why.h"
 
 static int complain_key(const char *place, const char *key, char *why, size_t capacity) {
     char guess[96], strange[80];

@@ -1,4 +1,4 @@
-#include "cli/program/value.h"
+#include "launch/options/value.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 
 #include "base/platform.h"
 #include "base/written.h"
-#include "cli/program/complain.h"
+#include "launch/options/why.h"
 
 static char *skip_whitespace(char *text) {
     size_t size;

@@ -1,4 +1,4 @@
-#include "cli/daemon/finder.h"
+#include "launch/finder.h"
 
 #define HASH_NONFATAL_OOM 1
 #define uthash_nonfatal_oom(element) ((element)->lost = true)

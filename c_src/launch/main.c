@@ -1,0 +1,159 @@
+/* hm_main: the main program around a node. It writes to the terminal and handles signals. It ends the program by returning to main. */
+#include <hermod/hermod.h>
+
+#include <event2/event.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <hermod/log.h>
+
+#include "base/outlet.h"
+#include "launch/apply.h"
+#include "launch/finder.h"
+#include "launch/idle_options.h"
+#include "launch/invocation.h"
+#include "launch/options/why.h"
+
+enum { SIGNALS = 2 };
+
+struct program {
+    struct invocation given;
+    struct event_base *base;
+    hm_node *node;
+    struct finder *finder;
+    struct event *signals[SIGNALS];
+    struct outlet log;
+    enum main_status status;
+};
+
+/* A slow log reader must not block the node, so a line that would block is dropped. */
+static void write_log(void *arg, enum hm_log_level level, const char *id, const char *text) {
+    static const char *const levels[] = {"error", "warn", "info", "debug"};
+    char line[2048];
+    struct program *program = arg;
+    int size = snprintf(line, sizeof line, "%-5s %s  %s\n", levels[level], id, text);
+    if (size >= (int)sizeof line) {
+        size = sizeof line - 1;
+        line[size - 1] = '\n';
+    }
+    if (size > 0)
+        (void)outlet_line(&program->log, line, (size_t)size);
+}
+
+static void on_finder_log(void *arg, enum hm_log_level level, const char *id, const char *text) {
+    const struct program *program = arg;
+    hm_node_log(program->node, level, id, "%s", text);
+}
+
+static void on_settled(void *arg, int error, const char *text) {
+    const struct program *program = arg;
+    if (error == 0) {
+        printf("%s is ready\n", hm_node_name_of(program->node));
+        fflush(stdout);
+        return;
+    }
+    fprintf(stderr, "%s cannot start: %s\n", hm_node_name_of(program->node), text && *text ? text : hm_strerror(error));
+    event_base_loopexit(program->base, NULL);
+}
+
+static void on_ready(void *arg, int error, const char *text) {
+    struct program *program = arg;
+    const struct settings *settings = &program->given.settings;
+    const struct finder_events events = {.log = on_finder_log, .settled = on_settled, .arg = program};
+    char why[WHY_BYTES] = "";
+    if (!error)
+        error = apply_connects(program->node, settings, true, why, sizeof why);
+    if (!error && settings->discover.count)
+        error = finder_open(program->node, settings, program->given.cookie, &events, &program->finder, why, sizeof why);
+    if (error || !settings->discover.count)
+        on_settled(program, error, *why ? why : text);
+}
+
+/* After the first signal the default handlers apply, so a second signal stops the program at once. */
+static void forget_signals(struct program *program) {
+    for (size_t i = 0; i < SIGNALS; i++)
+        if (program->signals[i])
+            event_free(program->signals[i]);
+    memset(program->signals, 0, sizeof program->signals);
+}
+
+static void on_signal(evutil_socket_t number, short what, void *arg) {
+    struct program *program = arg;
+    (void)number;
+    (void)what;
+    forget_signals(program);
+    program->status = MAIN_FINE;
+    event_base_loopbreak(program->base);
+}
+
+static bool watch_signals(struct program *program) {
+    static const int numbers[SIGNALS] = {SIGTERM, SIGINT};
+    for (size_t i = 0; i < SIGNALS; i++) {
+        program->signals[i] = evsignal_new(program->base, numbers[i], on_signal, program);
+        if (!program->signals[i] || event_add(program->signals[i], NULL) != 0)
+            return false;
+    }
+    return true;
+}
+
+static int create_node(struct program *program, char *why, size_t capacity) {
+    const struct settings *settings = &program->given.settings;
+    struct hm_options options = HM_OPTIONS_INIT;
+    apply_options(&options, settings);
+    options.name = settings->name ? settings->name : settings->sname ? settings->sname : program->given.own_name;
+    options.long_names = settings->name != NULL;
+    options.cookie = program->given.cookie;
+    options.log = write_log;
+    options.log_arg = program;
+    options.keep_memory = MIB;
+    program->base = event_base_new();
+    if (!program->base)
+        return complain(HM_ESYSTEM, why, capacity, "cannot create an event loop");
+    int error = hm_node_new(program->base, &options, &program->node, why, capacity);
+    if (!error)
+        error = apply_log_levels(program->node, settings, true, why, capacity);
+    if (!error)
+        error = apply_rpc_rules(program->node, settings, why, capacity);
+    return error ? error : apply_connects(program->node, settings, false, why, capacity);
+}
+
+/* Runs the steps between creating the node and starting its loop. */
+static int start_node(struct program *program, hm_load_function *start, char *why, size_t capacity) {
+    int error = start ? start(program->node, program->given.argument) : HM_OK;
+    if (error != HM_OK)
+        return complain(error, why, capacity, "%s", error < 0 ? hm_strerror(error) : "its start function failed");
+    invocation_warn(&program->given, program->node);
+    idle_options_tell(program->node, &program->given.settings);
+    if (!watch_signals(program))
+        return complain(HM_ESYSTEM, why, capacity, "signals cannot be watched");
+    return apply_start(program->node, &program->given.settings, on_ready, program, why, capacity);
+}
+
+static void run_node(struct program *program, hm_load_function *start) {
+    char why[WHY_BYTES] = "";
+    program->status = MAIN_FAILED; /* until a signal stops it */
+    if (create_node(program, why, sizeof why) != HM_OK)
+        fprintf(stderr, "%s: %s\n", program->given.own_name, why);
+    else if (start_node(program, start, why, sizeof why) != HM_OK)
+        fprintf(stderr, "%s cannot start: %s\n", hm_node_name_of(program->node), why);
+    else
+        event_base_dispatch(program->base);
+    finder_close(program->finder);
+    hm_node_free(program->node);
+    forget_signals(program);
+    if (program->base)
+        event_base_free(program->base);
+    outlet_close(&program->log);
+}
+
+int hm_main(int argc, char **argv, hm_load_function *start) {
+    struct program program = {.log = {.fd = STDERR_FILENO}};
+    outlet_ignore_signals();
+    program.status = invocation_read(&program.given, argc, argv);
+    if (program.status == MAIN_FINE && !program.given.settings.help)
+        run_node(&program, start);
+    settings_fini(&program.given.settings);
+    return (int)program.status;
+}

@@ -1,0 +1,65 @@
+#include "launch/node_argument.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include <hermod/error.h>
+
+#include "dist/lookup/resolve.h"
+#include "launch/options/why.h"
+
+int short_host(char *host, size_t capacity) {
+    return resolve_own_host(false, host, capacity) || !*host ? HM_ESYSTEM : 0;
+}
+
+/* 'a@host' and :"a@host" are what one copies out of a shell. */
+static void unquote(const char *text, char *out, size_t capacity) {
+    size_t size = strlen(text);
+    if (size > 1 && text[0] == ':') {
+        text++;
+        size--;
+    }
+    if (size > 1 && (text[0] == '\'' || text[0] == '"') && text[size - 1] == text[0]) {
+        text++;
+        size -= 2;
+    }
+    snprintf(out, capacity, "%.*s", (int)size, text);
+}
+
+int node_argument_read(struct node_argument *argument, const char *text, const struct settings *settings,
+                       char *why, size_t capacity) {
+    char given[NODE_NAME_BYTES / 2], host[NODE_NAME_BYTES / 2];
+    if (strlen(text) >= sizeof given)
+        return complain(HM_ENAME, why, capacity, "a node name cannot be that long: %.40s...", text);
+    unquote(text, given, sizeof given);
+    const char *at = strchr(given, '@');
+    if (given[0] == '\0' || at == given || (at && at[1] == '\0') || (at && strchr(at + 1, '@')))
+        return complain(HM_ENAME, why, capacity, "\"%s\" is not a node name: give NAME or NAME@HOST", text);
+    if (at) {
+        snprintf(argument->text, sizeof argument->text, "%s", given);
+    } else {
+        const char *own = settings->name ? strchr(settings->name, '@') : NULL;
+        if (!own && settings->sname)
+            own = strchr(settings->sname, '@');
+        if (!own && settings->name && resolve_own_host(true, host, sizeof host))
+            return complain(HM_ENAME, why, capacity, "this machine's name has no domain: say on which host the node is, with %s@HOST", given);
+        if (!own && !settings->name && short_host(host, sizeof host))
+            return complain(HM_ENAME, why, capacity, "this machine has no host name: say which with %s@HOST", given);
+        snprintf(argument->text, sizeof argument->text, "%s@%s", given, own ? own + 1 : host);
+    }
+    argument->host = strchr(argument->text, '@') + 1;
+    argument->long_names = strpbrk(argument->host, ".:") != NULL;
+    if (settings->sname && argument->long_names)
+        return complain(
+            HM_ENAME, why, capacity,
+            "%s has a long name, and nodes with short names cannot talk to it: give --name instead of "
+            "--sname",
+            argument->text);
+    if (settings->name && !argument->long_names)
+        return complain(
+            HM_ENAME, why, capacity,
+            "%s has a short name, and nodes with long names cannot talk to it: give --sname instead of "
+            "--name",
+            argument->text);
+    return 0;
+}
