@@ -159,7 +159,7 @@ static void on_ready(void *arg, int error, const char *text) {
  * `hermod call` runs. Who holds a number is marked by an abstract socket, which goes with the process whatever its end.
  * Without one (another system, or no room for sockets) the process id has to do.
  */
-static unsigned own_number(const char *command) {
+unsigned tool_own_number(const char *command) {
     enum { NUMBERS = 1000 };
     int fd = platform_socket(AF_UNIX, SOCK_DGRAM, 0);
     for (unsigned number = 1; fd >= 0 && number <= NUMBERS; number++) {
@@ -210,7 +210,7 @@ static int make_node(struct tool *tool, const char *command, char *why, size_t c
     }
     bool given = settings->name || settings->sname, has_peer = tool->target.host != NULL;
     char name[NODE_NAME_BYTES];
-    unsigned number = given ? 0 : own_number(command);
+    unsigned number = given ? 0 : tool_own_number(command);
     own_name(name, sizeof name, command, number,
              has_peer && tool->target.long_names ? tool->target.host : NULL);
     node_setup_name(setup, settings, name);

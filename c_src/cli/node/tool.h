@@ -71,6 +71,9 @@ int tool_run_alone(const struct settings *settings, const char *command, void (*
 int tool_run_alone_until(const struct settings *settings, const char *command, void (*ready)(struct tool *tool),
                          void (*leaving)(struct tool *tool), void *arg);
 
+/* A small number that no other run of this command has on this machine. It is held until the process exits. */
+unsigned tool_own_number(const char *command);
+
 int64_t tool_left_ms(const struct tool *tool);
 int64_t tool_now_us(void);
 

@@ -1,0 +1,133 @@
+/* Can the node connect to every member? */
+#include "cli/check/check.h"
+#include "cli/check/machine.h"
+#include "cli/program/complain.h"
+
+static bool reach_has_other_name(const struct answer *dial) {
+    return strstr(dial->why, "certificate that is not for") != NULL;
+}
+
+static bool reach_is_unregistered(const struct answer *dial) {
+    return dial->error == HM_EEPMD || strstr(dial->why, "no such node");
+}
+
+static const char *reach_advice(const struct settings *settings, const struct answer *dial) {
+    if (reach_is_unregistered(dial))
+        return " If the cluster runs without epmd, give its port with --no-epmd --port PORT.";
+    if (!strstr(dial->why, "accept our certificate") && !strstr(dial->why, "connection closed"))
+        return "";
+    if (!settings_speak_tls(settings))
+        return " If the cluster uses TLS, give --tls-cert, --tls-key and --tls-ca.";
+    return settings->tls_client_cert ? "" : " If the cluster has separate client certificates, give --tls-client-cert and --tls-client-key.";
+}
+
+/* Tries one more option on a member that was not reached. The plan keeps it only if it helps. */
+static bool reach_try(struct check *check, const struct member *member, const char *option, const char *value) {
+    struct plan before = check->plan;
+    struct answer outcome = {0};
+    probe_close(&check->caller);
+    plan_init(&check->plan, &before.settings);
+    check->plan.changes = before.changes;
+    if (plan_set(&check->plan, option, "%s", value) && check_open_probe(check, &check->caller, &outcome)) {
+        probe_connect(&check->caller, member->name, &outcome);
+        probe_wait(&check->caller);
+    }
+    probe_close(&check->caller);
+    bool helps = check->plan.changes > before.changes && !outcome.error;
+    plan_fini(helps ? &before : &check->plan);
+    if (!helps)
+        check->plan = before;
+    return helps;
+}
+
+/* NODE cannot be asked for its settings, so these are guesses. None of them turns a check of TLS off. */
+static bool reach_guess(struct check *check, const struct member *target) {
+    const struct settings *settings = &check->plan.settings;
+    char name[HOST_BYTES];
+    if (reach_has_other_name(&target->dial) && !settings->tls_peer_name && machine_certificate_name(settings->tls_cert, name) &&
+        reach_try(check, target, "tls-peer-name", name))
+        check_find(check, FINDING_PROBLEM, "tls_name", "The certificate of %s is not for its host, but for the same name as ours. Use --tls-peer-name %s.",
+                   target->name, name);
+    else if (settings->no_epmd && reach_try(check, target, "no-epmd", "false"))
+        check_find(check, FINDING_PROBLEM, "epmd", "%s is found through epmd. Leave out --no-epmd.", target->name);
+    else if (reach_is_unregistered(&target->dial) && settings->port.first && reach_try(check, target, "no-epmd", "true"))
+        check_find(check, FINDING_PROBLEM, "epmd", "%s runs without epmd. Use --no-epmd.", target->name);
+    else
+        return false;
+    return true;
+}
+
+static void reach_complain(struct check *check, enum severity severity, const struct member *member) {
+    const char *why = member->dial.why;
+    check_find(check, severity, "dial", "Hermod cannot connect to %s: %s%s%s", member->name, why, *why && why[strlen(why) - 1] == '?' ? "" : ".",
+               reach_advice(&check->plan.settings, &member->dial));
+}
+
+static void reach_add_connects(struct check *check) {
+    const struct settings *settings = &check->plan.settings;
+    for (size_t i = 0; i < settings->connect.count;) {
+        struct node_argument node;
+        char why[WHY_BYTES];
+        if (node_argument_read(&node, settings->connect.items[i], settings, why, sizeof why) || node.long_names != check->target.long_names) {
+            check_find(check, FINDING_PROBLEM, "connect", "--connect %s is not a %s node name. Leave it out.", settings->connect.items[i],
+                       check->target.long_names ? "long" : "short");
+            plan_remove(&check->plan, "connect", i);
+            continue;
+        }
+        if (strcmp(node.text, check->name) != 0)
+            members_add(&check->members, node.text);
+        i++;
+    }
+}
+
+/* A fixed port reaches one member of a cluster with epmd, but seldom the others. */
+static bool reach_use_epmd(struct check *check) {
+    const struct member *target = check->members.first;
+    if (!target->has_settings || target->dial_port || strcmp(target->epmd_module, "erl_epmd") != 0)
+        return false;
+    bool had_port = plan_unset(&check->plan, "dial-port");
+    if (!plan_set(&check->plan, "no-epmd", "false") && !had_port)
+        return false;
+    check_find(check, FINDING_PROBLEM, "epmd", "The members find each other through epmd. Leave out --no-epmd and --dial-port.");
+    return true;
+}
+
+static void reach_judge_answers(struct check *check, const struct member *member) {
+    for (size_t i = 0; i < ASK_COUNT; i++) {
+        const struct answer *answer = &member->answers[i];
+        if (answer->error && (answer->error != HM_EEXIT || i == ASK_NODES)) {
+            check_find(check, FINDING_PROBLEM, "unanswered", "%s does not answer calls (%s), so the check is incomplete.", member->name, answer->why);
+            check_hide(check);
+            return;
+        }
+    }
+    if (!member->has_settings)
+        check_find(check, FINDING_NOTE, "no_settings", "%s does not report its settings. It may be another Hermod node.", member->name);
+}
+
+void check_reach(struct check *check) {
+    struct member *target = members_add(&check->members, check->target.text);
+    if (!target)
+        return;
+    target->listed = true;
+    reach_add_connects(check);
+    members_visit(&check->members, &check->caller);
+    if (!target->reached) {
+        if (!reach_guess(check, target)) {
+            check->code = exit_code_of_connection(target->dial.error);
+            reach_complain(check, FINDING_BLOCKER, target);
+        }
+        return;
+    }
+    MEMBERS_EACH(member, &check->members) {
+        if (member->reached) {
+            reach_judge_answers(check, member);
+            continue;
+        }
+        if (member->listed && reach_use_epmd(check))
+            return;
+        reach_complain(check, FINDING_PROBLEM, member);
+        if (member->listed)
+            check_hide(check);
+    }
+}
