@@ -299,6 +299,22 @@ check: all ## check exported symbols, includes per layer, generated files and lo
 	@test/checks/bootstrap
 	$(if $(wildcard c_src/api/*.c),@test/checks/symbols $(B))
 
+# Only the test and the files that other threads can reach are instrumented. The rest comes from the ordinary archives.
+TSAN_SRCS := test/unit/node/post_test.c $(patsubst %,c_src/%.c,base/log base/turn $(addprefix node/,calls node post process process_api route thread))
+$(B)/tsan/%.o: %.c $(B)/.flags
+	$(call say,CC,$<)
+	$(Q)mkdir -p $(@D)
+	$(Q)$(COMPILE) $(TEST_CFLAGS) -O0 -U_FORTIFY_SOURCE -fsanitize=thread -Ic_src -Itest $(EVENT_CFLAGS) -c -o $@ $<
+
+$(B)/tsan/post_test: $(TSAN_SRCS:%.c=$(B)/tsan/%.o) $(call archives_upto,node)
+	$(call say,LINK,$@)
+	$(Q)$(CC) $(TEST_LDFLAGS) -fsanitize=thread -o $@ -Wl,--start-group $^ $(EI_LIB) -Wl,--end-group $(CMOCKA_LIBS) $(TLS_LIBS) $(EVENT_LIBS) $(SANDBOX_LIBS) -ldl
+
+# Older ThreadSanitizers cannot start with the address randomization of newer kernels.
+.PHONY: tsan
+tsan: $(B)/tsan/post_test ## test hm_post and sends from wrong threads with ThreadSanitizer
+	@TSAN_OPTIONS=halt_on_error=1 $$(setarch -R true 2>/dev/null && echo setarch -R) test/unit/run $(B) $<
+
 # ---- fuzzing ----
 
 # The first line of a target names the layer it links: /* layer: dist */

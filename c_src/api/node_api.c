@@ -23,6 +23,8 @@
 #include "node/node_metrics.h"
 #include "node/peers.h"
 #include "node/pool.h"
+#include "node/post.h"
+#include "node/thread.h"
 #include "otp/otp.h"
 
 enum { TURN_BUDGET = 1024, KEEP_BUSY = 64 * 1024 * 1024 };
@@ -227,7 +229,7 @@ int hm_node_new(struct event_base *base, const struct hm_options *given, hm_node
         hm_node_free(node);
         return error;
     }
-    if ((error = node_metrics_add(node)) != HM_OK || (error = otp_start(node)) != HM_OK)
+    if ((error = post_open(node)) != HM_OK || (error = node_metrics_add(node)) != HM_OK || (error = otp_start(node)) != HM_OK)
         goto fail;
     struct evaluator_options evaluator = {options->eval_memory, options->eval_total_memory, options->eval_depth,
                                           options->eval_steps};
@@ -325,10 +327,13 @@ void hm_node_stop(hm_node *node) {
     if (node->stopping)
         return;
     node->stopping = true;
+    post_stop(node); /* first, because terminate may join a thread that waits for room in the queue */
     if (node->listener)
         listener_close(node->listener);
     node->listener = NULL;
+    thread_enter_handlers(node);
     end_processes(node);
+    thread_leave_handlers(node);
     if (node->registration) /* first: who has seen nodedown may start a node of this name */
         registration_close(node->registration);
     node->registration = NULL;
@@ -345,9 +350,16 @@ static void end_names_queries(struct hm_node *node) {
     }
 }
 
+/* A worker's functions have no callback in which to join their threads. So what hm_post and pids need stays, in a list that leak checkers can see. */
+static void keep_until_exit(struct hm_node *node) {
+    static struct hm_node *_Atomic kept;
+    node->next_kept = atomic_exchange(&kept, node);
+}
+
 void hm_node_free(hm_node *node) {
     if (!node)
         return;
+    thread_claim(node);
     hm_node_stop(node);
     end_names_queries(node);
     pool_free(node->pool);
@@ -357,15 +369,21 @@ void hm_node_free(hm_node *node) {
     turn_free(node->turn);
     dist_fini(&node->dist);
     tls_free(node->dist.tls);
+    post_close(node);
     alarms_free(node->alarms);
     process_table_free(node);
-    names_free(node->names);
     hm_build_free(node->spare_build);
     free(node->cookie);
     free(node->listen);
     free(node->epmd_address);
     free(node->epmd_start);
     free(node->alive_name);
+    if (node->dist.is_worker) {
+        keep_until_exit(node);
+        return;
+    }
+    post_free(node);
+    names_free(node->names);
     free(node);
 }
 

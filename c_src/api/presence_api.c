@@ -3,10 +3,14 @@
 
 #include <stdarg.h>
 
+#include "node/thread.h"
+
 enum { TIMEOUT_MS = 5000 }; /* it is a process of this node; as GenServer.call */
 
 /* Of this node, never of another: on a BEAM the process with that name is a supervisor, which ends on a request that it does not know. */
 static int request(hm_process *self, const char *tracker, hm_call_done *done, void *arg, const char *pattern, ...) {
+    if (thread_is_wrong(hm_node_of(self), "a function of presence.h"))
+        return HM_ETHREAD;
     hm_build *build;
     va_list arguments;
     if (!hm_whereis(hm_node_of(self), tracker).node)

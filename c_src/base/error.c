@@ -21,6 +21,7 @@ HM_API const char *hm_strerror(int error) {
     case HM_ESYSTEM: return "a system call failed";
     case HM_EEXIT: return "the called process ended before it answered";
     case HM_ESTATE: return "not possible in this state";
+    case HM_ETHREAD: return "another thread runs the node; use hm_post";
     }
     return "unknown error";
 }

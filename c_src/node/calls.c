@@ -13,6 +13,7 @@
 #include "node/aliases.h"
 #include "node/monitors.h"
 #include "node/route.h"
+#include "node/thread.h"
 #include "node/timers.h"
 
 enum call_kind {
@@ -200,10 +201,14 @@ static int ask_term(hm_process *self, enum call_kind kind, hm_address to, hm_ter
 }
 
 int hm_call(hm_process *self, hm_address to, hm_term request, int64_t timeout_ms, hm_call_done *done, void *arg) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     return ask_term(self, CALL_GEN, to, request, timeout_ms, done, arg);
 }
 
 int (hm_callf)(hm_process *self, hm_address to, int64_t timeout_ms, hm_call_done *done, void *arg, const char *pattern, ...) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     hm_ref ref = node_make_ref(self->node);
     hm_build *message = begin_request(self, CALL_GEN, &ref);
     if (message) {
@@ -216,6 +221,8 @@ int (hm_callf)(hm_process *self, hm_address to, int64_t timeout_ms, hm_call_done
 }
 
 int hm_system_call(hm_process *self, hm_address to, hm_term request, int64_t timeout_ms, hm_call_done *done, void *arg) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     return ask_term(self, CALL_SYSTEM, to, request, timeout_ms, done, arg);
 }
 

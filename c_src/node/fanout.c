@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/pace.h"
+#include "node/thread.h"
 
 enum {
     /* How far ahead what is fetched: a process has to be there before what waits in it is known, and so on. */
@@ -84,6 +85,7 @@ static void run_fanouts(struct turn_task *task) {
     struct fanout *fanout;
     struct pace pace = pace_begin();
     uint32_t left = pace.next;
+    thread_enter_handlers(node);
     while ((fanout = node->fanouts.first)) {
         fetch_ahead(node->slots, fanout->to + fanout->done, fanout->count - fanout->done);
         hm_process *process = receiver_at(node, fanout, fanout->done);
@@ -113,6 +115,7 @@ static void run_fanouts(struct turn_task *task) {
             left = pace.next;
         }
     }
+    thread_leave_handlers(node);
     if (node->fanouts.first)
         turn_add(node->turn, TURN_GO_ON, task);
 }

@@ -28,6 +28,7 @@ struct monitor;
 struct alias;
 struct peer;
 struct pool;
+struct post;
 struct spawn_out;
 struct spawn_request;
 struct node_trace;
@@ -109,6 +110,14 @@ struct hm_node {
     TAILQ_HEAD(, node_watch) watches; /* node_watches.c */
     LIST_HEAD(, mail_reader) mail_readers; /* old_mail.c */
     struct pool *pool;               /* pool.c: worker threads, made on first use */
+    struct post *post;               /* post.c */
+
+    struct {
+        _Atomic uintptr_t owner; /* a pthread_t; 0 until the loop runs */
+        _Atomic bool is_in_handler, has_refused;
+        _Atomic unsigned wakes, handovers;
+        const char *_Atomic refused_function; /* not logged yet */
+    } thread;                                 /* thread.c; any thread */
 
     struct {
         bool no_connect_all, allow_overlapping_partitions;
@@ -137,6 +146,7 @@ struct hm_node {
     void *ready_arg;
     void (*log_line)(void *arg, enum hm_log_level level, const char *id, const char *text);
     void *log_arg;
+    struct hm_node *next_kept;
 };
 
 hm_ref node_make_ref(struct hm_node *node);

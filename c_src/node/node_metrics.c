@@ -5,6 +5,7 @@
 #include "etf/names.h"
 #include "node/peers.h"
 #include "node/pool.h"
+#include "node/post.h"
 
 /* ---- <hermod/metrics.h> ---- */
 
@@ -255,6 +256,7 @@ static void put_limits(const struct hm_node *node, bool hits, hm_metrics_out *ou
         {"max-processes", node->max_processes, node->counters.process_refusals},
         {"output-max", dist->output_max, counters->over_output},
         {"output-high", dist->output_high, node->counters.pending_drops},
+        {"post", dist->output_high, post_refusals(node)},
     };
     for (size_t i = 0; i < sizeof ROWS / sizeof *ROWS; i++)
         put(out, ROWS[i].name, hits ? ROWS[i].hits : ROWS[i].value);

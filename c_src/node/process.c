@@ -21,6 +21,7 @@
 #include "node/reasons.h"
 #include "node/registry.h"
 #include "node/route.h"
+#include "node/thread.h"
 #include "node/timers.h"
 #include "node/trace.h"
 #include "node/worker.h"
@@ -319,14 +320,18 @@ static bool run_for_a_slice(hm_process *process, struct pace *pace) {
 static void run_process(struct turn_task *task) {
     hm_process *process = turn_owner(task, hm_process, task);
     struct hm_node *node = process->node;
-    if (process->doomed && end_by_signal(process))
+    thread_enter_handlers(node);
+    if (process->doomed && end_by_signal(process)) {
+        thread_leave_handlers(node);
         return;
+    }
     uint64_t before = process->handled;
     struct pace pace = pace_begin();
     pattern_trouble.is_asked = true;
     if (process->call_id)
         worker_enter_call(process);
     bool lives = run_for_a_slice(process, &pace);
+    thread_leave_handlers(node);
     if (process->call_id)
         worker_leave_call(process);
     pattern_trouble.is_asked = pattern_trouble.any = false;

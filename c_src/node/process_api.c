@@ -15,6 +15,7 @@
 #include "node/node_watches.h"
 #include "node/registry.h"
 #include "node/route.h"
+#include "node/thread.h"
 #include "node/timers.h"
 
 hm_pid hm_self(const hm_process *self) {
@@ -94,10 +95,14 @@ static struct block *block_with(const hm_process *self, hm_term message) {
 }
 
 int hm_send(hm_process *self, hm_address to, hm_term message) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     return message.size ? route_send(self->node, self->pid, to, message, block_with(self, message)) : HM_EINVAL;
 }
 
 int (hm_sendf)(hm_process *self, hm_address to, const char *pattern, ...) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     hm_build *build = node_build_take(self->node);
     if (!build)
         return HM_ENOMEM;
@@ -109,6 +114,8 @@ int (hm_sendf)(hm_process *self, hm_address to, const char *pattern, ...) {
 }
 
 int hm_send_many(hm_process *self, const hm_pid to[], size_t count, hm_term message) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     struct block *shared = NULL;
     if (!message.size)
         return HM_EINVAL;
@@ -134,6 +141,10 @@ static const hm_node_name *first_of_this_node(const struct hm_node *node, const 
 }
 
 int hm_send_built(hm_process *self, const hm_pid to[], size_t count, hm_build *build) {
+    if (thread_is_wrong(self->node, __func__)) {
+        hm_build_free(build);
+        return HM_ETHREAD;
+    }
     int error = build ? hm_build_error(build) : HM_ENOMEM;
     if (!error && build_is_empty(build))
         error = HM_EINVAL;
@@ -152,6 +163,8 @@ int hm_send_built(hm_process *self, const hm_pid to[], size_t count, hm_build *b
 }
 
 int hm_send_alias(hm_process *self, const hm_ref *alias, hm_term message) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     return message.size && alias->node ? route_send_alias(self->node, self->pid, alias, message, NULL) : HM_EINVAL;
 }
 
@@ -165,6 +178,8 @@ hm_build *process_cast_begin(hm_process *self) {
 }
 
 int hm_cast(hm_process *self, hm_address to, hm_term message) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     hm_build *build = process_cast_begin(self);
     if (!build)
         return HM_ENOMEM;
@@ -173,6 +188,8 @@ int hm_cast(hm_process *self, hm_address to, hm_term message) {
 }
 
 int (hm_castf)(hm_process *self, hm_address to, const char *pattern, ...) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     hm_build *build = process_cast_begin(self);
     if (!build)
         return HM_ENOMEM;
@@ -191,14 +208,20 @@ bool hm_is_busy(hm_node *node, const hm_node_name *name) {
 /* ---- links, monitors, exits ---- */
 
 int hm_link(hm_process *self, hm_pid pid) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     return pid.node ? links_add(self, pid) : HM_EINVAL;
 }
 
 int hm_unlink(hm_process *self, hm_pid pid) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     return pid.node ? links_remove(self, pid) : HM_EINVAL;
 }
 
 int hm_monitor(hm_process *self, hm_address address, hm_ref *ref) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     hm_ref made = {0};
     int error = monitors_add(self, address, NULL, &made);
     if (error == HM_OK && ref)
@@ -211,6 +234,8 @@ void hm_demonitor(hm_process *self, const hm_ref *ref) {
 }
 
 int hm_exit(hm_process *self, hm_pid pid, hm_term reason) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     return reason.size && pid.node ? route_exit(self->node, self->pid, pid, reason, false) : HM_EINVAL;
 }
 
@@ -249,6 +274,8 @@ bool hm_is_alive(const hm_node *node, hm_pid pid) {
 /* ---- time ---- */
 
 int hm_send_after(hm_process *self, int64_t ms, hm_term term, uint64_t *timer) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     if (!term.size)
         return HM_EINVAL;
     struct message *message = message_new(MESSAGE_TERM, term, NULL);

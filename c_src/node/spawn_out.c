@@ -16,6 +16,7 @@
 #include "node/links.h"
 #include "node/route.h"
 #include "node/spawn.h"
+#include "node/thread.h"
 #include <hermod/rpc.h>
 
 enum { LINKED = 1, MONITORED = 2 }; /* bits of SPAWN_REPLY */
@@ -322,6 +323,8 @@ static void on_answer(void *arg, int error, hm_pid pid, hm_term reason) {
 }
 
 int hm_spawn(hm_process *self, const struct hm_spawn *spawn, hm_spawn_done *done, void *arg, hm_ref *ref) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     hm_ref made = {0};
     struct answer *answer = calloc(1, sizeof *answer);
     struct message *message = answer ? message_new(MESSAGE_CALL, (hm_term){0}, NULL) : NULL;

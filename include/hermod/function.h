@@ -55,7 +55,7 @@ struct hm_function {
     unsigned arity;
     hm_function_handler *handler;
     void *argument; /* for the handler; lives as long as the node */
-    /* The handler takes long: it runs on a worker thread, may use term.h and no more of Hermod, and the node goes on. Not HM_LATER then. It asks
+    /* The handler takes long: it runs on a worker thread, may use term.h, hm_post and no more of Hermod, and the node goes on. Not HM_LATER then. It asks
      * hm_work_is_wanted now and then, and returns when that is false: the caller is gone or has given up. Any value will do then, but no error, which
      * would end a caller who is linked and merely stopped waiting. */
     bool on_pool;

@@ -87,7 +87,8 @@ HM_API hm_pid hm_group_leader(const hm_process *self);
  * message says about that may be made up. */
 HM_API const hm_node_name *hm_origin(const hm_process *self);
 /* The process that sent the message which is being handled, like erlang_msg.from of erl_interface. It works in call, cast and info. HM_NO_PID if the
- * peer named no sender, and for everything that no process sent as a message: timers, exits, 'DOWN', nodeup and callbacks. */
+ * peer named no sender, and for everything that no process sent as a message: timers, exits, 'DOWN', nodeup, callbacks and hm_post.
+ * In a worker, messages from the VM have no sender either. */
 HM_API hm_pid hm_sender(const hm_process *self);
 /* process_flag(trap_exit, ...): with true, exits of linked processes and exit/2 come to info as {'EXIT', Pid, Reason} instead of ending this one;
  * kill ends it all the same. */
@@ -163,6 +164,8 @@ static inline hm_address hm_to_name_written(const char *name, const hm_node_name
  * connected is dialled first. Messages of one process to another arrive in order. Everything is borrowed until the function returns. HM_ENOMEM,
  * HM_ELIMIT (too much waits for a connection that is being made), HM_EINVAL (no pid, or a message of size 0: that of a failed builder).
  *
+ * While another thread runs the node, sending, calling and replying send nothing, and log server.thread. The error is HM_ETHREAD. Use hm_post there.
+ *
  * In a worker of an application (native.h), sending can block. A function waits until its message is on its way to the VM. A server waits when twice
  * output_high is unwritten, which it avoids by asking hm_has_room. */
 HM_API int hm_send(hm_process *self, hm_address to, hm_term message);
@@ -178,6 +181,17 @@ HM_API int hm_send_alias(hm_process *self, const hm_ref *alias, hm_term message)
 /* gen_server:cast/2: {'$gen_cast', Message}. Errors as hm_send. */
 HM_API int hm_cast(hm_process *self, hm_address to, hm_term message);
 HM_API int hm_castf(hm_process *self, hm_address to, const char *pattern, ...);
+/*
+ * Sends a message from any thread, like enif_send. It copies the message and the name into a queue, and does not wait for the node. The messages of one
+ * thread arrive in order. They have no order relative to what processes send. Get pids and node names on the node's thread; they are valid on every thread.
+ *
+ * HM_ELIMIT: the queue holds output_high bytes, because the node or a receiver is slow. Try again later, or drop the message. Never wait for room in a
+ * handler, because the node's thread empties the queue. HM_ESTATE: the node has stopped. HM_EINVAL and HM_ENOMEM as for hm_send.
+ *
+ * Every call must have returned before the node is freed. A server's terminate is a good place to join the threads. In a worker, threads may post until
+ * the OS process exits.
+ */
+HM_API int hm_post(hm_node *node, hm_address to, hm_term message);
 /* true while much is waiting to be written to that node: good citizens send less. false for this node. */
 HM_API bool hm_is_busy(hm_node *node, const hm_node_name *peer);
 /* Calls ready, as a message of this process, when that node is not busy any more, or gone; at once when it is not busy. It may be so again by then, as
@@ -252,7 +266,7 @@ HM_API bool hm_cancel_timer(hm_process *self, uint64_t timer);
 
 /* ---- long work --------------------------------------------------------------------------------------------- */
 
-/* Runs work(arg) on a pool of threads, then done(self, arg) as a message of this process. work may use term.h and hm_work_is_wanted, no more of
+/* Runs work(arg) on a pool of threads, then done(self, arg) as a message of this process. work may use term.h, hm_post and hm_work_is_wanted, no more of
  * Hermod. When the process ends before, done is called with self NULL, so that arg can be freed. Keeps nothing but the pointers. HM_ENOMEM,
  * HM_ESYSTEM (no thread can be started): neither function is called then. */
 HM_API int hm_work(hm_process *self, void (*work)(void *arg), enum hm_verdict (*done)(hm_process *self, void *arg),

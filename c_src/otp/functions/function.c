@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stdlib.h>
 
+#include "node/thread.h"
 #include "otp/functions/function.h"
 #include "otp/functions/mfa.h"
 
@@ -28,6 +29,7 @@ struct kept {
 };
 
 struct hm_pending {
+    struct hm_node *node;
     struct mfa_later *later;
     struct kept *kept;
     hm_pending_ended *ended;
@@ -265,7 +267,7 @@ hm_pending *hm_function_later(struct hm_function_call *call, hm_pending_ended *e
         hm_raise(call, "system_limit");
         return NULL;
     }
-    *pending = (hm_pending){.ended = ended, .arg = arg, .kept = keep_arguments(running->call)};
+    *pending = (hm_pending){.node = call->self->node, .ended = ended, .arg = arg, .kept = keep_arguments(running->call)};
     if (!pending->kept) {
         free(pending);
         hm_raise(call, "system_limit");
@@ -288,11 +290,17 @@ static void free_pending(hm_pending *pending) {
 }
 
 void hm_finish(hm_pending *pending, enum hm_outcome outcome, hm_term result) {
+    if (thread_is_wrong(pending->node, __func__))
+        return;
     mfa_finish(pending->later, (enum mfa_outcome)outcome, result.size ? result : ATOM_TERM("ok"));
     free_pending(pending);
 }
 
 void hm_finish_built(hm_pending *pending, enum hm_outcome outcome, hm_build *result) {
+    if (thread_is_wrong(pending->node, __func__)) {
+        hm_build_free(result);
+        return;
+    }
     if (result)
         ok_if_empty(result);
     mfa_finish_built(pending->later, (enum mfa_outcome)outcome, result);
@@ -300,6 +308,8 @@ void hm_finish_built(hm_pending *pending, enum hm_outcome outcome, hm_build *res
 }
 
 void (hm_finishf)(hm_pending *pending, enum hm_outcome outcome, const char *pattern, ...) {
+    if (thread_is_wrong(pending->node, __func__))
+        return;
     hm_build *build = hm_build_new();
     va_list arguments;
     va_start(arguments, pattern);

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "etf/ids.h"
 #include "node/spawn_out.h"
+#include "node/thread.h"
 #include "node/timers.h"
 
 struct rpc {
@@ -330,6 +331,8 @@ static int start_call(hm_process *self, const struct hm_rpc *call, bool ends, hm
 }
 
 int hm_rpc_call(hm_process *self, const struct hm_rpc *call, hm_rpc_done *done, void *arg) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     return start_call(self, call, false, done, arg);
 }
 
@@ -373,6 +376,8 @@ static struct late_cast *late_cast_new(hm_process *self, const hm_node_name *nod
 }
 
 int hm_rpc_cast(hm_process *self, const struct hm_rpc *call) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     if (hm_list_length(call->arguments) < 0)
         return HM_EINVAL;
     struct late_cast *late = NULL;

@@ -1,10 +1,13 @@
 #include "otp/io/client.h"
 
 #include "node/calls.h"
+#include "node/thread.h"
 #include "otp/io/wire.h"
 
 int hm_io_request(hm_process *self, hm_pid device, hm_term request, int64_t timeout_ms, hm_call_done *done,
                   void *arg) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     if (!device.node)
         return HM_EINVAL;
     return calls_io_request(self, hm_to_pid(device), request, timeout_ms, done, arg);
@@ -21,6 +24,8 @@ static int send_built(hm_process *self, hm_pid device, hm_build *build, int64_t 
 
 int hm_io_put_chars(hm_process *self, hm_pid device, const void *utf8, size_t size, int64_t timeout_ms,
                     hm_call_done *done, void *arg) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     hm_build *build = hm_build_new();
     if (!build)
         return HM_ENOMEM;

@@ -12,6 +12,7 @@
 #include "node/pool.h"
 #include "node/registry.h"
 #include "node/route.h"
+#include "node/thread.h"
 #include "node/timers.h"
 #include "otp/otp.h"
 #include "otp/servers/supervisor.h"
@@ -122,6 +123,8 @@ void gen_server_report_lost_reply(hm_process *self, const struct hm_from *from, 
 }
 
 enum hm_verdict hm_reply_term(hm_process *self, const hm_from *from, hm_term reply) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_CONTINUE;
     gen_server_report_lost_reply(self, from, from ? gen_server_send_reply(self->node, self->pid, from, reply) : HM_EINVAL);
     if (from && from->server && from->server->debug)
         sys_note_reply(from->server->debug, reply);
@@ -129,6 +132,8 @@ enum hm_verdict hm_reply_term(hm_process *self, const hm_from *from, hm_term rep
 }
 
 enum hm_verdict (hm_reply)(hm_process *self, const hm_from *from, const char *pattern, ...) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_CONTINUE;
     struct hm_node *node = self->node;
     int error = from ? HM_ENOMEM : HM_EINVAL;
     hm_build *build = from ? node_build_take(node) : NULL;
@@ -160,6 +165,10 @@ static const hm_node_name *node_of_caller(const struct hm_from *from) {
 }
 
 enum hm_verdict hm_reply_built(hm_process *self, const hm_from *from, hm_build *reply) {
+    if (thread_is_wrong(self->node, __func__)) {
+        hm_build_free(reply);
+        return HM_CONTINUE;
+    }
     int error = from ? HM_ENOMEM : HM_EINVAL;
     if (from && reply) {
         error = build_is_empty(reply) ? HM_EINVAL : hm_build_error(reply);

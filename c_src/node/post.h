@@ -1,0 +1,24 @@
+/*
+ * node/post: hm_post, the queue through which any thread sends messages.
+ *
+ * The loop sends the messages in the order in which they were queued. It pauses while the next receiver is busy, so that backpressure reaches the posting
+ * threads as a full queue. The queue holds output_high bytes. Node thread only, except where noted.
+ */
+#ifndef HM_NODE_POST_H
+#define HM_NODE_POST_H
+
+#include "node/node.h"
+
+/* HM_ENOMEM, or HM_ESYSTEM without a free descriptor. */
+int post_open(struct hm_node *node);
+/* Refuses further messages, and sends those that are queued. This and the following functions accept a node without a queue. */
+void post_stop(struct hm_node *node);
+/* Leaves the loop, after post_stop. hm_post may be called until post_free. */
+void post_close(struct hm_node *node);
+void post_free(struct hm_node *node);
+/* Makes the loop call thread_on_wake and look at the queue. Any thread. */
+void post_wake(const struct hm_node *node);
+/* How often hm_post found the queue full. */
+uint64_t post_refusals(const struct hm_node *node);
+
+#endif

@@ -1,0 +1,41 @@
+/*
+ * node/thread: knows which thread runs the node, and refuses sends from other threads.
+ *
+ * A program may hand its node from one thread to another, and libevent does not tell who runs a loop. So a call on a new thread is refused only with proof
+ * that another thread runs the node meanwhile: a handler is running, or the loop answers a wake-up. Without proof, the new thread takes the node over.
+ */
+#ifndef HM_NODE_THREAD_H
+#define HM_NODE_THREAD_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "node/node.h"
+
+/* The calling thread runs the node from now on. */
+static inline void thread_claim(struct hm_node *node) {
+    atomic_store_explicit(&node->thread.owner, (uintptr_t)pthread_self(), memory_order_relaxed);
+}
+
+/* Call these two around the handlers of processes. */
+static inline void thread_enter_handlers(struct hm_node *node) {
+    thread_claim(node);
+    atomic_store_explicit(&node->thread.is_in_handler, true, memory_order_relaxed);
+}
+
+static inline void thread_leave_handlers(struct hm_node *node) {
+    atomic_store_explicit(&node->thread.is_in_handler, false, memory_order_relaxed);
+}
+
+/* The loop calls this after each post_wake. It logs the latest refusal, because only the node's thread may write the log. */
+void thread_on_wake(struct hm_node *node);
+
+/* The slow path of thread_is_wrong. */
+__attribute__((cold)) bool thread_refuses(struct hm_node *node, const char *function);
+
+/* Whether the public function with this static name has to fail, without touching the node. Any thread. */
+static inline bool thread_is_wrong(struct hm_node *node, const char *function) {
+    return atomic_load_explicit(&node->thread.owner, memory_order_relaxed) != (uintptr_t)pthread_self() && thread_refuses(node, function);
+}
+
+#endif
