@@ -281,7 +281,7 @@ static uint32_t spread(uint32_t ms) {
 
 static void dial_later(struct peer *peer) {
     uint32_t last_ms = peer->is_refused ? BACKOFF_REFUSED_MS : BACKOFF_LAST_MS;
-    if (peer->is_away && (peer->keep || peer->is_named)) /* a node that refuses or drops us logs each attempt, so it gets the long pauses */
+    if (peer->is_away && (peer->keep || peer->is_named)) /* a node that refuses us logs each attempt, so it gets the long pauses */
         last_ms = BACKOFF_NAMED_MS;
     struct timeval pause = timeval_of_ms(spread(peer->backoff_ms > last_ms ? last_ms : peer->backoff_ms));
     event_add(peer->timer, &pause);
@@ -407,6 +407,13 @@ bool peers_disconnect(struct peer *peer) {
     return had;
 }
 
+/* Until then the peer knows nothing of our attempt, which may still fail in the look-up or in TLS. So its connection wins, whatever the names. */
+static bool has_sent_name(struct channel *dialing) {
+    struct channel_stats stats;
+    channel_stats(dialing, &stats);
+    return stats.bytes_out > 0;
+}
+
 static enum name_verdict on_name(void *arg, struct channel *channel, const hm_node_name *name) {
     struct hm_node *node = arg;
     struct peer *peer = node->stopping ? NULL : peers_get(node, name);
@@ -429,7 +436,7 @@ static enum name_verdict on_name(void *arg, struct channel *channel, const hm_no
         struct bytes ours = node_name_bytes(node->name), theirs = node_name_bytes(name);
         size_t common = ours.size < theirs.size ? ours.size : theirs.size;
         int order = memcmp(ours.at, theirs.at, common);
-        if (order > 0 || (order == 0 && ours.size > theirs.size))
+        if (has_sent_name(peer->dialing) && (order > 0 || (order == 0 && ours.size > theirs.size)))
             return NAME_NOK;
         channel_close(peer->dialing);
         peer->dialing = NULL;

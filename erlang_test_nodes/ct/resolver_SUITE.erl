@@ -4,11 +4,12 @@
 -include("conformance.hrl").
 -export([all/0, init_per_suite/1, end_per_suite/1]).
 -export([name_server/1, hosts/1, own_host/1, domain/1, no_domain/1, failing_domain/1, search_dot/1, ndots/1, slow_server/1, slow_discovery/1]).
+-export([accepts_while_looking_up/1]).
 
 -define(HERE, {a, [{127, 0, 0, 1}]}).
 
 -spec all() -> [atom()].
-all() -> [name_server, hosts, own_host, domain, no_domain, failing_domain, search_dot, ndots, slow_server, slow_discovery].
+all() -> [name_server, hosts, own_host, domain, no_domain, failing_domain, search_dot, ndots, slow_server, slow_discovery, accepts_while_looking_up].
 
 -spec init_per_suite([term()]) -> [term()] | {skip, string()}.
 init_per_suite(C) ->
@@ -54,6 +55,18 @@ slow_discovery(_) ->
     [Name, _] = string:split(atom_to_list(maps:get(node, P)), "@"),
     connects(P, "options timeout:10\n", {slow, 3500, ?HERE},
              ["--name", target:unique("t") ++ "@127.0.0.1", "--discover", "dns:app.test,basename=" ++ Name]).
+
+%% Hermod has the greater name, so by OTP's rule the peer would have to wait for a connection that never comes.
+-spec accepts_while_looking_up([term()]) -> ok.
+accepts_while_looking_up(_) ->
+    {Dns, Server} = serve({slow, 3000, nxdomain}),
+    P = target:start_peer(#{long => true, host => "stock.test"}),
+    Args = ["start", "--name", target:unique("z") ++ "@127.0.0.1", "--cookie", target:cookie(), "--connect", atom_to_list(maps:get(node, P))],
+    T = target:start(hermod, #{command => on_machine(files(Server, "127.0.0.1 localhost\n"), Args)}),
+    ?assert(?ON(P, net_kernel:connect_node(maps:get(node, T)))),
+    [target:stop(X) || X <- [T, P]],
+    Dns ! stop,
+    ok.
 
 -spec found(string(), string(), term()) -> ok.
 found(Host, Settings, Answers) ->

@@ -126,7 +126,8 @@ void channel_down(struct channel *channel, enum down_reason reason, const char *
 void channel_close(struct channel *channel) {
     if (!channel || channel->state == CHANNEL_DOWN)
         return;
-    write_last(channel);
+    if (channel->state == CHANNEL_UP || !channel->dialled) /* our name would make the peer give up its own attempt */
+        write_last(channel);
     shut(channel, DOWN_LOCAL);
 }
 
