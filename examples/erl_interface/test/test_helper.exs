@@ -1,0 +1,10 @@
+# Use Hermod from the clone that contains this example, unless the clone's test runner names another build.
+build = System.get_env("HERMOD_BUILD", Path.expand("../../build/gcc"))
+include = Path.join(System.get_env("HERMOD_GIT", Path.expand("../..")), "include")
+flags = "-I#{include} -L#{build} -lhermod -levent_core -Wl,-rpath,#{build}"
+{_, 0} = System.cmd("make", ["-sC", "c_src", "HERMOD_FLAGS=#{flags}"], into: IO.stream())
+
+# Nodes find each other through epmd, which Node.start does not start.
+{_, 0} = System.cmd("epmd", ["-daemon"])
+{:ok, _} = :net_kernel.start([:"test#{System.pid()}", :shortnames])
+ExUnit.start(assert_receive_timeout: 30_000)
