@@ -33,10 +33,12 @@ struct message {
     bool always;          /* TERM: there is room for it in a full mailbox */
     bool untraced;        /* TERM: sent by a tracer, so tracers do not see it */
     hm_pid from;          /* EXIT, TERM: the sending process, or HM_NO_PID */
-    const hm_node_name *origin; /* TERM: the peer that sent it, or had it sent; NULL: this node */
     uint64_t tag;         /* EXIT: the struct link that broke, see links_take; 0: exit/2 */
-    /* CALL: runs in the process; self is NULL when the process ended before (only to free arg). */
-    enum hm_verdict (*run)(hm_process *self, struct message *message);
+    union { /* a larger head would push short messages out of malloc's fast bins */
+        const hm_node_name *origin; /* TERM: the peer that sent it, or had it sent; NULL: this node */
+        /* CALL: runs in the process; self is NULL when the process ended before (only to free arg). */
+        enum hm_verdict (*run)(hm_process *self, struct message *message);
+    };
     void *arg;
 };
 
