@@ -67,7 +67,9 @@ static int setup(void **state) {
     static const struct process_class class = {.module = "receiver", .receive = on_message};
     node = fixture_new();
     node->log.write = on_log;
-    received = out_of_order = finished = surprises = 0;
+    received = out_of_order = 0;
+    finished = 0;
+    surprises = 0;
     memset(next_of, 0, sizeof next_of);
     *logged = '\0';
     return post_open(node) || process_spawn(node, &class, &receiver) || hm_register(receiver, "receiver");
