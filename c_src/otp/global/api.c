@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "node/peers.h"
+#include "node/thread.h"
 #include "otp/global/call.h"
 #include "otp/global/global.h"
 #include "otp/global/member.h"
@@ -146,6 +147,8 @@ hm_address hm_to_global(const hm_node *node, hm_term name) {
 }
 
 int hm_global_send(hm_process *self, hm_term name, hm_term message) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_ETHREAD;
     hm_pid pid = hm_global_whereis(self->node, name);
     return pid.node ? hm_send(self, hm_to_pid(pid), message) : HM_ENOENT;
 }
