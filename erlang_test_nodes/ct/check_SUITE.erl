@@ -145,6 +145,9 @@ one_certificate_for_all(_) ->
     cluster([#{args => certificates:erl_args(Conf)}], fun(A) ->
         {3, [dial], _} = check(A, own() ++ ["--tls-cert", Other, "--tls-ca", Ca]),
         {1, [dial_back, visible], _} = check(A, own() ++ ["--tls-cert", Other, "--tls-ca", Ca, "--tls-peer-name", "shop.internal"]),
+        {4, [dial, tls_name], _} = check(A, own() ++ ["--tls-cert", Shared, "--tls-ca", Ca, "--cookie", "another"]),
+        {1, [tls_name], _} = check(A, own() ++ ["--tls-cert", Shared, "--tls-ca", Ca, "--tls-peer-name", "shop"]),
+        {1, [epmd, tls_name], _} = check(A, own() ++ ["--tls-cert", Shared, "--tls-ca", Ca, "--no-epmd"]),
         {1, [tls_name], Report} = check(A, own() ++ ["--tls-cert", Shared, "--tls-ca", Ca]),
         joins(Report, visible, [A])
     end).

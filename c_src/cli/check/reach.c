@@ -21,7 +21,18 @@ static const char *reach_advice(const struct settings *settings, const struct an
     return settings->tls_client_cert ? "" : " If the cluster has separate client certificates, give --tls-client-cert and --tls-client-key.";
 }
 
-/* Tries one more option on a member that was not reached. The plan keeps it only if it helps. */
+/* How far an attempt to connect got. */
+enum progress { PROGRESS_NONE, PROGRESS_CERTIFICATE, PROGRESS_COOKIE, PROGRESS_CONNECTED };
+
+static enum progress reach_progress(const struct answer *dial) {
+    if (!dial->error)
+        return PROGRESS_CONNECTED;
+    if (dial->error == HM_ECOOKIE)
+        return PROGRESS_COOKIE;
+    return reach_has_other_name(dial) ? PROGRESS_CERTIFICATE : PROGRESS_NONE;
+}
+
+/* Tries one more option on a member that was not reached. The plan keeps it only if the attempt gets further: another option may be wrong too. */
 static bool reach_try(struct check *check, const struct member *member, const char *option, const char *value) {
     struct plan before = check->plan;
     struct answer outcome = {0};
@@ -33,7 +44,7 @@ static bool reach_try(struct check *check, const struct member *member, const ch
         probe_wait(&check->caller);
     }
     probe_close(&check->caller);
-    bool helps = check->plan.changes > before.changes && !outcome.error;
+    bool helps = check->plan.changes > before.changes && reach_progress(&outcome) > reach_progress(&member->dial);
     plan_fini(helps ? &before : &check->plan);
     if (!helps)
         check->plan = before;
@@ -44,9 +55,8 @@ static bool reach_try(struct check *check, const struct member *member, const ch
 static bool reach_guess(struct check *check, const struct member *target) {
     const struct settings *settings = &check->plan.settings;
     char name[HOST_BYTES];
-    if (reach_has_other_name(&target->dial) && !settings->tls_peer_name && machine_certificate_name(settings->tls_cert, name) &&
-        reach_try(check, target, "tls-peer-name", name))
-        check_find(check, FINDING_PROBLEM, "tls_name", "The certificate of %s is not for its host, but for the same name as ours. Use --tls-peer-name %s.",
+    if (reach_has_other_name(&target->dial) && machine_certificate_name(settings->tls_cert, name) && reach_try(check, target, "tls-peer-name", name))
+        check_find(check, FINDING_PROBLEM, "tls_name", "The certificate of %s is for the same name as ours. Use --tls-peer-name %s.",
                    target->name, name);
     else if (settings->no_epmd && reach_try(check, target, "no-epmd", "false"))
         check_find(check, FINDING_PROBLEM, "epmd", "%s is found through epmd. Leave out --no-epmd.", target->name);
