@@ -43,7 +43,7 @@ ABI := 0
 SYSTEM := $(shell $(CC) -dumpmachine)
 IS_LINUX := $(findstring linux,$(SYSTEM))
 
-PROGRAM_LAYERS := base etf dist node otp eval api discovery launch services http channels cli
+PROGRAM_LAYERS := base worker etf dist node otp eval api discovery launch services http channels cli
 # nif is a separate program, hermod-nif. vm is the NIF library hermod-shm.so, which is built only on Linux.
 LAYERS := $(PROGRAM_LAYERS) nif $(if $(IS_LINUX),vm)
 LIB_LAYERS := base etf dist node otp eval api discovery launch
@@ -52,7 +52,7 @@ HAVE_LAYERS := $(foreach l,$(LAYERS),$(if $(wildcard c_src/$l/*.c c_src/$l/*/*.c
 # upto_X: the layers a file of layer X may call, itself included.
 seen :=
 $(foreach l,$(PROGRAM_LAYERS),$(eval seen += $l)$(eval upto_$l := $(seen)))
-upto_nif := base etf nif
+upto_nif := base worker etf nif
 upto_vm := base vm
 
 # Selects the files that implement c_src/base/platform.h. They hold all system-specific code. PORTABLE=1 selects the portable implementations.
@@ -219,7 +219,7 @@ $(PROGRAM): $(ALL_OBJS) $(B)/.allobjs $(B)/.ldflags scripts/hermod.dynlist scrip
 
 # hermod-nif links no shared library except libc, because that library's symbols would override a NIF library's own. The linker drops the functions of base that
 # need another library.
-NIF_INPUTS = $(NIF_OBJS) $(B)/libetf.a $(B)/libbase.a
+NIF_INPUTS = $(NIF_OBJS) $(B)/libetf.a $(B)/libworker.a $(B)/libbase.a
 NIF_LINK = $(CC) $(HM_LDFLAGS) -Wl,--gc-sections -Wl,--dynamic-list=scripts/nif.dynlist $(NIF_INPUTS) $(EI_LIB) -ldl
 $(NIF_PROGRAM): $(NIF_INPUTS) $(B)/.objs_nif $(B)/.ldflags scripts/nif.dynlist
 	$(call say,LINK,$@)

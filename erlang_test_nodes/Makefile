@@ -17,13 +17,13 @@ cxx: $(OUT)/cxx.so
 subject: $(OUT)/subject.so $(OUT)/native.so $(OUT)/unruly.so $(OUT)/typed.so $(OUT)/probe_nif.so $(patsubst %,$(OUT)/refused_%.so,version symbol duplicate function size)
 
 # Compiles the modules that changed, or all of them when a header changed.
-$(OUT)/ebin/.erlang: $(wildcard $(HERE)/src/*.erl $(HERE)/src/*.hrl $(HERE)/ct/*.erl $(ROOT)/src/native/*.hrl)
+$(OUT)/ebin/.erlang: $(wildcard $(HERE)/src/*.erl $(HERE)/src/*.hrl $(HERE)/ct/*.erl $(ROOT)/src/native/*.hrl $(ROOT)/src/native/*/*.hrl)
 	@mkdir -p $(OUT)/ebin
 	erlc -Werror +nowarn_deprecated_catch +debug_info -I $(HERE)/src -o $(OUT)/ebin $(if $(filter %.hrl,$?),$(filter %.erl,$^),$(filter %.erl,$?))
 	@touch $@
 
 # This tree's Erlang code, as an application gets it from its dependency.
-$(OUT)/lib/hermod/ebin/.erlang: $(wildcard $(ROOT)/src/*.erl $(ROOT)/src/*/*.[eh]rl)
+$(OUT)/lib/hermod/ebin/.erlang: $(wildcard $(ROOT)/src/*.erl $(ROOT)/src/*/*.[eh]rl $(ROOT)/src/*/*/*.[eh]rl)
 	@mkdir -p $(@D)
 	rm -f $(@D)/*.beam
 	erlc -Werror +debug_info -o $(@D) $(filter %.erl,$^)

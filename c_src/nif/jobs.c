@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "base/child_crash.h"
+#include "worker/child_crash.h"
 #include "nif/abi.h"
 #include "nif/fatal.h"
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/child_life.h"
+#include "worker/child_life.h"
 #include "base/platform.h"
 #include "nif/calls.h"
 #include "nif/fatal.h"

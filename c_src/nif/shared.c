@@ -2,8 +2,8 @@
 
 #include <poll.h>
 
-#include "base/child_crash.h"
-#include "base/child_life.h"
+#include "worker/child_crash.h"
+#include "worker/child_life.h"
 #include "base/shared_page.h"
 #include "nif/calls.h"
 #include "nif/fatal.h"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/child_crash.h"
+#include "worker/child_crash.h"
 #include "nif/abi.h"
 #include "nif/fatal.h"
 #include "nif/jobs.h"

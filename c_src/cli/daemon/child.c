@@ -8,7 +8,7 @@
 
 #include <hermod/error.h>
 
-#include "base/child_life.h"
+#include "worker/child_life.h"
 #include "base/shared_page.h"
 #include "cli/program/complain.h"
 #include "node/worker.h"

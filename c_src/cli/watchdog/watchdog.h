@@ -18,7 +18,7 @@
 #ifndef HM_CLI_WATCHDOG_WATCHDOG_H
 #define HM_CLI_WATCHDOG_WATCHDOG_H
 
-#include "base/child_life.h"
+#include "worker/child_life.h"
 
 /* `arguments` are those after --watchdog. Returns the watchdog's own exit code, once the worker has exited and the VM has closed the port. */
 int watchdog_run(int count, char **arguments);

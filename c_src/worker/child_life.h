@@ -1,5 +1,5 @@
 /*
- * base/child_life: the life cycle of an OS process that its parent controls: `hermod start --child`, and hermod-nif.
+ * worker/child_life: the life cycle of an OS process that its parent controls: `hermod start --child`, and hermod-nif.
  *
  * It owns standard input, the signal handlers and the crash report of the process. Only a program's main function starts it.
  */

@@ -1,5 +1,5 @@
 /*
- * base/child_crash: prints a backtrace when the process crashes.
+ * worker/child_crash: prints a backtrace when the process crashes.
  */
 #ifndef HM_BASE_CHILD_CRASH_H
 #define HM_BASE_CHILD_CRASH_H

@@ -1,4 +1,4 @@
-#include "base/child_life.h"
+#include "worker/child_life.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -10,7 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/child_crash.h"
+#include "worker/child_crash.h"
 #include "base/platform.h"
 #include "base/shared_page.h"
 

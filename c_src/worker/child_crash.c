@@ -1,7 +1,7 @@
 /*
  * Prints one line per frame, the innermost first. If the stack is corrupt, unwinding may crash too; we then print the frames found so far.
  */
-#include "base/child_crash.h"
+#include "worker/child_crash.h"
 
 #include <dlfcn.h>
 #include <pthread.h>
