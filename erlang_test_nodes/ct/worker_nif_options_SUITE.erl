@@ -7,7 +7,8 @@
 all() ->
     case target:kind() of
         hermod -> [with_size_a_crash_costs_one_call, with_size_a_resource_is_refused, with_size_a_caller_takes_its_worker_along,
-                   a_timeout_ends_the_worker, max_memory_replaces_the_worker, a_restart_lets_running_calls_finish, a_new_name_makes_resources_stale];
+                   a_timeout_ends_the_worker, max_memory_replaces_the_worker, a_restart_lets_running_calls_finish, a_new_name_makes_resources_stale,
+                   busy_wait_is_a_boolean];
         beam -> []
     end.
 
@@ -98,3 +99,10 @@ get_a_name() ->
     ?assertEqual(stale_handle, outcome(fun() -> probe_nif:number(Box) end)),
     logged("the VM has a new name, so the worker is replaced and its 1 handles become stale"),
     ?assertEqual(self(), maps:get(self, probe_nif:facts(a, 8.0))).
+
+busy_wait_is_a_boolean(_) ->
+    load([{busy_wait, false}]),
+    ?assertMatch({ok, #{busy_wait := true}}, hermod_options:read_nif([], undefined)),
+    {error, Problem} = hermod_options:read_nif([{busy_wait, 1}], undefined),
+    ?assertEqual(<<"busy_wait cannot be 1: it must be true or false">>,
+                 iolist_to_binary(hermod_options:explain(Problem))).

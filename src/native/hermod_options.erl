@@ -1,39 +1,69 @@
 %% @private
-%% Reads and checks the options of a child, and builds a worker's command line from them.
+%% Reads and checks the options of a child. A new option needs a row in table/0 and a key in options().
 -module(hermod_options).
 -export([read/1, read_nif/2, configured/2, warn_of_config/1, misspelt/2, foreign_keys/2, default/1, is_nif_option/1, nif_option_names/0]).
--export([library/1, command/1, explain/1]).
+-export([library/1, explain/1]).
 -export_type([options/0]).
 
 -type options() :: #{
     name := hermod:name(), setup := [{atom(), term()}], timeout := timeout(),
-    nif := undefined | #{info := term()}, is_concurrent := boolean(), sandbox := hermod_sandbox:sandbox() | false, max_calls := pos_integer() | infinity,
+    nif := undefined | #{info := term()}, is_concurrent := boolean(), sandbox := hermod_sandbox_options:sandbox() | false, max_calls := pos_integer() | infinity,
     module := atom(), load := [file:filename()], size := pos_integer(), servers := [atom()],
     max_memory := pos_integer() | infinity, max_silence := pos_integer(), start_timeout := pos_integer(), shutdown := non_neg_integer(),
     grace := non_neg_integer(), max_result := pos_integer() | undefined, max_unread := pos_integer(), max_atoms := non_neg_integer(),
     max_processes := non_neg_integer(), max_lines := pos_integer(), transport := socket | shared_memory,
-    env := [{string(), string() | false}], args := [string()]
+    env := [{string(), string() | false}], args := [string()], busy_wait := boolean()
 }.
 
+%% A test of a value, and the words that complete "it must be".
+-type check() :: {fun((term()) -> boolean()), unicode:chardata()}.
+
 -define(TYPING_ERRORS, 3).
--define(DEFAULTS, #{
-    name => undefined, module => undefined, otp_app => undefined, load => undefined, size => 1, servers => [], max_memory => infinity,
-    max_silence => 10000, start_timeout => 5000, shutdown => 5000, grace => 1000, max_result => undefined, max_unread => 128 bsl 20,
-    max_atoms => 100000, max_processes => 10000, max_lines => 250, setup => [], timeout => 5000, env => [], args => [], sandbox => false,
-    max_calls => infinity, transport => socket
-}).
--define(NIF_KEYS, [size, timeout, start_timeout, max_memory, max_result, max_unread, max_atoms, max_processes, max_lines, env, sandbox, max_calls, transport]).
 -define(MIN_BYTES, 1024).       % the smallest max_result and max_unread: the answers to the VM's own requests have to fit
 -define(MAX_MS, 16#ffffffff).   % the longest time of a timer
+
+%% NIF libraries have only the options marked `all'. hermod_sandbox_options checks the value of `sandbox'.
+-spec table() -> [{Key :: atom(), Default :: term(), all | child, check()}].
+table() ->
+    [{name,          undefined,  child, {fun is_name/1, "an atom, {global, Name} or {via, Module, Name}"}},
+     {module,        undefined,  child, {fun is_atom/1, "an atom"}},
+     {otp_app,       undefined,  child, {fun is_atom/1, "an atom"}},
+     {load,          undefined,  child, {fun is_load/1, "the name of a file, or a list of them"}},
+     {setup,         [],         child, {fun is_setup/1, "a keyword list"}},
+     {servers,       [],         child, list_of(fun is_atom/1, "a list of atoms")},
+     {args,          [],         child, list_of(fun is_text/1, "a list of strings")},
+     {grace,         1000,       child, {fun is_timer/1, "a number of milliseconds"}},
+     {shutdown,      5000,       child, at_least(0, "a number of milliseconds")},
+     {max_silence,   10000,      child, at_least(1, "a number of milliseconds, at least 1")},
+     {size,          1,          all,   at_least(1, "a whole number, at least 1")},
+     {timeout,       5000,       all,   limit("milliseconds")},
+     {start_timeout, 5000,       all,   at_least(1, "a number of milliseconds, at least 1")},
+     {max_memory,    infinity,   all,   limit("bytes")},
+     {max_result,    undefined,  all,   also(undefined, bytes())},
+     {max_unread,    128 bsl 20, all,   bytes()},
+     {max_atoms,     100000,     all,   at_least(0, "a whole number")},
+     {max_processes, 10000,      all,   at_least(0, "a whole number")},
+     {max_lines,     250,        all,   at_least(1, "a whole number, at least 1")},
+     {env,           [],         all,   list_of(fun is_variable/1, "a list of {name, value} with strings")},
+     {sandbox,       false,      all,   {fun(_) -> true end, ""}},
+     {max_calls,     infinity,   all,   limit("calls")},
+     {transport,     socket,     all,   one_of([socket, shared_memory])},
+     {busy_wait,     true,       all,   one_of([true, false])}].
+
+defaults() -> maps:from_list([{Key, Default} || {Key, Default, _, _} <- table()]).
+
+nif_keys() -> [Key || {Key, _, all, _} <- table()].
+
+is_option(Key) -> lists:keymember(Key, 1, table()).
 
 %% Reads a list or map as users write it. hermod:child_spec/1 reports an error as a bad argument.
 -spec read([{atom(), term()}] | #{atom() => term()}) -> {ok, options()} | {error, term()}.
 read(Given) ->
     try
         Map = to_map(Given),
-        lists:foreach(fun(Key) -> is_map_key(Key, ?DEFAULTS) orelse throw({unknown, Key}) end, maps:keys(Map)),
+        lists:foreach(fun(Key) -> is_option(Key) orelse throw({unknown, Key}) end, maps:keys(Map)),
         Config = maps:from_list(configured(maps:get(otp_app, Map, undefined), maps:get(name, Map, undefined))),
-        All = maps:merge(maps:merge(?DEFAULTS, Config), Map),
+        All = maps:merge(maps:merge(defaults(), Config), Map),
         maps:foreach(fun(Key, Value) -> is_valid(Key, Value) orelse throw({wrong, Key, Value}) end, All),
         {ok, finish(All)}
     catch
@@ -45,7 +75,7 @@ read(Given) ->
 read_nif(Given, App) ->
     try to_map(Given) of
         Map ->
-            case {maps:keys(Map) -- ?NIF_KEYS, read(maps:merge(#{name => ?MODULE, otp_app => App, load => "nif", timeout => infinity, grace => 0}, Map))} of
+            case {maps:keys(Map) -- nif_keys(), read(maps:merge(#{name => ?MODULE, otp_app => App, load => "nif", timeout => infinity, grace => 0}, Map))} of
                 {[], {ok, Options = #{max_calls := Calls}}} -> {ok, Options#{is_concurrent := not is_map_key(size, Map) andalso Calls =:= infinity}};
                 {[], Error} -> Error;
                 {[Key | _], _} -> {error, {not_for_nifs, Key}}
@@ -57,7 +87,7 @@ read_nif(Given, App) ->
 %% Returns the options in the application's configuration under this key. Other keys are skipped, because applications may keep their own values there.
 -spec configured(App :: term(), Key :: term()) -> [{atom(), term()}].
 configured(App, Key) ->
-    [Option || Option = {Name, _} <- config(App, Key), is_map_key(Name, ?DEFAULTS)].
+    [Option || Option = {Name, _} <- config(App, Key), is_option(Name)].
 
 config(App, Key) when is_atom(App), is_atom(Key) ->
     case application:get_env(App, Key, []) of
@@ -71,7 +101,7 @@ config(_, _) ->
 %% Logs the keys of the configuration that look like misspelt options.
 -spec warn_of_config([{atom(), term()}] | #{atom() => term()}) -> ok.
 warn_of_config(Given) ->
-    #{otp_app := App, name := Name} = maps:merge(?DEFAULTS, to_map(Given)),
+    #{otp_app := App, name := Name} = maps:merge(defaults(), to_map(Given)),
     lists:foreach(fun(Text) -> logger:warning("~ts: ~ts", [hermod_output:label(Name), Text]) end, misspelt(App, Name)).
 
 %% Returns a warning for each key of the configuration that looks like a misspelt option.
@@ -86,39 +116,55 @@ foreign_keys(App, Key) ->
     [Name || {Name, _} <- config(App, Key), element(1, nearest(Name)) >= ?TYPING_ERRORS].
 
 -spec is_nif_option(term()) -> boolean().
-is_nif_option(Key) -> lists:member(Key, ?NIF_KEYS).
+is_nif_option(Key) -> lists:member(Key, nif_keys()).
 
 -spec nif_option_names() -> unicode:chardata().
-nif_option_names() -> lists:join(", ", lists:map(fun atom_to_list/1, ?NIF_KEYS)).
+nif_option_names() -> lists:join(", ", lists:map(fun atom_to_list/1, nif_keys())).
 
 -spec default(atom()) -> term().
-default(Key) -> map_get(Key, ?DEFAULTS).
+default(Key) -> map_get(Key, defaults()).
 
 to_map(Given) when is_map(Given) -> Given;
 to_map(Given) ->
     try maps:from_list(Given) catch error:_ -> throw({no_options, Given}) end.
 
-is_valid(name, {global, _}) -> true;
-is_valid(name, {via, Module, _}) -> is_atom(Module);
-is_valid(name, V) -> is_atom(V) andalso V =/= undefined;
-is_valid(module, V) -> is_atom(V);
-is_valid(otp_app, V) -> is_atom(V);
-is_valid(load, undefined) -> true;
-is_valid(load, V) -> V =/= [] andalso lists:all(fun is_text/1, files(V));
-is_valid(setup, V) -> is_map(V) orelse is_keywords(V);
-is_valid(timeout, infinity) -> true;
-is_valid(size, V) -> is_integer(V) andalso V > 0;
-is_valid(servers, V) -> is_list(V) andalso lists:all(fun is_atom/1, V);
-is_valid(transport, V) -> V =:= socket orelse V =:= shared_memory;
-is_valid(sandbox, _) -> true;
-is_valid(Key, V) when Key =:= max_memory; Key =:= max_calls -> V =:= infinity orelse is_integer(V) andalso V > 0;
-is_valid(max_result, undefined) -> true;
-is_valid(Key, V) when Key =:= max_result; Key =:= max_unread -> is_integer(V) andalso V >= ?MIN_BYTES;
-is_valid(grace, V) -> is_integer(V) andalso V >= 0 andalso V =< ?MAX_MS;
-is_valid(Key, V) when Key =:= shutdown; Key =:= max_atoms; Key =:= max_processes -> is_integer(V) andalso V >= 0;
-is_valid(env, V) -> is_list(V) andalso lists:all(fun({N, X}) -> is_text(N) andalso (X =:= false orelse is_text(X)); (_) -> false end, V);
-is_valid(args, V) -> is_list(V) andalso lists:all(fun is_text/1, V);
-is_valid(_, V) -> is_integer(V) andalso V > 0.
+check(Key) ->
+    {_, _, _, Check} = lists:keyfind(Key, 1, table()),
+    Check.
+
+is_valid(Key, Value) ->
+    {IsValid, _} = check(Key),
+    IsValid(Value).
+
+allowed(Key) -> element(2, check(Key)).
+
+at_least(Least, Text) -> {fun(V) -> is_integer(V) andalso V >= Least end, Text}.
+
+limit(Unit) -> also(infinity, at_least(1, ["a number of ", Unit, ", or infinity"])).
+
+bytes() -> at_least(?MIN_BYTES, ["a number of bytes, at least ", integer_to_list(?MIN_BYTES)]).
+
+one_of(Atoms) -> {fun(V) -> lists:member(V, Atoms) end, lists:join(" or ", [atom_to_list(A) || A <- Atoms])}.
+
+list_of(IsValid, Text) -> {fun(V) -> is_list_of(IsValid, V) end, Text}.
+
+also(Value, {IsValid, Text}) -> {fun(V) -> V =:= Value orelse IsValid(V) end, Text}.
+
+is_list_of(IsValid, [Head | Tail]) -> IsValid(Head) andalso is_list_of(IsValid, Tail);
+is_list_of(_, Tail) -> Tail =:= [].
+
+is_name({global, _}) -> true;
+is_name({via, Module, _}) -> is_atom(Module);
+is_name(Name) -> is_atom(Name) andalso Name =/= undefined.
+
+is_load(Load) -> Load =:= undefined orelse Load =/= [] andalso is_list_of(fun is_text/1, files(Load)).
+
+is_timer(Ms) -> is_integer(Ms) andalso Ms >= 0 andalso Ms =< ?MAX_MS.
+
+is_variable({Name, Value}) -> is_text(Name) andalso (Value =:= false orelse is_text(Value));
+is_variable(_) -> false.
+
+is_setup(Setup) -> is_map(Setup) orelse is_keywords(Setup).
 
 is_keywords([{Key, _} | Rest]) when is_atom(Key) -> is_keywords(Rest);
 is_keywords(Rest) -> Rest =:= [].
@@ -148,7 +194,7 @@ finish(All = #{sandbox := Sandbox, name := Name, module := Module, load := Load,
     (maps:remove(otp_app, All))#{
         module := if Module =/= undefined -> Module; is_atom(Name) -> Name; true -> native end,
         setup := if is_map(Setup) -> maps:to_list(Setup); true -> Setup end,
-        sandbox := hermod_sandbox:read(Sandbox, App),
+        sandbox := hermod_sandbox_options:read(Sandbox, App),
         nif => undefined,
         is_concurrent => false,
         load := Files,
@@ -162,26 +208,6 @@ library(App) ->
     case code:lib_dir(App) of
         {error, _} -> throw({no_application, App});
         Directory -> hermod_library:of_application(Directory)
-    end.
-
-%% Returns a worker's executable with its arguments, and its environment.
--spec command(options()) -> {[string()], [{string(), string() | false}]}.
-command(#{nif := #{}, env := Env}) ->
-    {[hermod_system:nif_program()], Env};
-command(#{module := Module, load := Files, env := Env, args := Args}) ->
-    Load = lists:append([["--load", File ++ ":" ++ atom_to_list(Module)] || File <- Files]),
-    %% The node's own info messages are of no interest to an application
-    {hermod_watchdog:node_command(["--child", "--log-level", "warn"] ++ Load ++ Args), sanitizer() ++ Env}.
-
-%% The sanitizer's runtime has to be the first library that the worker loads. It reports crashes, so the worker leaves
-%% the signals to it. The legend is turned off, because it would fill the last lines of a report. The leak check is
-%% turned off, because it reports leaks of a worker that was told to exit at once.
-sanitizer() ->
-    case os:getenv("HERMOD_SANITIZE", "") of
-        "" -> [];
-        _ ->
-            [{"LD_PRELOAD", os:getenv("HERMOD_PRELOAD", "")},
-             {"ASAN_OPTIONS", os:getenv("ASAN_OPTIONS", "print_legend=0:detect_leaks=0")}]
     end.
 
 %% Turns an error of read/1 or read_nif/2 into a message for the user.
@@ -213,28 +239,11 @@ show(Value) ->
         false -> io_lib:format("~tp", [Value])
     end.
 
-known() -> [atom_to_list(Key) || Key <- maps:keys(?DEFAULTS)].
+known() -> [atom_to_list(Key) || Key <- maps:keys(defaults())].
 
 nearest(Key) ->
     Given = lists:flatten(io_lib:format("~tp", [Key])),
     lists:min([{distance(Given, Known, ?TYPING_ERRORS), Known} || Known <- known()]).
-
-allowed(name) -> "an atom, {global, Name} or {via, Module, Name}";
-allowed(setup) -> "a keyword list";
-allowed(timeout) -> "a number of milliseconds, or infinity";
-allowed(Key) when Key =:= module; Key =:= otp_app -> "an atom";
-allowed(load) -> "the name of a file, or a list of them";
-allowed(servers) -> "a list of atoms";
-allowed(env) -> "a list of {name, value} with strings";
-allowed(args) -> "a list of strings";
-allowed(transport) -> "socket or shared_memory";
-allowed(max_calls) -> "a number of calls, or infinity";
-allowed(max_memory) -> "a number of bytes, or infinity";
-allowed(Key) when Key =:= max_result; Key =:= max_unread -> "a number of bytes, at least " ++ integer_to_list(?MIN_BYTES);
-allowed(Key) when Key =:= grace; Key =:= shutdown -> "a number of milliseconds";
-allowed(Key) when Key =:= max_silence; Key =:= start_timeout -> "a number of milliseconds, at least 1";
-allowed(Key) when Key =:= max_atoms; Key =:= max_processes -> "a whole number";
-allowed(_) -> "a whole number, at least 1".
 
 %% Returns the edit distance: how many letters have to be changed, inserted or deleted. The search stops at Max + 1.
 distance(_, _, Max) when Max < 0 -> 0;

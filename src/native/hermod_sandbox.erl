@@ -1,80 +1,14 @@
 %% @private
-%% Reads the option `sandbox', and decides what a sandboxed worker may send. The watchdog restricts the OS process (c_src/cli/watchdog).
+%% Decides what a sandboxed worker may send. The watchdog restricts the OS process (c_src/cli/watchdog).
 %%
 %% The rules list what is allowed. So a new kind of signal or question is forbidden until it is added here.
 -module(hermod_sandbox).
--export([read/2, watchdog_options/3, memory_hint/2, judge/3]).
--export_type([sandbox/0]).
+-export([judge/3]).
 
 -include("hermod_dist.hrl").
 
--type sandbox() :: #{read := [file:filename()], write := [file:filename()], memory := pos_integer() | infinity, optional := boolean()}.
-
--define(DEFAULTS, #{read => [], write => [], memory => infinity, optional => false}).
--define(MIN_MEMORY, 50000000). % a worker's own libraries and stacks need much of this
 -define(QUESTIONS, [alive, existing_atom, make_ref, now, unique_integer, phash2, hash, term_to_binary, print, inflate, echo, getenv, monitor, demonitor,
                     exports]).
-
-%% ---- the option
-
-%% Throws {sandbox, Problem} for an invalid value. Paths that begin with priv are relative to the directory of App.
--spec read(term(), App :: atom()) -> sandbox() | false.
-read(false, _) ->
-    false;
-read(true, _) ->
-    ?DEFAULTS;
-read(Given, App) when is_map(Given) ->
-    read(maps:to_list(Given), App);
-read(Given, App) when length(Given) >= 0 ->
-    lists:foldl(fun(Option, Sandbox) -> option(Option, App, Sandbox) end, ?DEFAULTS, Given);
-read(Given, _) ->
-    refuse("expected true, false or a keyword list, got ~tp", [Given]).
-
-option({Key, Paths}, App, Sandbox) when Key =:= read; Key =:= write ->
-    Sandbox#{Key := map_get(Key, Sandbox) ++ [path(Key, Path, App) || Path <- paths(Paths)]};
-option({memory, Bytes}, _, Sandbox) when is_integer(Bytes), Bytes >= ?MIN_MEMORY; Bytes =:= infinity -> Sandbox#{memory := Bytes};
-option({memory, Other}, _, _) -> refuse("memory must be a number of bytes, at least ~b, got ~tp", [?MIN_MEMORY, Other]);
-option({optional, Flag}, _, Sandbox) when is_boolean(Flag) -> Sandbox#{optional := Flag};
-option({optional, Other}, _, _) -> refuse("optional must be true or false, got ~tp", [Other]);
-option(Other, _, _) -> refuse("~tp is not an option; the options are read, write, memory and optional", [case Other of {Key, _} -> Key; _ -> Other end]).
-
-paths([C | _] = Path) when is_integer(C) -> [Path];
-paths(Paths) when length(Paths) >= 0 -> Paths;
-paths(Path) -> [Path].
-
-path(Key, Given, App) ->
-    try
-        [_ | _] = Path = hermod_system:os_text(Given),
-        false = lists:member(0, Path),
-        case {filename:split(Path), code:lib_dir(App)} of
-            {["priv" | _], Directory} when is_list(Directory) -> filename:absname(filename:join(Directory, Path));
-            _ -> filename:absname(Path)
-        end
-    catch
-        error:_ -> refuse("~ts must be a list of paths, but ~tp is not a path", [Key, Given])
-    end.
-
--spec refuse(io:format(), [term()]) -> no_return().
-refuse(Format, Arguments) -> throw({sandbox, io_lib:format(Format, Arguments)}).
-
-%% Returns the watchdog's options for this sandbox. Variables names all environment variables that the worker may keep.
--spec watchdog_options(sandbox() | false, Libraries :: [file:filename()], Variables :: [string()]) -> [string()].
-watchdog_options(false, _, _) ->
-    [];
-watchdog_options(#{read := Read, write := Write, memory := Memory, optional := IsOptional}, Libraries, Variables) ->
-    Options = [{"--sandbox", [if IsOptional -> "optional"; true -> "required" end]}, {"--read", Read}, {"--write", Write},
-               {"--memory", [integer_to_list(Memory) || is_integer(Memory)]}, {"--library", Libraries}, {"--keep", Variables}],
-    lists:append([[Name, Value] || {Name, Values} <- Options, Value <- Values]).
-
-%% Returns a line that names the option `memory' if these lines have the loader's message for a lack of address space.
--spec memory_hint([binary()], sandbox() | false) -> [binary()].
-memory_hint(Lines, #{memory := Bytes}) when is_integer(Bytes) ->
-    [iolist_to_binary(io_lib:format("the sandbox option memory (~b bytes) may be too low for the libraries", [Bytes]))
-     || re:run(Lines, "failed to map segment|cannot map zero-fill pages|Out of memory", [{capture, none}]) =:= match];
-memory_hint(_, _) ->
-    [].
-
-%% ---- signals
 
 %% Decides whether the sandbox allows a signal. Module is the native code's module. The returned text completes the sentence "the worker ...".
 -spec judge(#signal{}, module(), hermod_given:given()) -> ok | {forbidden, binary()}.

@@ -83,10 +83,10 @@ init(Context) ->
 handle_event(internal, launch, starting, Data = #data{context = #{options := Options, output := Output}}) ->
     Cookie = hermod_system:new_secret(),
     Address = hermod_system:new_address(),
-    {Command, Variables} = hermod_options:command(Options),
+    {Command, Variables} = hermod_command:of_options(Options),
     {Channel, Paths} = open_channel(Data),
     Environment = Variables ++ [{"HERMOD_COOKIE", Cookie}, {"HERMOD_SHARED_MEMORY", Paths}],
-    Sandbox = hermod_sandbox:watchdog_options(option(sandbox, Data), option(load, Data), [Name || {Name, _} <- Environment]),
+    Sandbox = hermod_sandbox_options:watchdog_options(option(sandbox, Data), option(load, Data), [Name || {Name, _} <- Environment]),
     case hermod_watchdog:open(Sandbox ++ Command ++ ["--listen", "unix:" ++ Address], Environment, all, option(max_lines, Data), Output) of
         {ok, Watchdog} ->
             {keep_state, Data#data{watchdog = Watchdog, address = Address, cookie = Cookie, channel = Channel},
@@ -273,11 +273,11 @@ finish(Data = #data{watchdog = Watchdog, why = Why, status = Status, was_ready =
     %% A worker that fails during the child's first start is not logged, because start_link returns the reason
     ShouldReport = Why =/= stopped andalso (WasReady orelse (Why =/= replaced andalso not map_get(is_first_start, Context))),
     _ = ShouldReport andalso report_end(Data),
-    Hint = hermod_sandbox:memory_hint(Lines, option(sandbox, Data)),
+    Hint = hermod_sandbox_options:memory_hint(Lines, option(sandbox, Data)),
     {stop, {shutdown, #{why => with_memory_hint(Why, Data), status => Status, last_lines => Lines ++ Hint}}}.
 
 with_memory_hint({load_nif, Reason, Text}, Data) ->
-    {load_nif, Reason, iolist_to_binary(lists:join("; ", [Text | hermod_sandbox:memory_hint([Text], option(sandbox, Data))]))};
+    {load_nif, Reason, iolist_to_binary(lists:join("; ", [Text | hermod_sandbox_options:memory_hint([Text], option(sandbox, Data))]))};
 with_memory_hint(Why, _) ->
     Why.
 

@@ -1,0 +1,24 @@
+%% @private
+%% Builds a worker's command line.
+-module(hermod_command).
+-export([of_options/1]).
+
+%% Returns a worker's executable with its arguments, and the variables that it needs.
+-spec of_options(hermod_options:options()) -> {[string()], [{string(), string() | false}]}.
+of_options(#{nif := #{}, env := Env}) ->
+    {[hermod_system:nif_program()], Env};
+of_options(#{module := Module, load := Files, env := Env, args := Args}) ->
+    Load = lists:append([["--load", File ++ ":" ++ atom_to_list(Module)] || File <- Files]),
+    %% The node's own info messages are of no interest to an application
+    {hermod_watchdog:node_command(["--child", "--log-level", "warn"] ++ Load ++ Args), sanitizer() ++ Env}.
+
+%% The sanitizer's runtime has to be the first library that the worker loads. It reports crashes, so the worker leaves
+%% the signals to it. The legend is turned off, because it would fill the last lines of a report. The leak check is
+%% turned off, because it reports leaks of a worker that was told to exit at once.
+sanitizer() ->
+    case os:getenv("HERMOD_SANITIZE", "") of
+        "" -> [];
+        _ ->
+            [{"LD_PRELOAD", os:getenv("HERMOD_PRELOAD", "")},
+             {"ASAN_OPTIONS", os:getenv("ASAN_OPTIONS", "print_legend=0:detect_leaks=0")}]
+    end.
