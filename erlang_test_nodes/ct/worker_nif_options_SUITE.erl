@@ -8,7 +8,8 @@ all() ->
     case target:kind() of
         hermod -> [with_size_a_crash_costs_one_call, with_size_a_resource_is_refused, with_size_a_caller_takes_its_worker_along,
                    a_timeout_ends_the_worker, max_memory_replaces_the_worker, a_restart_lets_running_calls_finish, a_new_name_makes_resources_stale,
-                   busy_wait_is_a_boolean];
+                   busy_wait_is_a_boolean]
+                  ++ [workers_get_the_initial_environment || os:type() =:= {unix, linux}];
         beam -> []
     end.
 
@@ -106,3 +107,26 @@ busy_wait_is_a_boolean(_) ->
     {error, Problem} = hermod_options:read_nif([{busy_wait, 1}], undefined),
     ?assertEqual(<<"busy_wait cannot be 1: it must be true or false">>,
                  iolist_to_binary(hermod_options:explain(Problem))).
+
+workers_get_the_initial_environment(_) ->
+    load([]),
+    Flags = lists:append([["-env", "PROBE_" ++ Name, "a=b"] || Name <- ["CHANGED", "DELETED", "GIVEN", "HIDDEN"]]),
+    {Status, Output} = unruly:in_own_vm(?MODULE, change_the_environment, Flags),
+    ?assertEqual(0, Status, Output).
+
+change_the_environment() ->
+    [os:putenv("PROBE_" ++ Name, "later") || Name <- ["ADDED", "CHANGED", "GIVEN", "HIDDEN"]],
+    load([{env, [{"PROBE_GIVEN", "given"}, {"PROBE_HIDDEN", false}]}]),
+    Expected = [<<"CHANGED=a=b">>, <<"DELETED=a=b">>, <<"GIVEN=given">>],
+    First = probe_nif:os_pid(),
+    ?assertEqual(Expected, probe_variables(First)),
+    os:unsetenv("PROBE_DELETED"),
+    os:putenv("PROBE_NIF", "now"),
+    ok = hermod:restart(probe_nif),
+    eventually(fun() -> probe_nif:os_pid() =/= First end),
+    ?assertEqual(Expected, probe_variables(probe_nif:os_pid())),
+    ?assertMatch(#{getenv := "now"}, probe_nif:facts(a, 8.0)).
+
+probe_variables(OsPid) ->
+    {ok, Bytes} = file:read_file(["/proc/", integer_to_list(OsPid), "/environ"]),
+    lists:sort([Rest || <<"PROBE_", Rest/binary>> <- binary:split(Bytes, <<0>>, [global])]).

@@ -87,7 +87,8 @@ handle_event(internal, launch, starting, Data = #data{context = #{options := Opt
     {Channel, Paths} = open_channel(Data),
     Environment = Variables ++ [{"HERMOD_COOKIE", Cookie}, {"HERMOD_SHARED_MEMORY", Paths}],
     Sandbox = hermod_sandbox_options:watchdog_options(option(sandbox, Data), option(load, Data), [Name || {Name, _} <- Environment]),
-    case hermod_watchdog:open(Sandbox ++ Command ++ ["--listen", "unix:" ++ Address], Environment, all, option(max_lines, Data), Output) of
+    Changes = hermod_environment:of_worker(Options, Environment),
+    case hermod_watchdog:open(Sandbox ++ Command ++ ["--listen", "unix:" ++ Address], Changes, all, option(max_lines, Data), Output) of
         {ok, Watchdog} ->
             {keep_state, Data#data{watchdog = Watchdog, address = Address, cookie = Cookie, channel = Channel},
              {{timeout, start}, option(start_timeout, Data), start}};
