@@ -8,7 +8,8 @@
 all() ->
     case target:kind() of
         hermod -> [values_come_back, mismatches_say_where, depth_is_bounded, functions, exceptions_keep_the_worker, an_exception_fails_the_setup,
-                   classes_are_handles, cancel_keeps_the_worker, streams_yield_values, a_crash_names_the_function, signatures_are_in_the_file];
+                   classes_are_handles, cancel_keeps_the_worker, streams_yield_values, a_crash_names_the_function, signatures_are_in_the_file,
+                   binaries_are_aligned, aligned_binaries_are_not_copied];
         beam -> []
     end.
 
@@ -21,7 +22,7 @@ end_per_testcase(_, _) -> unruly:stop().
 
 library() -> filename:join(filename:dirname(unruly:library()), "cxx.so").
 
-start() -> unruly:start([{load, library()}, {timeout, ?PATIENCE}, {grace, ?PATIENCE}, {setup, [{how, not_at_all}]}]).
+start() -> unruly:start([{load, library()}, {timeout, ?PATIENCE}, {grace, ?PATIENCE}, {setup, [{bytes, <<"kept">>}, {how, not_at_all}]}]).
 
 place() -> #{'__struct__' => 'Elixir.MyApp.Place', name => <<"Zürich"/utf8>>, at => {1.5, -2.0}, floor => nil}.
 
@@ -75,8 +76,21 @@ depth_is_bounded(_) ->
 
 functions(_) ->
     start(),
-    ?assertEqual([3, ok, true], [value(step, [1, 2]), value(nothing, []), value(is_no_copy, [<<"text">>])]),
+    ?assertEqual([3, ok], [value(step, [1, 2]), value(nothing, [])]),
     [?assertEqual(binary:copy(<<"k">>, 1 bsl 17), value(kept, [])) || _ <- [first, again]].
+
+binaries_are_aligned(_) ->
+    start(),
+    Small = [rand:bytes(Size) || Size <- lists:seq(0, 32)],
+    Views = #{1 => Small, 2 => [rand:bytes(100000) || _ <- [1, 2, 3]]},
+    ?assertEqual({0, Views, Views}, value(aligned, [Views])),
+    [?assertEqual(0, value(aligned_in_c, [Bytes, Bytes])) || Bytes <- Small],
+    ?assertEqual(<<"kept">>, value(setup_bytes, [])).
+
+aligned_binaries_are_not_copied(_) ->
+    start(),
+    Placements = [value(placement, [<<0:Size/unit:8>>, <<"text">>]) || Size <- lists:seq(0, 63)],
+    ?assertEqual([{false, false}, {true, true}], lists:usort(Placements)).
 
 exceptions_keep_the_worker(_) ->
     start(),
@@ -91,7 +105,7 @@ exceptions_keep_the_worker(_) ->
 an_exception_fails_the_setup(_) ->
     process_flag(trap_exit, true),
     ?assertEqual({error, {setup, <<"100% too far">>}},
-                 hermod:start_link([{name, unruly}, unruly:transport(), {load, library()}, {setup, [{how, range}]}, {start_timeout, ?PATIENCE}])).
+                 hermod:start_link([{name, unruly}, unruly:transport(), {load, library()}, {setup, [{bytes, <<"kept">>}, {how, range}]}, {start_timeout, ?PATIENCE}])).
 
 classes_are_handles(_) ->
     start(),

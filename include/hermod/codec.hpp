@@ -238,6 +238,15 @@ template <> struct codec<std::string_view> {
 
 template <> struct codec<std::string> : codec<std::string_view> {
     using codec<std::string_view>::write;
+    /* A string has its own memory, so it needs no aligned copy first. */
+    static bool read(reader &, hm_term term, std::string &value) {
+        const void *bytes;
+        size_t size;
+        if (!hm_get_binary(term, &bytes, &size))
+            return hm_mismatch("binary", term);
+        value.assign(static_cast<const char *>(bytes), size);
+        return true;
+    }
     static void release(void *lent) { delete static_cast<std::string *>(lent); }
     static void write(writer &out, std::string &value) {
         if (value.size() < lent_bytes)

@@ -10,7 +10,7 @@
 #include "node/node.h"
 #include "otp/typed/call.h"
 
-enum { PRINTED_BYTES = 200, KEY_BYTES = 40, MAX_FIELDS = 32, EXPECTED_BYTES = 512 };
+enum { PRINTED_BYTES = 200, KEY_BYTES = 40, MAX_FIELDS = 32, EXPECTED_BYTES = 512, BINARY_ALIGNMENT = 16 };
 
 /* ---- mismatches ---- */
 
@@ -140,7 +140,7 @@ static bool read_atom(const struct hm_codec *codec, hm_term term, const char **v
     return copy_text(codec, term, text, value);
 }
 
-static bool read_binary(const struct hm_codec *codec, hm_term term, struct hm_text *value) {
+static bool find_bytes(const struct hm_codec *codec, hm_term term, struct hm_text *value) {
     const void *bytes;
     if (!hm_get_binary(term, &bytes, &value->size))
         return hm_mismatch(codec->name, term);
@@ -148,9 +148,27 @@ static bool read_binary(const struct hm_codec *codec, hm_term term, struct hm_te
     return true;
 }
 
+static size_t padding_at(const char *address) {
+    return -(uintptr_t)address % BINARY_ALIGNMENT;
+}
+
+/* Users cast binaries to arrays of numbers. Moving the bytes within the request would break the terms
+ * around them. Scratch memory is aligned to only 8 bytes on some systems. */
+static bool read_binary(const struct hm_codec *codec, hm_term term, struct hm_text *value) {
+    if (!find_bytes(codec, term, value))
+        return false;
+    if (padding_at(value->at) == 0)
+        return true;
+    char *copy = hm_scratch(value->size + BINARY_ALIGNMENT - 1);
+    if (!copy)
+        return false;
+    value->at = memcpy(copy + padding_at(copy), value->at, value->size);
+    return true;
+}
+
 static bool read_string(const struct hm_codec *codec, hm_term term, const char **value) {
     struct hm_text text = {"", 0};
-    return read_binary(codec, term, &text) && copy_text(codec, term, text, value);
+    return find_bytes(codec, term, &text) && copy_text(codec, term, text, value);
 }
 
 /* ---- handles ---- */

@@ -80,11 +80,32 @@ std::string &kept() {
 }
 HM_EXPORT(kept)
 
-bool is_no_copy(std::string_view view) {
-    hm_term term = hm_current_call()->arguments[0];
-    return view.data() + view.size() == reinterpret_cast<const char *>(term.bytes + term.size);
+static int misalignment(const void *bytes) { return static_cast<int>(reinterpret_cast<uintptr_t>(bytes) % 16); }
+
+// Returns whether the binary is aligned within the request, and whether the view points there.
+std::pair<bool, bool> placement(hm_term, std::string_view view) {
+    hm_term term = hm_current_call()->arguments[1];
+    const void *bytes = term.bytes + term.size - view.size();
+    return {misalignment(bytes) == 0, view.data() == bytes};
 }
-HM_EXPORT(is_no_copy)
+HM_EXPORT(placement)
+
+using Views = std::map<int, std::vector<std::string_view>>;
+std::tuple<int, Views, hm_term> aligned(const Views &views) {
+    int bits = 0;
+    for (const auto &entry : views)
+        for (std::string_view view : entry.second)
+            bits |= misalignment(view.data());
+    return {bits, views, hm_current_call()->arguments[0]};
+}
+HM_EXPORT(aligned)
+
+static hm_text from_setup;
+HM_DEF(int, aligned_in_c, (binary, first), (binary, second)) {
+    return misalignment(first.at) | misalignment(second.at) | misalignment(from_setup.at);
+}
+std::string_view setup_bytes() { return {from_setup.at, from_setup.size}; }
+HM_EXPORT(setup_bytes)
 
 int crash(uintptr_t address) { return *reinterpret_cast<volatile int *>(address); }
 HM_EXPORT(crash)
@@ -104,7 +125,10 @@ HM_EXPORT(fail)
 int fail_ok(hermod::atom &&how) { return fail(how); }
 HM_EXPORT_OK(fail_ok)
 HM_DEF(int, fail_in_c, (atom, how)) { return fail(hermod::atom(how)); }
-HM_SETUP((atom, how)) { fail(hermod::atom(how)); }
+HM_SETUP((atom, how), (binary, bytes)) {
+    from_setup = bytes;
+    fail(hermod::atom(how));
+}
 
 struct Unmade {
     int member;
