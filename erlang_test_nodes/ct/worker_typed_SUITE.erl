@@ -10,7 +10,7 @@ all() ->
                    setup_runs_in_each_worker, a_failed_setup_fails_the_start, options_come_from_the_configuration, children_have_any_name,
                    handles_reach_their_worker, handles_are_freed_with_their_holders, old_handles_are_freed, parents_outlive_children,
                    close_takes_children_first, close_outlasts_a_busy_worker, an_object_has_one_handle, handles_have_types,
-                   lost_results_leak_nothing, long_chains_need_no_stack,
+                   lost_results_leak_nothing, long_chains_need_no_stack, disowning_keeps_the_other_parents,
                    stale_handles_mean_nothing, waiting_calls_go_stale, handles_of_two_workers, cancel_keeps_the_worker, a_named_vm_keeps_nothing_silently,
                    streams_end, streams_wait_for_their_consumer, streams_take_constant_memory, streams_in_trouble, streams_of_handles,
                    typed_functions_of_a_node];
@@ -206,6 +206,17 @@ parents_outlive_children(_) ->
     end),
     await_alive(0),
     ?assertMatch([20, 20, 3, A, B, C] when [A, B, C] =:= [1, 2, 10]; [A, B, C] =:= [2, 10, 1]; [A, B, C] =:= [2, 1, 10], value(freed, [])).
+
+disowning_keeps_the_other_parents(_) ->
+    start(),
+    [begin
+         Parents = [Root, Other] = [value(new, [N]) || N <- [1, 2]],
+         Old = value(child, [Root, 10]),
+         New = value(replace, [value(replace, [Old, [Other, value(child, [Old, 3])]]), []]),
+         ?assertEqual({{error, closed}, 12}, {call(value, [Old]), value(value, [New])}),
+         ok = hermod:close(lists:nth(Closed, Parents)),
+         ?assertEqual({error, closed}, call(value, [New]))
+     end || Closed <- [1, 2]].
 
 close_takes_children_first(_) ->
     start(),

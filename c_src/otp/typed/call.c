@@ -113,15 +113,39 @@ bool call_note_handle(struct typed_call *call, struct handle *handle) {
     return true;
 }
 
+static void on_cancel(void *arg) {
+    struct typed_call *call = arg;
+    handles_cancel(&call->typed->handles, call->arguments.at, call->arguments.count);
+}
+
+static void arm(struct typed_call *call) {
+    call->is_armed = call->arguments.count > 0;
+    if (call->is_armed)
+        worker_on_cancel(call->typed->node, on_cancel, call);
+}
+
+static void disarm(struct typed_call *call) {
+    if (call->is_armed)
+        worker_on_cancel(call->typed->node, NULL, NULL);
+    call->is_armed = false;
+}
+
 /* Finds the parent of a new handle. The parent may be NULL. Returns false if allocation fails. */
 static bool find_parent(struct typed_call *call, struct handle **parent) {
     const struct handle_array *arguments = &call->arguments;
-    if (call->is_detached || arguments->count <= 1) {
+    if (call->is_detached || (arguments->count <= 1 && !call->has_disowned)) {
         *parent = call->is_detached || !arguments->count ? NULL : arguments->at[0];
         return true;
     }
-    if (!call->group)
+    if (!call->group && call->has_disowned) {
+        bool was_armed = call->is_armed;
+        disarm(call);
+        call->group = handles_add_survivors(&call->typed->handles, arguments->at, arguments->count);
+        if (was_armed)
+            arm(call);
+    } else if (!call->group) {
         call->group = handles_add_group(&call->typed->handles, arguments->at, arguments->count);
+    }
     *parent = call->group;
     return call->group || call_fail(call, FAILURE_MEMORY, NULL);
 }
@@ -159,30 +183,16 @@ void hm_detach(void) {
         call->is_detached = true;
 }
 
-static void on_cancel(void *arg) {
-    struct typed_call *call = arg;
-    handles_cancel(&call->typed->handles, call->arguments.at, call->arguments.count);
-}
-
-static void arm(struct typed_call *call) {
-    call->is_armed = call->arguments.count > 0;
-    if (call->is_armed)
-        worker_on_cancel(call->typed->node, on_cancel, call);
-}
-
-static void disarm(struct typed_call *call) {
-    if (call->is_armed)
-        worker_on_cancel(call->typed->node, NULL, NULL);
-    call->is_armed = false;
-}
-
 /* The call's result may have taken ownership of the object. The result is therefore not closed together with the object's handle. */
 void hm_disown(const void *object) {
     struct typed_call *call = call_current(__func__);
     if (!call)
         return;
     disarm(call);
-    call->is_detached = true;
+    if (call->group) /* of a stream's earlier items */
+        handles_release(&call->typed->handles, handle_number(call->group), 1);
+    call->group = NULL;
+    call->has_disowned = true;
     for (size_t i = 0; i < call->arguments.count; i++)
         if (handle_object(call->arguments.at[i]) == object)
             handles_disown(&call->typed->handles, call->arguments.at[i]);

@@ -46,7 +46,7 @@ struct typed_call {
     enum failure failure;
     char *text;
     char path[PATH_BYTES]; /* of a mismatch within its argument */
-    bool has_begun, has_result, is_detached, is_armed;
+    bool has_begun, has_result, has_disowned, is_detached, is_armed;
 
     struct handle_array arguments; /* the handles among the arguments */
     struct handle *group;          /* their group, made when a new handle needs a parent */

@@ -28,8 +28,8 @@ struct handle {
         const struct handle_type *type;
     } key;
     uint64_t number, exports;
-    bool is_lost, is_closing;
-    uint64_t visit;      /* of handles_cancel */
+    bool is_lost, is_closing, is_doomed;
+    uint64_t visit;      /* of the last walk that reached it */
     struct handle *next; /* on the stack of a walk */
     LIST_HEAD(, edge) children;
     size_t parent_count;
@@ -255,4 +255,53 @@ void handles_cancel(struct handles *handles, struct handle *const start[], size_
         for (size_t i = 0; i < handle->parent_count; i++)
             stack = push_unvisited(handle->parents[i].parent, visit, stack);
     }
+}
+
+/* ---- disowned parents ---- */
+
+/* Marks the disowned ones among these handles, and all that will be closed with them. */
+static void mark_doomed(struct handles *handles, struct handle *const start[], size_t count) {
+    uint64_t visit = ++handles->visit;
+    struct handle *stack = NULL;
+    for (size_t i = 0; i < count; i++)
+        if (handle_is_disowned(start[i]))
+            stack = push_unvisited(start[i], visit, stack);
+    while (stack) {
+        struct handle *handle = stack;
+        const struct edge *edge;
+        stack = handle->next;
+        handle->is_doomed = true;
+        LIST_FOREACH(edge, &handle->children, link)
+            stack = push_unvisited(edge->child, visit, stack);
+    }
+}
+
+/* Groups are skipped too. Otherwise a loop that replaces an object would build an endless chain of them. */
+struct handle *handles_add_survivors(struct handles *handles, struct handle *const start[], size_t count) {
+    mark_doomed(handles, start, count);
+    uint64_t visit = ++handles->visit;
+    struct handle *stack = NULL, *survivors = NULL;
+    size_t found = 0;
+    for (size_t i = 0; i < count; i++)
+        stack = push_unvisited(start[i], visit, stack);
+    while (stack) {
+        struct handle *handle = stack;
+        stack = handle->next;
+        if (handle->key.object && !handle->is_doomed) {
+            handle->next = survivors;
+            survivors = handle;
+            found++;
+            continue;
+        }
+        for (size_t i = 0; i < handle->parent_count; i++)
+            stack = push_unvisited(handle->parents[i].parent, visit, stack);
+    }
+    struct handle **parents = calloc(found + 1, sizeof(struct handle *));
+    if (!parents)
+        return NULL;
+    for (found = 0; survivors; survivors = survivors->next)
+        parents[found++] = survivors;
+    struct handle *group = handles_add_group(handles, parents, found);
+    free(parents);
+    return group;
 }

@@ -44,6 +44,9 @@ bool handle_has_type(const struct handle *handle, const struct hm_codec *codec);
 struct handle *handles_add(struct handles *handles, const struct hm_codec *codec, void *object, struct handle *parent);
 /* Adds a parent that represents several parents, so that many children need only one link each. Its count is 1. Returns NULL if allocation fails. */
 struct handle *handles_add_group(struct handles *handles, struct handle *const parents[], size_t count);
+/* Like handles_add_group, but a handle that will be closed with a disowned one is replaced by its parents.
+ * Must not run during handles_cancel. */
+struct handle *handles_add_survivors(struct handles *handles, struct handle *const start[], size_t count);
 uint64_t handle_number(const struct handle *handle);
 
 /* Writes the handle's term, and counts one export. */

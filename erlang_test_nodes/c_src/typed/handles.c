@@ -57,6 +57,13 @@ HM_DEF(void, consume, (box, box)) {
     box_free(box);
 }
 
+HM_DEF(box, replace, (box, old), (boxes, others)) {
+    int value = old->value + (int)others.count;
+    hm_disown(old);
+    box_free(old);
+    return box_new(value, NULL);
+}
+
 HM_DEF(box, sum, (boxes, parts)) {
     int sum = 0;
     for (size_t i = 0; i < parts.count; i++)
