@@ -26,7 +26,6 @@
 #include "node/signals.h"
 #include "node/spawn_out.h"
 #include "node/trace.h"
-#include "node/worker.h"
 
 static unsigned hash_address(const void *address) {
     return (unsigned)((uintptr_t)address * 0x9E3779B97F4A7C15u >> 32);
@@ -495,7 +494,6 @@ static bool on_up(void *arg, struct channel *channel) {
     names_intern(node->names, (const char *)name.at, name.size); /* of a candidate: it is no rumour any more */
     log_write(&node->log, news_level(peer), "peer.up", "node=%s %s, %s%s", node_name_bytes(peer->name).at,
              channel_is_dialled(channel) ? "dialled" : "accepted", peer->visible ? "visible" : "hidden", node->dist.tls ? ", TLS" : "");
-    worker_on_connected(node);
     node_watches_tell_up(peer);
     send_pending(peer);
     answer_waiters(peer, HM_OK, "connected");

@@ -2,32 +2,28 @@
 
 #include <stdatomic.h>
 
+#include "dist/worker/call_socket.h"
+
 static _Thread_local struct {
     uint64_t id;
     const _Atomic uint64_t *cancelled;
 } call;
 
-void worker_begin(struct hm_node *node, struct worker_orders *orders, struct shared_end *shared) {
+void worker_begin(struct hm_node *node, struct worker_orders *orders) {
     node->dist.is_worker = true;
-    node->dist.shared = shared;
     node->orders = orders;
-}
-
-void worker_on_connected(struct hm_node *node) {
-    if (!node->dist.is_worker)
-        return;
-    listener_close(node->listener);
-    node->listener = NULL;
 }
 
 uint64_t worker_call_id(const struct hm_node *node, const hm_ref *request) {
     if (!node->dist.is_worker || !worker_is_call(request))
         return 0;
-    return (uint64_t)request->id[1] << 32 | request->id[2];
+    return worker_call_number(request);
 }
 
 void worker_enter_call(hm_process *process) {
     process->node->dist.writes_at_once = true;
+    if (process->node->dist.calls)
+        call_socket_on_run(process->node->dist.calls, process->call_id);
     worker_set_call(process->node, process->call_id);
 }
 
@@ -43,6 +39,10 @@ void worker_set_call(const struct hm_node *node, uint64_t call_id) {
 
 bool worker_is_cancelled(void) {
     return call.id && atomic_load_explicit(call.cancelled, memory_order_relaxed) == call.id;
+}
+
+int worker_send_item(const struct hm_node *node, hm_term item, struct block *shared) {
+    return call_socket_send_item(node->dist.calls, call.id, item, shared);
 }
 
 /* ---- orders ---- */

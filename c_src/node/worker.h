@@ -32,10 +32,8 @@ struct worker_orders {
 void worker_cancel(struct worker_orders *orders, uint64_t call_id);
 void worker_demand(struct worker_orders *orders, uint64_t call_id);
 
-/* Makes the node a worker, before it starts. Borrows the orders and the shared memory, which may be NULL, for the life of the node. */
-void worker_begin(struct hm_node *node, struct worker_orders *orders, struct shared_end *shared);
-/* Call it when a peer has connected. A worker then stops listening. */
-void worker_on_connected(struct hm_node *node);
+/* Makes the node a worker, before it starts. Borrows the orders for the life of the node. */
+void worker_begin(struct hm_node *node, struct worker_orders *orders);
 
 /* Returns the number of the call from the reference of a spawn request. Returns 0 if the request is not a call from a worker's VM. */
 uint64_t worker_call_id(const struct hm_node *node, const hm_ref *request);
@@ -51,5 +49,7 @@ bool worker_is_cancelled(void);
 void worker_on_cancel(const struct hm_node *node, void (*hook)(void *arg), void *arg);
 /* Waits until the stream of this thread's call may send its item with this number, from 1. Returns false if the call is cancelled. */
 bool worker_await_demand(const struct hm_node *node, uint64_t item);
+/* Sends an item of this thread's call, like call_socket_send_item. */
+int worker_send_item(const struct hm_node *node, hm_term item, struct block *shared);
 
 #endif

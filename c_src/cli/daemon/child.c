@@ -9,7 +9,6 @@
 #include <hermod/error.h>
 
 #include "worker/child_life.h"
-#include "base/shared_page.h"
 #include "cli/program/complain.h"
 #include "node/worker.h"
 #include "otp/typed/typed.h"
@@ -49,7 +48,6 @@ int child_settings(struct settings *settings, char *why, size_t capacity) {
 static struct {
     bool is_watchdog;
     struct worker_orders orders;
-    struct shared_end shared;
 } parent = {.orders = WORKER_ORDERS_INIT};
 
 /* Sends SIGTERM only once: a second one would end the program immediately. */
@@ -89,8 +87,6 @@ static void *obey(void *arg) {
 
 int child_begin(const struct settings *settings) {
     parent.is_watchdog = settings->watched;
-    if (settings->watched)
-        child_life_attach(&parent.shared);
     int error = child_life_begin(settings->watched, obey);
     return error ? give_up(EXIT_FAILED, "--child: cannot start a thread: %s", strerror(error)) : EXIT_FINE;
 }
@@ -103,7 +99,7 @@ int child_keep_cookie(const char *cookie) {
 }
 
 int child_become_worker(hm_node *node) {
-    worker_begin(node, &parent.orders, parent.shared.page ? &parent.shared : NULL);
+    worker_begin(node, &parent.orders);
     return typed_serve_vm(node) == HM_OK ? EXIT_FINE : give_up(EXIT_FAILED, "out of memory");
 }
 

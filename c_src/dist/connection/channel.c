@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "dist/worker/call_socket.h"
 #include "etf/names.h"
 
 enum { WRITE_BUDGET = 1024 * 1024 }; /* of one turn: a fast peer must not keep us in its bulk */
@@ -52,7 +53,7 @@ int down_reason_error(enum down_reason reason) {
 static void free_channel(struct channel *channel) {
     if (channel->dist->lingering == channel)
         channel->dist->lingering = NULL;
-    shared_stop(channel);
+    call_socket_free(channel->calls);
     dialling_stop(channel);
     input_fini(channel);
     output_fini(&channel->output);
@@ -96,6 +97,10 @@ static void shut(struct channel *channel, enum down_reason reason) {
     alarm_clear(channel->dist->alarms, &channel->alarm);
     alarm_clear(channel->dist->alarms, &channel->wide_end);
     pace_end(channel);
+    if (channel->calls) {
+        call_socket_stop(channel->calls);
+        channel->dist->calls = NULL;
+    }
     if (channel->has_events) {
         event_del(&channel->read_event);
         event_del(&channel->write_event);
@@ -126,6 +131,8 @@ void channel_down(struct channel *channel, enum down_reason reason, const char *
 void channel_close(struct channel *channel) {
     if (!channel || channel->state == CHANNEL_DOWN)
         return;
+    if (channel->calls)
+        call_socket_take_leave(channel->calls);
     if (channel->state == CHANNEL_UP || !channel->dialled) /* our name would make the peer give up its own attempt */
         write_last(channel);
     shut(channel, DOWN_LOCAL);
@@ -387,10 +394,9 @@ void channel_is_proved(struct channel *channel) {
     free(handshake);
     arm_tick(channel);
     tick_init(&channel->tick, dist->tick_interval_ms, dist->tick_intensity, !channel->visible, mono_now());
-    if (!dist->events->on_up(dist->arg, channel))
+    bool is_vm = dist->is_worker && !dist->has_met_vm && !channel->dialled;
+    if ((is_vm && !worker_meet_vm(channel)) || !dist->events->on_up(dist->arg, channel))
         channel_down(channel, DOWN_MEMORY, "");
-    else if (dist->shared)
-        shared_start(channel);
 }
 
 struct channel *channel_dial(struct dist *dist, const hm_node_name *peer) {
@@ -416,6 +422,10 @@ struct channel *channel_connected(struct dist *dist, const hm_node_name *peer, i
 }
 
 struct channel *channel_accept(struct dist *dist, int fd) {
+    if (dist->has_met_vm) {
+        call_socket_accept(dist->calls, fd);
+        return NULL;
+    }
     bool is_full = dist->half_open >= dist->max_half_open;
     struct channel *channel = is_full ? NULL : new_channel(dist, NULL);
     dist->counters.half_open += is_full;

@@ -145,8 +145,8 @@ struct dist {
     uint32_t linger_us;           /* after it answered, it waits so long for the next message without sleeping; 0: not at all */
 
     bool is_worker;               /* the only peer is the VM of an application (channel_worker.c) */
-    struct shared_end *shared;    /* of a worker whose VM also calls through memory (channel_shared.c), or NULL */
-    struct channel *shared_channel;
+    bool has_met_vm;              /* of a worker: every further peer has to be a call socket */
+    struct call_socket *calls;    /* of a worker, while its VM is connected */
     bool tunes_peers;             /* on_traffic is called */
     bool writes_at_once;          /* of a worker: a function runs, and may keep the loop from writing for long */
 
@@ -162,6 +162,7 @@ struct dist {
 
 /* Whether a worker's VM has made this reference for a call. Its last two words are the call's number (src/native/hermod_link.erl). */
 bool worker_is_call(const hm_ref *reference);
+uint64_t worker_call_number(const hm_ref *reference);
 
 /* Ends the accepted channels that are not up, without on_down: when the layer above has closed its own, and before the turn is freed. */
 void dist_close_strangers(struct dist *dist);
@@ -169,8 +170,8 @@ void dist_fini(struct dist *dist);
 
 /* Starts to connect; never calls back before it returns. NULL without memory. */
 struct channel *channel_dial(struct dist *dist, const hm_node_name *peer);
-/* Takes the connected, non-blocking socket (closes it when it fails). NULL: no memory or too many
- * half-open. */
+/* Takes the connected, non-blocking socket (closes it when it fails). NULL: no memory, too many
+ * half-open, or a worker has its connection already. */
 struct channel *channel_accept(struct dist *dist, int fd);
 /* Ends it without on_down. What was sent before is written as far as the socket takes it now. Idempotent
  * within a turn. */

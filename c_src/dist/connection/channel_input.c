@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "dist/worker/call_socket.h"
+
 enum {
     INPUT_FIRST = 4 * 1024,     /* enough for a handshake and for calls */
     INPUT_USUAL = 64 * 1024, /* what is read at once stays in the cache until it was handled */
@@ -283,6 +285,8 @@ static bool read_socket(struct channel *channel, bool timeout) {
             if (!channel->dist->is_worker && tick_is_owed(&channel->tick, output_pending(&channel->output) > 0, now))
                 channel_put_tick(channel);
             channel_note_traffic(channel);
+            if (channel->calls)
+                call_socket_on_input(channel->calls);
         }
         if (!channel->dist->is_worker)
             coalesce_reads(channel, now, taken, timeout);
@@ -293,7 +297,7 @@ static bool read_socket(struct channel *channel, bool timeout) {
 }
 
 /* Who sleeps gets a busy processor when its message comes, who has yielded only after a time slice. false: that has happened. */
-static bool offer_processor(struct dist *dist) {
+bool input_offer_processor(struct dist *dist) {
     struct mono before = mono_now();
     sched_yield();
     int64_t lost = mono_now().ns - before.ns;
@@ -315,7 +319,7 @@ static bool serve_next(struct channel *channel) {
     turn_enter(dist->turn);
     dist->is_waiting = true;
     for (int i = 1; !(came = read_socket(channel, false)) && mono_now().ns < end; i++)
-        if (i % LINGER_LOOKS == 0 && !offer_processor(dist))
+        if (i % LINGER_LOOKS == 0 && !input_offer_processor(dist))
             break;
     dist->is_waiting = false;
     turn_leave(dist->turn); /* which answers, and may free the channel */
@@ -326,10 +330,13 @@ void input_on_readable(evutil_socket_t fd, short what, void *arg) {
     (void)fd;
     struct channel *channel = arg;
     struct dist *dist = channel->dist;
+    uint64_t frames_out = channel->stats.frames_out;
     dist->lingering = dist->linger_us && !channel->transport.tls ? channel : NULL;
     turn_enter(dist->turn);
     read_socket(channel, what & EV_TIMEOUT && !channel->transport.more);
     turn_leave(dist->turn);
+    if (dist->lingering && channel->calls && channel->stats.frames_out == frames_out)
+        dist->lingering = NULL; /* no server has answered, so the call socket is more likely to be next */
     for (int i = 0; i < LINGER_TIMES && dist->lingering && channel->state == CHANNEL_UP && turn_is_idle(dist->turn); i++)
         if (!serve_next(channel))
             break;

@@ -94,8 +94,7 @@ struct channel {
     struct alarm wide_end;       /* of read_size */
     struct event coalesce_timer; /* of libevent: 1 ms, and often set anew */
     bool has_events;
-    struct event shared_event, shared_timer; /* while it is dist->shared_channel */
-    bool has_shared_call;                    /* the VM may be waiting for its answer in the page */
+    struct call_socket *calls; /* of a worker, or NULL */
 
     struct input input;
     struct fragments fragments;
@@ -135,6 +134,7 @@ void dialling_explain_silence(const struct channel *channel, char *text, size_t 
 
 /* channel_input.c */
 void input_on_readable(evutil_socket_t fd, short what, void *arg);
+bool input_offer_processor(struct dist *dist); /* yields; false: the processors are too busy for polling */
 void input_shrink(struct channel *channel); /* at each tick */
 void input_fini(struct channel *channel);
 
@@ -151,16 +151,12 @@ enum output_result pace_write(struct channel *channel, size_t budget, size_t *wr
 void pace_tell_room(struct channel *channel); /* after a write; may tell on_room */
 void pace_end(struct channel *channel);
 
-/* channel_shared.c */
-void shared_start(struct channel *channel);
-void shared_stop(struct channel *channel);
-/* While has_shared_call. false: it has to go over the socket. */
-bool shared_send(struct channel *channel, const struct control *control, hm_term payload, const struct block *block);
-
 /* channel_traffic.c */
 void channel_note_traffic(struct channel *channel); /* after a read or write; may tell on_traffic */
 
 /* channel_worker.c */
+/* Makes this channel the only connection. Returns false if allocation fails. */
+bool worker_meet_vm(struct channel *channel);
 /* Handles a frame that is not of the distribution protocol. false: it is no credit from a worker's VM either. */
 __attribute__((cold)) bool worker_on_frame(struct channel *channel, struct bytes body);
 bool worker_has_credit(const struct channel *channel);

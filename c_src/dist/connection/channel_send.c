@@ -4,6 +4,7 @@
 #include <assert.h>
 
 #include "base/parts.h"
+#include "dist/worker/call_socket.h"
 #include "etf/tags.h"
 
 enum {
@@ -131,8 +132,8 @@ int channel_send(struct channel *channel, const struct control *control, hm_term
                  struct block *shared) {
     if (channel->state != CHANNEL_UP)
         return HM_ENOCONNECTION;
-    if (channel->has_shared_call && shared_send(channel, control, payload, shared))
-        return HM_OK;
+    if (channel->calls && call_socket_awaits(channel->calls, control))
+        return call_socket_end_call(channel->calls, control, payload, shared);
     bool small = payload.size > 0 && payload.size <= FRAME_PIECE; /* and never fragmented */
     if (channel->unread && (!small || channel->pacer.bulk_size))
         pacer_queued(&channel->pacer, control->from, payload.size, bytes_ahead(channel));

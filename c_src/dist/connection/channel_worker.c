@@ -11,11 +11,26 @@
 
 #include <poll.h>
 
+#include "dist/worker/call_socket.h"
+
 enum { CREDIT = 'C', CREDIT_BYTES = 9, CALL_CREATION = 1, CALL_WORDS = 3 };
 
 /* The VM marks the references of calls with a creation that no running node has. */
 bool worker_is_call(const hm_ref *reference) {
     return reference->creation == CALL_CREATION && reference->words == CALL_WORDS;
+}
+
+uint64_t worker_call_number(const hm_ref *reference) {
+    return (uint64_t)reference->id[1] << 32 | reference->id[2];
+}
+
+bool worker_meet_vm(struct channel *channel) {
+    struct dist *dist = channel->dist;
+    dist->has_met_vm = true;
+    while (!LIST_EMPTY(&dist->strangers))
+        channel_down(LIST_FIRST(&dist->strangers), DOWN_NOT_ALLOWED, "a worker has only one connection");
+    dist->calls = channel->calls = call_socket_new(channel);
+    return channel->calls != NULL;
 }
 
 bool worker_on_frame(struct channel *channel, struct bytes body) {

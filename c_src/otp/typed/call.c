@@ -4,12 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "etf/build.h"
-#include "node/terms.h"
 #include "node/worker.h"
-
-/* The VM treats messages to this name as stream items of the running call (src/native/hermod_connection.erl). */
-#define ITEM_RECEIVER "$hermod_item"
 
 static _Thread_local struct typed_call *current;
 
@@ -118,13 +113,13 @@ static void on_cancel(void *arg) {
     handles_cancel(&call->typed->handles, call->arguments.at, call->arguments.count);
 }
 
-static void arm(struct typed_call *call) {
+void call_arm(struct typed_call *call) {
     call->is_armed = call->arguments.count > 0;
     if (call->is_armed)
         worker_on_cancel(call->typed->node, on_cancel, call);
 }
 
-static void disarm(struct typed_call *call) {
+void call_disarm(struct typed_call *call) {
     if (call->is_armed)
         worker_on_cancel(call->typed->node, NULL, NULL);
     call->is_armed = false;
@@ -139,10 +134,10 @@ static bool find_parent(struct typed_call *call, struct handle **parent) {
     }
     if (!call->group && call->has_disowned) {
         bool was_armed = call->is_armed;
-        disarm(call);
+        call_disarm(call);
         call->group = handles_add_survivors(&call->typed->handles, arguments->at, arguments->count);
         if (was_armed)
-            arm(call);
+            call_arm(call);
     } else if (!call->group) {
         call->group = handles_add_group(&call->typed->handles, arguments->at, arguments->count);
     }
@@ -152,7 +147,7 @@ static bool find_parent(struct typed_call *call, struct handle **parent) {
 
 void call_put_handle(struct typed_call *call, const struct hm_codec *codec, hm_build *build, void *object) {
     struct typed *typed = call->typed;
-    struct number_array *exported = &typed->exported;
+    struct number_array *exported = exports_current(&typed->exports);
     struct handle *parent, *handle = handles_find_object(&typed->handles, codec, object);
     void *at = exported->at;
     if (!typed->is_worker)
@@ -173,8 +168,7 @@ void call_put_handle(struct typed_call *call, const struct hm_codec *codec, hm_b
 }
 
 void call_take_back_exports(struct typed *typed) {
-    while (typed->exported.count > 0)
-        handles_release(&typed->handles, typed->exported.at[--typed->exported.count], 1);
+    exports_take_back(&typed->exports, &typed->handles, typed->exports.sent);
 }
 
 void hm_detach(void) {
@@ -188,7 +182,7 @@ void hm_disown(const void *object) {
     struct typed_call *call = call_current(__func__);
     if (!call)
         return;
-    disarm(call);
+    call_disarm(call);
     if (call->group) /* of a stream's earlier items */
         handles_release(&call->typed->handles, handle_number(call->group), 1);
     call->group = NULL;
@@ -196,7 +190,7 @@ void hm_disown(const void *object) {
     for (size_t i = 0; i < call->arguments.count; i++)
         if (handle_object(call->arguments.at[i]) == object)
             handles_disown(&call->typed->handles, call->arguments.at[i]);
-    arm(call);
+    call_arm(call);
 }
 
 /* Closing one argument may close others, so each is looked up by its number. */
@@ -222,50 +216,21 @@ static void finish_handles(struct typed_call *call) {
 
 /* ---- arguments ---- */
 
-static bool find_option(hm_term options, const char *name, hm_term *value) {
-    struct hm_list list;
-    hm_term element, pair[2];
-    hm_list_begin(options, &list);
-    while (hm_list_next(&list, &element)) {
-        if (hm_tuple_elements(element, 2, pair) && hm_is_atom(pair[0], name)) {
-            *value = pair[1];
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool read_option(struct typed_call *call, const struct hm_codec *codec, void *value) {
-    hm_term term;
-    call->keys[call->position - 1].name = call->name;
-    if (find_option(call->options, call->name, &term))
-        return hm_read(codec, term, value);
-    if (codec->kind == HM_CODEC_OPTIONAL)
-        return hm_read(codec, ATOM_TERM("nil"), value);
-    hm_fail("the option setup lacks the key %s", call->name);
-    return false;
-}
-
 bool hm_read_argument(const char *name, const struct hm_codec *codec, void *value) {
     struct typed_call *call = current;
     call->name = name;
     call->position++;
     if (call->definition->kind == HM_DEFINES_SETUP)
-        return read_option(call, codec, value);
+        return setup_read_option(call, codec, value);
     return hm_read(codec, call->function->arguments[call->position - 1], value);
 }
 
 bool hm_begin_body(void) {
     struct typed_call *call = current;
-    if (call->definition->kind == HM_DEFINES_SETUP) {
-        const struct hm_codec keys = {.kind = HM_CODEC_KEYWORDS, .name = "a keyword list", .fields = call->keys, .field_count = call->position};
-        hm_term found[SETUP_KEYS];
-        call->name = "setup";
-        if (!hm_find_fields(&keys, call->options, found))
-            return false;
-    }
+    if (call->definition->kind == HM_DEFINES_SETUP && !setup_check_keys(call))
+        return false;
     call->has_begun = true;
-    arm(call);
+    call_arm(call);
     return true;
 }
 
@@ -274,7 +239,7 @@ bool hm_begin_body(void) {
 void hm_write_result(const struct hm_codec *codec, void *value) {
     struct typed_call *call = current;
     hm_build *result = call->function->result;
-    disarm(call);
+    call_disarm(call);
     if (call->failure != FAILURE_NONE) {
         void *object = codec->kind == HM_CODEC_HANDLE ? *(void **)value : NULL;
         if (object && !handles_find_object(&call->typed->handles, codec, object))
@@ -309,73 +274,20 @@ static enum hm_outcome put_failure(const struct typed_call *call, hm_build *resu
     return HM_ERROR;
 }
 
-/* ---- streams ---- */
-
-/* Returns the builder for the next item, or NULL if the call must not yield another item. */
-static hm_build *begin_item(struct typed_call *call) {
-    if (!call)
-        return NULL;
-    if (call->definition->kind != HM_DEFINES_STREAM)
-        hm_fail("hm_yield works only in HM_STREAM");
-    if (!call->item && !(call->item = hm_build_new()))
-        call_fail(call, FAILURE_MEMORY, NULL);
-    return call->item;
-}
-
-/* An item is encoded even if it is not sent, so that its new handles are destroyed. */
-static bool send_item(struct typed_call *call) {
-    const struct hm_function_call *function = call->function;
-    int error = hm_build_error(call->item);
-    if (error != HM_OK)
-        call_fail(call, FAILURE_ITEM, error == HM_EINVAL ? strdup(build_problem(call->item)) : NULL);
-    bool is_wanted = call->failure == FAILURE_NONE && worker_await_demand(call->typed->node, ++call->items);
-    if (is_wanted && hm_send(function->self, hm_to_name(ITEM_RECEIVER, function->caller.node), hm_build_term(call->item)) != HM_OK)
-        is_wanted = call_fail(call, FAILURE_MEMORY, NULL);
-    if (!is_wanted) {
-        disarm(call);
-        call_take_back_exports(call->typed);
-        arm(call);
-    }
-    call->typed->exported.count = 0;
-    hm_build_reset(call->item);
-    return is_wanted;
-}
-
-bool(hm_yield)(const char *pattern, ...) {
-    struct typed_call *call = call_current(__func__);
-    hm_build *item = begin_item(call);
-    va_list arguments;
-    if (!item)
-        return false;
-    va_start(arguments, pattern);
-    hm_put_vformat(item, pattern, arguments);
-    va_end(arguments);
-    return send_item(call);
-}
-
-bool hm_yield_value(const struct hm_codec *codec, void *value) {
-    struct typed_call *call = call_current(__func__);
-    hm_build *item = begin_item(call);
-    if (!item)
-        return false;
-    hm_write(codec, item, value);
-    return send_item(call);
-}
-
 /* ---- a whole call ---- */
 
-static void run_body(struct typed_call *call) {
-    call->typed->exported.count = 0;
+void call_run_body(struct typed_call *call) {
+    exports_reset(&call->typed->exports, call->function ? call->function->self->call_id : 0);
     current = call;
     call->definition->run();
     current = NULL;
-    disarm(call);
+    call_disarm(call);
     hm_build_free(call->item);
 }
 
 enum hm_outcome call_run(struct typed *typed, const struct hm_definition *definition, struct hm_function_call *function) {
     struct typed_call call = {.typed = typed, .definition = definition, .function = function};
-    run_body(&call);
+    call_run_body(&call);
     if (call.failure != FAILURE_NONE || (call.has_result && hm_build_error(function->result) != HM_OK))
         call_take_back_exports(typed);
     enum hm_outcome outcome = call.failure == FAILURE_NONE ? HM_VALUE : put_failure(&call, function->result);
@@ -383,24 +295,4 @@ enum hm_outcome call_run(struct typed *typed, const struct hm_definition *defini
     scratch_fini(&call.scratch);
     free(call.text);
     return outcome;
-}
-
-char *call_run_setup(struct typed *typed, struct hm_function_call *function, hm_term options, bool *has_failed) {
-    struct typed_call call = {.typed = typed, .definition = typed->setup, .function = function};
-    void *copy = scratch_alloc(&call.scratch, options.size);
-    char *text = NULL;
-    if (copy) {
-        call.options = (hm_term){memcpy(copy, options.bytes, options.size), options.size};
-        run_body(&call);
-    }
-    *has_failed = !copy || call.failure != FAILURE_NONE;
-    if (call.failure != FAILURE_ARGUMENT || call.has_begun)
-        text = call.text ? strdup(call.text) : NULL;
-    else if (asprintf(&text, "%s%s: %s", call.name, call.path, call.text) < 0)
-        text = NULL;
-    scratch_fini(&typed->setup_memory);
-    typed->setup_memory = call.scratch;
-    free(call.arguments.at);
-    free(call.text);
-    return text;
 }

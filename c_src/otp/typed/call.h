@@ -4,7 +4,7 @@
 
 #include <hermod/define.h>
 
-#include "otp/typed/handles.h"
+#include "otp/typed/exports.h"
 #include "otp/typed/scratch.h"
 
 enum { SETUP_KEYS = 32, PATH_BYTES = 256 };
@@ -14,16 +14,11 @@ struct handle_array {
     size_t count, capacity;
 };
 
-struct number_array {
-    uint64_t *at;
-    size_t count, capacity;
-};
-
 /* A node's state for its typed functions. */
 struct typed {
     hm_node *node;
     struct handles handles;
-    struct number_array exported; /* the handles in the last result or stream item */
+    struct exports exports;
     const struct hm_definition *setup;
     struct scratch setup_memory;
     enum hm_syntax syntax; /* of the values in error messages */
@@ -59,9 +54,11 @@ struct typed_call *call_current(const char *function);
 
 /* Runs a function or a stream. */
 enum hm_outcome call_run(struct typed *typed, const struct hm_definition *definition, struct hm_function_call *function);
-/* Runs the set-up with a keyword list. `function` may be NULL. Returns NULL, or the reason for the failure, which the caller frees. */
-char *call_run_setup(struct typed *typed, struct hm_function_call *function, hm_term options, bool *has_failed);
-/* Undoes the exports of the last result or item, whose handles the VM will never see. */
+void call_run_body(struct typed_call *call);
+/* While a call is armed, another thread may run HM_CANCEL for its arguments. No handle may be released then. */
+void call_arm(struct typed_call *call);
+void call_disarm(struct typed_call *call);
+/* Undoes the exports of the result or item that is being built, whose handles the VM will never see. */
 void call_take_back_exports(struct typed *typed);
 
 /* Fails the call. Only the first failure is kept. Takes ownership of the text, which may be NULL. Returns false. */
@@ -69,5 +66,11 @@ bool call_fail(struct typed_call *call, enum failure failure, char *text);
 /* These fail the call if allocation fails. */
 bool call_note_handle(struct typed_call *call, struct handle *handle);
 void call_put_handle(struct typed_call *call, const struct hm_codec *codec, hm_build *build, void *object);
+
+/* Runs the set-up with a keyword list. `function` may be NULL. Returns NULL, or the reason for the failure, which the caller frees. */
+char *setup_run(struct typed *typed, struct hm_function_call *function, hm_term options, bool *has_failed);
+/* These fail the call if the option does not fit, or if there is an unknown key. */
+bool setup_read_option(struct typed_call *call, const struct hm_codec *codec, void *value);
+bool setup_check_keys(struct typed_call *call);
 
 #endif

@@ -35,7 +35,7 @@ void typed_free(hm_node *node) {
         return;
     handles_fini(&typed->handles);
     scratch_fini(&typed->setup_memory);
-    free(typed->exported.at);
+    exports_reset(&typed->exports, 0);
     free(typed);
 }
 
@@ -80,7 +80,7 @@ static int take_setup(struct typed *typed, const struct hm_definition *definitio
     char *text = has_failed ? strdup("there is more than one") : NULL;
     typed->setup = definition;
     if (!has_failed && !typed->is_worker)
-        text = call_run_setup(typed, NULL, (hm_term){NIL, sizeof NIL}, &has_failed);
+        text = setup_run(typed, NULL, (hm_term){NIL, sizeof NIL}, &has_failed);
     if (has_failed)
         hm_node_log(typed->node, HM_LOG_ERROR, "native.start", "HM_SETUP has failed: %s", text ? text : hm_strerror(HM_ENOMEM));
     free(text);
@@ -115,7 +115,7 @@ static enum hm_outcome setup(struct hm_function_call *call) {
     struct typed *typed = typed_in(call);
     bool has_failed = hm_list_length(call->arguments[0]) != 0;
     typed->syntax = hm_is_atom(call->arguments[1], "elixir") ? HM_SYNTAX_ELIXIR : HM_SYNTAX_ERLANG;
-    char *text = typed->setup ? call_run_setup(typed, call, call->arguments[0], &has_failed) : strdup("the native code has no HM_SETUP");
+    char *text = typed->setup ? setup_run(typed, call, call->arguments[0], &has_failed) : strdup("the native code has no HM_SETUP");
     if (has_failed)
         hm_put_format(call->result, "{error, ~s}", text ? text : hm_strerror(HM_ENOMEM));
     free(text);
@@ -141,9 +141,14 @@ static enum hm_outcome release(struct hm_function_call *call) {
     return HM_VALUE;
 }
 
-/* The VM has refused the last result without reading it. */
-static enum hm_outcome refused(struct hm_function_call *call) {
-    call_take_back_exports(typed_in(call));
+/* take_back(Id, Kept): the VM has decoded only the first Kept answers of that call. */
+static enum hm_outcome take_back(struct hm_function_call *call) {
+    struct typed *typed = typed_in(call);
+    uint64_t id, kept;
+    if (!hm_get_uint64(call->arguments[0], &id) || !hm_get_uint64(call->arguments[1], &kept))
+        return hm_raise(call, "badarg");
+    if (id == typed->exports.call_id)
+        exports_take_back(&typed->exports, &typed->handles, kept);
     return HM_VALUE;
 }
 
@@ -152,7 +157,7 @@ int typed_serve_vm(hm_node *node) {
         {.module = "hermod_typed", .function = "setup", .arity = 2, .handler = setup},
         {.module = "hermod_typed", .function = "close", .arity = 1, .handler = close_handle},
         {.module = "hermod_typed", .function = "release", .arity = 1, .handler = release},
-        {.module = "hermod_typed", .function = "refused", .arity = 0, .handler = refused},
+        {.module = "hermod_typed", .function = "take_back", .arity = 2, .handler = take_back},
     };
     struct typed *typed = typed_of(node);
     if (!typed)

@@ -2,7 +2,10 @@
  * otp/typed: runs the typed functions of <hermod/define.h>.
  *
  *   typed.c     exports the definitions, and the functions of the module hermod_typed, which a worker's VM calls
- *   call.c      one call: its arguments, failure, result and stream items
+ *   call.c      one call: its arguments, failure and result
+ *   stream.c    the items of a stream
+ *   setup.c     the set-up and its options
+ *   exports.c   the handles in the answers of the last call
  *   read.c      terms to C values, and the text of a mismatch
  *   write.c     C values to terms
  *   handles.c   the objects that the VM has handles for

@@ -79,15 +79,23 @@ enum hm_outcome raw_result(struct hm_function_call *call) {
     return HM_VALUE;
 }
 
-/* The connection to the VM is the only socket that has a name. */
-static int connection_to_vm(void) {
-    for (int fd = 3; fd < 64; fd++) {
+struct vm_sockets {
+    int connection, calls;
+};
+
+/* Only the two sockets to the VM have both a name and a peer. The call socket has the larger send buffer. */
+static struct vm_sockets find_sockets(void) {
+    int found[2] = {-1, -1}, buffers[2] = {0, 0};
+    for (int fd = 3, count = 0; fd < 64 && count < 2; fd++) {
         struct sockaddr_un address;
-        socklen_t size = sizeof address;
-        if (getsockname(fd, (struct sockaddr *)&address, &size) == 0 && size > sizeof address.sun_family)
-            return fd;
+        socklen_t size = sizeof address, option_size = sizeof *buffers;
+        if (getsockname(fd, (struct sockaddr *)&address, &size) == 0 && size > sizeof address.sun_family &&
+            getpeername(fd, (struct sockaddr *)&address, &size) == 0 &&
+            getsockopt(fd, SOL_SOCKET, SO_SNDBUF, &buffers[count], &option_size) == 0)
+            found[count++] = fd;
     }
-    return -1;
+    bool is_swapped = found[1] >= 0 && buffers[0] > buffers[1];
+    return (struct vm_sockets){found[is_swapped], found[!is_swapped]};
 }
 
 static bool write_all(int fd, struct hm_text raw) {
@@ -102,15 +110,28 @@ static bool write_all(int fd, struct hm_text raw) {
     return true;
 }
 
-/* write_raw(Bytes, Times[, Padding]): writes to the connection to the VM, like code that uses a descriptor after closing it. */
-enum hm_outcome write_raw(struct hm_function_call *call) {
+/* Behaves like code that uses a descriptor after closing it. */
+static enum hm_outcome write_times(struct hm_function_call *call, int fd) {
     struct hm_text raw;
-    int fd = connection_to_vm();
     if (!hm_match(call->arguments[0], "~b", &raw) || fd < 0)
         return hm_raise(call, "badarg");
     for (uint64_t left = number(call, 1); left > 0 && write_all(fd, raw); left--)
         continue;
     return HM_VALUE;
+}
+
+/* write_raw(Bytes, Times[, Any]): writes to the connection. With a third argument it then sends `written` to
+ * the caller, so that the result waits for the connection. */
+enum hm_outcome write_raw(struct hm_function_call *call) {
+    enum hm_outcome outcome = write_times(call, find_sockets().connection);
+    if (call->argument)
+        hm_sendf(call->self, hm_to_pid(call->caller), "~a", (const char *)call->argument);
+    return outcome;
+}
+
+/* write_call_socket(Bytes, Times) */
+enum hm_outcome write_call_socket(struct hm_function_call *call) {
+    return write_times(call, find_sockets().calls);
 }
 
 /* send_many(PidOrAlias, Count, Size): {progress, N} and {piece, N, Bytes} for each N from 1. */

@@ -60,7 +60,7 @@ static enum hm_outcome tell_and_nap(struct hm_function_call *call) {
     return HM_VALUE;
 }
 
-/* tell_caller(Term): without a pid among its arguments, the call can be direct. */
+/* tell_caller(Term) */
 static enum hm_outcome tell_caller(struct hm_function_call *call) {
     hm_sendf(call->self, hm_to_pid(call->caller), "{told, ~t}", call->arguments[0]);
     return HM_VALUE;
@@ -85,5 +85,5 @@ HM_NATIVE(HM_FUNCTION(echo, 1), HM_FUNCTION(os_pid, 0), HM_FUNCTION(variable, 0,
           HM_FUNCTION(new_atoms, 1), HM_FUNCTION(integers, 1), HM_FUNCTION(bytes, 1), HM_FUNCTION(bad_result, 1),
           HM_FUNCTION(bad_result, 1, .name = "bad_result_on_pool", .on_pool = true), HM_FUNCTION(bad_result_later, 1), HM_FUNCTION(raw_result, 1),
           HM_FUNCTION(write_raw, 2), HM_FUNCTION(send_many, 3), HM_FUNCTION(cast_many, 4), HM_FUNCTION(monitor_many, 2), HM_FUNCTION(start_servers, 1),
-          HM_FUNCTION(is_own, 1), HM_FUNCTION(write_raw, 3), HM_FUNCTION(tell_caller, 1), HM_FUNCTION(scribble, 1), HM_FUNCTION(truncate_page, 0),
+          HM_FUNCTION(is_own, 1), HM_FUNCTION(write_raw, 3, .argument = "written"), HM_FUNCTION(tell_caller, 1), HM_FUNCTION(write_call_socket, 2),
           HM_FUNCTION(post_many, 3), HM_FUNCTION(send_on_thread, 1), HM_SERVER("unruly_server", unruly_server))

@@ -13,7 +13,7 @@ const void *zeros(size_t size);
 
 hm_function_handler fail, start_process, signals_of_child, print_backtrace; /* ends.c */
 hm_function_handler print, new_atoms, integers, bytes, bad_result, bad_result_later, raw_result, write_raw, send_many, cast_many, monitor_many; /* floods.c */
-hm_function_handler scribble, truncate_page; /* page.c */
+hm_function_handler write_call_socket; /* floods.c */
 hm_function_handler start_servers, is_own; /* server.c */
 hm_function_handler post_many, send_on_thread; /* threads.c */
 extern const struct hm_server_class unruly_server;

@@ -1,0 +1,66 @@
+/* The items of a stream. */
+#include <stdarg.h>
+
+#include "etf/build.h"
+#include "node/worker.h"
+#include "otp/typed/call.h"
+
+/* Returns the builder for the next item, or NULL if the call must not yield another item. */
+static hm_build *begin_item(struct typed_call *call) {
+    if (!call)
+        return NULL;
+    if (call->definition->kind != HM_DEFINES_STREAM)
+        hm_fail("hm_yield works only in HM_STREAM");
+    if (!call->item && !(call->item = hm_build_new()))
+        call_fail(call, FAILURE_MEMORY, NULL);
+    return call->item;
+}
+
+static bool write_item(struct typed_call *call) {
+    struct block *shared;
+    hm_term item = build_give_away(call->item, &shared);
+    int error = item.size ? worker_send_item(call->typed->node, item, shared) : HM_ENOMEM;
+    block_release(shared);
+    if (error == HM_ENOMEM)
+        call_fail(call, FAILURE_MEMORY, NULL);
+    return error == HM_OK;
+}
+
+/* An item is encoded even if it is not sent, so that its new handles are destroyed. */
+static bool send_item(struct typed_call *call) {
+    int error = hm_build_error(call->item);
+    if (error != HM_OK)
+        call_fail(call, FAILURE_ITEM, error == HM_EINVAL ? strdup(build_problem(call->item)) : NULL);
+    bool is_sent = call->failure == FAILURE_NONE && worker_await_demand(call->typed->node, ++call->items) &&
+                   write_item(call);
+    if (is_sent) {
+        exports_next_answer(&call->typed->exports);
+    } else {
+        call_disarm(call);
+        call_take_back_exports(call->typed);
+        call_arm(call);
+    }
+    hm_build_reset(call->item);
+    return is_sent;
+}
+
+bool(hm_yield)(const char *pattern, ...) {
+    struct typed_call *call = call_current(__func__);
+    hm_build *item = begin_item(call);
+    va_list arguments;
+    if (!item)
+        return false;
+    va_start(arguments, pattern);
+    hm_put_vformat(item, pattern, arguments);
+    va_end(arguments);
+    return send_item(call);
+}
+
+bool hm_yield_value(const struct hm_codec *codec, void *value) {
+    struct typed_call *call = call_current(__func__);
+    hm_build *item = begin_item(call);
+    if (!item)
+        return false;
+    hm_write(codec, item, value);
+    return send_item(call);
+}
