@@ -44,8 +44,8 @@ SYSTEM := $(shell $(CC) -dumpmachine)
 IS_LINUX := $(findstring linux,$(SYSTEM))
 
 PROGRAM_LAYERS := base worker etf dist node otp eval api discovery launch services http channels cli
-# nif is a separate program, hermod-nif. vm is the NIF library hermod-shm.so, which is built only on Linux.
-LAYERS := $(PROGRAM_LAYERS) nif $(if $(IS_LINUX),vm)
+# nif and watchdog are the programs hermod-nif and hermod-watchdog. vm is the NIF library hermod-shm.so, which is built only on Linux.
+LAYERS := $(PROGRAM_LAYERS) nif watchdog $(if $(IS_LINUX),vm)
 LIB_LAYERS := base etf dist node otp eval api discovery launch
 HAVE_LAYERS := $(foreach l,$(LAYERS),$(if $(wildcard c_src/$l/*.c c_src/$l/*/*.c),$l))
 
@@ -53,22 +53,27 @@ HAVE_LAYERS := $(foreach l,$(LAYERS),$(if $(wildcard c_src/$l/*.c c_src/$l/*/*.c
 seen :=
 $(foreach l,$(PROGRAM_LAYERS),$(eval seen += $l)$(eval upto_$l := $(seen)))
 upto_nif := base worker etf nif
+upto_watchdog := base worker watchdog
 upto_vm := base vm
 
 # Selects the files that implement c_src/base/platform.h. They hold all system-specific code. PORTABLE=1 selects the portable implementations.
 HAS_SANDBOX := $(if $(PORTABLE),,$(IS_LINUX))
-SANDBOX := $(if $(HAS_SANDBOX),sandbox landlock loader seccomp supervisor,no_sandbox)
-PLATFORM := $(SANDBOX) $(if $(IS_LINUX),proc $(if $(PORTABLE),posix,linux),macos posix) \
+PLATFORM := $(if $(IS_LINUX),proc $(if $(PORTABLE),posix poll,linux epoll),macos posix poll) \
 	$(if $(PORTABLE)$(if $(findstring gnu,$(SYSTEM)),,other),libc,glibc)
 OTHER_PLATFORMS := $(filter-out $(PLATFORM:%=c_src/base/platform_%.c),$(wildcard c_src/base/platform_*.c))
+NO_SANDBOX := c_src/watchdog/sandbox/none.c
+OTHER_PLATFORMS += $(if $(HAS_SANDBOX),$(NO_SANDBOX),$(filter-out $(NO_SANDBOX),$(wildcard c_src/watchdog/sandbox/*.c)))
 
 srcs_of = $(filter-out $(OTHER_PLATFORMS),$(wildcard c_src/$1/*.c c_src/$1/*/*.c))
 objs_of = $(patsubst %.c,$(B)/%.o,$(call srcs_of,$1))
 archives_upto = $(foreach l,$(filter $(HAVE_LAYERS),$(upto_$1)),$(B)/lib$l.a)
 
 ALL_OBJS := $(foreach l,$(filter $(HAVE_LAYERS),$(PROGRAM_LAYERS)),$(call objs_of,$l))
-NIF_OBJS := $(call objs_of,nif)
-LIB_OBJS := $(filter-out $(SANDBOX:%=$(B)/c_src/base/platform_%.o),$(foreach l,$(filter $(HAVE_LAYERS),$(LIB_LAYERS)),$(call objs_of,$l)))
+LIB_OBJS := $(foreach l,$(filter $(HAVE_LAYERS),$(LIB_LAYERS)),$(call objs_of,$l))
+# hermod-nif and hermod-watchdog need only the C library, so they take just these files of base.
+PLAIN_BASE := $(filter $(addprefix %/,utf8.o shared_page.o $(patsubst %,platform_%.o,proc macos glibc libc epoll poll)),$(call objs_of,base))
+NIF_INPUTS := $(call objs_of,nif) $(call objs_of,worker) $(PLAIN_BASE)
+WATCHDOG_INPUTS := $(call objs_of,watchdog) $(PLAIN_BASE)
 SUPPORT_OBJS := $(patsubst %.c,$(B)/%.o,$(wildcard test/support/*.c))
 UNIT_SRCS := $(filter-out $(OTHER_PLATFORMS:c_src/%.c=test/unit/%_test.c), \
 	$(foreach l,$(HAVE_LAYERS),$(wildcard test/unit/$l/*_test.c test/unit/$l/*/*_test.c)))
@@ -93,6 +98,7 @@ EI_LIB = $(EI_DIR)/lib/libei.a
 
 # pkg-config runs when a recipe needs these flags, not when the Makefile is read: `make run` may have to install the libraries first.
 EVENT_CFLAGS = $(shell $(PKG_CONFIG) --cflags libevent_core libmd libcares libutf8proc)
+$(sort $(NIF_INPUTS) $(WATCHDOG_INPUTS)): EVENT_CFLAGS =
 EVENT_LIBS = $(shell $(PKG_CONFIG) --libs libevent_extra libevent_core libcares libutf8proc libmd libtommath)
 EDIT_CFLAGS = $(shell $(PKG_CONFIG) --cflags libedit)
 # Libraries that are loaded on demand (base/lazy.h) are not linked.
@@ -107,7 +113,7 @@ CMOCKA_LIBS = -lcmocka
 # ---- flags ----
 
 # Warnings are not errors when an application builds Hermod as a dependency, because its compiler may have warnings that we have not seen.
-WERROR ?= $(if $(filter priv,$(MAKECMDGOALS)),0,1)
+WERROR ?= $(if $(filter priv priv-nifs,$(MAKECMDGOALS)),0,1)
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition -Wpointer-arith \
 	-Wwrite-strings -Wformat-security -Wvla $(if $(filter 1,$(WERROR)),-Werror)
 
@@ -140,7 +146,6 @@ endif
 
 # Headers that only certain layers may use: etf wraps ei, and only the chat client needs line editing.
 layer_cflags_etf = $(if $(EI_DIR),-isystem $(EI_DIR)/include,$(error ei.h was not found: run scripts/bootstrap, or give EI_DIR=))
-layer_cflags_base = $(if $(HAS_SANDBOX),$(shell $(PKG_CONFIG) --cflags libseccomp))
 layer_cflags_vm = $(layer_cflags_etf)
 layer_cflags_cli = $(EDIT_CFLAGS)
 layer_cflags_eval = $(shell $(PKG_CONFIG) --cflags libtommath)
@@ -148,8 +153,6 @@ layer_cflags_eval = $(shell $(PKG_CONFIG) --cflags libtommath)
 # Like -rdynamic, but exports only hm_*. A module given to --load finds the API in the program.
 EXE_EXPORT := -Wl,--dynamic-list=scripts/hermod.dynlist
 LIB_EXPORT := -Wl,--version-script=scripts/libhermod.map
-# Places the functions on the hot message path next to each other. This works only with GNU ld.
-EXE_ORDER := $(if $(findstring GNU ld,$(shell $(CC) -Wl,--version 2>/dev/null)),-T scripts/hot.ld)
 # Reports the library's undefined symbols now, not when a user links it. Sanitizer builds skip this, because the program provides their runtime.
 ifeq ($(findstring -fsanitize,$(HM_LDFLAGS)),)
 LIB_EXPORT += -Wl,-z,defs
@@ -178,10 +181,11 @@ say = $(if $(V),,@printf '  %-8s %s\n' '$1' '$2')
 LIBS := $(B)/libhermod.a $(B)/libhermod.so
 PROGRAM := $(B)/hermod
 NIF_PROGRAM := $(B)/hermod-nif
+WATCHDOG := $(B)/hermod-watchdog
 SHM_LIBRARY := $(if $(IS_LINUX),hermod-shm.so)
 
 .PHONY: all
-all: $(if $(wildcard c_src/api/*.c),$(LIBS)) $(if $(wildcard c_src/cli/*.c),$(PROGRAM)) $(NIF_PROGRAM) $(SHM_LIBRARY:%=$(B)/%) ## build the programs and libraries in build/gcc (default)
+all: $(if $(wildcard c_src/api/*.c),$(LIBS)) $(if $(wildcard c_src/cli/*.c),$(PROGRAM)) $(NIF_PROGRAM) $(WATCHDOG) $(SHM_LIBRARY:%=$(B)/%) ## build the programs and libraries in build/gcc (default)
 
 .PHONY: layers
 layers: $(foreach l,$(HAVE_LAYERS),$(B)/lib$l.a) ## build each layer's archive, without linking a program
@@ -213,17 +217,20 @@ $(B)/lib$1.a: $(call objs_of,$1) $(B)/.objs_$1
 endef
 $(foreach l,$(HAVE_LAYERS),$(eval $(call layer,$l)))
 
-$(PROGRAM): $(ALL_OBJS) $(B)/.allobjs $(B)/.ldflags scripts/hermod.dynlist scripts/hot.ld
+$(PROGRAM): $(ALL_OBJS) $(B)/.allobjs $(B)/.ldflags scripts/hermod.dynlist
 	$(call say,LINK,$@)
-	$(Q)$(CC) $(HM_LDFLAGS) $(EXE_EXPORT) $(EXE_ORDER) -o $@ $(ALL_OBJS) $(EI_LIB) $(EVENT_LIBS) $(SANDBOX_LIBS) $(CRYPTO_LIBS) -ldl
+	$(Q)$(CC) $(HM_LDFLAGS) $(EXE_EXPORT) -o $@ $(ALL_OBJS) $(EI_LIB) $(EVENT_LIBS) $(CRYPTO_LIBS) -ldl
 
-# hermod-nif links no shared library except libc, because that library's symbols would override a NIF library's own. The linker drops the functions of base that
-# need another library.
-NIF_INPUTS = $(NIF_OBJS) $(B)/libetf.a $(B)/libworker.a $(B)/libbase.a
-NIF_LINK = $(CC) $(HM_LDFLAGS) -Wl,--gc-sections -Wl,--dynamic-list=scripts/nif.dynlist $(NIF_INPUTS) $(EI_LIB) -ldl
+# hermod-nif links no shared library except libc, because that library's symbols would override a NIF library's own.
+NIF_LINK = $(CC) $(HM_LDFLAGS) -Wl,--gc-sections -Wl,--dynamic-list=scripts/nif.dynlist $(NIF_INPUTS) -ldl
 $(NIF_PROGRAM): $(NIF_INPUTS) $(B)/.objs_nif $(B)/.ldflags scripts/nif.dynlist
 	$(call say,LINK,$@)
 	$(Q)$(NIF_LINK) -o $@
+
+WATCHDOG_LINK = $(CC) $(HM_LDFLAGS) -Wl,--gc-sections $(WATCHDOG_INPUTS) $(SANDBOX_LIBS) -ldl
+$(WATCHDOG): $(WATCHDOG_INPUTS) $(B)/.objs_watchdog $(B)/.ldflags
+	$(call say,LINK,$@)
+	$(Q)$(WATCHDOG_LINK) -o $@
 
 # This library is always built without sanitizers, because a VM lacks their runtime. The fuzz target runs the same code with sanitizers.
 SHM_FLAGS = $(filter-out -fsanitize% -fno-sanitize%,$(CFLAGS) $(HM_LDFLAGS))
@@ -308,7 +315,7 @@ $(B)/tsan/%.o: %.c $(B)/.flags
 
 $(B)/tsan/post_test: $(TSAN_SRCS:%.c=$(B)/tsan/%.o) $(call archives_upto,node)
 	$(call say,LINK,$@)
-	$(Q)$(CC) $(TEST_LDFLAGS) -fsanitize=thread -o $@ -Wl,--start-group $^ $(EI_LIB) -Wl,--end-group $(CMOCKA_LIBS) $(TLS_LIBS) $(EVENT_LIBS) $(SANDBOX_LIBS) -ldl
+	$(Q)$(CC) $(TEST_LDFLAGS) -fsanitize=thread -o $@ -Wl,--start-group $^ $(EI_LIB) -Wl,--end-group $(CMOCKA_LIBS) $(TLS_LIBS) $(EVENT_LIBS) -ldl
 
 # Older ThreadSanitizers cannot start with the address randomization of newer kernels.
 .PHONY: tsan
@@ -493,15 +500,16 @@ library: ## generate c_src/eval/library_forms.inc from its Erlang sources (needs
 STATIC_DIRS = $(patsubst -L%,%,$(shell PKG_CONFIG_ALLOW_SYSTEM_LIBS=1 $(PKG_CONFIG) --libs-only-L libevent_extra libevent_core libcares libutf8proc libmd libtommath))
 static = $(or $(firstword $(wildcard $(STATIC_DIRS:%=%/lib$1.a))),-l$1)
 PRIV_LIBS = $(call static,event_extra) -Wl,--whole-archive $(call static,event_core) -Wl,--no-whole-archive \
-	$(foreach l,cares utf8proc md tommath $(if $(HAS_SANDBOX),seccomp),$(call static,$l))
+	$(foreach l,cares utf8proc md tommath,$(call static,$l))
 
-.PHONY: priv version objects prebuilt check-prebuilt
-priv: priv/hermod priv/hermod-nif $(SHM_LIBRARY:%=priv/%) ## build the self-contained programs that an Erlang or Elixir application needs, in priv/
+.PHONY: priv priv-nifs version objects prebuilt check-prebuilt
+priv-nifs: priv/hermod-nif priv/hermod-watchdog $(SHM_LIBRARY:%=priv/%) ## build only the programs that NIF packages need, in priv/
+priv: priv-nifs priv/hermod ## build the self-contained programs that an Erlang or Elixir application needs, in priv/
 
-priv/hermod: $(ALL_OBJS) $(B)/.allobjs $(B)/.ldflags scripts/priv.dynlist scripts/hot.ld
+priv/hermod: $(ALL_OBJS) $(B)/.allobjs $(B)/.ldflags scripts/priv.dynlist
 	$(call say,LINK,$@)
 	$(Q)mkdir -p $(@D)
-	$(Q)$(CC) $(HM_LDFLAGS) -s -static-libgcc -Wl,--dynamic-list=scripts/priv.dynlist $(EXE_ORDER) -o $(B)/hermod.priv $(ALL_OBJS) $(EI_LIB) $(PRIV_LIBS) $(CRYPTO_LIBS)
+	$(Q)$(CC) $(HM_LDFLAGS) -s -static-libgcc -Wl,--dynamic-list=scripts/priv.dynlist -o $(B)/hermod.priv $(ALL_OBJS) $(EI_LIB) $(PRIV_LIBS) $(CRYPTO_LIBS)
 	$(Q)mv -f $(B)/hermod.priv $@
 
 priv/hermod-nif: $(NIF_INPUTS) $(B)/.objs_nif $(B)/.ldflags scripts/nif.dynlist
@@ -509,6 +517,12 @@ priv/hermod-nif: $(NIF_INPUTS) $(B)/.objs_nif $(B)/.ldflags scripts/nif.dynlist
 	$(Q)mkdir -p $(@D)
 	$(Q)$(NIF_LINK) -s -static-libgcc -o $(B)/hermod-nif.priv
 	$(Q)mv -f $(B)/hermod-nif.priv $@
+
+priv/hermod-watchdog: $(WATCHDOG_INPUTS) $(B)/.objs_watchdog $(B)/.ldflags
+	$(call say,LINK,$@)
+	$(Q)mkdir -p $(@D)
+	$(Q)$(WATCHDOG_LINK) -s -static-libgcc -o $(WATCHDOG).priv
+	$(Q)mv -f $(WATCHDOG).priv $@
 
 priv/hermod-shm.so: $(B)/hermod-shm.so
 	$(Q)mkdir -p $(@D)
@@ -519,7 +533,8 @@ version:
 
 # The objects that scripts/prebuilt links for other machines.
 $(eval $(call stamp,$(B)/.nifinputs,$(NIF_INPUTS)))
-objects: $(NIF_INPUTS) $(B)/.nifinputs $(ALL_OBJS) $(B)/.allobjs
+$(eval $(call stamp,$(B)/.watchdoginputs,$(WATCHDOG_INPUTS)))
+objects: $(WATCHDOG_INPUTS) $(B)/.watchdoginputs $(NIF_INPUTS) $(B)/.nifinputs $(ALL_OBJS) $(B)/.allobjs
 
 prebuilt: ## cross-build the programs of priv/ in build/prebuilt/; TARGET=x86_64-linux-musl for one
 	@scripts/prebuilt $(TARGET)
@@ -574,7 +589,7 @@ bootstrap: ## install every package that building, testing and developing needs
 	@scripts/bootstrap dev
 
 clean: ## remove build/ and the programs in priv/
-	rm -rf build _build doc priv/hermod priv/hermod-nif priv/hermod-shm.so priv/hermod.licenses
+	rm -rf build _build doc priv/hermod priv/hermod-nif priv/hermod-watchdog priv/hermod-shm.so priv/hermod.licenses
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { split($$1, t, ":"); printf "  %-15s %s\n", t[1], $$2 }' Makefile

@@ -34,7 +34,7 @@ defmodule Mix.Tasks.Compile.HermodProgram do
   end
 
   @impl true
-  def clean, do: Enum.each([@program, "priv/hermod-nif", "priv/hermod-shm.so"], &File.rm/1)
+  def clean, do: Enum.each(Path.wildcard("priv/hermod*"), &File.rm/1)
 end
 
 defmodule Hermod.MixProject do

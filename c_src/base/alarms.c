@@ -37,7 +37,7 @@ static void wake_at(struct alarms *alarms, struct mono due) {
 }
 
 /* Clearing leaves the timer as it is, so it may wake us for nothing. */
-static void on_due(evutil_socket_t fd, short what, void *arg) {
+static void on_due(int fd, short what, void *arg) {
     (void)fd;
     (void)what;
     struct alarms *alarms = arg;

@@ -12,7 +12,6 @@
 #ifndef HM_BASE_PLATFORM_H
 #define HM_BASE_PLATFORM_H
 
-#include <event2/util.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -33,7 +32,7 @@ struct event_base;
 #define PLATFORM_SECTION(name) name ", \"a\", %progbits"
 #endif
 
-typedef void platform_callback(evutil_socket_t fd, short what, void *arg);
+typedef void platform_callback(int fd, short what, void *arg);
 
 /* ---- platform_linux.c, platform_posix.c ---- */
 
@@ -71,8 +70,6 @@ void platform_wake_close(struct platform_wake *wake); /* accepts a zeroed or uno
 
 /* Hints that all these pages will be used. */
 void platform_huge_pages(void *pages, size_t size);
-/* Erases a secret. The compiler cannot optimize this away. */
-void platform_wipe(void *memory, size_t size);
 
 /* ---- platform_glibc.c, platform_libc.c ---- */
 
@@ -87,6 +84,8 @@ void platform_keep_memory(size_t bytes);
 void platform_fit_address_limit(void);
 /* Returns free memory to the system, except for about this many bytes. */
 void platform_give_memory_back(size_t all_but);
+/* Erases a secret. The compiler cannot optimize this away. */
+void platform_wipe(void *memory, size_t size);
 
 /* Backtraces for a signal handler, on any stack. The innermost frame comes first. NULL ends a list that is not full. */
 void platform_backtrace_load(void);

@@ -2,6 +2,7 @@
 #include <limits.h>
 #include <malloc.h>
 #include <pthread.h>
+#include <string.h>
 #include <sys/resource.h>
 
 #include "base/lazy.h"
@@ -61,4 +62,8 @@ void platform_backtrace_load(void) {
 
 void platform_backtrace_write(void *const *frames, int count, int fd) {
     backtrace_symbols_fd(frames, count, fd);
+}
+
+void platform_wipe(void *memory, size_t size) {
+    explicit_bzero(memory, size);
 }

@@ -89,3 +89,8 @@ void platform_backtrace_write(void *const *frames, int count, int fd) {
     for (int i = 0; i < count; i++)
         write_frame(frames[i], fd);
 }
+
+void platform_wipe(void *memory, size_t size) {
+    static void *(*const volatile set)(void *, int, size_t) = memset;
+    set(memory, 0, size);
+}

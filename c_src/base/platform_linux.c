@@ -173,7 +173,3 @@ void platform_wake_close(struct platform_wake *wake) {
 void platform_huge_pages(void *pages, size_t size) {
     madvise(pages, size, MADV_HUGEPAGE);
 }
-
-void platform_wipe(void *memory, size_t size) {
-    explicit_bzero(memory, size);
-}

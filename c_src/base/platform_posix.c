@@ -116,8 +116,3 @@ void platform_huge_pages(void *pages, size_t size) {
     (void)pages;
     (void)size;
 }
-
-void platform_wipe(void *memory, size_t size) {
-    static void *(*const volatile set)(void *, int, size_t) = memset;
-    set(memory, 0, size);
-}

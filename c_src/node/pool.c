@@ -192,7 +192,7 @@ static void hand_over(struct pool_job *job) {
     free(job);
 }
 
-static void on_finished(evutil_socket_t fd, short what, void *arg) {
+static void on_finished(int fd, short what, void *arg) {
     (void)fd;
     (void)what;
     struct pool *pool = arg;

@@ -166,7 +166,7 @@ static void post_on_retry(struct alarm *alarm) {
     post_send_batch(alarm_owner(alarm, struct post, retry));
 }
 
-static void post_on_wake(evutil_socket_t fd, short what, void *arg) {
+static void post_on_wake(int fd, short what, void *arg) {
     struct post *post = arg;
     (void)fd;
     (void)what;

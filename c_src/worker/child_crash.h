@@ -1,8 +1,8 @@
 /*
  * worker/child_crash: prints a backtrace when the process crashes.
  */
-#ifndef HM_BASE_CHILD_CRASH_H
-#define HM_BASE_CHILD_CRASH_H
+#ifndef HM_WORKER_CHILD_CRASH_H
+#define HM_WORKER_CHILD_CRASH_H
 
 /*
  * Installs handlers for the crash signals, and an alternate stack for them on this thread. Does nothing under AddressSanitizer, whose report says more. A

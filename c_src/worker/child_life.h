@@ -3,12 +3,12 @@
  *
  * It owns standard input, the signal handlers and the crash report of the process. Only a program's main function starts it.
  */
-#ifndef HM_BASE_CHILD_LIFE_H
-#define HM_BASE_CHILD_LIFE_H
+#ifndef HM_WORKER_CHILD_LIFE_H
+#define HM_WORKER_CHILD_LIFE_H
 
 #include <stdbool.h>
 
-/* The lines that a worker writes to its watchdog (cli/watchdog/watchdog.h). */
+/* The lines that a worker writes to its watchdog (watchdog/main.c). */
 #define WATCHDOG_READY "hermod: ready"
 #define WATCHDOG_CRASH "hermod: crash"
 

@@ -250,8 +250,8 @@ the_page_cannot_shrink(_) ->
 another_file_is_not_taken_for_the_page(_) ->
     File = filename:join(target:log_dir(), target:unique("file")),
     ok = file:write_file(File, "precious"),
-    Command = ["--watchdog", "100", "group", "/bin/sh", "-c", "echo \"page: ${HERMOD_SHARED_MEMORY:-none}\""],
-    Port = open_port({spawn_executable, target:hermod()}, [{args, Command}, {line, 1000}, {cd, target:log_dir()},
+    Command = ["100", "group", "/bin/sh", "-c", "echo \"page: ${HERMOD_SHARED_MEMORY:-none}\""],
+    Port = open_port({spawn_executable, hermod_system:watchdog()}, [{args, Command}, {line, 1000}, {cd, target:log_dir()},
                                                            {env, [{"HERMOD_SHARED_MEMORY", filename:basename(File) ++ " /dev/null"}]}]),
     Line = fun Next() -> ?EXPECT({Port, {data, {_, Text}}}, case string:find(Text, "page: ") of nomatch -> Next(); Found -> Found end) end(),
     port_close(Port),

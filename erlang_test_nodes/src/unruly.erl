@@ -14,6 +14,7 @@ load_application() ->
     _ = file:make_symlink(Built, filename:join(Own, "ebin")),
     _ = file:make_symlink(target:hermod(), filename:join([Own, "priv", "hermod"])),
     _ = file:make_symlink(target:hermod() ++ "-nif", filename:join([Own, "priv", "hermod-nif"])),
+    _ = file:make_symlink(target:hermod() ++ "-watchdog", filename:join([Own, "priv", "hermod-watchdog"])),
     _ = file:make_symlink(target:hermod() ++ "-shm.so", filename:join([Own, "priv", "hermod-shm.so"])),
     true = code:add_patha(filename:join(Own, "ebin")),
     ok.

@@ -1,7 +1,7 @@
 %% @private
 %% The parts of running a worker that depend on the operating system.
 -module(hermod_system).
--export([is_supported/0, program/0, nif_program/0, new_secret/0, new_address/0, socket_address/1, forget_address/1, resident_bytes/1]).
+-export([is_supported/0, program/0, nif_program/0, watchdog/0, new_secret/0, new_address/0, socket_address/1, forget_address/1, resident_bytes/1]).
 -export([os_text/1, file_bytes/1, load_modules/0]).
 
 -spec program() -> file:filename().
@@ -11,6 +11,10 @@ program() ->
 -spec nif_program() -> file:filename().
 nif_program() ->
     filename:join(code:priv_dir(hermod), "hermod-nif").
+
+-spec watchdog() -> file:filename().
+watchdog() ->
+    filename:join(code:priv_dir(hermod), "hermod-watchdog").
 
 %% Returns 128 random bits in hexadecimal. crypto is itself a NIF library, and may not be loaded yet while a release boots.
 -spec new_secret() -> string().

@@ -1,5 +1,5 @@
 %% @private
-%% Runs a worker under `hermod --watchdog', and reads the watchdog's reports. c_src/cli/watchdog/watchdog.h says what a watchdog does and why.
+%% Runs a worker under hermod-watchdog, and reads the watchdog's reports. c_src/watchdog/main.c says what a watchdog does and why.
 %%
 %% The owner of the port has to trap exits. When the owner exits, the watchdog stops the worker. The worker's output is forwarded to hermod_output.
 -module(hermod_watchdog).
@@ -19,7 +19,7 @@
 -type event() :: none | {started, OsPid :: pos_integer()} | ready | {ended, status()}
                | {cannot_enforce | bad_sandbox, Text :: binary()}. % the worker is not run, unless the sandbox is optional and cannot be enforced
 
--define(REPORT(Letter, Text), {eol, <<1, Letter, Text/binary>>}). % c_src/cli/watchdog/report.h
+-define(REPORT(Letter, Text), {eol, <<1, Letter, Text/binary>>}). % c_src/watchdog/report.h
 -define(LINE_BYTES, 8200).
 -define(LAST_LINES, 20).
 -define(SIGNALS, [sighup, sigint, sigquit, sigill, sigtrap, sigabrt, sigbus, sigfpe, sigkill, sigusr1, sigsegv, sigusr2, sigpipe, sigalrm, sigterm,
@@ -34,8 +34,8 @@ node_command(Options) ->
 %% worker's process group are killed with it, too. Fails if the VM has no free file descriptor or port.
 -spec open([string()], [{string(), string() | false}], all | group, MaxLines :: pos_integer(), hermod_output:output()) -> {ok, watchdog()} | {error, term()}.
 open(Arguments, Environment, Scope, MaxLines, Output) ->
-    Program = hermod_system:program(),
-    Command = ["--watchdog", integer_to_list(MaxLines), atom_to_list(Scope) | Arguments],
+    Program = hermod_system:watchdog(),
+    Command = [integer_to_list(MaxLines), atom_to_list(Scope) | Arguments],
     try open_port({spawn_executable, Program}, [binary, exit_status, stderr_to_stdout, {line, ?LINE_BYTES}, {args, Command}, {env, Environment}]) of
         Port -> {ok, #watchdog{port = Port, output = Output}}
     catch

@@ -22,7 +22,7 @@ int child_settings(struct settings *settings, char *why, size_t capacity);
  * once. The end of the input means `q`, and `k` two seconds later. A decimal number followed by `c` cancels that call of a worker. Followed by `d`, it asks for
  * more items of the call's stream (node/worker.h).
  *
- * A crash writes a backtrace (worker/child_crash.h) to standard error, or with --watched to the watchdog (cli/watchdog/watchdog.h).
+ * A crash writes a backtrace (worker/child_crash.h) to standard error, or with --watched to the watchdog (watchdog/main.c).
  * Processes that this one starts have default signal handlers. Call it on the main thread, before any other thread is started.
  * Returns an exit code, and prints a message on failure.
  */

@@ -15,7 +15,6 @@
 #include "cli/daemon/child.h"
 #include "cli/program/command.h"
 #include "cli/program/help.h"
-#include "cli/watchdog/watchdog.h"
 #include "launch/options/suggest.h"
 
 /* A descriptor 0 to 2 that is closed would become a socket, and what is printed would go to a peer. */
@@ -93,8 +92,6 @@ static int run_option(int argc, char **argv) {
         printf("hermod %s\n", hm_version());
         return EXIT_FINE;
     }
-    if (strcmp(word, "--watchdog") == 0)
-        return watchdog_run(argc - 1, argv + 1);
     if (strcmp(word, "--man") == 0) {
         help_man(stdout);
         return EXIT_FINE;

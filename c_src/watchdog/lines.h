@@ -1,8 +1,8 @@
 /*
- * cli/watchdog/lines: splits a worker's output into lines, and forwards them to the VM up to a rate limit. It never blocks the worker, and allocates nothing.
+ * watchdog/lines: splits a worker's output into lines, and forwards them to the VM up to a rate limit. It never blocks the worker, and allocates nothing.
  */
-#ifndef HM_CLI_WATCHDOG_LINES_H
-#define HM_CLI_WATCHDOG_LINES_H
+#ifndef HM_WATCHDOG_LINES_H
+#define HM_WATCHDOG_LINES_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,5 +1,20 @@
-#include "cli/watchdog/watchdog.h"
-
+/*
+ * watchdog/main: `hermod-watchdog LINES SCOPE [OPTION VALUE]... PROGRAM ARGUMENT...`, the process between a VM and a worker. It runs no
+ * native code of the application, so it still works when the worker is corrupt or stopped.
+ *
+ * It does what a port of the VM cannot do. A port has no flow control, reports exit(139) and SIGSEGV alike, waits for every process that has inherited its
+ * pipes, and kills nothing. The other end is src/native/hermod_watchdog.erl.
+ *
+ * The worker is PROGRAM, in a process group of its own and with default signal handlers. When it exits, the watchdog kills that group. With the SCOPE `all`
+ * instead of `group` it also kills descendants that have left the group, where the system can find them. At most LINES lines a second of the worker's
+ * output reach the VM (lines.h). The options put the worker into a sandbox (options.h).
+ *
+ * Orders come on standard input. `k` kills the worker. All other bytes go on to the worker's standard input (cli/daemon/child.h). At the end of the input,
+ * and on SIGTERM, the worker gets `q` and is killed two seconds later.
+ *
+ * The worker's standard input is a socket, to which it writes the line WATCHDOG_READY, and after a crash WATCHDOG_CRASH and a backtrace.
+ * report.h has what the VM is told.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -13,16 +28,17 @@
 
 #include "base/platform.h"
 #include "base/shared_page.h"
-#include "cli/program/complain.h"
-#include "cli/watchdog/lines.h"
-#include "cli/watchdog/report.h"
-#include "cli/watchdog/sandbox.h"
+#include "watchdog/lines.h"
+#include "watchdog/options.h"
+#include "watchdog/report.h"
+#include "worker/child_life.h"
 
 enum {
     ORPHAN_MS = 2000,     /* how long a worker may take to stop gracefully after its VM has gone */
     MAX_FRAMES = 100,     /* lines of backtraces that reach the VM */
     READ_BYTES = 64 * 1024,
     LAST_READS = 32,      /* reads from a pipe after the worker's exit; a process that has escaped may write for ever */
+    EXIT_USAGE = 2,
     EXIT_CANNOT_RUN = 127 /* as in a shell */
 };
 
@@ -109,7 +125,7 @@ static _Noreturn void become_worker(int control, int output, char **command, con
     dup2(output, STDERR_FILENO);
     if (!sandbox)
         execv(command[0], command);
-    else if (platform_sandbox_enter())
+    else if (sandbox_enter())
         execve(command[0], command, sandbox->environment);
     else
         _exit(EXIT_CANNOT_RUN);
@@ -122,7 +138,7 @@ static bool start_worker(struct watchdog *watchdog, char **command) {
     int control[2], output[2], signals = watch_signals();
     if (signals < 0 || socketpair(AF_UNIX, SOCK_STREAM, 0, control) != 0 || !keep_private(control) || pipe(output) != 0 || !keep_private(output))
         return false;
-    if (watchdog->sandbox && !platform_sandbox_prepare(watchdog->sandbox))
+    if (watchdog->sandbox && !sandbox_prepare(watchdog->sandbox))
         return false;
     watchdog->worker = fork();
     if (watchdog->worker < 0)
@@ -133,7 +149,7 @@ static bool start_worker(struct watchdog *watchdog, char **command) {
     close(control[1]);
     close(output[1]);
     report_number(stdout, REPORT_PID, (uint64_t)watchdog->worker);
-    int system_calls = watchdog->sandbox ? platform_sandbox_start(watchdog->worker, command[0]) : -1;
+    int system_calls = watchdog->sandbox ? sandbox_start(watchdog->worker, command[0]) : -1;
     const int fds[SOURCES] = {[ORDERS] = STDIN_FILENO, [SIGNALS] = signals, [CONTROL] = control[0], [OUTPUT] = output[0], [SYSTEM_CALLS] = system_calls};
     for (int source = 0; source < SOURCES; source++)
         watchdog->sources[source] = (struct pollfd){.fd = fds[source], .events = POLLIN};
@@ -238,7 +254,7 @@ static int run_timers(struct watchdog *watchdog) {
 static void answer_system_call(struct watchdog *watchdog) {
     struct pollfd *source = &watchdog->sources[SYSTEM_CALLS];
     if (source->revents & POLLIN)
-        platform_sandbox_answer(!watchdog->is_ready);
+        sandbox_answer(!watchdog->is_ready);
     else if (source->revents & POLLHUP)
         source->fd = -1;
 }
@@ -292,25 +308,31 @@ static void await_close(const struct watchdog *watchdog) {
         continue;
 }
 
-int watchdog_run(int count, char **arguments) {
+int main(int count, char **arguments) {
     static struct watchdog watchdog;
     static struct sandbox_options sandbox;
     bool shares_memory = open_shared_memory();
-    long long per_second = count < 3 ? 0 : strtoll(arguments[0], NULL, 10);
-    char **command = per_second > 0 ? arguments + 2 : NULL;
+    long long per_second = count < 4 ? 0 : strtoll(arguments[1], NULL, 10);
+    char **command = per_second > 0 ? arguments + 3 : NULL;
     if (command && strcmp(command[0], "--sandbox") == 0) {
         command = sandbox_parse(command, &sandbox);
         sandbox.last_descriptor = shares_memory ? SHARED_WAKE_FD : STDERR_FILENO;
         watchdog.sandbox = &sandbox;
     }
-    if (!command)
-        return give_up(EXIT_USAGE, "--watchdog is started by an application, for its workers: --watchdog LINES all|group PROGRAM ARGUMENT...");
+    if (!command) {
+        fputs("hermod-watchdog watches a worker for an application, which starts it.\n"
+              "usage: hermod-watchdog LINES all|group [OPTION VALUE]... PROGRAM ARGUMENT...\n", stderr);
+        return EXIT_USAGE;
+    }
+    signal(SIGPIPE, SIG_IGN); /* the VM or the worker may be gone */
     watchdog.output.vm = stdout;
     watchdog.output.per_second = (uint64_t)per_second;
-    if (strcmp(arguments[1], "all") == 0)
+    if (strcmp(arguments[2], "all") == 0)
         platform_adopt_orphans();
-    if (!start_worker(&watchdog, command))
-        return give_up(EXIT_FAILED, "cannot start a worker: %s", strerror(errno));
+    if (!start_worker(&watchdog, command)) {
+        fprintf(stderr, "hermod: cannot start a worker: %s\n", strerror(errno));
+        return EXIT_FAILURE;
+    }
     if (shares_memory) {
         close(SHARED_PAGE_FD);
         close(SHARED_WAKE_FD);
@@ -318,5 +340,5 @@ int watchdog_run(int count, char **arguments) {
     watch_worker(&watchdog);
     end_worker(&watchdog);
     await_close(&watchdog);
-    return EXIT_FINE;
+    return EXIT_SUCCESS;
 }

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "cli/watchdog/lines.h"
+#include "watchdog/lines.h"
 
 struct fixture {
     struct output_lines lines;

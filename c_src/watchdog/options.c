@@ -1,9 +1,9 @@
-#include "cli/watchdog/sandbox.h"
+#include "watchdog/options.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/watchdog/report.h"
+#include "watchdog/report.h"
 
 enum { MAX_DENIALS = 100, TEXT_BYTES = 1024 };
 

@@ -17,7 +17,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "base/platform_sandbox_linux.h"
+#include "watchdog/sandbox/private.h"
 
 /* A name that this architecture lacks is skipped. */
 static const char always[] =
@@ -39,7 +39,7 @@ static const char always[] =
     " stat lstat fstat newfstatat statx statfs fstatfs access faccessat faccessat2 readlink readlinkat getcwd chdir fchdir umask"
     " getpid gettid getppid getpgrp getuid geteuid getgid getegid getresuid getresgid getgroups getrlimit getrusage getpriority getcpu getrandom uname"
     " sysinfo sched_getaffinity sched_getparam sched_getscheduler sched_get_priority_min sched_get_priority_max wait4 waitid"
-    /* the last step of platform_sandbox_enter */
+    /* the last step of sandbox_enter */
     " landlock_restrict_self ";
 
 /* A worker cannot run without these. If there is a supervisor, it decides each call. */

@@ -1,23 +1,23 @@
-#include "base/platform_sandbox.h"
+#include "watchdog/sandbox/sandbox.h"
 
 static const struct sandbox_options *sandbox;
 
-bool platform_sandbox_prepare(const struct sandbox_options *options) {
+bool sandbox_prepare(const struct sandbox_options *options) {
     sandbox = options;
     return true;
 }
 
-bool platform_sandbox_enter(void) {
+bool sandbox_enter(void) {
     return sandbox->is_optional;
 }
 
-int platform_sandbox_start(pid_t worker, const char *program) {
+int sandbox_start(pid_t worker, const char *program) {
     (void)worker;
     (void)program;
     sandbox->report(SANDBOX_MISSING, "this build of Hermod has no sandbox (only the build for Linux has one)");
     return -1;
 }
 
-void platform_sandbox_answer(bool may_listen) {
+void sandbox_answer(bool may_listen) {
     (void)may_listen;
 }

@@ -1,10 +1,10 @@
 /*
- * cli/watchdog/report: what the watchdog tells the VM. A report is one line: the byte 1, a letter and a text.
+ * watchdog/report: what the watchdog tells the VM. A report is one line: the byte 1, a letter and a text.
  *
  * The first byte distinguishes reports from what the dynamic linker prints when the watchdog itself cannot start.
  */
-#ifndef HM_CLI_WATCHDOG_REPORT_H
-#define HM_CLI_WATCHDOG_REPORT_H
+#ifndef HM_WATCHDOG_REPORT_H
+#define HM_WATCHDOG_REPORT_H
 
 #include <stdint.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
-#include "cli/watchdog/lines.h"
+#include "watchdog/lines.h"
 
 #include <string.h>
 
-#include "cli/watchdog/report.h"
+#include "watchdog/report.h"
 
 /* After such a pause, a line that was cut counts as ended. Binary output has no line end, and would otherwise swallow the next message. */
 enum { PAUSE_MS = 100 };

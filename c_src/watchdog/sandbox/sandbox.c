@@ -2,7 +2,7 @@
  * The child loads its seccomp filter and sends the listener to the parent. Meanwhile the parent adds the Landlock rules. Then the parent sets the child's
  * limits and sends one byte. After that byte the child enters Landlock and runs the program. Without that byte the child exits.
  */
-#include "base/platform_sandbox.h"
+#include "watchdog/sandbox/sandbox.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "base/platform.h"
-#include "base/platform_sandbox_linux.h"
+#include "watchdog/sandbox/private.h"
 
 enum { MAX_DESCRIPTORS = 1024, CLOSE_RANGE = 436, ONLY_ON_EXEC = 4 };
 enum { PARENT, CHILD };
@@ -39,7 +39,7 @@ static void handover_init(struct handover *handover) {
     handover->message.msg_controllen = sizeof handover->control;
 }
 
-bool platform_sandbox_prepare(const struct sandbox_options *options) {
+bool sandbox_prepare(const struct sandbox_options *options) {
     supervisor = (struct supervisor){.options = options, .listener = -1};
     parent = getpid();
     landlock_error = landlock_open() ? 0 : errno;
@@ -75,7 +75,7 @@ static bool restrict_system_calls(void) {
     return is_sent;
 }
 
-bool platform_sandbox_enter(void) {
+bool sandbox_enter(void) {
     char go;
     close(ends[PARENT]);
     close_descriptors_on_exec();
@@ -180,7 +180,7 @@ static bool set_up(const char *program) {
            lower_limit(RLIMIT_NOFILE, "descriptors", MAX_DESCRIPTORS) && (!options->memory_bytes || lower_limit(RLIMIT_AS, "memory", options->memory_bytes));
 }
 
-int platform_sandbox_start(pid_t worker, const char *program) {
+int sandbox_start(pid_t worker, const char *program) {
     supervisor.worker = worker;
     close(ends[CHILD]);
     if (set_up(program))
@@ -189,6 +189,6 @@ int platform_sandbox_start(pid_t worker, const char *program) {
     return supervisor.listener;
 }
 
-void platform_sandbox_answer(bool may_listen) {
+void sandbox_answer(bool may_listen) {
     supervisor_answer(&supervisor, may_listen);
 }

@@ -1,4 +1,4 @@
-#include "cli/watchdog/report.h"
+#include "watchdog/report.h"
 
 #include <inttypes.h>
 #include <signal.h>

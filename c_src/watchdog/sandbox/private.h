@@ -1,14 +1,14 @@
 /*
- * base/platform_sandbox_linux: shared only by the files of the Linux sandbox. See platform_sandbox.h.
+ * watchdog/sandbox/private: shared only by the files of the Linux sandbox. See sandbox.h.
  */
-#ifndef HM_BASE_PLATFORM_SANDBOX_LINUX_H
-#define HM_BASE_PLATFORM_SANDBOX_LINUX_H
+#ifndef HM_WATCHDOG_SANDBOX_PRIVATE_H
+#define HM_WATCHDOG_SANDBOX_PRIVATE_H
 
 #include <stddef.h>
 
-#include "base/platform_sandbox.h"
+#include "watchdog/sandbox/sandbox.h"
 
-/* ---- platform_landlock.c ---- */
+/* ---- landlock.c ---- */
 
 enum file_access { ACCESS_READ, ACCESS_RUN, ACCESS_WRITE }; /* each includes reading */
 
@@ -23,12 +23,12 @@ bool landlock_covers_truncate(void);
 /* Restricts the calling thread. Does nothing without Landlock. Returns false with errno on failure. */
 bool landlock_enter(void);
 
-/* ---- platform_loader.c ---- */
+/* ---- loader.c ---- */
 
 /* Grants the files that the dynamic linker opens for the program and its libraries. Runs none of their code. */
 void loader_grant(const char *program, char *const *libraries, char *const *environment);
 
-/* ---- platform_seccomp.c ---- */
+/* ---- seccomp.c ---- */
 
 /* Restricts the calling process. System calls that are not allowed wait for an answer at *listener. If `listener` is NULL, they fail at once. Returns 0 or
  * an errno. */
@@ -36,7 +36,7 @@ int system_calls_restrict(int *listener);
 /* Each name in `names` has a space before and after it. */
 bool system_call_is_among(const char *name, const char *names);
 
-/* ---- platform_supervisor.c ---- */
+/* ---- supervisor.c ---- */
 
 struct supervisor {
     const struct sandbox_options *options;

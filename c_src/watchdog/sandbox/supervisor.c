@@ -23,7 +23,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "base/platform_sandbox_linux.h"
+#include "watchdog/sandbox/private.h"
 
 enum { PROCEED = 0, SUCCEED = -1 }; /* answers besides an errno: the kernel runs the call, or skips it and returns 0 */
 enum { MAX_THREADS = 1024, SOCKET_TYPE_MASK = 0xf, TERMINAL_IOCTLS = 'T' };

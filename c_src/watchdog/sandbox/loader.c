@@ -11,7 +11,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/platform_sandbox_linux.h"
+#include "watchdog/sandbox/private.h"
 
 /* The libraries that a worker loads itself, for backtraces and in platform_load_vm_libraries. The dynamic linker skips those that are not installed. */
 #define LOADED_LATER "libgcc_s.so.1 libm.so.6 libz.so.1 libstdc++.so.6"

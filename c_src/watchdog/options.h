@@ -1,5 +1,5 @@
 /*
- * cli/watchdog/sandbox: the watchdog's options for a sandbox, and its reports about it. base/platform_sandbox.h enforces it.
+ * watchdog/options: the watchdog's options for a sandbox, and its reports about it. watchdog/sandbox/sandbox.h enforces it.
  *
  *     --sandbox required|optional    comes first; with `optional` the worker also runs where the system cannot enforce all of it
  *     --read PATH, --write PATH      a file or a folder
@@ -7,10 +7,10 @@
  *     --library FILE                 a shared object that the worker will load
  *     --keep NAME                    an environment variable that the worker gets; it gets no others
  */
-#ifndef HM_CLI_WATCHDOG_SANDBOX_H
-#define HM_CLI_WATCHDOG_SANDBOX_H
+#ifndef HM_WATCHDOG_OPTIONS_H
+#define HM_WATCHDOG_OPTIONS_H
 
-#include "base/platform_sandbox.h"
+#include "watchdog/sandbox/sandbox.h"
 
 /* `arguments` starts at --sandbox and ends with NULL. Returns the worker's command, which follows the options. Returns NULL if the options are wrong or
  * memory runs out. */

@@ -1,0 +1,44 @@
+/*
+ * watchdog/sandbox/sandbox: restricts a forked child before it runs a program. The child has one thread then, so the restrictions hold for all later threads
+ * and for the constructors of libraries.
+ *
+ *     sandbox.c       the order of the steps, and the resource limits          none.c    systems other than Linux
+ *     landlock.c      which files the worker may open
+ *     loader.c        which shared objects it needs
+ *     seccomp.c       which system calls it may make
+ *     supervisor.c    answers the other system calls, and reports the denials
+ *
+ * A process has one sandbox, which lasts until it exits.
+ */
+#ifndef HM_WATCHDOG_SANDBOX_SANDBOX_H
+#define HM_WATCHDOG_SANDBOX_SANDBOX_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+enum sandbox_event {
+    SANDBOX_MISSING, /* this system cannot enforce a restriction */
+    SANDBOX_MISTAKE, /* the user's mistake */
+    SANDBOX_DENIAL,  /* the text may hold any byte that the worker chose */
+};
+
+/* Each list ends with NULL. */
+struct sandbox_options {
+    bool is_optional;
+    uint64_t memory_bytes; /* 0: no limit */
+    int last_descriptor;   /* the highest descriptor that the worker inherits */
+    char **read, **write, **libraries, **environment;
+    void (*report)(enum sandbox_event event, const char *text);
+};
+
+/* Call it before fork. The options must stay valid. Returns false with errno on failure. */
+bool sandbox_prepare(const struct sandbox_options *options);
+/* Call it in the child, before exec. Waits for sandbox_start. Returns false if the program must not run. */
+bool sandbox_enter(void);
+/* Call it in the parent. Returns a descriptor that is readable when a system call waits for sandbox_answer. Returns -1 if there is none. */
+int sandbox_start(pid_t worker, const char *program);
+/* Answers one waiting system call. Set may_listen while the worker has not opened its socket for the VM yet. */
+void sandbox_answer(bool may_listen);
+
+#endif
