@@ -107,7 +107,7 @@ CRYPTO_LIBS = -ldl
 TLS_LIBS = $(shell $(PKG_CONFIG) --libs libevent_openssl libssl libcrypto)
 needs_tls = $(if $(filter dist,$(upto_$1)),$$(TLS_LIBS))
 needs_crypto = $(if $(filter discovery,$(upto_$1)),$$(CRYPTO_LIBS))
-SANDBOX_LIBS = $(if $(HAS_SANDBOX),$(shell $(PKG_CONFIG) --libs libseccomp))
+$(B)/test/unit/watchdog/sandbox/filter_test: ORACLE_LIBS = -lseccomp
 CMOCKA_LIBS = -lcmocka
 
 # ---- flags ----
@@ -227,7 +227,7 @@ $(NIF_PROGRAM): $(NIF_INPUTS) $(B)/.objs_nif $(B)/.ldflags scripts/nif.dynlist
 	$(call say,LINK,$@)
 	$(Q)$(NIF_LINK) -o $@
 
-WATCHDOG_LINK = $(CC) $(HM_LDFLAGS) -Wl,--gc-sections $(WATCHDOG_INPUTS) $(SANDBOX_LIBS) -ldl
+WATCHDOG_LINK = $(CC) $(HM_LDFLAGS) -Wl,--gc-sections $(WATCHDOG_INPUTS) -ldl
 $(WATCHDOG): $(WATCHDOG_INPUTS) $(B)/.objs_watchdog $(B)/.ldflags
 	$(call say,LINK,$@)
 	$(Q)$(WATCHDOG_LINK) -o $@
@@ -281,7 +281,7 @@ $(B)/test/unit/$1/%_test: $(B)/test/unit/$1/%_test.o $(B)/libsupport.a $(call ar
 	$$(call say,LINK,$$@)
 	$$(Q)$$(CC) $$(TEST_LDFLAGS) $$(if $$(filter %_oom_test,$$@),$$(WRAP_ALLOC)) -o $$@ $$< \
 		-Wl,--start-group $(B)/libsupport.a $(call archives_upto,$1) $(if $(filter etf,$(upto_$1)),$$(EI_LIB)) -Wl,--end-group \
-		$$(CMOCKA_LIBS) $(call needs_tls,$1) $$(EVENT_LIBS) $(call needs_crypto,$1) $$(SANDBOX_LIBS) -ldl
+		$$(CMOCKA_LIBS) $(call needs_tls,$1) $$(EVENT_LIBS) $(call needs_crypto,$1) $$(ORACLE_LIBS) -ldl
 endef
 $(foreach l,$(HAVE_LAYERS),$(eval $(call unit_layer,$l)))
 .PRECIOUS: $(B)/test/%.o

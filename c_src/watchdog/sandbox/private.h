@@ -28,14 +28,6 @@ bool landlock_enter(void);
 /* Grants the files that the dynamic linker opens for the program and its libraries. Runs none of their code. */
 void loader_grant(const char *program, char *const *libraries, char *const *environment);
 
-/* ---- seccomp.c ---- */
-
-/* Restricts the calling process. System calls that are not allowed wait for an answer at *listener. If `listener` is NULL, they fail at once. Returns 0 or
- * an errno. */
-int system_calls_restrict(int *listener);
-/* Each name in `names` has a space before and after it. */
-bool system_call_is_among(const char *name, const char *names);
-
 /* ---- supervisor.c ---- */
 
 struct supervisor {

@@ -7,15 +7,18 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/seccomp.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/platform.h"
+#include "watchdog/sandbox/filter.h"
 #include "watchdog/sandbox/private.h"
 
 enum { MAX_DESCRIPTORS = 1024, CLOSE_RANGE = 436, ONLY_ON_EXEC = 4 };
@@ -56,14 +59,31 @@ static void close_descriptors_on_exec(void) {
         fcntl((int)fd, F_SETFD, FD_CLOEXEC);
 }
 
+/* Calls that are not allowed wait for an answer at *listener. If `listener` is NULL, they fail at once.
+ * Returns 0 or an errno. */
+static int load_filter(int *listener) {
+    static struct filter filter;
+    struct policy policy = {.worker = getpid(), .has_supervisor = listener != NULL};
+    if (!native_architecture.id)
+        return ENOSYS;
+    if (!filter_build(&filter, &native_architecture, policy))
+        return E2BIG;
+    struct sock_fprog program = {.len = (unsigned short)filter.length, .filter = filter.code};
+    unsigned flags = listener ? SECCOMP_FILTER_FLAG_NEW_LISTENER : 0;
+    int result = (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &program);
+    if (listener)
+        *listener = result;
+    return result < 0 ? errno : 0;
+}
+
 static bool restrict_system_calls(void) {
     struct handover handover;
     int listener = -1;
     handover_init(&handover);
-    handover.error = system_calls_restrict(&listener);
+    handover.error = load_filter(&listener);
     if (handover.error) {
         handover.message.msg_controllen = 0;
-        system_calls_restrict(NULL);
+        load_filter(NULL);
     } else {
         struct cmsghdr *header = (struct cmsghdr *)handover.control;
         *header = (struct cmsghdr){.cmsg_len = CMSG_LEN(sizeof listener), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
@@ -151,6 +171,8 @@ static bool is_enforced(int seccomp_error) {
         snprintf(text, sizeof text, "the kernel has no Landlock (Linux 5.13 or later, with lsm=landlock)");
     else if (landlock_error)
         snprintf(text, sizeof text, "the system refuses Landlock (%s); a container's seccomp profile has to allow it", strerror(landlock_error));
+    else if (!native_architecture.id)
+        snprintf(text, sizeof text, "Hermod has no seccomp filter for this kind of processor");
     else if (seccomp_error)
         snprintf(text, sizeof text, "the system refuses a seccomp filter with a listener (%s)", strerror(seccomp_error));
     else

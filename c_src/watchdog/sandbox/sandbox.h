@@ -5,7 +5,7 @@
  *     sandbox.c       the order of the steps, and the resource limits          none.c    systems other than Linux
  *     landlock.c      which files the worker may open
  *     loader.c        which shared objects it needs
- *     seccomp.c       which system calls it may make
+ *     rules.c         which system calls it may make (filter.h)
  *     supervisor.c    answers the other system calls, and reports the denials
  *
  * A process has one sandbox, which lasts until it exits.

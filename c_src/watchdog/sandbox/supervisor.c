@@ -10,7 +10,6 @@
 #include <limits.h>
 #include <linux/seccomp.h>
 #include <sched.h>
-#include <seccomp.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,13 +22,14 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "watchdog/sandbox/filter.h"
 #include "watchdog/sandbox/private.h"
 
 enum { PROCEED = 0, SUCCEED = -1 }; /* answers besides an errno: the kernel runs the call, or skips it and returns 0 */
 enum { MAX_THREADS = 1024, SOCKET_TYPE_MASK = 0xf, TERMINAL_IOCTLS = 'T' };
 
 /* Libraries try these calls and can do without them, so they fail without a report. */
-static const char probes[] = " openat2 io_uring_setup pidfd_open pkey_alloc set_mempolicy mbind riscv_hwprobe map_shadow_stack readahead ";
+static const char probes[] = " openat2 io_uring_setup pidfd_open pkey_alloc set_mempolicy mbind readahead ";
 static const char attempts[] = " fchown sched_setscheduler sched_setparam sched_setattr setpriority madvise ";
 static const char *const probed_files[] = {"/dev/tty", "/proc/self/oom_score_adj", "/proc/sys/vm/overcommit_memory"};
 
@@ -49,8 +49,11 @@ static __attribute__((format(printf, 2, 3))) void report(const struct call *call
     call->supervisor->options->report(SANDBOX_DENIAL, text);
 }
 
+/* Each name in `names` has a space before and after it. */
 static bool is_among(const struct call *call, const char *names) {
-    return system_call_is_among(call->name, names);
+    char word[64];
+    snprintf(word, sizeof word, " %s ", call->name);
+    return strstr(names, word) != NULL;
 }
 
 /* ---- files ---- */
@@ -229,12 +232,11 @@ void supervisor_answer(struct supervisor *supervisor, bool may_listen) {
     struct seccomp_notif request = {0};
     if (ioctl(supervisor->listener, SECCOMP_IOCTL_NOTIF_RECV, &request) != 0)
         return; /* a signal has interrupted the call */
-    char *name = seccomp_syscall_resolve_num_arch(SCMP_ARCH_NATIVE, request.data.nr);
+    const char *name = system_call_name(request.data.nr);
     struct call call = {.supervisor = supervisor, .name = name, .thread = (pid_t)request.pid, .arguments = request.data.args};
-    int error = name ? answer(&call, may_listen) : ENOSYS; /* a call that is newer than libseccomp fails as on an older kernel */
+    int error = name ? answer(&call, may_listen) : ENOSYS; /* a call that is newer than our table fails as on an older kernel */
     struct seccomp_notif_resp response = {.id = request.id, .error = error > 0 ? -error : 0};
     response.flags = error == PROCEED ? SECCOMP_USER_NOTIF_FLAG_CONTINUE : 0;
     if (ioctl(supervisor->listener, SECCOMP_IOCTL_NOTIF_SEND, &response) == 0 && request.data.nr == SYS_execve)
         supervisor->has_run_program = true;
-    free(name);
 }

@@ -1,0 +1,42 @@
+/* The system calls of the architecture that this program is compiled for. */
+#include <linux/audit.h>
+#include <string.h>
+
+#include "watchdog/sandbox/filter.h"
+
+#if defined __x86_64__ && defined __LP64__
+#define NATIVE_ID AUDIT_ARCH_X86_64
+#define CALL(name, x86_64, generic) {#name, x86_64},
+#else
+#define CALL(name, x86_64, generic) {#name, generic},
+#if defined __AARCH64EL__ && defined __LP64__
+#define NATIVE_ID AUDIT_ARCH_AARCH64
+#elif defined __riscv && defined __LP64__
+#define NATIVE_ID AUDIT_ARCH_RISCV64
+#else
+#define NATIVE_ID 0
+#endif
+#endif
+
+static const struct {
+    const char *name;
+    int number;
+} calls[] = {
+#include "watchdog/sandbox/system_calls.inc"
+};
+
+static int number_of(const char *name) {
+    for (size_t i = 0; i < sizeof calls / sizeof *calls; i++)
+        if (calls[i].name[0] == name[0] && strcmp(calls[i].name, name) == 0)
+            return calls[i].number;
+    return -1;
+}
+
+const struct architecture native_architecture = {NATIVE_ID, number_of};
+
+const char *system_call_name(int number) {
+    for (size_t i = 0; number >= 0 && i < sizeof calls / sizeof *calls; i++)
+        if (calls[i].number == number)
+            return calls[i].name;
+    return NULL;
+}

@@ -1,0 +1,101 @@
+/*
+ * The system calls that a sandboxed worker may make without asking the supervisor. They act on the worker itself or on its open descriptors, or they only
+ * read information.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <sched.h>
+#include <stdio.h>
+#include <sys/ioctl.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+
+#include "watchdog/sandbox/filter.h"
+
+/* A name that this architecture lacks is skipped. */
+static const char always[] =
+    /* memory */
+    " brk munmap mremap mprotect msync mincore mlock munlock membarrier get_mempolicy"
+    /* threads */
+    " futex futex_waitv set_robust_list set_tid_address rseq arch_prctl sched_yield exit exit_group restart_syscall"
+    /* signals and time */
+    " rt_sigaction rt_sigprocmask rt_sigreturn rt_sigpending rt_sigsuspend rt_sigtimedwait sigaltstack signalfd4 pause alarm getitimer setitimer"
+    " timer_create timer_settime timer_gettime timer_getoverrun timer_delete timerfd_create timerfd_settime timerfd_gettime"
+    " clock_gettime clock_getres clock_nanosleep nanosleep gettimeofday time times"
+    /* descriptors */
+    " read readv pread64 preadv preadv2 write writev pwrite64 pwritev pwritev2 lseek close close_range dup dup2 dup3 pipe pipe2 eventfd eventfd2"
+    " poll ppoll select pselect6 epoll_create epoll_create1 epoll_ctl epoll_wait epoll_pwait epoll_pwait2"
+    " fsync fdatasync ftruncate fallocate fadvise64 flock getdents getdents64 sendfile copy_file_range"
+    /* The only sockets are Unix stream sockets, which ignore an address in sendto and sendmsg. */
+    " accept accept4 recvfrom recvmsg sendto sendmsg shutdown getsockname getpeername getsockopt setsockopt"
+    /* information */
+    " stat lstat fstat newfstatat statx statfs fstatfs access faccessat faccessat2 readlink readlinkat getcwd chdir fchdir umask"
+    " getpid gettid getppid getpgrp getuid geteuid getgid getegid getresuid getresgid getgroups getrlimit getrusage getpriority getcpu getrandom uname"
+    " sysinfo sched_getaffinity sched_getparam sched_getscheduler sched_get_priority_min sched_get_priority_max wait4 waitid"
+    /* the last step of sandbox_enter */
+    " landlock_restrict_self ";
+
+/* A worker cannot run without these. If there is a supervisor, it decides each call. */
+static const char without_supervisor[] = " execve open openat creat mkdir mkdirat rmdir unlink unlinkat rename renameat renameat2 bind listen tkill ";
+
+#define ALLOW_IF(call, ...) {.name = call, .conditions = {__VA_ARGS__}}
+#define EQUALS(call, argument, value) ALLOW_IF(call, {argument, UINT32_MAX, (uint32_t)(value)})
+#define UNIX_STREAM(call) ALLOW_IF(call, {0, UINT64_MAX, AF_UNIX}, {1, SOCKET_TYPE_MASK, SOCK_STREAM})
+
+enum { SOCKET_TYPE_MASK = 0xf, NAME_A_MAPPING = 0x53564d41 /* PR_SET_VMA */ };
+
+static const struct rule conditional[] = {
+    /* Shared anonymous memory stays allocated while one page of it is mapped, so it would evade the memory limit. */
+    ALLOW_IF("mmap", {3, MAP_SHARED, 0}),
+    ALLOW_IF("mmap", {3, MAP_ANONYMOUS, 0}),
+    ALLOW_IF("madvise", {2, ~31U, 0}), /* root can take pages out of service with a higher advice number */
+    /* F_SETOWN, F_SETSIG and F_SETLEASE are not allowed, because they signal or block other processes. */
+    EQUALS("fcntl", 1, F_DUPFD),
+    EQUALS("fcntl", 1, F_DUPFD_CLOEXEC),
+    EQUALS("fcntl", 1, F_GETFD),
+    EQUALS("fcntl", 1, F_SETFD),
+    EQUALS("fcntl", 1, F_GETFL),
+    EQUALS("fcntl", 1, F_SETFL),
+    EQUALS("fcntl", 1, F_GETLK),
+    EQUALS("fcntl", 1, F_SETLK),
+    EQUALS("fcntl", 1, F_SETLKW),
+    EQUALS("fcntl", 1, F_OFD_GETLK),
+    EQUALS("fcntl", 1, F_OFD_SETLK),
+    EQUALS("fcntl", 1, F_OFD_SETLKW),
+    EQUALS("ioctl", 1, FIONREAD),
+    EQUALS("ioctl", 1, FIONBIO),
+    EQUALS("ioctl", 1, FIOCLEX),
+    EQUALS("ioctl", 1, FIONCLEX),
+    EQUALS("ioctl", 1, TIOCOUTQ),
+    EQUALS("prctl", 0, PR_SET_NAME),
+    EQUALS("prctl", 0, PR_GET_NAME),
+    EQUALS("prctl", 0, PR_GET_DUMPABLE),
+    EQUALS("prctl", 0, PR_CAPBSET_READ),
+    EQUALS("prctl", 0, NAME_A_MAPPING),
+    EQUALS("sched_setaffinity", 0, 0),
+    EQUALS("kill", 0, 0),
+    UNIX_STREAM("socketpair"),
+    ALLOW_IF("prlimit64", {0, UINT64_MAX, 0}, {2, UINT64_MAX, 0}), /* reads the worker's own limits */
+    {.name = "clone3", .error = ENOSYS}, /* a filter cannot read its flags; the C library falls back to clone */
+};
+
+static void visit_names(const char *names, rule_visitor *visit, void *arg) {
+    char name[32];
+    for (int size; sscanf(names, "%31s%n", name, &size) == 1; names += size)
+        visit(arg, &(struct rule){.name = name});
+}
+
+void rules_each(struct policy policy, rule_visitor *visit, void *arg) {
+    for (size_t i = 0; i < sizeof conditional / sizeof *conditional; i++)
+        visit(arg, &conditional[i]);
+    visit(arg, &(struct rule)EQUALS("kill", 0, policy.worker));
+    visit(arg, &(struct rule)EQUALS("kill", 0, -policy.worker));
+    visit(arg, &(struct rule)EQUALS("tgkill", 0, policy.worker));
+    visit_names(always, visit, arg);
+    if (policy.has_supervisor)
+        return;
+    visit_names(without_supervisor, visit, arg);
+    visit(arg, &(struct rule)UNIX_STREAM("socket"));
+    visit(arg, &(struct rule)ALLOW_IF("clone", {0, CLONE_THREAD, CLONE_THREAD}));
+}
