@@ -2,21 +2,24 @@
  * The child loads its seccomp filter and sends the listener to the parent. Meanwhile the parent adds the Landlock rules. Then the parent sets the child's
  * limits and sends one byte. After that byte the child enters Landlock and runs the program. Without that byte the child exits.
  */
-#include "base/platform_sandbox.h"
+#include "watchdog/sandbox/sandbox.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/seccomp.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/platform.h"
-#include "base/platform_sandbox_linux.h"
+#include "watchdog/sandbox/filter.h"
+#include "watchdog/sandbox/private.h"
 
 enum { MAX_DESCRIPTORS = 1024, CLOSE_RANGE = 436, ONLY_ON_EXEC = 4 };
 enum { PARENT, CHILD };
@@ -39,7 +42,7 @@ static void handover_init(struct handover *handover) {
     handover->message.msg_controllen = sizeof handover->control;
 }
 
-bool platform_sandbox_prepare(const struct sandbox_options *options) {
+bool sandbox_prepare(const struct sandbox_options *options) {
     supervisor = (struct supervisor){.options = options, .listener = -1};
     parent = getpid();
     landlock_error = landlock_open() ? 0 : errno;
@@ -56,14 +59,31 @@ static void close_descriptors_on_exec(void) {
         fcntl((int)fd, F_SETFD, FD_CLOEXEC);
 }
 
+/* Calls that are not allowed wait for an answer at *listener. If `listener` is NULL, they fail at once.
+ * Returns 0 or an errno. */
+static int load_filter(int *listener) {
+    static struct filter filter;
+    struct policy policy = {.worker = getpid(), .has_supervisor = listener != NULL};
+    if (!native_architecture.id)
+        return ENOSYS;
+    if (!filter_build(&filter, &native_architecture, policy))
+        return E2BIG;
+    struct sock_fprog program = {.len = (unsigned short)filter.length, .filter = filter.code};
+    unsigned flags = listener ? SECCOMP_FILTER_FLAG_NEW_LISTENER : 0;
+    int result = (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &program);
+    if (listener)
+        *listener = result;
+    return result < 0 ? errno : 0;
+}
+
 static bool restrict_system_calls(void) {
     struct handover handover;
     int listener = -1;
     handover_init(&handover);
-    handover.error = system_calls_restrict(&listener);
+    handover.error = load_filter(&listener);
     if (handover.error) {
         handover.message.msg_controllen = 0;
-        system_calls_restrict(NULL);
+        load_filter(NULL);
     } else {
         struct cmsghdr *header = (struct cmsghdr *)handover.control;
         *header = (struct cmsghdr){.cmsg_len = CMSG_LEN(sizeof listener), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
@@ -75,7 +95,7 @@ static bool restrict_system_calls(void) {
     return is_sent;
 }
 
-bool platform_sandbox_enter(void) {
+bool sandbox_enter(void) {
     char go;
     close(ends[PARENT]);
     close_descriptors_on_exec();
@@ -151,6 +171,8 @@ static bool is_enforced(int seccomp_error) {
         snprintf(text, sizeof text, "the kernel has no Landlock (Linux 5.13 or later, with lsm=landlock)");
     else if (landlock_error)
         snprintf(text, sizeof text, "the system refuses Landlock (%s); a container's seccomp profile has to allow it", strerror(landlock_error));
+    else if (!native_architecture.id)
+        snprintf(text, sizeof text, "Hermod has no seccomp filter for this kind of processor");
     else if (seccomp_error)
         snprintf(text, sizeof text, "the system refuses a seccomp filter with a listener (%s)", strerror(seccomp_error));
     else
@@ -180,7 +202,7 @@ static bool set_up(const char *program) {
            lower_limit(RLIMIT_NOFILE, "descriptors", MAX_DESCRIPTORS) && (!options->memory_bytes || lower_limit(RLIMIT_AS, "memory", options->memory_bytes));
 }
 
-int platform_sandbox_start(pid_t worker, const char *program) {
+int sandbox_start(pid_t worker, const char *program) {
     supervisor.worker = worker;
     close(ends[CHILD]);
     if (set_up(program))
@@ -189,6 +211,6 @@ int platform_sandbox_start(pid_t worker, const char *program) {
     return supervisor.listener;
 }
 
-void platform_sandbox_answer(bool may_listen) {
+void sandbox_answer(bool may_listen) {
     supervisor_answer(&supervisor, may_listen);
 }
