@@ -44,8 +44,8 @@ SYSTEM := $(shell $(CC) -dumpmachine)
 IS_LINUX := $(findstring linux,$(SYSTEM))
 
 PROGRAM_LAYERS := base worker etf dist node otp eval api discovery launch services http channels cli
-# nif and watchdog are the programs hermod-nif and hermod-watchdog. vm is the NIF library hermod-shm.so, which is built only on Linux.
-LAYERS := $(PROGRAM_LAYERS) nif watchdog $(if $(IS_LINUX),vm)
+# nif and watchdog are the programs hermod-nif and hermod-watchdog.
+LAYERS := $(PROGRAM_LAYERS) nif watchdog
 LIB_LAYERS := base etf dist node otp eval api discovery launch
 HAVE_LAYERS := $(foreach l,$(LAYERS),$(if $(wildcard c_src/$l/*.c c_src/$l/*/*.c),$l))
 
@@ -54,7 +54,6 @@ seen :=
 $(foreach l,$(PROGRAM_LAYERS),$(eval seen += $l)$(eval upto_$l := $(seen)))
 upto_nif := base worker etf nif
 upto_watchdog := base worker watchdog
-upto_vm := base vm
 
 # Selects the files that implement c_src/base/platform.h. They hold all system-specific code. PORTABLE=1 selects the portable implementations.
 HAS_SANDBOX := $(if $(PORTABLE),,$(IS_LINUX))
@@ -78,7 +77,7 @@ SUPPORT_OBJS := $(patsubst %.c,$(B)/%.o,$(wildcard test/support/*.c))
 UNIT_SRCS := $(filter-out $(OTHER_PLATFORMS:c_src/%.c=test/unit/%_test.c), \
 	$(foreach l,$(HAVE_LAYERS),$(wildcard test/unit/$l/*_test.c test/unit/$l/*/*_test.c)))
 UNIT_ALL := $(patsubst %.c,$(B)/%,$(UNIT_SRCS))
-FUZZ_SRCS := $(filter-out $(if $(IS_LINUX),,test/fuzz/shared_page_fuzz.c),$(wildcard test/fuzz/*_fuzz.c))
+FUZZ_SRCS := $(wildcard test/fuzz/*_fuzz.c)
 FUZZ_NAMES := $(patsubst test/fuzz/%_fuzz.c,%,$(FUZZ_SRCS))
 EXAMPLES := $(patsubst examples/%/Makefile,%,$(wildcard examples/*/Makefile))
 HEADERS := $(wildcard include/hermod/*.h include/hermod/*.hpp)
@@ -146,7 +145,6 @@ endif
 
 # Headers that only certain layers may use: etf wraps ei, and only the chat client needs line editing.
 layer_cflags_etf = $(if $(EI_DIR),-isystem $(EI_DIR)/include,$(error ei.h was not found: run scripts/bootstrap, or give EI_DIR=))
-layer_cflags_vm = $(layer_cflags_etf)
 layer_cflags_cli = $(EDIT_CFLAGS)
 layer_cflags_eval = $(shell $(PKG_CONFIG) --cflags libtommath)
 
@@ -182,10 +180,9 @@ LIBS := $(B)/libhermod.a $(B)/libhermod.so
 PROGRAM := $(B)/hermod
 NIF_PROGRAM := $(B)/hermod-nif
 WATCHDOG := $(B)/hermod-watchdog
-SHM_LIBRARY := $(if $(IS_LINUX),hermod-shm.so)
 
 .PHONY: all
-all: $(if $(wildcard c_src/api/*.c),$(LIBS)) $(if $(wildcard c_src/cli/*.c),$(PROGRAM)) $(NIF_PROGRAM) $(WATCHDOG) $(SHM_LIBRARY:%=$(B)/%) ## build the programs and libraries in build/gcc (default)
+all: $(if $(wildcard c_src/api/*.c),$(LIBS)) $(if $(wildcard c_src/cli/*.c),$(PROGRAM)) $(NIF_PROGRAM) $(WATCHDOG) ## build the programs and libraries in build/gcc (default)
 
 .PHONY: layers
 layers: $(foreach l,$(HAVE_LAYERS),$(B)/lib$l.a) ## build each layer's archive, without linking a program
@@ -231,12 +228,6 @@ WATCHDOG_LINK = $(CC) $(HM_LDFLAGS) -Wl,--gc-sections $(WATCHDOG_INPUTS) -ldl
 $(WATCHDOG): $(WATCHDOG_INPUTS) $(B)/.objs_watchdog $(B)/.ldflags
 	$(call say,LINK,$@)
 	$(Q)$(WATCHDOG_LINK) -o $@
-
-# This library is always built without sanitizers, because a VM lacks their runtime. The fuzz target runs the same code with sanitizers.
-SHM_FLAGS = $(filter-out -fsanitize% -fno-sanitize%,$(CFLAGS) $(HM_LDFLAGS))
-$(B)/hermod-shm.so: $(wildcard c_src/vm/*.[ch] c_src/base/*.h) $(B)/.flags $(B)/.ldflags
-	$(call say,LINK,$@)
-	$(Q)$(CC) -std=gnu11 $(DEFS) $(WARN) $(SHM_FLAGS) -fPIC -shared -fvisibility=hidden -Iinclude -Ic_src $(layer_cflags_vm) -o $@ $(filter %.c,$^)
 
 # The library is one relocatable object that includes erl_interface's members. Every symbol except hm_* is made local, so a program can link libhermod.a
 # together with its own list.o, ei and uthash tables.
@@ -396,12 +387,6 @@ BEAM_PEER ?= $(if $(filter asan,$(VARIANT))$(PORTABLE),hermod,all)
 beam: all examples ## run the ExUnit and Common Test suites; S=chat runs one, BEAM_PEER=hermod skips the BEAM peer
 	@$(RUN_ENV) erlang_test_nodes/run $(BEAM_PEER) $(S)
 
-# Two suites are skipped: worker_rules starts no worker, and worker_shared_memory always uses this transport.
-TRANSPORT_SUITES = $(filter-out worker_rules_SUITE worker_shared_memory_SUITE,$(basename $(notdir $(wildcard erlang_test_nodes/ct/worker_*_SUITE.erl))))
-.PHONY: beam-shared-memory
-beam-shared-memory: all ## run the worker suites with the shared_memory transport
-	@$(RUN_ENV) TEST_TRANSPORT=shared_memory erlang_test_nodes/run hermod $(TRANSPORT_SUITES)
-
 .PHONY: mix-examples
 mix-examples: all priv ## test the Mix projects in examples/; E=python runs one
 	@$(RUN_ENV) test/examples/run $(E)
@@ -425,7 +410,7 @@ bench: all priv ## benchmark Hermod against a BEAM in the same role
 
 test: ## install what the tests need, then run unit tests, corpus replay and BEAM suites
 	@scripts/bootstrap test
-	@$(side_by_side) beam beam-shared-memory mix-examples unit fuzz-replay check-install
+	@$(side_by_side) beam mix-examples unit fuzz-replay check-install
 
 asan: ## run the tests with AddressSanitizer, LeakSanitizer and UndefinedBehaviorSanitizer
 	@$(side_by_side) VARIANT=asan beam unit fuzz-replay
@@ -503,7 +488,7 @@ PRIV_LIBS = $(call static,event_extra) -Wl,--whole-archive $(call static,event_c
 	$(foreach l,cares utf8proc md tommath,$(call static,$l))
 
 .PHONY: priv priv-nifs version objects prebuilt check-prebuilt
-priv-nifs: priv/hermod-nif priv/hermod-watchdog $(SHM_LIBRARY:%=priv/%) ## build only the programs that NIF packages need, in priv/
+priv-nifs: priv/hermod-nif priv/hermod-watchdog ## build only the programs that NIF packages need, in priv/
 priv: priv-nifs priv/hermod ## build the self-contained programs that an Erlang or Elixir application needs, in priv/
 
 priv/hermod: $(ALL_OBJS) $(B)/.allobjs $(B)/.ldflags scripts/priv.dynlist
@@ -523,10 +508,6 @@ priv/hermod-watchdog: $(WATCHDOG_INPUTS) $(B)/.objs_watchdog $(B)/.ldflags
 	$(Q)mkdir -p $(@D)
 	$(Q)$(WATCHDOG_LINK) -s -static-libgcc -o $(WATCHDOG).priv
 	$(Q)mv -f $(WATCHDOG).priv $@
-
-priv/hermod-shm.so: $(B)/hermod-shm.so
-	$(Q)mkdir -p $(@D)
-	$(Q)cp $< $@.new && mv -f $@.new $@
 
 version:
 	@echo $(VERSION)
@@ -589,7 +570,7 @@ bootstrap: ## install every package that building, testing and developing needs
 	@scripts/bootstrap dev
 
 clean: ## remove build/ and the programs in priv/
-	rm -rf build _build doc priv/hermod priv/hermod-nif priv/hermod-watchdog priv/hermod-shm.so priv/hermod.licenses
+	rm -rf build _build doc priv/hermod priv/hermod-nif priv/hermod-watchdog priv/hermod.licenses
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { split($$1, t, ":"); printf "  %-15s %s\n", t[1], $$2 }' Makefile

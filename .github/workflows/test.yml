@@ -25,7 +25,7 @@ jobs:
             command: make test
           - name: Linux on ARM, native suites
             runner: ubuntu-24.04-arm
-            command: scripts/bootstrap test && make -j4 all && make beam beam-shared-memory mix-examples BEAM_PEER=hermod S=worker_
+            command: scripts/bootstrap test && make -j4 all && make beam mix-examples BEAM_PEER=hermod S=worker_
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     container:

@@ -22,12 +22,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/platform.h"
-#include "base/shared_page.h"
 #include "watchdog/lines.h"
 #include "watchdog/options.h"
 #include "watchdog/report.h"
@@ -88,31 +86,6 @@ static int watch_signals(void) {
         sigaction(numbers[i], &action, NULL);
     sigprocmask(SIG_SETMASK, &action.sa_mask, NULL);
     return ends[0];
-}
-
-static bool open_as(const char *path, int flags, int number) {
-    int fd = open(path, flags);
-    return fd == number || (fd >= 0 && dup2(fd, number) == number && close(fd) == 0);
-}
-
-/* The path names another file if the VM has closed the descriptor, or if /proc belongs to another namespace. */
-static bool is_page(const char *path) {
-    struct stat status;
-    return stat(path, &status) == 0 && status.st_size == sizeof(struct shared_page);
-}
-
-/* Call it before any other descriptor is opened. A sandboxed worker could not open these files itself. Without them the VM uses the connection. */
-static bool open_shared_memory(void) {
-    const char *paths = getenv(SHARED_PAGE_VARIABLE);
-    char page[64], wake[64];
-    if (!paths)
-        return false;
-    if (sscanf(paths, "%63s %63s", page, wake) == 2 && is_page(page) && open_as(page, O_RDWR, SHARED_PAGE_FD) &&
-        open_as(wake, O_RDONLY | O_NONBLOCK, SHARED_WAKE_FD))
-        return true;
-    close(SHARED_PAGE_FD);
-    unsetenv(SHARED_PAGE_VARIABLE);
-    return false;
 }
 
 /* The VM ignores some signals, and exec would pass that on. */
@@ -311,12 +284,10 @@ static void await_close(const struct watchdog *watchdog) {
 int main(int count, char **arguments) {
     static struct watchdog watchdog;
     static struct sandbox_options sandbox;
-    bool shares_memory = open_shared_memory();
     long long per_second = count < 4 ? 0 : strtoll(arguments[1], NULL, 10);
     char **command = per_second > 0 ? arguments + 3 : NULL;
     if (command && strcmp(command[0], "--sandbox") == 0) {
         command = sandbox_parse(command, &sandbox);
-        sandbox.last_descriptor = shares_memory ? SHARED_WAKE_FD : STDERR_FILENO;
         watchdog.sandbox = &sandbox;
     }
     if (!command) {
@@ -332,10 +303,6 @@ int main(int count, char **arguments) {
     if (!start_worker(&watchdog, command)) {
         fprintf(stderr, "hermod: cannot start a worker: %s\n", strerror(errno));
         return EXIT_FAILURE;
-    }
-    if (shares_memory) {
-        close(SHARED_PAGE_FD);
-        close(SHARED_WAKE_FD);
     }
     watch_worker(&watchdog);
     end_worker(&watchdog);

@@ -15,20 +15,15 @@ load_application() ->
     _ = file:make_symlink(target:hermod(), filename:join([Own, "priv", "hermod"])),
     _ = file:make_symlink(target:hermod() ++ "-nif", filename:join([Own, "priv", "hermod-nif"])),
     _ = file:make_symlink(target:hermod() ++ "-watchdog", filename:join([Own, "priv", "hermod-watchdog"])),
-    _ = file:make_symlink(target:hermod() ++ "-shm.so", filename:join([Own, "priv", "hermod-shm.so"])),
     true = code:add_patha(filename:join(Own, "ebin")),
     ok.
 
 -spec library() -> file:filename().
 library() -> filename:join(filename:dirname(os:getenv("TEST_SUBJECT")), "unruly.so").
 
-%% The option for the workers of a suite. Where shared memory is not available, its warning would disturb the cases that read the log.
+%% The option for the workers of a suite.
 -spec transport() -> {transport, atom()}.
-transport() ->
-    case os:getenv("TEST_TRANSPORT") =:= "shared_memory" andalso hermod_shm:load() of
-        ok -> {transport, shared_memory};
-        _ -> {transport, socket}
-    end.
+transport() -> {transport, socket}.
 
 -spec is_sanitized() -> boolean().
 is_sanitized() -> os:getenv("HERMOD_VARIANT") =:= "asan".
@@ -53,9 +48,11 @@ call(Function, Arguments) -> call(Function, Arguments, 4 * ?PATIENCE).
 -spec call(atom(), [term()], timeout()) -> {ok, term()} | {error, term()}.
 call(Function, Arguments, Timeout) -> hermod:call(unruly, Function, Arguments, Timeout).
 
-%% The result arrives after the bytes. Through shared memory it could overtake them, so the request is too large for that.
+%% The worker sends the message `written' after the bytes, so the VM handles them before the result.
 -spec write_raw(binary(), Times :: pos_integer()) -> {ok, term()} | {error, term()}.
-write_raw(Bytes, Times) -> call(write_raw, [Bytes, Times, binary:copy(<<0:8192>>, 2048)]).
+write_raw(Bytes, Times) ->
+    Result = call(write_raw, [Bytes, Times, self()]),
+    receive written -> Result after 0 -> Result end.
 
 %% Returns the OS pid of the worker that takes the next call.
 -spec os_pid() -> pos_integer().

@@ -92,8 +92,8 @@ file_bytes(Name) ->
 %% Loads the code that handles a worker's exit in advance. Loading takes a file descriptor, and the VM may have none left at that time.
 -spec load_modules() -> ok.
 load_modules() ->
-    _ = code:ensure_modules_loaded([hermod_backtrace, hermod_call, hermod_cancel, hermod_children, hermod_connection, hermod_direct, hermod_dispatch,
+    _ = code:ensure_modules_loaded([hermod_backtrace, hermod_call, hermod_cancel, hermod_children, hermod_connection, hermod_dispatch,
                                     hermod_failure, hermod_flow, hermod_link, hermod_protocol, hermod_proxies, hermod_proxy, hermod_sandbox, hermod_scan,
-                                    hermod_server_names, hermod_shm, hermod_signals, hermod_slots, hermod_telemetry, hermod_terms,
+                                    hermod_server_names, hermod_signals, hermod_slots, hermod_telemetry, hermod_terms,
                                     gb_trees, io_lib, io_lib_format, io_lib_pretty, re, sys]),
     ok.

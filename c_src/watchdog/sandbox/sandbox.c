@@ -52,10 +52,9 @@ bool sandbox_prepare(const struct sandbox_options *options) {
 /* ---- the child ---- */
 
 static void close_descriptors_on_exec(void) {
-    int last = supervisor.options->last_descriptor;
-    if (syscall(CLOSE_RANGE, last + 1, UINT_MAX, ONLY_ON_EXEC) == 0)
+    if (syscall(CLOSE_RANGE, STDERR_FILENO + 1, UINT_MAX, ONLY_ON_EXEC) == 0)
         return;
-    for (long fd = sysconf(_SC_OPEN_MAX) - 1; fd > last; fd--)
+    for (long fd = sysconf(_SC_OPEN_MAX) - 1; fd > STDERR_FILENO; fd--)
         fcntl((int)fd, F_SETFD, FD_CLOEXEC);
 }
 

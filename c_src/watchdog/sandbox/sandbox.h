@@ -27,7 +27,6 @@ enum sandbox_event {
 struct sandbox_options {
     bool is_optional;
     uint64_t memory_bytes; /* 0: no limit */
-    int last_descriptor;   /* the highest descriptor that the worker inherits */
     char **read, **write, **libraries, **environment;
     void (*report)(enum sandbox_event event, const char *text);
 };

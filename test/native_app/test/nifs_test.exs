@@ -187,7 +187,7 @@ defmodule MyApp.NifsTest do
     end)
   end
 
-  test "a stripped release loads the library in a worker while it boots, with either transport" do
+  test "a stripped release loads the library in a worker while it boots" do
     with_project(fn app ->
       mix_dependency("vendor/tiny")
 
@@ -204,8 +204,6 @@ defmodule MyApp.NifsTest do
         def show do
           #{@helpers}
           IO.inspect({:code.get_mode(), place.(Tiny.Nif, :tiny), length(Hermod.info(Tiny.Nif).programs)})
-          has_page? = File.read!("/proc/\#{Tiny.Nif.os_pid()}/maps") =~ "/memfd:hermod"
-          IO.inspect({mapped?.("hermod-shm"), has_page?})
           System.halt()
         end
       end
@@ -213,15 +211,8 @@ defmodule MyApp.NifsTest do
 
       write("rel/vm.args.eex", "-s Elixir.Shop show")
       with_hermod("mix release --path moved")
-      project(app, [{Tiny.Nif, transport: :shared_memory}], config)
-      with_hermod("mix release --path shared")
       sh("rm -r vendor _build")
-      start = &sh("RELEASE_DISTRIBUTION=none #{&1}/bin/shop start")
-      assert start.("moved") == "{:embedded, :worker, 2}\n{false, false}\n"
-
-      if MyApp.Facts.may_share_memory?(),
-        do: assert(start.("shared") == "{:embedded, :worker, 2}\n{true, true}\n"),
-        else: assert(start.("shared") =~ "{false, false}\n")
+      assert sh("RELEASE_DISTRIBUTION=none moved/bin/shop start") == "{:embedded, :worker, 2}\n"
     end)
   end
 

@@ -65,14 +65,6 @@ defmodule MyApp.Facts do
     end
   end
 
-  @doc "Whether this machine gives a VM the processors that `transport: :shared_memory` needs."
-  @spec may_share_memory?() :: boolean()
-  def may_share_memory? do
-    processors = :erlang.system_info(:logical_processors_available)
-    quota = :erlang.system_info(:cpu_quota)
-    processors != 1 and (quota == :unknown or quota >= processors)
-  end
-
   @doc "The programs of a child that take calls."
   @spec os_pids(atom()) :: [pos_integer()]
   def os_pids(name),
