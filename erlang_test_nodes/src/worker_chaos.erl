@@ -2,12 +2,20 @@
 %% Every call returns in time with its own answer or an error, and nothing is left behind.
 %%
 %% A round starts a permanent application with two children, lets eight callers and one troublemaker draw actions from a seed, and stops the application.
+%% It then runs worker_chaos_callers.
+%%
 %% $TEST_SEED is the seed of the first round, and $TEST_SECONDS says how long to go on. The seed fixes the actions, but not how they interleave.
+%% $TEST_PACE is the percentage of that time in which rounds run. The test sleeps for the rest.
 -module(worker_chaos).
 -behaviour(application).
 -behaviour(supervisor).
 -export([main/0, hermod_modules/0, mutate/1]).
 -export([start/2, stop/1, init/1, log/2]).
+%% for worker_chaos_callers
+-export([act/4, fail/2, pick/1, signal/2]).
+-export_type([counts/0]).
+
+-type counts() :: #{Outcome :: term() => pos_integer()}.
 
 -define(ROUND_MS, 4000).
 -define(CALLERS, 8).
@@ -24,13 +32,17 @@ main() ->
     [ok = code:ensure_modules_loaded(element(2, application:get_key(App, modules))) || App <- [kernel, stdlib]], % as in a release
     spawn_opt(fun watch_memory/0, [link, {priority, max}]),
     Seed = list_to_integer(os:getenv("TEST_SEED", "1")),
-    rounds(Seed, now_ms() + 1000 * list_to_integer(os:getenv("TEST_SECONDS", "12")), #{}).
+    rounds(Seed, now_ms() + 1000 * list_to_integer(os:getenv("TEST_SECONDS", "12")), ets:all(), #{}).
 
-rounds(Seed, End, Counts) ->
+rounds(Seed, End, OwnTables, Counts) ->
     persistent_term:put(?MODULE, Seed),
-    Counts1 = maps:merge_with(fun(_, A, B) -> A + B end, Counts, round_with(Seed)),
-    case now_ms() < End of
-        true -> rounds(Seed + 1, End, Counts1);
+    Began = now_ms(),
+    Counts1 = lists:foldl(fun(Of, Sum) -> maps:merge_with(fun(_, A, B) -> A + B end, Of, Sum) end, Counts,
+                          round_with(Seed) ++ worker_chaos_callers:run(Seed, OwnTables)),
+    Pace = list_to_integer(os:getenv("TEST_PACE", "100")),
+    Rest = (now_ms() - Began) * (100 - Pace) div Pace,
+    case now_ms() + Rest < End of
+        true -> timer:sleep(Rest), rounds(Seed + 1, End, OwnTables, Counts1);
         false -> io:format("last seed ~b, ~b atoms, outcomes ~p~n", [Seed, erlang:system_info(atom_count), Counts1])
     end.
 
@@ -64,7 +76,7 @@ stop(_) -> ok.
 %% The supervisor restarts nothing, so the VM stops when a child exits.
 -spec init([atom()]) -> {ok, {supervisor:sup_flags(), [supervisor:child_spec()]}}.
 init([Functions, Servers]) ->
-    Options = [{load, unruly:library()}, unruly:transport(), {grace, 100}, {shutdown, 500}, {start_timeout, 30000}, {max_silence, 1000},
+    Options = [{load, unruly:library()}, {grace, 100}, {shutdown, 500}, {start_timeout, 30000}, {max_silence, 1000},
                {max_result, 16 bsl 20}, {max_unread, 16 bsl 20}, {max_atoms, ?MAX_ATOMS}, {max_processes, 500}, {max_memory, 200 bsl 20}],
     {ok, {#{intensity => 0}, [hermod:child_spec([{name, Functions}, {size, 3} | Options]), hermod:child_spec([{name, Servers}, {servers, [unruly_server]} | Options])]}}.
 
@@ -73,24 +85,20 @@ round_with(Seed) ->
     Before = leftovers(),
     ok = application:load({application, ?MODULE, [{mod, {?MODULE, Names}}]}),
     ok = application:start(?MODULE, permanent),
-    End = now_ms() + ?ROUND_MS,
-    Actors = [spawn_monitor(fun() -> rand:seed(exsss, {Seed, N, 0}), exit({counts, act(N, Names, End, #{})}) end) || N <- lists:seq(0, ?CALLERS)],
-    Counts = [receive
-        {'DOWN', Monitor, _, _, {counts, Of}} -> Of;
-        {'DOWN', Monitor, _, _, Reason} -> fail("a caller has failed: ~P", [Reason, 40])
-    end || {_, Monitor} <- Actors],
+    Counts = act(Seed, ?CALLERS, ?ROUND_MS, fun(0) -> trouble(Names); (_) -> use(pick(Names)) end),
     [target:wait(fun() -> hermod:call(Name, echo, [still_there], 1000) =:= {ok, still_there} end) || Name <- Names],
     ok = application:stop(?MODULE),
     ok = application:unload(?MODULE),
     try target:wait(fun() -> case leftovers() -- Before of [] -> true; Left -> [{L, is_pid(L) andalso process_info(L)} || L <- Left] end end)
     catch error:{never_became_true, Left} -> fail("left behind: ~P", [Left, 60])
     end,
-    lists:foldl(fun(Of, Sum) -> maps:merge_with(fun(_, A, B) -> A + B end, Of, Sum) end, #{}, Counts).
+    Counts.
 
 %% The OS processes that this VM has started inherit its $TEST_CHAOS.
 leftovers() ->
     {ok, Descriptors} = file:list_dir("/proc/self/fd"),
-    processes() ++ erlang:ports() ++ ets:all() ++ [descriptor || _ <- Descriptors] ++ [{os_pid, OsPid} || OsPid <- os_processes()].
+    processes() ++ erlang:ports() ++ ets:all() ++ lists:duplicate(socket:number_of(), socket) ++
+        [descriptor || _ <- Descriptors] ++ [{os_pid, OsPid} || OsPid <- os_processes()].
 
 os_processes() ->
     {ok, Entries} = file:list_dir("/proc"),
@@ -100,15 +108,27 @@ os_processes() ->
 
 %% ---- actions
 
-act(N, Names, End, Counts) ->
+%% Processes with the numbers 0 to Last repeat the action for Ms. Returns the outcomes of each.
+-spec act(integer(), pos_integer(), pos_integer(), fun((non_neg_integer()) -> term())) -> [counts()].
+act(Seed, Last, Ms, Action) ->
+    End = now_ms() + Ms,
+    Actors = [spawn_monitor(fun() ->
+        rand:seed(exsss, {Seed, N, 0}),
+        exit({counts, repeat(fun() -> Action(N) end, End, #{})})
+    end) || N <- lists:seq(0, Last)],
+    [receive
+        {'DOWN', Monitor, _, _, {counts, Of}} -> Of;
+        {'DOWN', Monitor, _, _, Reason} -> fail("a caller has failed: ~P", [Reason, 40])
+    end || {_, Monitor} <- Actors].
+
+repeat(Action, End, Counts) ->
+    Counts1 = maps:update_with(Action(), fun(Count) -> Count + 1 end, 1, Counts),
     case now_ms() < End of
-        true ->
-            Outcome = case N of 0 -> trouble(Names); _ -> use(pick(Names)) end,
-            act(N, Names, End, maps:update_with(Outcome, fun(Count) -> Count + 1 end, 1, Counts));
-        false ->
-            Counts
+        true -> repeat(Action, End, Counts1);
+        false -> Counts1
     end.
 
+-spec pick([Item, ...]) -> Item.
 pick(List) -> lists:nth(rand:uniform(length(List)), List).
 
 trouble(Names) ->
@@ -117,10 +137,16 @@ trouble(Names) ->
         purge -> [purge(pick(hermod_modules())) || _ <- lists:seq(1, 5)];
         no_descriptors -> without_descriptors(rand:uniform(200));
         restart -> hermod:restart(pick(Names));
-        Signal -> [os:cmd(io_lib:format("grep -qz ^TEST_CHAOS=$TEST_CHAOS /proc/~b/environ && kill -s ~s ~b", [OsPid, Signal, OsPid]))
+        Signal -> [signal(Signal, OsPid)
                    || #{os_pid := OsPid} <- [pick(maps:get(programs, hermod:info(pick(Names))))], is_integer(OsPid)]
     end,
     trouble.
+
+%% Does nothing if another program has got the worker's pid meanwhile.
+-spec signal(kill | stop, pos_integer()) -> string().
+signal(Signal, OsPid) ->
+    os:cmd(io_lib:format("grep -qz ^TEST_CHAOS=$TEST_CHAOS /proc/~b/environ && kill -s ~s ~b",
+                         [OsPid, Signal, OsPid])).
 
 -spec hermod_modules() -> [module()].
 hermod_modules() ->
@@ -161,7 +187,7 @@ sink(2) -> receive _ -> timer:sleep(1), sink(2) end;
 sink(3) -> timer:sleep(infinity).
 
 misdeed(Sink) ->
-    case rand:uniform(16) of
+    case rand:uniform(19) of
         1 -> {fail, [pick([write, abort, hang, close, {exit, rand:uniform(255)}, {raise, pick([5, 9, 15, 19])}])]};
         2 -> {print, [pick([<<"line\n">>, <<"no line end">>, rand:bytes(5000)]), pick([100, ?FOR_EVER])]};
         3 -> {new_atoms, [pick([10, 1000, 100000])]};
@@ -175,6 +201,7 @@ misdeed(Sink) ->
         11 -> {until_cancelled, []};
         12 -> {write_raw, [pick([rand:bytes(rand:uniform(40)), <<0:32000>>, <<(rand:uniform(1 bsl 32) - 1):32, 112, 131, 104>>]), pick([1, ?FOR_EVER])]};
         13 -> {raw_result, [mutate(without_version(payload()))]};
+        N when N =< 16 -> {write_call_socket, [answer(), pick([1, 1, 2, ?FOR_EVER])]};
         _ -> {write_raw, [frame(Sink), pick([1, 1, 1000, ?FOR_EVER])]}
     end.
 
@@ -185,7 +212,7 @@ call(Name, {Function, Arguments}, Expected) ->
     now_ms() - Began > Timeout + ?LATE_MS andalso fail("~p with a timeout of ~b ms took ~b ms", [Function, Timeout, now_ms() - Began]),
     receive Stray -> fail("the caller of ~p got ~P", [Function, Stray, 20]) after 0 -> ok end,
     case Result of
-        {ok, Value} when Expected =:= any; Value =:= Expected -> ok;
+        {ok, Value} when Expected =:= any, Value =/= forged; Value =:= Expected -> ok;
         {error, Reason} when Reason =:= busy; Reason =:= timeout; Reason =:= disconnected; Reason =:= protocol_error -> Reason;
         {error, {Kind, _}} when Kind =:= signal; Kind =:= exit_status -> Kind;
         {raised, system_limit} when Expected =:= any -> system_limit;
@@ -196,7 +223,12 @@ call(Name, {Function, Arguments}, Expected) ->
 
 killed_caller(Name, {Function, Arguments}) ->
     Caller = spawn(fun() -> catch hermod:call(Name, Function, Arguments, infinity) end),
-    timer:sleep(rand:uniform(50)),
+    timer:sleep(rand:uniform(25)),
+    case pick([running, suspended]) of
+        running -> ok;
+        suspended -> catch erlang:suspend_process(Caller)
+    end,
+    timer:sleep(rand:uniform(25)),
     exit(Caller, kill),
     killed_caller.
 
@@ -224,6 +256,14 @@ frame(Sink) ->
     Victim = pick([none | Pieces -- [Whole]]),
     Body = iolist_to_binary([case Piece of Victim -> mutate(Piece); _ -> Piece end || Piece <- Pieces]),
     <<(pick([0, 0, 0, 0, 0, 1, -1]) + byte_size(Body)):32, Body/binary>>.
+
+%% Bytes for a call socket. The id is that of no call, so no caller may get the value `forged'.
+answer() ->
+    Term = pick([term_to_binary({0, return, forged}), term_to_binary(system_limit), payload()]),
+    Body = <<(pick("RRNIY?")), (?FOR_EVER + rand:uniform(1000)):64, (pick([0, 0, ?FOR_EVER])):64, Term/binary>>,
+    Frame = <<(byte_size(Body)):32, Body/binary>>,
+    pick([Frame, Frame, mutate(Frame), binary:part(Frame, 0, rand:uniform(byte_size(Frame))),
+          <<0:32>>, <<-1:32, Body/binary>>, rand:bytes(rand:uniform(40))]).
 
 payload() ->
     Term = pick([{ok, [1, 2.5, "text", <<"bytes">>, 1 bsl 80]}, #{a => <<1:3>>, b => make_ref()}, fun lists:sum/1, lists:duplicate(3000, x)]),
