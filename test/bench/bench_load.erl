@@ -148,11 +148,13 @@ figure(users, _, _) ->
     lists:sum([rows(io_lib:format("a change among ~b users; ~ts", [N, Text]), fun(IsHermod) -> users(IsHermod, way(IsHermod, Way), N) end, true, false, Rows)
                || N <- [10, 1000, 100000], {Way, Text} <- [{each, "Hermod tells the change, the BEAM the list"}, {lists, "both tell the list"}]]);
 figure(native, _, {Beam, _}) ->
-    bench_native:run(Beam);
+    bench_native:run(all, Beam);
+figure(workers, _, {Beam, _}) ->
+    bench_native:run(main, Beam) + bench_nifs:run(main);
 figure(typed, _, _) ->
     bench_typed:run();
 figure(nifs, _, _) ->
-    bench_nifs:run();
+    bench_nifs:run(all);
 figure(overload, _, _) ->
     bench_overload:run();
 figure(browsers, _, _) ->

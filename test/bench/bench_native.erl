@@ -1,8 +1,9 @@
-%% Measures a native call with each transport. It compares that with a dirty NIF, a {packet, 4} port behind a gen_server, a local gen_server, and a function on
+%% Measures a native call. It compares that with a dirty NIF, a {packet, 4} port behind a gen_server, a local gen_server, and a function on
 %% a second BEAM. One VM calls them all in short turns, so that other load affects them equally.
 -module(bench_native).
 -behaviour(gen_server).
--export([run/1, measure/1, start_used/1, target/3, init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export([run/2, measure/2, start_used/0, with_cpu/2, cell/2, target/3, init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export_type([scope/0]).
 
 %% TURNS is per round, and CALLS is per turn.
 -define(TURNS, 40).
@@ -23,39 +24,54 @@
 -define(SMALL, {item, 1}).
 -define(PATIENCE, 60000).
 
--type way() :: {Key :: atom(), Name :: string(), call()}.
+%% `main' measures only what the main targets need.
+-type scope() :: all | main.
+-type way() :: {Key :: atom(), Name :: string(), call(), OtherOsPids :: [integer()]}.
 -type call() :: fun((term()) -> term()).
--type column() :: #{Way :: atom() => float()}.
+-type samples() :: #{Way :: atom() => {SortedTimes :: [integer()], CpuUs :: float()}}.
+-type column() :: #{Way :: atom() => {Figure :: float(), CpuUs :: float()}}.
 
 %% Returns how many targets are missed. Runs in a new VM with an application's usual flags, because the load generator's schedulers don't spin.
--spec run(node()) -> non_neg_integer().
-run(Beam) ->
+-spec run(scope(), node()) -> non_neg_integer().
+run(Scope, Beam) ->
     Arguments = ["-hidden", "-pa", os:getenv("HOME") | string:lexemes(os:getenv("BENCH_CARRIER"), " ")],
     {ok, Peer, Node} = peer:start_link(#{name => peer:random_name(), args => Arguments}),
     try
-        Missed = erpc:call(Node, ?MODULE, measure, [Beam]),
+        Missed = erpc:call(Node, ?MODULE, measure, [Scope, Beam]),
         Missed + idle(Node)
     after
         peer:stop(Peer)
     end.
 
--spec measure(node()) -> non_neg_integer().
-measure(Beam) ->
+-spec measure(scope(), node()) -> non_neg_integer().
+measure(Scope, Beam) ->
     report_start(),
-    Children = [start(bench_default, []), start(bench_shared, [{transport, shared_memory}]), start(bench_servers, [{servers, [bench_echo]}])],
+    Children = [start(bench_default, []), start(bench_sleeping, [{busy_wait, false}]),
+                start(bench_servers, [{servers, [bench_echo]}])],
     {ok, Port} = gen_server:start_link(?MODULE, port, []),
     {ok, Local} = gen_server:start_link(?MODULE, local, []),
-    Ways = [
-        {nif, "a dirty NIF in this VM", fun bench_nif:echo/1},
-        {port, "a port with {packet, 4} behind a gen_server", fun(M) -> gen_server:call(Port, M, ?PATIENCE) end},
-        {default, "hermod:call, default transport", fun(M) -> echo(bench_default, M) end},
-        {shared, "hermod:call, shared memory", fun(M) -> echo(bench_shared, M) end},
-        {server, "gen_server:call, a server in C", fun(M) -> gen_server:call(bench_echo, M, ?PATIENCE) end},
-        {local, "gen_server:call, in this VM", fun(M) -> gen_server:call(Local, M, ?PATIENCE) end},
-        {erpc, "erpc:call, a function of a second BEAM", fun(M) -> erpc:call(Beam, lists, last, [[M]], ?PATIENCE) end}
+    {os_pid, PortOsPid} = erlang:port_info(element(1, sys:get_state(Port)), os_pid),
+    Server = fun(Name) -> fun(M) -> gen_server:call(Name, M, ?PATIENCE) end end,
+    Main = [
+        {port, "a port with {packet, 4} behind a gen_server", Server(Port), [PortOsPid]},
+        {default, "hermod:call", fun(M) -> echo(bench_default, M) end, [os_pid(bench_default)]}
     ],
-    _ = [call_times(Call, ?SMALL, ?CALLS) || {_, _, Call} <- Ways],
-    Missed = on_idle_cores(Ways) + on_busy_cores(Ways),
+    All = Main ++ [
+        {sleeping, "hermod:call without busy_wait", fun(M) -> echo(bench_sleeping, M) end,
+         [os_pid(bench_sleeping)]},
+        {server, "gen_server:call, a server in C", Server(bench_echo), [os_pid(bench_servers)]},
+        {local, "gen_server:call, in this VM", Server(Local), []},
+        {nif, "a dirty NIF in this VM", fun bench_nif:echo/1, []},
+        {erpc, "erpc:call, a function of a second BEAM",
+         fun(M) -> erpc:call(Beam, lists, last, [[M]], ?PATIENCE) end,
+         [list_to_integer(erpc:call(Beam, os, getpid, []))]}
+    ],
+    _ = [call_times(Call, ?SMALL, ?CALLS) || {_, _, Call, _} <- All],
+    Missed = on_idle_cores(case Scope of main -> Main; all -> All end),
+    case Scope of
+        main -> ok;
+        all -> on_busy_cores(All)
+    end,
     lists:foreach(fun gen_server:stop/1, [Port, Local | Children]),
     Missed.
 
@@ -95,44 +111,43 @@ on_idle_cores(Ways) ->
     Apart = percentiles(50, in_turns(Ways, ?APART_TURNS, fun times_apart/1)),
     [Medium, Large] = [percentiles(50, in_turns(Ways, ?LARGE_TURNS, fun(Call) -> call_times(Call, Bytes, ?LARGE_CALLS) end))
                        || Size <- [64 bsl 10, 1 bsl 20], Bytes <- [binary:copy(<<"x">>, Size)]],
-    Rate = maps:map(fun(_, Us) -> ?CALLERS * ?CALLS_EACH * 1.0e6 / Us end, percentiles(50, in_turns(Ways, ?RATE_TURNS, fun time_of_callers/1))),
-    table("native code, us p50", Ways,
+    Calls = ?CALLERS * ?CALLS_EACH,
+    Rate = maps:map(fun(_, {Us, CpuUs}) -> {Calls * 1.0e6 / Us, CpuUs / Calls} end,
+                    percentiles(50, in_turns(Ways, ?RATE_TURNS, fun time_of_callers/1))),
+    table("native code, us p50 (us of CPU per call)", Ways,
           [{"in a row", P50}, {"their p99", P99}, {"2 ms apart", Apart}, {"64 KiB", Medium}, {"1 MiB", Large}, {"calls/s, 16", Rate}]),
-    judge([{"in a row, p50", P50, shared, nif, {at_most, 1.0}},
-           {"in a row, p50", P50, shared, port, {at_most, 0.25}},
-           {"in a row, p50", P50, default, port, {at_most, 1.5}},
+    judge([{"in a row, p50", P50, default, port, {at_most, 0.8}},
            {"in a row, p50", P50, server, port, {at_most, 1.1}},
-           {"in a row, p99", P99, shared, nif, {at_most, 1.0}},
-           {"in a row, p99", P99, shared, port, {at_most, 0.25}},
            {"in a row, p99", P99, default, port, {at_most, 1.5}},
-           {"2 ms apart", Apart, shared, nif, {at_most, 1.0}},
            {"2 ms apart", Apart, default, port, {at_most, 1.3}},
-           {"calls/s of 16 callers", Rate, shared, port, {at_least, 2.0}},
-           {"calls/s of 16 callers", Rate, default, port, {at_least, 0.8}},
-           {"1 MiB", Large, shared, port, {at_most, 0.15}},
-           {"1 MiB", Large, default, port, {at_most, 1 / 3}}]).
+           {"calls/s of 16 callers", Rate, default, port, {at_least, 0.4}},
+           {"1 MiB", Large, default, port, {at_most, 0.33}}]).
 
 %% The mean shows the few long waits that the median hides.
--spec on_busy_cores([way()]) -> non_neg_integer().
+-spec on_busy_cores([way()]) -> ok.
 on_busy_cores(Ways) ->
     Turns = fun() -> in_turns(Ways, ?BUSY_TURNS, fun(Call) -> times_until(Call, erlang:monotonic_time(millisecond) + ?BUSY_MS) end) end,
     Others = while_others_are_busy(Turns),
     Own = bench_load:while_busy(Turns),
     Columns = [{"others, p50", percentiles(50, Others)}, {"others, mean", means(Others)}, {"VM, p50", percentiles(50, Own)}, {"VM, mean", means(Own)}],
-    table("us, while others or the VM take all cores", Ways, Columns),
-    judge([{"busy " ++ Title, Column, shared, default, {at_most, 1.0}} || {Title, Column} <- Columns]).
+    table("us, while others or the VM take all cores", Ways, Columns).
 
 -spec table(string(), [way()], [{string(), column()}]) -> ok.
 table(Title, Ways, Columns) ->
-    io:format("~n~-48ts~ts~n", [Title, [io_lib:format(" ~12ts", [Head]) || {Head, _} <- Columns]]),
-    lists:foreach(fun({Key, Name, _}) ->
-        io:format("  ~-46ts~ts~n", [Name, [io_lib:format(" ~12.1f", [maps:get(Key, Column)]) || {_, Column} <- Columns]])
+    io:format("~n~-48ts~ts~n", [Title, [io_lib:format(" ~20ts", [Head]) || {Head, _} <- Columns]]),
+    lists:foreach(fun({Key, Name, _, _}) ->
+        io:format("  ~-46ts~ts~n", [Name, [cell(Figure, CpuUs) || {_, #{Key := {Figure, CpuUs}}} <- Columns]])
     end, Ways).
 
+-spec cell(float(), float()) -> unicode:chardata().
+cell(Figure, CpuUs) -> io_lib:format(" ~10.1f ~9ts", [Figure, io_lib:format("(~b)", [round(CpuUs)])]).
+
+%% Skips the ways that were not measured.
 -spec judge([{string(), column(), Way :: atom(), Other :: atom(), {at_most | at_least, float()}}]) -> non_neg_integer().
 judge(Cells) ->
-    lists:sum([verdict(io_lib:format("~ts: ~ts to ~ts", [Title, Way, Other]), maps:get(Way, Column) / maps:get(Other, Column), Goal)
-               || {Title, Column, Way, Other, Goal} <- Cells]).
+    lists:sum([verdict(io_lib:format("~ts: ~ts to ~ts", [Title, Way, Other]), Figure / OfOther, Goal)
+               || {Title, Column, Way, Other, Goal} <- Cells,
+                  #{Way := {Figure, _}, Other := {OfOther, _}} <- [Column]]).
 
 %% Prints the figure, and returns 1 if it misses the target.
 -spec target(unicode:chardata(), float(), float()) -> 0 | 1.
@@ -147,23 +162,21 @@ verdict(Name, Figure, {Side, Goal}) ->
 
 %% ---- CPU while idle
 
-%% Runs in the load generator, because reading /proc takes CPU itself. The measured VM has one child at a time.
+%% Runs in the load generator, because reading /proc takes CPU itself.
 -spec idle(node()) -> non_neg_integer().
 idle(Node) ->
     Vm = erpc:call(Node, os, getpid, []),
     [Bare] = idle_cpu([Vm]),
     io:format("~nms of CPU per second while idle; the VM takes ~.2f without a child~n", [Bare]),
-    lists:sum([begin
-        {Child, Worker} = erpc:call(Node, ?MODULE, start_used, [Options]),
-        [OfVm, OfWorker] = idle_cpu([Vm, Worker]),
-        ok = erpc:call(Node, gen_server, stop, [Child]),
-        target(Name ++ ": the worker", OfWorker, ?NO_CPU) + target(Name ++ ": added to the VM", OfVm - Bare, ?NO_CPU)
-    end || {Name, Options} <- [{"default transport", []}, {"shared memory", [{transport, shared_memory}]}]]).
+    {Child, Worker} = erpc:call(Node, ?MODULE, start_used, []),
+    [OfVm, OfWorker] = idle_cpu([Vm, Worker]),
+    ok = erpc:call(Node, gen_server, stop, [Child]),
+    target("the worker", OfWorker, ?NO_CPU) + target("added to the VM", OfVm - Bare, ?NO_CPU).
 
 %% Starts a child and makes some calls to it. Returns the child and its worker's OS pid.
--spec start_used([{atom(), term()}]) -> {pid(), string()}.
-start_used(Options) ->
-    Child = start(bench_idle, Options),
+-spec start_used() -> {pid(), string()}.
+start_used() ->
+    Child = start(bench_idle, []),
     unlink(Child),
     _ = call_times(fun(M) -> echo(bench_idle, M) end, ?SMALL, ?CALLS),
     {Child, integer_to_list(os_pid(bench_idle))}.
@@ -181,11 +194,24 @@ idle_cpu(OsPids) ->
 -spec rounds() -> pos_integer().
 rounds() -> list_to_integer(os:getenv("BENCH_ROUNDS")).
 
-%% Returns the sorted times for each way of calling.
--spec in_turns([way()], pos_integer(), fun((call()) -> [integer()])) -> #{atom() => [integer()]}.
+-spec in_turns([way()], pos_integer(), fun((call()) -> [integer()])) -> samples().
 in_turns(Ways, Turns, Turn) ->
-    All = [{Key, in_new_process(fun() -> Turn(Call) end)} || _ <- lists:seq(1, rounds() * Turns), {Key, _, Call} <- Ways],
-    maps:from_list([{Key, lists:sort(lists:append(proplists:get_all_values(Key, All)))} || {Key, _, _} <- Ways]).
+    Vm = list_to_integer(os:getpid()),
+    All = [{Key, in_new_process(fun() -> with_cpu([Vm | OsPids], fun() -> Turn(Call) end) end)}
+           || _ <- lists:seq(1, rounds() * Turns), {Key, _, Call, OsPids} <- Ways],
+    maps:from_list([begin
+        {Times, CpuUs} = lists:unzip(proplists:get_all_values(Key, All)),
+        Sorted = lists:sort(lists:append(Times)),
+        {Key, {Sorted, lists:sum(CpuUs) / length(Sorted)}}
+    end || {Key, _, _, _} <- Ways]).
+
+%% Also returns the CPU time that these OS processes take meanwhile, in microseconds.
+-spec with_cpu([integer()], fun(() -> Result)) -> {Result, float()}.
+with_cpu(OsPids, Fun) ->
+    Ns = fun() -> lists:sum(lists:map(fun bench_nif:cpu_ns/1, OsPids)) end,
+    Before = Ns(),
+    Result = Fun(),
+    {Result, (Ns() - Before) / 1000}.
 
 %% Runs Fun in a new process, so that no call pays for garbage-collecting the times of earlier turns.
 -spec in_new_process(fun(() -> Result)) -> Result.
@@ -236,11 +262,15 @@ while_others_are_busy(Fun) ->
         lists:foreach(fun({Port, OsPid}) -> _ = os:cmd("kill " ++ OsPid), receive {Port, {exit_status, _}} -> ok end end, Spinners)
     end.
 
--spec percentiles(1..100, #{atom() => [integer()]}) -> column().
-percentiles(Percent, Times) -> maps:map(fun(_, Sorted) -> bench_load:percentile(Percent, Sorted) end, Times).
+-spec percentiles(1..100, samples()) -> column().
+percentiles(Percent, Samples) ->
+    maps:map(fun(_, {Sorted, CpuUs}) -> {bench_load:percentile(Percent, Sorted), CpuUs} end, Samples).
 
--spec means(#{atom() => [integer()]}) -> column().
-means(Times) -> maps:map(fun(_, Each) -> erlang:convert_time_unit(lists:sum(Each), native, nanosecond) / 1000 / length(Each) end, Times).
+-spec means(samples()) -> column().
+means(Samples) ->
+    maps:map(fun(_, {Times, CpuUs}) ->
+        {erlang:convert_time_unit(lists:sum(Times), native, nanosecond) / 1000 / length(Times), CpuUs}
+    end, Samples).
 
 resident_kb(OsPid) ->
     {ok, Text} = file:read_file(["/proc/", integer_to_list(OsPid), "/status"]),

@@ -1,77 +1,102 @@
-%% The benchmark `nifs' runs two NIF libraries, bench_nif and Debian's jiffy, inside a VM, in workers with each transport, and on a peer node.
+%% The benchmark `nifs' runs two NIF libraries, bench_nif and Debian's jiffy, inside a VM, in workers, and on a peer node.
 %%
-%% The first VM loads the libraries itself. The second runs them in workers, and the third in workers with shared memory. The second VM also calls the first as
-%% its peer. The four setups take turns.
+%% The first VM loads the libraries itself. The second runs them in workers, and also calls the first as its
+%% peer. The three setups take turns.
 -module(bench_nifs).
--export([run/0, prepare/1, times/3, restart_ms/0]).
+-export([run/1, prepare/1, times/3, restart_ms/0]).
 
 -define(MODULES, [bench_nif, jiffy]).
 -define(RESTARTS, 15).
 
--type place() :: inside | {workers, Options :: [{atom(), term()}]}.
+-type place() :: inside | workers.
 -type work() :: {module(), atom(), [term()]}.
+-type setup() :: {Caller :: node(), Where :: node() | local, OsPids :: [integer()]}.
+%% A target is the most that the worker may take, as a multiple of the time in the VM or on the peer.
+-type row() :: {Name :: string(), work(), CallsPerTurn :: pos_integer(), Targets :: [{vm | peer, float()}]}.
 
 %% Returns how many targets are missed.
--spec run() -> non_neg_integer().
-run() ->
-    {Peers, [Inside, Outside, Shared]} = lists:unzip([start(Place) || Place <- [inside, {workers, []}, {workers, [{transport, shared_memory}]}]]),
-    Places = [{Inside, local}, {Outside, local}, {Shared, local}, {Outside, Inside}],
-    io:format("~nNIF libraries, us p50~n  ~-46ts ~10ts ~10ts ~10ts ~10ts~n", ["", "in the VM", "worker", "shared mem", "peer node"]),
-    [Empty, Bcrypt, Thumbnail, Json, Rows, OneRow] = [measure(Name, Work, Calls, Places) || {Name, Work, Calls} <- works(Inside)],
-    RestartMs = erpc:call(Outside, ?MODULE, restart_ms, []),
-    lists:foreach(fun peer:stop/1, Peers),
-    lists:sum([bench_native:target(Name, Ratio, AtMost) || {Name, Ratio, AtMost} <- [
-        {"bcrypt, worker to VM", to_vm(Bcrypt), 1.05},
-        {"a thumbnail, worker to VM", to_vm(Thumbnail), 1.05},
-        {"JSON, worker to VM", to_vm(Json), 1.2},
-        {"10 000 rows, worker to VM", to_vm(Rows), 1.2},
-        {"one row, worker with shared memory to VM", lists:nth(3, OneRow) / hd(OneRow), 1.2},
-        {"an empty call, worker to peer node", lists:nth(2, Empty) / lists:last(Empty), 1 / 3},
-        {"ms from a crash to the next answer", RestartMs, 10.0}
-    ]]).
+-spec run(bench_native:scope()) -> non_neg_integer().
+run(Scope) ->
+    io:format("~n~-48ts ~20ts ~20ts ~20ts~n",
+              ["NIF libraries, us p50 (us of CPU)", "in the VM", "worker", "peer node"]),
+    OnAllCores = with_vms(#{}, fun(Setups = [{Inside, _, _}, {Outside, _, _}, _]) ->
+        Ratios = lists:append([measure(Row, Setups) || Row <- rows(Scope, Inside)]),
+        Ratios ++ [{"ms from a crash to the next answer", erpc:call(Outside, ?MODULE, restart_ms, []), 10.0}
+                   || Scope =:= all]
+    end),
+    OnOneCore = with_vms(one_core(), fun(Setups) ->
+        measure({"Repo.get's calls on one core", {bench_nif, get_item, []}, 100, [{vm, 2.5}]}, Setups)
+    end),
+    lists:sum([bench_native:target(Name, Figure, AtMost) || {Name, Figure, AtMost} <- OnAllCores ++ OnOneCore]).
 
--spec to_vm([float()]) -> float().
-to_vm([Vm, Worker | _]) -> Worker / Vm.
+-spec one_core() -> peer:start_options().
+one_core() ->
+    {ok, Status} = file:read_file("/proc/self/status"),
+    {match, [Core]} = re:run(Status, "Cpus_allowed_list:\\s*(\\d+)", [{capture, all_but_first, list}]),
+    #{exec => {os:find_executable("taskset"), ["-c", Core, os:find_executable("erl")]}}.
 
--spec start(place()) -> {pid(), node()}.
-start(Place) ->
+-spec with_vms(peer:start_options(), fun(([setup()]) -> Result)) -> Result.
+with_vms(Options, Fun) ->
+    {First, Inside, OfInside} = start(inside, Options),
+    {Second, Outside, OfOutside} = start(workers, Options),
+    try
+        Fun([{Inside, local, OfInside}, {Outside, local, OfOutside}, {Outside, Inside, OfInside ++ OfOutside}])
+    after
+        lists:foreach(fun peer:stop/1, [First, Second])
+    end.
+
+-spec start(place(), peer:start_options()) -> {pid(), node(), OsPids :: [integer()]}.
+start(Place, Options) ->
     Arguments = ["-hidden", "-pa", os:getenv("HOME") | string:lexemes(os:getenv("BENCH_CARRIER"), " ")],
-    {ok, Peer, Node} = peer:start_link(#{name => peer:random_name(), args => Arguments}),
-    ok = erpc:call(Node, ?MODULE, prepare, [Place]),
-    {Peer, Node}.
+    {ok, Peer, Node} = peer:start_link(Options#{name => peer:random_name(), args => Arguments}),
+    {Peer, Node, erpc:call(Node, ?MODULE, prepare, [Place])}.
 
--spec prepare(place()) -> ok.
-prepare(inside) ->
-    bench_nif:fill();
-prepare({workers, Options}) ->
-    lists:foreach(fun(Module) ->
-        {Module, Original, File} = code:get_object_code(Module),
-        {ok, Patched} = hermod_nif_patch:patch(Original, bench, Options),
-        {module, Module} = code:load_binary(Module, File, Patched)
-    end, ?MODULES),
-    bench_nif:fill().
+%% Returns the OS pids of the VM and its workers.
+-spec prepare(place()) -> [integer()].
+prepare(Place) ->
+    Workers = [move_to_worker(Module) || Place =:= workers, Module <- ?MODULES],
+    ok = bench_nif:fill(),
+    [list_to_integer(os:getpid()) | Workers].
 
-%% The workloads, each with its number of calls per turn.
--spec works(node()) -> [{string(), work(), pos_integer()}].
-works(Inside) ->
+-spec move_to_worker(module()) -> integer().
+move_to_worker(Module) ->
+    {Module, Original, File} = code:get_object_code(Module),
+    {ok, Patched} = hermod_nif_patch:patch(Original, bench, []),
+    {module, Module} = code:load_binary(Module, File, Patched),
+    #{programs := [#{os_pid := OsPid}]} = hermod:info(Module),
+    OsPid.
+
+-spec rows(bench_native:scope(), node()) -> [row()].
+rows(main, Inside) ->
     Item = fun(N) -> #{<<"id">> => N, <<"name">> => <<"the item with the number ", (integer_to_binary(N))/binary>>, <<"price">> => N / 4,
                        <<"tags">> => [<<"new">>, <<"cheap">>], <<"sold">> => false} end,
     Json = iolist_to_binary(erpc:call(Inside, jiffy, encode, [lists:map(Item, lists:seq(1, 10200))])),
-    [{"an empty call", {bench_nif, empty, []}, 500},
-     {"bcrypt, cost 10", {bench_nif, bcrypt, []}, 1},
-     {"a thumbnail of 6 megapixels", {bench_nif, thumbnail, [erpc:call(Inside, bench_nif, photo, [])]}, 2},
-     {"jiffy decodes 1 MB to maps", {jiffy, decode, [Json, [return_maps]]}, 3},
-     {"SQLite reads 10 000 rows", {bench_nif, query, [<<"select * from items where id > ?">>, 0]}, 5},
-     {"SQLite reads one row, in four calls", {bench_nif, query, [<<"select * from items where id = ?">>, 7]}, 200}].
+    [{"Repo.get's 6 calls", {bench_nif, get_item, []}, 100, [{vm, 2.2}]},
+     {"Repo.insert's 11 calls", {bench_nif, insert_order, []}, 100, [{vm, 2.6}]},
+     {"ten processes, 50 gets each", {bench_nif, get_items, [10, 50]}, 1, [{vm, 2.2}]},
+     {"jiffy decodes 1 MB to maps", {jiffy, decode, [Json, [return_maps]]}, 3, [{peer, 1.0}]},
+     {"SQLite reads 10 000 rows", {bench_nif, all_items, []}, 5, [{peer, 1.0}]}];
+rows(all, Inside) ->
+    Photo = erpc:call(Inside, bench_nif, photo, []),
+    [{"an empty call", {bench_nif, empty, []}, 500, [{peer, 1 / 3}]},
+     {"bcrypt, cost 10", {bench_nif, bcrypt, []}, 1, [{vm, 1.05}]},
+     {"a thumbnail of 6 megapixels", {bench_nif, thumbnail, [Photo]}, 2, [{vm, 1.05}]} | rows(main, Inside)].
 
-%% Returns the median for each setup.
--spec measure(string(), work(), pos_integer(), [{node(), node() | local}]) -> [float()].
-measure(Name, Work, Calls, Places) ->
-    Turns = [[erpc:call(Caller, ?MODULE, times, [Work, Where, Calls]) || {Caller, Where} <- Places]
+%% Prints the row, and returns its ratios with their targets.
+-spec measure(row(), [setup()]) -> [{unicode:chardata(), float(), float()}].
+measure({Name, Work, Calls, Targets}, Setups) ->
+    Turns = [[bench_native:with_cpu(OsPids, fun() -> erpc:call(Caller, ?MODULE, times, [Work, Where, Calls]) end)
+              || {Caller, Where, OsPids} <- Setups]
              || _ <- lists:seq(1, 4 * list_to_integer(os:getenv("BENCH_ROUNDS")))],
-    Medians = [median(lists:append([lists:nth(N, Turn) || Turn <- Turns])) / 1000 || N <- lists:seq(1, length(Places))],
-    io:format("  ~-46ts~ts~n", [Name, [io_lib:format(" ~10.1f", [Us]) || Us <- Medians]]),
-    Medians.
+    Cells = [{Vm, _}, {Worker, _}, {Peer, _}] = [begin
+        {Times, CpuUs} = lists:unzip([lists:nth(N, Turn) || Turn <- Turns]),
+        {median(lists:append(Times)) / 1000, lists:sum(CpuUs) / length(Turns) / Calls}
+    end || N <- lists:seq(1, length(Setups))],
+    io:format("  ~-46ts~ts~n", [Name, [bench_native:cell(Us, CpuUs) || {Us, CpuUs} <- Cells]]),
+    [case Other of
+        vm -> {[Name, ": worker to VM"], Worker / Vm, AtMost};
+        peer -> {[Name, ": worker to peer"], Worker / Peer, AtMost}
+    end || {Other, AtMost} <- Targets].
 
 %% Returns the call times in nanoseconds.
 -spec times(work(), node() | local, pos_integer()) -> [integer()].

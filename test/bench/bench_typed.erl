@@ -20,7 +20,7 @@ measure() ->
     Load = {load, os:getenv("HOME") ++ "/bench_typed.so"},
     %% Each kind of call gets its own child. A worker that ran the previous turn would still be awake, and would answer sooner.
     _ = [{ok, _} = hermod:start_link([{name, Name}, Load | Options])
-         || {Name, Options} <- [{bench_by_hand, []}, {bench_typed, []}, {bench_sandboxed, [{sandbox, true}]}, {bench_handles, [{transport, shared_memory}]}]],
+         || {Name, Options} <- [{bench_by_hand, []}, {bench_typed, []}, {bench_sandboxed, [{sandbox, true}]}, {bench_handles, []}]],
     Turns = ?TURNS * list_to_integer(os:getenv("BENCH_ROUNDS")),
     Times = lists:unzip3([{times(bench_by_hand, by_hand), times(bench_typed, typed), times(bench_sandboxed, typed)} || _ <- lists:seq(1, Turns)]),
     [ByHandUs, TypedUs, SandboxedUs] = [median(lists:append(Each)) || Each <- tuple_to_list(Times)],

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include <jpeglib.h>
 
@@ -39,6 +40,16 @@ NIF(echo) {
 NIF(crash) {
     (void)env;
     abort();
+}
+
+/* The CPU time of an OS process. Reading it from /proc would take as long as the calls that are measured. */
+NIF(cpu_ns) {
+    int pid;
+    clockid_t id;
+    struct timespec used;
+    if (!enif_get_int(env, argv[0], &pid) || clock_getcpuclockid(pid, &id) != 0 || clock_gettime(id, &used) != 0)
+        return enif_make_badarg(env);
+    return enif_make_int64(env, (ErlNifSInt64)used.tv_sec * 1000000000 + used.tv_nsec);
 }
 
 /* Hashes with cost factor 10. */
@@ -115,8 +126,27 @@ NIF(prepare) {
 
 NIF(bind) {
     sqlite3_stmt **statement = statement_in(env, argv[0]);
-    int value;
-    return statement && enif_get_int(env, argv[1], &value) ? enif_make_int(env, sqlite3_bind_int(*statement, 1, value)) : enif_make_badarg(env);
+    int position, value;
+    if (!statement || !enif_get_int(env, argv[1], &position) || !enif_get_int(env, argv[2], &value))
+        return enif_make_badarg(env);
+    return enif_make_int(env, sqlite3_bind_int(*statement, position, value));
+}
+
+NIF(parameter_count) {
+    sqlite3_stmt **statement = statement_in(env, argv[0]);
+    return statement ? enif_make_int(env, sqlite3_bind_parameter_count(*statement)) : enif_make_badarg(env);
+}
+
+NIF(columns) {
+    sqlite3_stmt **statement = statement_in(env, argv[0]);
+    if (!statement)
+        return enif_make_badarg(env);
+    ERL_NIF_TERM names = enif_make_list(env, 0);
+    for (int column = sqlite3_column_count(*statement) - 1; column >= 0; column--) {
+        const char *name = sqlite3_column_name(*statement, column);
+        names = enif_make_list_cell(env, make_bytes(env, name, strlen(name)), names);
+    }
+    return names;
 }
 
 static ERL_NIF_TERM make_cell(ErlNifEnv *env, sqlite3_stmt *statement, int column) {
@@ -142,18 +172,18 @@ NIF(rows) {
     return all;
 }
 
-NIF(release) {
-    sqlite3_stmt **statement = statement_in(env, argv[0]);
-    if (!statement)
-        return enif_make_badarg(env);
-    sqlite3_finalize(*statement);
-    *statement = NULL;
-    return enif_make_atom(env, "ok");
+NIF(in_transaction) {
+    return enif_make_atom(env, sqlite3_get_autocommit(database) ? "false" : "true");
+}
+
+NIF(changes) {
+    return enif_make_int(env, sqlite3_changes(database));
 }
 
 /* A call creates the table, so that creating it does not count as restart time. */
 NIF(fill) {
     static const char SQL[] = "create table items (id integer primary key, name text, price real);"
+                              "create table orders (id integer primary key, item, buyer, count, made, changed);"
                               "with recursive n(i) as (select 1 union all select i + 1 from n where i < 10000)"
                               "insert into items select i, 'the item with the number ' || i, i * 0.25 from n";
     bool is_made = sqlite3_open(":memory:", &database) == SQLITE_OK && sqlite3_exec(database, SQL, NULL, NULL, NULL) == SQLITE_OK;
@@ -169,15 +199,19 @@ static int load(ErlNifEnv *env, void **private, ERL_NIF_TERM info) {
 static ErlNifFunc functions[] = {
     {"empty", 0, empty, 0},
     {"echo", 1, echo, ERL_NIF_DIRTY_JOB_CPU_BOUND},
+    {"cpu_ns", 1, cpu_ns, 0},
     {"crash", 0, crash, 0},
     {"bcrypt", 0, bcrypt, ERL_NIF_DIRTY_JOB_CPU_BOUND},
     {"photo", 0, photo, ERL_NIF_DIRTY_JOB_CPU_BOUND},
     {"thumbnail", 1, thumbnail, ERL_NIF_DIRTY_JOB_CPU_BOUND},
     {"fill", 0, fill, ERL_NIF_DIRTY_JOB_IO_BOUND},
     {"prepare", 1, prepare, ERL_NIF_DIRTY_JOB_IO_BOUND},
-    {"bind", 2, bind, 0},
+    {"parameter_count", 1, parameter_count, 0},
+    {"bind", 3, bind, 0},
+    {"columns", 1, columns, ERL_NIF_DIRTY_JOB_IO_BOUND},
     {"rows", 1, rows, ERL_NIF_DIRTY_JOB_IO_BOUND},
-    {"release", 1, release, ERL_NIF_DIRTY_JOB_IO_BOUND},
+    {"in_transaction", 0, in_transaction, ERL_NIF_DIRTY_JOB_IO_BOUND},
+    {"changes", 0, changes, ERL_NIF_DIRTY_JOB_IO_BOUND},
 };
 
 ERL_NIF_INIT(bench_nif, functions, load, NULL, NULL, NULL)
