@@ -1,4 +1,8 @@
-/* Atoms. They are never freed, since libraries keep them in static variables. A lookup takes no lock. */
+/*
+ * Atoms. They are never freed, since libraries keep them in static variables. A lookup takes no lock.
+ *
+ * The term holds the atom's number. As in the VM it fits into an int, and some libraries rely on that.
+ */
 #include <pthread.h>
 
 #include "base/bytes.h"
@@ -16,6 +20,7 @@ struct atom {
 /* Open addressing, at most half full. A replaced table is never freed, because another thread may still read it. */
 struct atom_table {
     struct atom_table *replaced;
+    const struct atom **by_number;
     size_t slot_count;
     struct atom *_Atomic slots[];
 };
@@ -25,7 +30,11 @@ static uint32_t atom_count;
 static pthread_mutex_t atom_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static const struct atom *atom_of(ERL_NIF_TERM term) {
-    return (const struct atom *)(term - TAG_ATOM);
+    return atomic_load(&atom_table)->by_number[term >> TAG_BITS];
+}
+
+static ERL_NIF_TERM atom_term(const struct atom *atom) {
+    return (ERL_NIF_TERM)atom->number << TAG_BITS | TAG_ATOM;
 }
 
 /* FNV-1a. Its low bits depend only on the low bits of the text, so the high half is folded in. */
@@ -46,7 +55,7 @@ ERL_NIF_TERM atom_lookup(const char *utf8, size_t size) {
         if (!atom)
             return TERM_NONE;
         if (atom->hash == hash && bytes_equal(bytes_of(atom->text, atom->size), bytes_of(utf8, size)))
-            return (ERL_NIF_TERM)atom + TAG_ATOM;
+            return atom_term(atom);
     }
 }
 
@@ -54,6 +63,7 @@ static void atom_table_insert(struct atom_table *table, struct atom *atom) {
     size_t mask = table->slot_count - 1, i = atom->hash & mask;
     while (atomic_load(&table->slots[i]))
         i = (i + 1) & mask;
+    table->by_number[atom->number] = atom;
     atomic_store(&table->slots[i], atom);
 }
 
@@ -64,6 +74,7 @@ static struct atom_table *atom_table_with_room(void) {
     size_t slot_count = old ? 2 * old->slot_count : FIRST_SLOTS;
     struct atom_table *table = nif_allocate(sizeof *table + slot_count * sizeof *table->slots);
     table->replaced = old;
+    table->by_number = nif_allocate(slot_count / 2 * sizeof(struct atom *));
     table->slot_count = slot_count;
     for (size_t i = 0; i < slot_count; i++)
         atomic_init(&table->slots[i], NULL);
@@ -90,7 +101,7 @@ ERL_NIF_TERM atom_intern(const char *utf8, size_t size) {
         memcpy(atom->text, utf8, size);
         atom->text[size] = '\0';
         atom_table_insert(atom_table_with_room(), atom);
-        term = (ERL_NIF_TERM)atom + TAG_ATOM;
+        term = atom_term(atom);
     }
     pthread_mutex_unlock(&atom_lock);
     return term;

@@ -279,6 +279,16 @@ static void a_queue_outlives_its_terms(void **state) {
     enif_ioq_destroy(queue);
 }
 
+static void an_atom_fits_into_an_int(void **state) {
+    for (int i = 0; i < 5000; i++) {
+        char name[32];
+        snprintf(name, sizeof name, "small %d", i);
+        ERL_NIF_TERM atom = enif_make_atom(env, name);
+        assert_true(atom <= INT_MAX);
+        assert_string_equal(atom_text(atom, NULL), name);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(integers_keep_their_limits, reset),
@@ -292,6 +302,7 @@ int main(void) {
         cmocka_unit_test_teardown(a_depth_of_a_million_works, reset),
         cmocka_unit_test_teardown(malformed_terms_are_refused, reset),
         cmocka_unit_test_teardown(a_queue_outlives_its_terms, reset),
+        cmocka_unit_test_teardown(an_atom_fits_into_an_int, reset),
     };
     return cmocka_run_group_tests(tests, reset, NULL);
 }
