@@ -51,17 +51,12 @@ ERL_NIF_TERM enif_make_unique_integer(ErlNifEnv *env, ErlNifUniqueInteger proper
 ErlNifUInt64 enif_hash(ErlNifHash type, ERL_NIF_TERM term, ErlNifUInt64 salt) {
     ErlNifEnv env = {0};
     ErlNifUInt64 hash = 0;
-    if (type != ERL_NIF_PHASH2 && type != ERL_NIF_INTERNAL_HASH)
-        return 0;
-    enif_get_uint64(&env, question_ask(&env, type == ERL_NIF_PHASH2 ? "phash2" : "hash", term), &hash);
-    enif_clear_env(&env);
+    if (type == ERL_NIF_INTERNAL_HASH)
+        return term_hash(term, (uint32_t)salt);
     if (type == ERL_NIF_PHASH2)
-        return hash;
-    /* The finalizer of MurmurHash3, so that each bit of the salt changes all of the hash. */
-    hash |= salt << 32;
-    hash = (hash ^ hash >> 33) * 0xff51afd7ed558ccdU;
-    hash = (hash ^ hash >> 33) * 0xc4ceb9fe1a85ec53U;
-    return (uint32_t)(hash ^ hash >> 33);
+        enif_get_uint64(&env, question_ask(&env, "phash2", term), &hash);
+    enif_clear_env(&env);
+    return hash;
 }
 
 /* ---- the external format ---- */

@@ -95,6 +95,11 @@ enum { ATOM_MAX_BYTES = 4 * 255 };
 /* Converts an atom's name to UTF-8. Returns false if no atom can have this name. */
 bool atom_name_to_utf8(const char *text, size_t size, ErlNifCharEncoding encoding, char utf8[ATOM_MAX_BYTES], size_t *utf8_size);
 
+/* ---- hashes ---- */
+
+/* Identical terms have the same hash. Without resources, that also holds across the workers of one VM. */
+uint32_t term_hash(ERL_NIF_TERM term, uint32_t salt);
+
 /* ---- resources ---- */
 
 /* The env takes its own reference. Resources are ordered by `serial`, which must be unique: number the resources as they are allocated. */

@@ -289,6 +289,23 @@ static void an_atom_fits_into_an_int(void **state) {
     }
 }
 
+static void only_identical_terms_share_a_hash(void **state) {
+    ERL_NIF_TERM map = DECODE(116, WORD(2), 97, 1, 106, 97, 2, 106);
+    ERL_NIF_TERM terms[] = {
+        map, DECODE(116, WORD(2), 97, 1, 106, 97, 2, 97, 0), DECODE(97, 1), enif_make_double(env, 1),
+        DECODE(107, 0, 2, 1, 2), DECODE(107, 0, 2, 2, 1), DECODE(104, 2, 97, 1, 97, 2), DECODE(119, 1, 'a'),
+        DECODE(109, WORD(1), 'a'), DECODE(109, WORD(2), 'a', 0), DECODE(HANDLE(1, 7)), DECODE(HANDLE(1, 8)),
+        enif_make_int64(env, INT64_MAX), enif_make_int64(env, -INT64_MAX),
+    };
+    assert_int_equal(term_hash(map, 0), term_hash(DECODE(116, WORD(2), 97, 2, 106, 97, 1, 106), 0));
+    for (size_t i = 0; i < sizeof terms / sizeof *terms; i++) {
+        assert_int_equal(term_hash(terms[i], 0), term_hash(enif_make_copy(other, terms[i]), 0));
+        assert_int_not_equal(term_hash(terms[i], 0), term_hash(terms[i], 1));
+        for (size_t j = 0; j < i; j++)
+            assert_int_not_equal(term_hash(terms[i], 0), term_hash(terms[j], 0));
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(integers_keep_their_limits, reset),
@@ -303,6 +320,7 @@ int main(void) {
         cmocka_unit_test_teardown(malformed_terms_are_refused, reset),
         cmocka_unit_test_teardown(a_queue_outlives_its_terms, reset),
         cmocka_unit_test_teardown(an_atom_fits_into_an_int, reset),
+        cmocka_unit_test_teardown(only_identical_terms_share_a_hash, reset),
     };
     return cmocka_run_group_tests(tests, reset, NULL);
 }
