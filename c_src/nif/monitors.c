@@ -2,21 +2,19 @@
 
 #include <stdlib.h>
 #include <unistd.h>
-#include <utlist.h>
 
 #include "nif/questions.h"
 
 struct monitor {
-    uint64_t id;
+    struct table_entry entry; /* the key is the id */
     struct resource *resource;
     ErlNifPid pid;
-    struct monitor *prev, *next; /* of the same resource */
-    UT_hash_handle hh;
+    struct monitor *next, **link; /* the next one of the same resource, and the pointer to this one */
 };
 
 static struct {
     pthread_mutex_t lock;
-    struct monitor *by_id;
+    struct table by_id;
     uint64_t last_id;
 } monitors = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
@@ -29,22 +27,17 @@ static ErlNifMonitor monitor_value(uint64_t id) {
 
 /* The caller holds the lock. Frees the monitor. */
 static void monitor_remove(struct monitor *monitor) {
-    HASH_DELETE(hh, monitors.by_id, monitor);
-    DL_DELETE(monitor->resource->monitors, monitor);
+    table_remove(&monitors.by_id, monitor->entry.key);
+    *monitor->link = monitor->next;
+    if (monitor->next)
+        monitor->next->link = monitor->link;
     free(monitor);
-}
-
-/* The caller holds the lock. */
-static struct monitor *monitor_find(uint64_t id) {
-    struct monitor *monitor;
-    HASH_FIND(hh, monitors.by_id, &id, sizeof id, monitor);
-    return monitor;
 }
 
 /* Returns false if the resource has no such monitor. */
 static bool monitor_cancel(const struct resource *resource, uint64_t id) {
     pthread_mutex_lock(&monitors.lock);
-    struct monitor *monitor = monitor_find(id);
+    struct monitor *monitor = table_find(&monitors.by_id, id);
     bool is_active = monitor && monitor->resource == resource;
     if (is_active)
         monitor_remove(monitor);
@@ -65,9 +58,11 @@ static uint64_t monitor_add(struct resource *resource, ErlNifPid pid) {
     if (!resource->refuses_monitors) {
         struct monitor *monitor = nif_allocate(sizeof *monitor);
         id = ++monitors.last_id;
-        *monitor = (struct monitor){.id = id, .resource = resource, .pid = pid};
-        HASH_ADD(hh, monitors.by_id, id, sizeof id, monitor);
-        DL_APPEND(resource->monitors, monitor);
+        *monitor = (struct monitor){{.key = id}, resource, pid, resource->monitors, &resource->monitors};
+        if (monitor->next)
+            monitor->next->link = &monitor->next;
+        resource->monitors = monitor;
+        table_add(&monitors.by_id, &monitor->entry);
     }
     pthread_mutex_unlock(&monitors.lock);
     return id;
@@ -120,7 +115,7 @@ void monitors_remove_all(struct resource *resource) {
     for (;;) {
         pthread_mutex_lock(&monitors.lock);
         resource->refuses_monitors = true;
-        uint64_t id = resource->monitors ? resource->monitors->id : 0;
+        uint64_t id = resource->monitors ? resource->monitors->entry.key : 0;
         pthread_mutex_unlock(&monitors.lock);
         if (!id)
             return;
@@ -150,7 +145,7 @@ static bool down_run(struct job *job) {
     ErlNifPid pid;
     free(job);
     pthread_mutex_lock(&monitors.lock);
-    struct monitor *monitor = monitor_find(id);
+    struct monitor *monitor = table_find(&monitors.by_id, id);
     if (monitor) {
         resource = hold_if_used(monitor->resource) ? monitor->resource : NULL;
         pid = monitor->pid;

@@ -1,7 +1,6 @@
 #include "nif/questions.h"
 
 #include <pthread.h>
-#include <utlist.h>
 
 #include "nif/fatal.h"
 
@@ -11,15 +10,23 @@ struct question {
     ErlNifEnv *env;
     ERL_NIF_TERM answer;
     pthread_cond_t answered;
-    struct question *prev, *next;
+    struct question *next;
 };
 
 static struct {
     pthread_mutex_t lock;
-    struct question *waiting; /* the oldest first, which is the order of the answers */
+    struct question *waiting;
     uint64_t last_id;
     bool is_closed;
 } questions = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+/* The caller holds the lock. Returns the pointer to the question, or the NULL at the end of the list. */
+static struct question **question_link(uint64_t id) {
+    struct question **link = &questions.waiting;
+    while (*link && (*link)->id != id)
+        link = &(*link)->next;
+    return link;
+}
 
 static void question_write(uint64_t id, const char *what, ERL_NIF_TERM argument) {
     ErlNifEnv env = {0};
@@ -33,7 +40,8 @@ ERL_NIF_TERM question_ask(ErlNifEnv *env, const char *what, ERL_NIF_TERM argumen
     pthread_cond_init(&question.answered, NULL);
     pthread_mutex_lock(&questions.lock);
     question.id = ++questions.last_id;
-    DL_APPEND(questions.waiting, &question);
+    question.next = questions.waiting;
+    questions.waiting = &question;
     pthread_mutex_unlock(&questions.lock);
 
     question_write(question.id, what, argument);
@@ -41,7 +49,7 @@ ERL_NIF_TERM question_ask(ErlNifEnv *env, const char *what, ERL_NIF_TERM argumen
     pthread_mutex_lock(&questions.lock);
     while (question.answer == TERM_NONE && !questions.is_closed)
         pthread_cond_wait(&question.answered, &questions.lock);
-    DL_DELETE(questions.waiting, &question);
+    *question_link(question.id) = question.next;
     pthread_mutex_unlock(&questions.lock);
     pthread_cond_destroy(&question.answered);
     ERL_NIF_TERM answer = question.answer == TERM_NONE ? enif_make_atom(&scratch, "false") : question.answer;
@@ -68,9 +76,8 @@ void question_tell(const char *what, ERL_NIF_TERM argument) {
 /* The reader thread decodes the answer, because a later frame may release a handle in it. */
 void questions_take_answer(struct link_frame *frame) {
     uint64_t id = reader_u64(&frame->rest);
-    struct question *question;
     pthread_mutex_lock(&questions.lock);
-    DL_SEARCH_SCALAR(questions.waiting, question, id, id);
+    struct question *question = *question_link(id);
     if (!question)
         nif_fatal("the VM has answered a question that was not asked");
     question->answer = link_take_term(frame, question->env);

@@ -10,7 +10,7 @@
 static struct {
     pthread_mutex_t lock;
     ErlNifResourceType *types;
-    struct resource *exported;
+    struct table exported;
     _Atomic uint64_t last_number;
 } resources = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
@@ -96,7 +96,7 @@ void *enif_alloc_resource(ErlNifResourceType *type, size_t size) {
     if (size > SIZE_MAX - sizeof(struct resource))
         nif_fatal("out of memory for a resource of %zu bytes", size);
     struct resource *resource = nif_allocate(sizeof *resource + size);
-    *resource = (struct resource){.type = type, .size = size, .number = ++resources.last_number};
+    *resource = (struct resource){.type = type, .size = size, .entry.key = ++resources.last_number};
     counted_init(&resource->counted, resource_on_unused);
     return resource->object;
 }
@@ -115,7 +115,7 @@ size_t enif_sizeof_resource(void *object) {
 
 ERL_NIF_TERM enif_make_resource(ErlNifEnv *env, void *object) {
     struct resource *resource = resource_of(object);
-    return term_make_resource(env, &resource->counted, resource->number);
+    return term_make_resource(env, &resource->counted, resource->entry.key);
 }
 
 ERL_NIF_TERM enif_make_resource_binary(ErlNifEnv *env, void *object, const void *data, size_t size) {
@@ -146,16 +146,15 @@ uint64_t resource_export(struct counted *counted) {
     pthread_mutex_lock(&resources.lock);
     if (resource->exports++ == 0) {
         counted_hold(counted);
-        HASH_ADD(hh, resources.exported, number, sizeof resource->number, resource);
+        table_add(&resources.exported, &resource->entry);
     }
     pthread_mutex_unlock(&resources.lock);
-    return resource->number;
+    return resource->entry.key;
 }
 
 static struct resource *exported_find(uint64_t number) {
-    struct resource *resource;
-    HASH_FIND(hh, resources.exported, &number, sizeof number, resource);
-    return resource;
+    char *entry = table_find(&resources.exported, number);
+    return entry ? (struct resource *)(entry - offsetof(struct resource, entry)) : NULL;
 }
 
 struct counted *resource_hold_exported(uint64_t number) {
@@ -173,7 +172,7 @@ void resource_return_exports(uint64_t number, uint64_t exports) {
     if (resource)
         resource->exports = was_last ? 0 : resource->exports - exports;
     if (was_last)
-        HASH_DELETE(hh, resources.exported, resource);
+        table_remove(&resources.exported, number);
     pthread_mutex_unlock(&resources.lock);
     if (was_last)
         counted_release(&resource->counted);

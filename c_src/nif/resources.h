@@ -7,9 +7,8 @@
 #ifndef HM_NIF_RESOURCES_H
 #define HM_NIF_RESOURCES_H
 
-#include <uthash.h>
-
 #include "nif/jobs.h"
+#include "nif/table.h"
 #include "nif/terms/terms.h"
 
 struct enif_resource_type_t {
@@ -22,8 +21,8 @@ struct resource {
     struct counted counted;
     ErlNifResourceType *type;
     size_t size;
-    uint64_t number, exports;
-    UT_hash_handle hh;
+    struct table_entry entry; /* the key is the resource's number */
+    uint64_t exports;
     struct job destruction;
     uint64_t cleanup_round;
     /* These belong to nif/monitors. */
