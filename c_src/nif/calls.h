@@ -1,15 +1,27 @@
 /*
- * nif/calls: runs a NIF call, from its frame to its result.
+ * nif/calls: runs the steps of a NIF call. It knows no socket.
  *
- * Each function that enif_schedule_nif names is a further step of the same job, and waits for its turn. All steps share one env.
+ * Each function that enif_schedule_nif names is a further step. All steps share one env. One thread at a time
+ * uses a call.
  */
 #ifndef HM_NIF_CALLS_H
 #define HM_NIF_CALLS_H
 
-#include "nif/jobs.h"
-#include "nif/link.h"
+#include "nif/frames.h"
+#include "nif/table.h"
 
-/* Creates the job for a call frame that has arrived over the connection or through shared memory. The job frees itself. */
-struct job *calls_new_job(struct link_frame *frame, bool is_shared);
+struct call {
+    struct table_entry entry; /* the key is the id */
+    ErlNifEnv env;            /* env.scheduled is the next step */
+    ERL_NIF_TERM result;      /* {0, return, Value} or {0, raise, Reason}; TERM_NONE before the end */
+    uint64_t cleanup_round;
+};
+
+/* Decodes the rest of a request. May wait for pending destructors. */
+struct call *call_new(uint64_t id, struct in_frame *request);
+/* Returns true when the call has its result, and false if it has yielded. */
+bool call_run(struct call *call, bool may_yield);
+/* Also accepts a call that has yielded. Runs none of the library's code. */
+void call_free(struct call *call);
 
 #endif

@@ -2,7 +2,7 @@
  * nif/cleanup: lets a call wait for pending destructors.
  *
  * In the VM, a scheduler runs a destructor before its next process. So a call can reuse a name or a lock that the destructor frees. Here destructors run
- * on other threads. A cleanup is a destructor, or work that may lead to one.
+ * on other threads. A cleanup is a destructor, a `down` callback, or other work that may lead to a destructor.
  */
 #ifndef HM_NIF_CLEANUP_H
 #define HM_NIF_CLEANUP_H

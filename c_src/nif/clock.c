@@ -16,8 +16,9 @@ static ErlNifTime read_ns(clockid_t id) {
 
 void nif_clock_set(ErlNifTime monotonic_ns, ErlNifTime offset_ns) {
     ErlNifTime ahead_ns = monotonic_ns - read_ns(CLOCK_MONOTONIC);
-    if (ahead_ns > vm_ahead_ns)
-        vm_ahead_ns = ahead_ns;
+    ErlNifTime known_ns = vm_ahead_ns;
+    while (ahead_ns > known_ns && !atomic_compare_exchange_weak(&vm_ahead_ns, &known_ns, ahead_ns))
+        continue;
     vm_offset_ns = offset_ns;
 }
 

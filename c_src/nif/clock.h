@@ -8,7 +8,7 @@
 
 #include "nif/abi.h"
 
-/* Called by the thread that reads frames. The first call comes before the library is loaded. */
+/* Any thread. The first call comes before the library is loaded. */
 void nif_clock_set(ErlNifTime monotonic_ns, ErlNifTime offset_ns);
 
 #endif

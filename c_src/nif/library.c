@@ -9,6 +9,8 @@
 #include "base/platform.h"
 #include "nif/clock.h"
 #include "nif/fatal.h"
+#include "nif/link.h"
+#include "nif/schedulers.h"
 
 enum { DRIVER_MAJOR_VERSION = 3, DRIVER_MINOR_VERSION = 3, VERSION_BYTES = 32, TEXT_BYTES = 2048 };
 
@@ -27,7 +29,7 @@ static struct {
 } library;
 
 static struct {
-    unsigned schedulers[JOB_CALL_KINDS];
+    unsigned schedulers[SCHEDULER_KINDS];
     char otp_release[VERSION_BYTES], erts_version[VERSION_BYTES];
 } vm;
 
@@ -69,7 +71,7 @@ static ERL_NIF_TERM entry_check(ErlNifEnv *env, const ErlNifEntry *entry) {
         return load_error(env, "bad_lib", "That '%s' NIF library needs version %d.%d of the NIF interface, and Hermod has %d.%d.", entry->name, entry->major,
                           entry->minor, ERL_NIF_MAJOR_VERSION, ERL_NIF_MINOR_VERSION);
     for (const ErlNifFunc *function = entry->funcs; function < entry->funcs + entry->num_of_funcs; function++) {
-        if (function->flags >= JOB_CALL_KINDS)
+        if (function->flags >= SCHEDULER_KINDS)
             return load_error(env, "bad_lib", "Illegal flags field value %u for NIF %s:%s/%u", function->flags, entry->name, function->name, function->arity);
         for (const ErlNifFunc *earlier = entry->funcs; earlier < function; earlier++)
             if (earlier->arity == function->arity && strcmp(earlier->name, function->name) == 0)
@@ -78,7 +80,7 @@ static ERL_NIF_TERM entry_check(ErlNifEnv *env, const ErlNifEntry *entry) {
     return TERM_NONE;
 }
 
-/* Returns [{Function, Arity}]. */
+/* Returns [{Function, Arity, Flags}]. */
 static ERL_NIF_TERM entry_index(ErlNifEnv *env, const ErlNifEntry *entry) {
     ERL_NIF_TERM functions = TERM_NIL;
     library.entry = entry;
@@ -86,7 +88,8 @@ static ERL_NIF_TERM entry_index(ErlNifEnv *env, const ErlNifEntry *entry) {
     library.names = nif_allocate(((size_t)entry->num_of_funcs + 1) * sizeof *library.names);
     for (int i = entry->num_of_funcs - 1; i >= 0; i--) {
         library.names[i] = enif_make_atom(env, entry->funcs[i].name);
-        functions = enif_make_list_cell(env, enif_make_tuple(env, 2, library.names[i], enif_make_uint(env, entry->funcs[i].arity)), functions);
+        ERL_NIF_TERM arity = enif_make_uint(env, entry->funcs[i].arity), flags = enif_make_uint(env, entry->funcs[i].flags);
+        functions = enif_make_list_cell(env, enif_make_tuple(env, 3, library.names[i], arity, flags), functions);
     }
     return functions;
 }
@@ -114,17 +117,16 @@ static ERL_NIF_TERM library_load(ErlNifEnv *env, const char *path, ERL_NIF_TERM 
     return enif_make_tuple(env, 3, enif_make_atom(env, "ok"), library.module, functions);
 }
 
-static bool load_run(struct job *job) {
+static void load_run(struct job *job) {
     struct load_job *load = (struct load_job *)job;
     ErlNifEnv *env = &load->env;
     ERL_NIF_TERM result = library_load(env, load->path, load->info);
-    link_write(LINK_RESULT, 0, enif_make_tuple(env, 3, enif_make_int(env, 0), enif_make_atom(env, "return"), result));
-    for (int kind = 0; kind < JOB_CALL_KINDS; kind++)
-        jobs_set_limit(kind, vm.schedulers[kind]);
-    jobs_set_limit(JOB_DESTRUCTOR, vm.schedulers[JOB_NORMAL]);
+    struct out_frame frame;
+    out_frame_init(&frame, enif_make_tuple(env, 3, enif_make_int(env, 0), enif_make_atom(env, "return"), result));
+    link_write(LINK_RESULT, 0, &frame);
+    jobs_set_limit(vm.schedulers[SCHEDULER_NORMAL]);
     enif_clear_env(env);
     free(load);
-    return false;
 }
 
 /* ---- the load frame ---- */
@@ -143,18 +145,18 @@ static bool text_of(ErlNifEnv *env, ERL_NIF_TERM iodata, char *text, size_t capa
     return enif_inspect_iolist_as_binary(env, iodata, &binary) && snprintf(text, capacity, "%.*s", (int)binary.size, (const char *)binary.data) >= 0;
 }
 
-struct job *library_new_load_job(struct link_frame *frame) {
+struct job *library_new_load_job(struct in_frame *frame) {
     struct load_job *load = nif_allocate(sizeof *load);
-    *load = (struct load_job){.job = {.run = load_run, .kind = JOB_NORMAL}};
+    *load = (struct load_job){.job = {.run = load_run, .kind = JOB_CALLBACK}};
     ErlNifEnv *env = &load->env;
-    struct link_frame first_pass = *frame;
-    bool is_valid = terms_set_local_node(elements_of(env, link_take_term(&first_pass, env), LOAD_ELEMENTS)[LOAD_SELF]);
+    struct in_frame first_pass = *frame;
+    bool is_valid = terms_set_local_node(elements_of(env, in_frame_take_term(&first_pass, env), LOAD_ELEMENTS)[LOAD_SELF]);
     enif_clear_env(env);
 
-    const ERL_NIF_TERM *elements = elements_of(env, link_take_term(frame, env), LOAD_ELEMENTS);
-    const ERL_NIF_TERM *schedulers = elements_of(env, elements[LOAD_SCHEDULERS], JOB_CALL_KINDS);
+    const ERL_NIF_TERM *elements = elements_of(env, in_frame_take_term(frame, env), LOAD_ELEMENTS);
+    const ERL_NIF_TERM *schedulers = elements_of(env, elements[LOAD_SCHEDULERS], SCHEDULER_KINDS);
     ErlNifTime monotonic_ns = 0, offset_ns = 0;
-    for (int kind = 0; kind < JOB_CALL_KINDS; kind++)
+    for (int kind = 0; kind < SCHEDULER_KINDS; kind++)
         is_valid = is_valid && enif_get_uint(env, schedulers[kind], &vm.schedulers[kind]);
     is_valid = is_valid && enif_get_int64(env, elements[LOAD_MONOTONIC], &monotonic_ns) && enif_get_int64(env, elements[LOAD_OFFSET], &offset_ns) &&
                text_of(env, elements[LOAD_PATH], load->path, sizeof load->path) &&
@@ -187,7 +189,7 @@ void library_halt(void) {
     if (library.is_loaded && library.on_halt)
         library.on_halt(library.priv_data);
     if (library.is_loaded && (library.options & 1U << ERL_NIF_OPT_DELAY_HALT))
-        jobs_drain();
+        schedulers_drain();
     fflush(stdout);
     _exit(0); /* exit would run the library's destructors while its threads use what they destroy */
 }
@@ -224,7 +226,7 @@ void enif_system_info(ErlNifSysInfo *info, size_t size) {
         .thread_support = 1,
         .smp_support = 1,
         .async_threads = 1,
-        .scheduler_threads = (int)vm.schedulers[JOB_NORMAL],
+        .scheduler_threads = (int)vm.schedulers[SCHEDULER_NORMAL],
         .nif_major_version = ERL_NIF_MAJOR_VERSION,
         .nif_minor_version = ERL_NIF_MINOR_VERSION,
         .dirty_scheduler_support = 1,

@@ -6,11 +6,11 @@
 #ifndef HM_NIF_LIBRARY_H
 #define HM_NIF_LIBRARY_H
 
+#include "nif/frames.h"
 #include "nif/jobs.h"
-#include "nif/link.h"
 
 /* Creates the job for a load frame. The reader thread calls this. The job frees itself, and no other job runs before it is done. */
-struct job *library_new_load_job(struct link_frame *frame);
+struct job *library_new_load_job(struct in_frame *frame);
 
 /* Returns NULL if the library has no such function or is not loaded. */
 const ErlNifFunc *library_find(ERL_NIF_TERM name, unsigned arity);

@@ -6,15 +6,18 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "worker/child_crash.h"
 #include "worker/child_life.h"
 #include "base/platform.h"
-#include "nif/calls.h"
+#include "nif/call_sockets.h"
 #include "nif/fatal.h"
 #include "nif/library.h"
+#include "nif/link.h"
 #include "nif/listener.h"
+#include "nif/messages.h"
 #include "nif/monitors.h"
 #include "nif/questions.h"
-#include "nif/shared.h"
+#include "nif/schedulers.h"
 
 #define LOCAL "unix:"
 
@@ -34,40 +37,61 @@ static void *obey(void *unused) {
 static void take_releases(struct reader *rest) {
     while (reader_left(rest) >= 2 * sizeof(uint64_t)) {
         uint64_t number = reader_u64(rest);
-        resource_return_exports(number, reader_u64(rest));
+        exports_release(number, reader_u64(rest));
     }
 }
 
-/* Returns NULL if the frame needs none of the library's code. */
-static struct job *take_frame(struct link_frame *frame) {
+static void take_abandoned_call(struct reader *rest) {
+    uint64_t id = reader_u64(rest);
+    call_sockets_take_back(id, reader_u64(rest));
+}
+
+static void take_frame(struct in_frame *frame) {
     switch (reader_u8(&frame->rest)) {
     case 'L':
-        return library_new_load_job(frame);
-    case 'C':
-        return calls_new_job(frame, false);
+        jobs_add(library_new_load_job(frame));
+        break;
     case 'D':
-        return monitors_new_down_job(reader_u64(&frame->rest));
+        messages_end_permits();
+        jobs_add(monitors_new_down_job(reader_u64(&frame->rest)));
+        break;
     case 'A':
-        questions_take_answer(frame);
-        return NULL;
+        questions_take_answer(reader_u64(&frame->rest), frame);
+        break;
+    case 'N':
+        questions_take_refusal(reader_u64(&frame->rest));
+        break;
     case 'F':
         take_releases(&frame->rest);
-        return NULL;
+        break;
+    case 'T':
+        take_abandoned_call(&frame->rest);
+        break;
     default:
         nif_fatal("the VM has sent an unknown frame");
     }
 }
 
-static struct job *read_job(void) {
-    struct link_frame frame;
-    while (link_read(&frame)) {
-        struct job *job = take_frame(&frame);
-        counted_release(&frame.memory->counted);
-        if (job)
-            return job;
-    }
+static void *read_connection(void *listener_name) {
+    const char *name = listener_name;
+    child_crash_watch_thread();
+    link_read_all(take_frame);
+    if (name[0] != '@')
+        unlink(name);
     questions_close();
     library_halt();
+}
+
+static _Noreturn void accept_call_sockets(void) {
+    for (;;) {
+        uint16_t index;
+        int fd = nif_listener_accept_call_socket(&index);
+        struct call_thread *thread = call_sockets_thread(index);
+        if (thread && nif_listener_confirm_call_socket(fd))
+            call_sockets_serve(thread, fd);
+        else
+            close(fd);
+    }
 }
 
 static int fail(const char *what, int error) {
@@ -76,13 +100,13 @@ static int fail(const char *what, int error) {
 }
 
 int main(int argc, char **argv) {
-    char cookie[NIF_COOKIE_MAX_BYTES + 1];
+    static char cookie[NIF_COOKIE_MAX_BYTES + 1];
     const char *given = getenv("HERMOD_COOKIE");
     if (argc != 3 || strcmp(argv[1], "--listen") != 0 || strncmp(argv[2], LOCAL, strlen(LOCAL)) != 0 || !given || !*given || strlen(given) >= sizeof cookie) {
         fputs("hermod-nif runs a NIF library for an application, which starts it.\nusage: HERMOD_COOKIE=... hermod-nif --listen unix:ADDRESS\n", stderr);
         return EXIT_USAGE;
     }
-    const char *name = argv[2] + strlen(LOCAL);
+    char *name = argv[2] + strlen(LOCAL);
     strcpy(cookie, given);
     child_life_wipe_cookie();
     unsetenv("RUSTLER_BEAM_LIBRARY_PATH"); /* otherwise Rustler looks for enif_* in the VM's executable */
@@ -90,19 +114,14 @@ int main(int argc, char **argv) {
     int error = child_life_begin(true, obey);
     if (error)
         return fail("start a thread", error);
-    error = shared_start();
-    if (error)
-        return fail("start a thread", error);
-    int listener = nif_listener_open(name);
-    if (listener < 0)
+    if (!nif_listener_open(name, cookie))
         return fail("listen", errno);
     child_life_report_ready();
-    int fd = nif_listener_accept(listener, name, cookie);
-    if (fd < 0)
-        return fail("accept the VM's connection", errno);
-    platform_wipe(cookie, sizeof cookie);
-    link_open(fd);
-    jobs_start(read_job);
-    for (;;)
-        pause();
+    link_open(nif_listener_accept_connection());
+    error = jobs_start();
+    if (!error)
+        error = scheduler_start(read_connection, name);
+    if (error)
+        return fail("start a thread", error);
+    accept_call_sockets();
 }

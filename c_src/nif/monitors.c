@@ -1,8 +1,10 @@
 #include "nif/monitors.h"
 
+#include <pthread.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "nif/cleanup.h"
 #include "nif/questions.h"
 
 struct monitor {
@@ -128,7 +130,7 @@ void monitors_remove_all(struct resource *resource) {
 
 struct down_job {
     struct job job;
-    uint64_t id;
+    uint64_t id, cleanup_round;
 };
 
 /* Returns false if the resource's last reference is gone and its destructor is about to run. */
@@ -139,11 +141,11 @@ static bool hold_if_used(struct resource *resource) {
     return count != 0;
 }
 
-static bool down_run(struct job *job) {
-    uint64_t id = ((struct down_job *)job)->id;
+static void down_run(struct job *job) {
+    struct down_job *down = (struct down_job *)job;
+    uint64_t id = down->id;
     struct resource *resource = NULL;
     ErlNifPid pid;
-    free(job);
     pthread_mutex_lock(&monitors.lock);
     struct monitor *monitor = table_find(&monitors.by_id, id);
     if (monitor) {
@@ -159,11 +161,12 @@ static bool down_run(struct job *job) {
         enif_clear_env(&env);
         counted_release(&resource->counted);
     }
-    return false;
+    cleanup_end(down->cleanup_round);
+    free(down);
 }
 
 struct job *monitors_new_down_job(uint64_t id) {
     struct down_job *down = nif_allocate(sizeof *down);
-    *down = (struct down_job){{.run = down_run, .kind = JOB_NORMAL}, id};
+    *down = (struct down_job){{.run = down_run, .kind = JOB_CALLBACK}, id, cleanup_begin()};
     return &down->job;
 }

@@ -1,6 +1,7 @@
 /*
  * nif/processes: the functions of erl_nif.h for the VM's processes, ports and environment. Almost every function asks the VM one question.
  */
+#include "nif/messages.h"
 #include "nif/questions.h"
 
 ErlNifPid *enif_self(ErlNifEnv *caller, ErlNifPid *pid) {
@@ -17,10 +18,9 @@ static int delivered(bool is_delivered, ErlNifEnv *message_env) {
     return is_delivered;
 }
 
-/* Waits for the VM's answer, because libraries stop their threads when the receiver is gone. */
 int enif_send(ErlNifEnv *caller, const ErlNifPid *to, ErlNifEnv *message_env, ERL_NIF_TERM message) {
     (void)caller;
-    return !enif_is_pid_undefined(to) && delivered(question_confirm_pair("send", to->pid, message), message_env);
+    return !enif_is_pid_undefined(to) && delivered(message_send(to->pid, message), message_env);
 }
 
 int enif_port_command(ErlNifEnv *caller, const ErlNifPort *to, ErlNifEnv *message_env, ERL_NIF_TERM message) {

@@ -1,5 +1,6 @@
 #include "nif/resources.h"
 
+#include <pthread.h>
 #include <stdlib.h>
 
 #include "nif/cleanup.h"
@@ -10,7 +11,6 @@
 static struct {
     pthread_mutex_t lock;
     ErlNifResourceType *types;
-    struct table exported;
     _Atomic uint64_t last_number;
 } resources = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
@@ -66,7 +66,7 @@ static void resource_free(struct counted *counted) {
     free(counted);
 }
 
-static bool resource_destruct(struct job *job) {
+static void resource_destruct(struct job *job) {
     struct resource *resource = (struct resource *)((char *)job - offsetof(struct resource, destruction));
     ErlNifEnv env = {0};
     monitors_remove_all(resource);
@@ -76,7 +76,6 @@ static bool resource_destruct(struct job *job) {
     enif_clear_env(&env);
     cleanup_end(resource->cleanup_round);
     counted_release(&resource->counted);
-    return false;
 }
 
 static void resource_on_unused(struct counted *counted) {
@@ -137,43 +136,4 @@ int enif_dynamic_resource_call(ErlNifEnv *env, ERL_NIF_TERM module, ERL_NIF_TERM
         return 1;
     resource->type->callbacks.dyncall(env, resource->object, call_data);
     return 0;
-}
-
-/* ---- exports ---- */
-
-uint64_t resource_export(struct counted *counted) {
-    struct resource *resource = (struct resource *)counted;
-    pthread_mutex_lock(&resources.lock);
-    if (resource->exports++ == 0) {
-        counted_hold(counted);
-        table_add(&resources.exported, &resource->entry);
-    }
-    pthread_mutex_unlock(&resources.lock);
-    return resource->entry.key;
-}
-
-static struct resource *exported_find(uint64_t number) {
-    char *entry = table_find(&resources.exported, number);
-    return entry ? (struct resource *)(entry - offsetof(struct resource, entry)) : NULL;
-}
-
-struct counted *resource_hold_exported(uint64_t number) {
-    pthread_mutex_lock(&resources.lock);
-    struct resource *resource = exported_find(number);
-    struct counted *counted = resource ? counted_hold(&resource->counted) : NULL;
-    pthread_mutex_unlock(&resources.lock);
-    return counted;
-}
-
-void resource_return_exports(uint64_t number, uint64_t exports) {
-    pthread_mutex_lock(&resources.lock);
-    struct resource *resource = exported_find(number);
-    bool was_last = resource && resource->exports <= exports;
-    if (resource)
-        resource->exports = was_last ? 0 : resource->exports - exports;
-    if (was_last)
-        table_remove(&resources.exported, number);
-    pthread_mutex_unlock(&resources.lock);
-    if (was_last)
-        counted_release(&resource->counted);
 }

@@ -1,8 +1,8 @@
 /*
- * nif/resources: resource types, resources, and the numbers by which the VM knows them.
+ * nif/resources: resource types and resources.
  *
- * The VM holds one reference to a resource while its count of exports is not 0. A destructor runs as a separate job, as it does in the VM. So a library
- * may release a resource while it holds a lock that the destructor takes, and the reader never runs the library's code. Any thread.
+ * A destructor runs as a separate job, as it does in the VM. So a library may release a resource while it holds
+ * a lock that the destructor takes, and the reader never runs the library's code. Any thread.
  */
 #ifndef HM_NIF_RESOURCES_H
 #define HM_NIF_RESOURCES_H
@@ -22,7 +22,7 @@ struct resource {
     ErlNifResourceType *type;
     size_t size;
     struct table_entry entry; /* the key is the resource's number */
-    uint64_t exports;
+    uint64_t exports;         /* belongs to nif/exports */
     struct job destruction;
     uint64_t cleanup_round;
     /* These belong to nif/monitors. */
@@ -34,11 +34,5 @@ struct resource {
 static inline struct resource *resource_of(void *object) {
     return (struct resource *)((char *)object - offsetof(struct resource, object));
 }
-
-/* Counts one export, and returns the number. */
-uint64_t resource_export(struct counted *counted);
-/* Returns the resource with a new reference, or NULL if the VM has no such handle. */
-struct counted *resource_hold_exported(uint64_t number);
-void resource_return_exports(uint64_t number, uint64_t exports);
 
 #endif

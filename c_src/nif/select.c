@@ -9,11 +9,13 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/platform_poller.h"
 #include "nif/fatal.h"
-#include "nif/questions.h"
+#include "nif/messages.h"
 #include "nif/resources.h"
+#include "nif/schedulers.h"
 
 enum { WAYS = 3 };
 
@@ -75,7 +77,7 @@ static void watch_notify(struct watch *watch, int events) {
     for (int way = 0; way < WAYS; way++) {
         struct selection *selection = &watch->selections[way];
         if (selection->delivery != TERM_NONE && (events & ways[way].revents)) {
-            question_tell("send", selection->delivery);
+            message_post(selection->delivery);
             selection_clear(selection);
         }
     }
@@ -119,10 +121,9 @@ static void *poller_run(void *unused) {
 }
 
 static bool poller_start(void) {
-    pthread_t thread;
     if (!selects.poller)
         selects.poller = platform_poller_new();
-    selects.has_thread = selects.poller && jobs_create_thread(&thread, 0, poller_run, NULL) == 0;
+    selects.has_thread = selects.poller && scheduler_start(poller_run, NULL) == 0;
     return selects.has_thread;
 }
 

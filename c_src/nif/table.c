@@ -59,3 +59,9 @@ void *table_remove(struct table *table, uint64_t key) {
     }
     return entry;
 }
+
+void table_clear(struct table *table, void (*take)(void *entry)) {
+    for (size_t i = 0; i < table->bucket_count; i++)
+        while (table->buckets[i])
+            take(table_remove(table, table->buckets[i]->key));
+}

@@ -24,5 +24,7 @@ void table_add(struct table *table, struct table_entry *entry);
 /* Both return the entry, or NULL if the table has no such key. */
 void *table_find(const struct table *table, uint64_t key);
 void *table_remove(struct table *table, uint64_t key);
+/* Removes each entry, and passes it to `take`. */
+void table_clear(struct table *table, void (*take)(void *entry));
 
 #endif

@@ -8,7 +8,7 @@
 #include "worker/child_crash.h"
 #include "nif/abi.h"
 #include "nif/fatal.h"
-#include "nif/jobs.h"
+#include "nif/schedulers.h"
 #include "nif/terms/terms.h"
 
 /* ---- memory ---- */
@@ -245,7 +245,7 @@ int enif_thread_create(char *name, ErlNifTid *made, void *(*run)(void *), void *
     if (!tid)
         return ENOMEM;
     *tid = (struct ErlDrvTid_){.run = run, .argument = argument, .name = (char *)(tid + 1)};
-    int error = jobs_create_thread(&tid->thread, kilowords * 1024 * sizeof(void *), thread_run, tid);
+    int error = scheduler_start_for_library(&tid->thread, kilowords * 1024 * sizeof(void *), thread_run, tid);
     *made = free_if(error, tid);
     return error;
 }
