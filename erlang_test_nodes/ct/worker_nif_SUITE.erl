@@ -9,6 +9,10 @@ all() ->
     case target:kind() of
         hermod -> [load_errors_say_why, on_load_checks_the_functions, refused_resources_are_given_back, only_the_cookie_opens_the_socket,
                    a_call_follows_the_destructors, blocked_destructors_do_not_block_calls, on_load_gets_no_prologue,
+                   calls_of_dead_callers_do_not_start, no_call_overtakes_a_dead_caller, an_abandoned_result_is_given_back,
+                   a_refused_selection_is_given_back, only_online_schedulers_count, stacks_leave_memory_to_the_library,
+                   calls_wait_for_existing_threads, a_slow_receiver_delays_only_its_sender, idle_selections_cost_nothing,
+                   a_lone_caller_keeps_its_thread,
                    {group, worker}, {group, vm}];
         beam -> []
     end.
@@ -16,7 +20,7 @@ all() ->
 groups() ->
     Shared = [terms_come_back, the_vm_answers, terms_are_printed, the_external_format, an_unused_resource_is_destroyed, a_kept_resource_lives,
               a_thread_sends, monitors, select, select_errors, scheduled_steps, calls_run_at_the_same_time, time_does_not_go_back, many_thread_keys,
-              a_new_resource_is_encoded],
+              a_new_resource_is_encoded, an_atom_fits_into_an_int, messages_precede_the_result, steps_end_with_their_caller],
     [{worker, [], Shared ++ [compressed_terms_are_decoded, the_vm_has_not_mapped_it, a_crash_costs_the_handles, the_worker_ends_with_its_pool]},
      {vm, [], Shared}].
 
@@ -38,11 +42,20 @@ load_module(Where) -> load_with(Where, []).
 load_with(Where, Options) ->
     {probe_nif, Original, File} = code:get_object_code(probe_nif),
     {ok, Beam} = case Where of
-        worker -> hermod_nif_patch:patch(Original, probe, [unruly:transport(), {start_timeout, ?PATIENCE} | Options]);
+        worker -> hermod_nif_patch:patch(Original, probe, [{start_timeout, ?PATIENCE} | Options]);
         vm -> {ok, Original}
     end,
     _ = code:purge(probe_nif),
     {module, probe_nif} = code:load_binary(probe_nif, File, Beam).
+
+new_worker(Options) ->
+    load_with(worker, Options),
+    ok = probe_nif:load(library("probe_nif"), ?INFO).
+
+kill(Pid) ->
+    Monitor = monitor(process, Pid),
+    exit(Pid, kill),
+    receive {'DOWN', Monitor, _, _, _} -> ok end.
 
 next() -> receive Message -> Message after ?PATIENCE -> error(no_message) end.
 
@@ -197,7 +210,151 @@ calls_run_at_the_same_time(_) ->
     ok = probe_nif:open_gate(),
     [receive {Caller, Most} -> ?assertEqual(Limit, Most) after ?PATIENCE -> error(no_result) end || Caller <- Callers].
 
+an_atom_fits_into_an_int(_) -> ?assertEqual(?FUNCTION_NAME, probe_nif:echo_through_int(?FUNCTION_NAME)).
+
+%% A worker's thread does not wait for most of these messages.
+messages_precede_the_result(_) ->
+    [begin
+         ?assertEqual(Count, probe_nif:send_from_thread(self(), Count, small)),
+         Numbers = lists:seq(1, Count),
+         ?assertEqual(Numbers, [receive {I, small} -> I after 0 -> missing end || _ <- Numbers])
+     end || Count <- lists:seq(1, 70)].
+
+%% The call holds the box until it is dropped.
+steps_end_with_their_caller(_) ->
+    Caller = spawn_with_box(fun probe_nif:endless/1),
+    ?assertEqual({started, 1, true}, next()),
+    kill(Caller),
+    await_destroyed(1).
+
+spawn_with_box(Function) -> spawn(erlang, apply, [Function, [probe_nif:box(1)]]).
+
 %% ---- only in a worker
+
+%% Returns when each of the processes is inside its call or waits for its turn.
+callers(Count, Function) ->
+    Test = self(),
+    Callers = [spawn(fun() -> Test ! {self(), Function(Test)} end) || _ <- lists:seq(1, Count)],
+    [target:wait(fun() -> process_info(Caller, status) =:= {status, waiting} end) || Caller <- Callers],
+    Callers.
+
+results(Callers) ->
+    [receive {Caller, Result} -> Result after ?PATIENCE -> error(no_result) end || Caller <- Callers].
+
+fill_gate(Count, Function) ->
+    Callers = callers(Count, Function),
+    [?assertEqual(inside, next()) || _ <- Callers],
+    Callers.
+
+calls_of_dead_callers_do_not_start(_) ->
+    new_worker([]),
+    Running = fill_gate(erlang:system_info(dirty_io_schedulers), fun probe_nif:wait_at_gate/1),
+    lists:foreach(fun kill/1, callers(50, fun probe_nif:wait_at_gate/1)),
+    Last = callers(1, fun probe_nif:wait_at_gate/1),
+    ok = probe_nif:open_gate(),
+    results(Running ++ Last),
+    ?assertEqual({messages, [inside]}, process_info(self(), messages)).
+
+%% In the VM, a process can't exit inside an ordinary NIF.
+no_call_overtakes_a_dead_caller(_) ->
+    new_worker([]),
+    Caller = spawn(probe_nif, store, [self(), 1, 200]),
+    ?assertEqual(inside, next()),
+    kill(Caller),
+    ?assertEqual(1, probe_nif:store(self(), 2, 0)).
+
+an_abandoned_result_is_given_back(_) ->
+    new_worker([]),
+    {Test, Used} = {self(), probe_nif:box(0)},
+    Caller = spawn_with_box(fun(Box) -> probe_nif:echo_at_gate(Test, [Used, Box, Box]) end),
+    ?assertEqual(inside, next()),
+    kill(Caller),
+    ok = probe_nif:open_gate(),
+    await_destroyed(1),
+    ?assertEqual(0, probe_nif:number(Used)).
+
+a_refused_selection_is_given_back(_) ->
+    new_worker([{max_result, 1024}]),
+    Box = probe_nif:box(0),
+    false = probe_nif:select(Box, custom, lists:duplicate(1000, probe_nif:box(1))),
+    true = probe_nif:write(Box),
+    await_destroyed(1).
+
+in_own_vm(Function, Flags) -> ?assertMatch({0, _}, unruly:in_own_vm(?MODULE, Function, Flags)).
+
+only_online_schedulers_count(_) -> in_own_vm(two_calls_at_a_time, ["+S", "8:2", "+SDcpu", "8:2"]).
+
+two_calls_at_a_time() ->
+    new_worker([]),
+    Running = fill_gate(2, fun probe_nif:wait_on_cpu/1),
+    Waiting = callers(6, fun probe_nif:wait_on_cpu/1),
+    ok = probe_nif:open_gate(),
+    ?assertEqual([2], lists:usort(results(Running ++ Waiting))).
+
+with_memory_limit(Function) ->
+    case unruly:is_sanitized() orelse os:getenv("HERMOD_VARIANT") =:= "portable" of
+        true -> {skip, "this build can't limit the address space"};
+        false -> in_own_vm(Function, ["+SDio", "64"])
+    end.
+
+stacks_leave_memory_to_the_library(_) -> with_memory_limit(allocate_beside_64_calls).
+
+allocate_beside_64_calls() ->
+    new_worker([{sandbox, [{memory, 512000000}]}]),
+    Callers = fill_gate(64, fun probe_nif:wait_at_gate/1),
+    ?assertEqual([true, false], [probe_nif:can_allocate(Bytes) || Bytes <- [380000000, 512000000]]),
+    ok = probe_nif:open_gate(),
+    ?assertEqual([64], lists:usort(results(Callers))).
+
+calls_wait_for_existing_threads(_) -> with_memory_limit(call_without_memory_for_64_threads).
+
+%% The last calls are of other kinds than those for which the threads were started.
+call_without_memory_for_64_threads() ->
+    new_worker([{sandbox, [{memory, 50000000}]}]),
+    Test = self(),
+    Callers = [spawn(fun() -> Test ! {self(), probe_nif:sleep(20)} end) || _ <- lists:seq(1, 64)],
+    ?assertEqual([ok], lists:usort(results(Callers))),
+    ?assertEqual(1, probe_nif:calls_of_thread()),
+    ?assert(probe_nif:can_allocate(10000000)).
+
+a_slow_receiver_delays_only_its_sender(_) ->
+    new_worker([{max_unread, 1000000}]),
+    Content = rand:bytes(400000),
+    Sender = callers(1, fun(Test) -> probe_nif:send_from_thread(Test, 50, Content) end),
+    Unread = fun() -> element(2, process_info(self(), message_queue_len)) end,
+    target:wait(fun() -> Unread() >= 2 end),
+    [?assertEqual(1, elsewhere(fun() -> probe_nif:send_from_thread(self(), 1, small) end)) || _ <- lists:seq(1, 100)],
+    ?assert(Unread() < 50),
+    [?assert({probe_nif:echo(I), Content} =:= next()) || I <- lists:seq(1, 50)],
+    ?assertEqual([50], results(Sender)).
+
+idle_selections_cost_nothing(_) ->
+    case os:getenv("HERMOD_VARIANT") of
+        "portable" -> {skip, "poll visits every descriptor"};
+        _ -> compare_selections()
+    end.
+
+compare_selections() ->
+    new_worker([{busy_wait, false}]),
+    Busy = probe_nif:box(0),
+    true = probe_nif:write(Busy),
+    Cost = fun() -> lists:min([cpu_us_of_events(Busy) || _ <- lists:seq(1, 5)]) end,
+    Alone = Cost(),
+    Idle = [probe_nif:box(Number) || Number <- lists:seq(1, 450)],
+    [false = probe_nif:select(Box, How, undefined) || Box <- Idle, How <- [read, error]],
+    ?assertMatch({_, Among} when Among < 4 * Alone, {Alone, Cost()}).
+
+cpu_us_of_events(Box) ->
+    Before = probe_nif:cpu_us(),
+    [begin false = probe_nif:select(Box, custom, ready), ready = next() end || _ <- lists:seq(1, 50)],
+    probe_nif:cpu_us() - Before.
+
+a_lone_caller_keeps_its_thread(_) ->
+    Numbers = lists:seq(1, 100),
+    new_worker([]),
+    ?assertEqual(Numbers, [probe_nif:calls_of_thread() || _ <- Numbers]),
+    new_worker([{size, 1}]),
+    ?assertEqual(Numbers, [elsewhere(fun probe_nif:calls_of_thread/0) || _ <- Numbers]).
 
 %% In OTP 25, enif_binary_to_term refuses compressed terms.
 compressed_terms_are_decoded(_) -> decodes(lists:duplicate(100, gen_server), [compressed]).
@@ -250,8 +407,7 @@ load_errors_say_why(_) ->
 
 %% The VM finds 100 occurrences too large when it measures them, and 1000 by the frame's length.
 refused_resources_are_given_back(_) ->
-    load_with(worker, [{max_result, 1024}]),
-    ok = probe_nif:load(library("probe_nif"), ?INFO),
+    new_worker([{max_result, 1024}]),
     Used = probe_nif:box(0),
     [begin
          ?assertError(system_limit, probe_nif:echo([Used | lists:duplicate(Count, probe_nif:box(Count))])),
@@ -261,10 +417,8 @@ refused_resources_are_given_back(_) ->
      end || Count <- [100, 1000]],
     ?assertEqual(0, probe_nif:number(Used)).
 
-%% Calls through shared memory bypass the process that looks for unused handles.
 a_call_follows_the_destructors(_) ->
-    load_with(worker, [{transport, socket}]),
-    ok = probe_nif:load(library("probe_nif"), ?INFO),
+    new_worker([]),
     Old = probe_nif:box(0),
     [begin
          Number = probe_nif:number(probe_nif:box(Number)),
@@ -278,8 +432,7 @@ a_call_follows_the_destructors(_) ->
     ?assertEqual(0, probe_nif:number(Old)).
 
 blocked_destructors_do_not_block_calls(_) ->
-    load_with(worker, [{transport, socket}]),
-    ok = probe_nif:load(library("probe_nif"), ?INFO),
+    new_worker([]),
     ok = probe_nif:block_destructors(true),
     Numbers = lists:seq(1, erlang:system_info(schedulers) + 1),
     elsewhere(fun() -> length([probe_nif:box(Number) || Number <- Numbers]) end),
@@ -309,7 +462,7 @@ patch_growing_nif(More) ->
     Texts = ["-module(growing_nif).", "-on_load(init/0)."] ++ More ++ [lists:flatten(Init), "echo(_) -> in_erlang."],
     Forms = [element(2, {ok, _} = erl_parse:parse_form(element(2, erl_scan:string(Text)))) || Text <- Texts],
     {ok, growing_nif, Original} = compile:forms(Forms, [export_all]),
-    {ok, Beam} = hermod_nif_patch:patch(Original, probe, [unruly:transport(), {start_timeout, ?PATIENCE}]),
+    {ok, Beam} = hermod_nif_patch:patch(Original, probe, [{start_timeout, ?PATIENCE}]),
     Beam.
 
 %% Returns what load_nif has returned in on_load.
@@ -329,8 +482,21 @@ only_the_cookie_opens_the_socket(_) ->
     ok = gen_tcp:send(Right, "right"),
     ?assertEqual({ok, "ok"}, gen_tcp:recv(Right, 0, ?PATIENCE)),
     ?assertEqual({error, closed}, gen_tcp:recv(Silent, 0, ?PATIENCE)),
+    _StillSilent = connect(Name, 0),
+    [?assertMatch({_, {error, closed}}, greet(Name, Bytes)) || Bytes <- ["right", <<0:16, "rx">>, <<0:16>>]],
+    [begin
+         {Socket, {ok, "ght"}} = greet(Name, <<7:16, "ri">>),
+         ok = gen_tcp:send(Socket, <<>>), % half of a request's length
+         ok = gen_tcp:shutdown(Socket, write),
+         ?assertEqual({error, closed}, gen_tcp:recv(Socket, 0, ?PATIENCE))
+     end || _ <- [first, again]],
     ok = gen_tcp:close(Right),
     ?assertEqual({Port, {exit_status, 0}}, next()).
+
+greet(Name, Bytes) ->
+    Socket = connect(Name, 0),
+    ok = gen_tcp:send(Socket, Bytes),
+    {Socket, gen_tcp:recv(Socket, 0, ?PATIENCE)}.
 
 connect(Name, Tries) ->
     case gen_tcp:connect({local, [0 | Name]}, 0, [{packet, 2}, {active, false}]) of

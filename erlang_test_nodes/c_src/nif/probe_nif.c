@@ -6,6 +6,7 @@
 #include <math.h>
 #include <signal.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #define NIF(name) \
@@ -269,10 +270,55 @@ NIF(open_gate) {
     return atom(env, "ok");
 }
 
+/* endless(Box): notifies the box's process, and then yields for ever. */
+NIF(endless) {
+    ERL_NIF_TERM next[2] = {argv[0], argv[0]};
+    if (argc == 1)
+        box_tell(env, box_of(env, argv[0]), "started", atom(env, "true"));
+    usleep(100);
+    return enif_schedule_nif(env, "endless", 0, endless, 2, next);
+}
+
+/* echo_at_gate(Pid, Term) */
+NIF(echo_at_gate) {
+    wait_at_gate(env, 1, argv);
+    return argv[1];
+}
+
+NIF(sleep_ms) {
+    unsigned ms = 0;
+    enif_get_uint(env, argv[0], &ms);
+    usleep(1000 * ms);
+    return atom(env, "ok");
+}
+
+/* store(Pid, Value, DelayMs): notifies the process, and later stores the value. Returns the previous value. */
+NIF(store) {
+    static _Atomic int stored;
+    ErlNifPid pid;
+    int value;
+    if (!enif_get_local_pid(env, argv[0], &pid) || !enif_get_int(env, argv[1], &value))
+        return enif_make_badarg(env);
+    enif_send(env, &pid, NULL, atom(env, "inside"));
+    sleep_ms(env, 1, argv + 2);
+    int previous = stored;
+    stored = value;
+    return enif_make_int(env, previous);
+}
+
+NIF(calls_of_thread) {
+    static _Thread_local int calls;
+    return enif_make_int(env, ++calls);
+}
+
 /* ---- what the VM knows ---- */
 
 NIF(echo) {
     return argv[0];
+}
+
+NIF(echo_through_int) {
+    return (ERL_NIF_TERM)(int)argv[0];
 }
 
 NIF(facts) {
@@ -359,6 +405,18 @@ NIF(os_pid) {
     return enif_make_int(env, getpid());
 }
 
+NIF(cpu_us) {
+    return enif_make_long(env, clock());
+}
+
+NIF(can_allocate) {
+    unsigned long size;
+    void *memory = enif_get_ulong(env, argv[0], &size) ? enif_alloc(size) : NULL;
+    ERL_NIF_TERM result = boolean(env, memory != NULL);
+    enif_free(memory);
+    return result;
+}
+
 NIF(has_cookie) {
     return boolean(env, getenv("HERMOD_COOKIE") != NULL);
 }
@@ -404,6 +462,15 @@ static ErlNifFunc functions[] = {
     {"many_keys", 0, many_keys, 0},
     {"steps", 2, steps, 0},
     {"wait_at_gate", 1, wait_at_gate, ERL_NIF_DIRTY_JOB_IO_BOUND},
+    {"wait_on_cpu", 1, wait_at_gate, ERL_NIF_DIRTY_JOB_CPU_BOUND},
+    {"echo_at_gate", 2, echo_at_gate, ERL_NIF_DIRTY_JOB_IO_BOUND},
+    {"endless", 1, endless, 0},
+    {"calls_of_thread", 0, calls_of_thread, ERL_NIF_DIRTY_JOB_CPU_BOUND},
+    {"echo_through_int", 1, echo_through_int, 0},
+    {"cpu_us", 0, cpu_us, 0},
+    {"can_allocate", 1, can_allocate, 0},
+    {"sleep", 1, sleep_ms, ERL_NIF_DIRTY_JOB_IO_BOUND},
+    {"store", 3, store, 0},
     {"open_gate", 0, open_gate, 0},
     {"echo", 1, echo, 0},
     {"facts", 2, facts, 0},
