@@ -300,7 +300,7 @@ with_memory_limit(Function) ->
 stacks_leave_memory_to_the_library(_) -> with_memory_limit(allocate_beside_64_calls).
 
 allocate_beside_64_calls() ->
-    new_worker([{sandbox, [{memory, 512000000}]}]),
+    new_worker([{sandbox, [{optional, true}, {memory, 512000000}]}]),
     Callers = fill_gate(64, fun probe_nif:wait_at_gate/1),
     ?assertEqual([true, false], [probe_nif:can_allocate(Bytes) || Bytes <- [380000000, 512000000]]),
     ok = probe_nif:open_gate(),
@@ -310,7 +310,7 @@ calls_wait_for_existing_threads(_) -> with_memory_limit(call_without_memory_for_
 
 %% The last calls are of other kinds than those for which the threads were started.
 call_without_memory_for_64_threads() ->
-    new_worker([{sandbox, [{memory, 50000000}]}]),
+    new_worker([{sandbox, [{optional, true}, {memory, 50000000}]}]),
     Test = self(),
     Callers = [spawn(fun() -> Test ! {self(), probe_nif:sleep(20)} end) || _ <- lists:seq(1, 64)],
     ?assertEqual([ok], lists:usort(results(Callers))),
