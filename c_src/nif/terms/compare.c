@@ -66,6 +66,8 @@ int enif_is_list(ErlNifEnv *env, ERL_NIF_TERM term) { return term == TERM_NIL ||
 /* ---- the order ---- */
 
 static int compare_bytes(const void *a, size_t a_size, const void *b, size_t b_size) {
+    if (a_size && b_size && *(const uint8_t *)a != *(const uint8_t *)b) /* saves most calls of memcmp */
+        return ORDER_OF(*(const uint8_t *)a, *(const uint8_t *)b);
     int order = memcmp(a, b, a_size < b_size ? a_size : b_size);
     return order ? ORDER_OF(order, 0) : ORDER_OF(a_size, b_size);
 }
@@ -140,6 +142,8 @@ static int compare_next(struct steps *steps) {
 }
 
 int term_compare(ERL_NIF_TERM a, ERL_NIF_TERM b, bool exact) {
+    if (kind_of(a) == BOX_BITSTRING && kind_of(b) == BOX_BITSTRING) /* the usual keys of a map */
+        return compare_bitstrings(bitstring_of(a), bitstring_of(b));
     struct steps steps;
     steps_init(&steps);
     int order = compare_shallow(&steps, a, b, exact);

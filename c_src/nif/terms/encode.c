@@ -12,11 +12,14 @@ struct encoder_loan {
 
 /* ---- bytes ---- */
 
-static unsigned char *encoder_extend(struct term_encoder *encoder, size_t size) {
-    if (!encoder->bytes || size > encoder->capacity - encoder->used) {
-        encoder->capacity = 2 * encoder->capacity + size + FIRST_CAPACITY;
-        encoder->bytes = nif_reallocate(encoder->bytes, encoder->capacity);
-    }
+__attribute__((cold, noinline)) static void encoder_grow(struct term_encoder *encoder, size_t size) {
+    encoder->capacity = 2 * encoder->capacity + size + FIRST_CAPACITY;
+    encoder->bytes = nif_reallocate(encoder->bytes, encoder->capacity);
+}
+
+static inline unsigned char *encoder_extend(struct term_encoder *encoder, size_t size) {
+    if (!encoder->bytes || size > encoder->capacity - encoder->used)
+        encoder_grow(encoder, size);
     unsigned char *at = encoder->bytes + encoder->used;
     encoder->used += size;
     encoder->size += size;
@@ -34,8 +37,9 @@ static void put_u32(struct term_encoder *encoder, size_t value) { set_be32(encod
 
 /* Returns false if the count is too large. */
 static bool put_head(struct term_encoder *encoder, enum etf_tag tag, size_t count) {
-    put_u8(encoder, tag);
-    put_u32(encoder, count);
+    unsigned char *at = encoder_extend(encoder, 1 + sizeof(uint32_t));
+    at[0] = tag;
+    set_be32(at + 1, (uint32_t)count);
     return count == (uint32_t)count;
 }
 
@@ -255,8 +259,11 @@ static bool encode_next(struct term_encoder *encoder, struct steps *steps) {
         return encode_shallow(encoder, steps, steps_pop(steps).other);
     }
     if (kind_of(term) == BOX_MAP && i < 2 * map_of(term)->size) {
+        if (i % 2)
+            return encode_shallow(encoder, steps, step->other);
         const struct map_node *node = map_pair_at(map_of(term), i / 2);
-        return encode_shallow(encoder, steps, i % 2 ? node->value : node->key);
+        step->other = node->value;
+        return encode_shallow(encoder, steps, node->key);
     }
     if (is_compound(term) && i < compound_of(term)->size)
         return encode_shallow(encoder, steps, compound_of(term)->elements[i]);

@@ -7,7 +7,7 @@
 #include "nif/terms/private.h"
 
 /* A child has at most 3/4 of its parent's weight. */
-enum { TREE_MAX_DEPTH = 160, NODES_ON_STACK = 32 };
+enum { TREE_MAX_DEPTH = 160, NODES_ON_STACK = 32, INSERTION_SORT_MAX = 16 };
 
 /* The path from the root to a node, excluding that node. */
 struct path {
@@ -129,15 +129,33 @@ static bool map_nodes_ascend(struct map_node *const nodes[], size_t count) {
     return true;
 }
 
+/* Both sorts return false if a key occurs twice. */
+static bool map_sort_few(struct map_node *nodes[], size_t count) {
+    for (size_t i = 1; i < count; i++) {
+        struct map_node *node = nodes[i];
+        size_t at = i;
+        int order = -1;
+        for (; at > 0 && (order = map_compare_nodes(&nodes[at - 1], &node)) > 0; at--)
+            nodes[at] = nodes[at - 1];
+        nodes[at] = node;
+        if (order == 0)
+            return false;
+    }
+    return true;
+}
+
+static bool map_sort_many(struct map_node *nodes[], size_t count) {
+    if (map_nodes_ascend(nodes, count))
+        return true;
+    qsort(nodes, count, sizeof(struct map_node *), map_compare_nodes);
+    return map_nodes_ascend(nodes, count);
+}
+
 bool map_index(struct map *map) {
     struct map_node *few[NODES_ON_STACK], **sorted = map->size <= NODES_ON_STACK ? few : nif_allocate(map->size * sizeof *sorted);
     for (size_t i = 0; i < map->size; i++)
         sorted[i] = &map->in_vm_order[i];
-    bool keys_differ = map_nodes_ascend(sorted, map->size);
-    if (!keys_differ) {
-        qsort(sorted, map->size, sizeof *sorted, map_compare_nodes);
-        keys_differ = map_nodes_ascend(sorted, map->size);
-    }
+    bool keys_differ = (map->size <= INSERTION_SORT_MAX ? map_sort_few : map_sort_many)(sorted, map->size);
     map_link(map, sorted);
     if (sorted != few)
         free(sorted);
