@@ -26,7 +26,7 @@ $(OUT)/ebin/.erlang: $(wildcard $(HERE)/src/*.erl $(HERE)/src/*.hrl $(HERE)/ct/*
 $(OUT)/lib/hermod/ebin/.erlang: $(wildcard $(ROOT)/src/*.erl $(ROOT)/src/*/*.[eh]rl $(ROOT)/src/*/*/*.[eh]rl)
 	@mkdir -p $(@D)
 	rm -f $(@D)/*.beam
-	erlc -Werror +debug_info -o $(@D) $(filter %.erl,$^)
+	erlc -Werror +debug_info -pa $(@D) -o $(@D) $(filter %/hermod_protocol.erl,$^) $(filter %.erl,$^)
 	@touch $@
 
 $(OUT)/ebin/.elixir: $(wildcard $(HERE)/lib/*.ex) $(ROOT)/examples/user_list/user_list.ex

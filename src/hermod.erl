@@ -53,6 +53,7 @@
   | {max_lines, PerSecond :: pos_integer()}
   | {max_calls, pos_integer() | infinity}
   | {sandbox, boolean() | [{read | write, [file:filename_all()]} | {memory, Bytes :: pos_integer() | infinity} | {optional, boolean()}]}
+  | {busy_wait, boolean()}
   | {transport, socket | shared_memory}
   | {env, [{string(), string() | false}]}
   | {args, [string()]}.

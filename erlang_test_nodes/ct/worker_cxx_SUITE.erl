@@ -105,7 +105,7 @@ exceptions_keep_the_worker(_) ->
 an_exception_fails_the_setup(_) ->
     process_flag(trap_exit, true),
     ?assertEqual({error, {setup, <<"100% too far">>}},
-                 hermod:start_link([{name, unruly}, unruly:transport(), {load, library()}, {setup, [{bytes, <<"kept">>}, {how, range}]}, {start_timeout, ?PATIENCE}])).
+                 hermod:start_link([{name, unruly}, {load, library()}, {setup, [{bytes, <<"kept">>}, {how, range}]}, {start_timeout, ?PATIENCE}])).
 
 classes_are_handles(_) ->
     start(),

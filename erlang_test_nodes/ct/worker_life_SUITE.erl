@@ -14,7 +14,8 @@ all() ->
                    a_cancelled_call_keeps_its_worker, a_stuck_worker_holds_nobody_up, a_worker_with_state_has_its_grace, stuck_workers_do_not_pile_up,
                    a_timeout_holds_while_the_pool_is_suspended, busy_means_never_started, overload_is_refused_and_kills_nobody,
                    a_restart_keeps_the_old_worker_meanwhile, a_failed_restart_keeps_the_old_worker, a_restart_hands_over_the_servers,
-                   a_code_purge_ends_nothing, killed_helpers_are_replaced, no_descriptors_for_a_while, a_child_is_no_server, the_connection_is_private,
+                   a_suspended_caller_delays_no_replacement, a_suspended_caller_loses_its_socket, new_callers_pass_nobody,
+                   a_call_follows_a_message, a_code_purge_ends_nothing, killed_helpers_are_replaced, no_descriptors_for_a_while, a_child_is_no_server, the_connection_is_private,
                    a_socket_file_is_removed, a_node_never_has_the_cookie_nocookie];
         beam -> []
     end.
@@ -257,6 +258,45 @@ a_restart_hands_over_the_servers(_) ->
          ?EXPECT({'DOWN', Monitor, _, _, _})
      end || _ <- lists:seq(1, 10)].
 
+%% ---- borrowed sockets
+
+a_suspended_caller_delays_no_replacement(_) ->
+    start([]),
+    Old = os_pid(),
+    erlang:suspend_process(running_call(200, infinity)),
+    ok = hermod:restart(unruly),
+    gone(Old).
+
+a_suspended_caller_loses_its_socket(_) ->
+    start([]),
+    Caller = running_call(200, 1000),
+    erlang:suspend_process(Caller),
+    ?assertEqual({ok, mine}, call(echo, [mine])),
+    erlang:resume_process(Caller),
+    ?EXPECT({Caller, _}).
+
+%% Each caller calls again at once, when the socket has just become free.
+new_callers_pass_nobody(_) ->
+    start([{grace, ?NEVER}, {servers, [unruly_server]}]),
+    Self = self(),
+    Blocker = spawn(fun() -> call(until_cancelled, []) end),
+    target:wait(fun() -> map_get(busy, hd(map_get(programs, hermod:info(unruly)))) end),
+    [begin
+         spawn(fun() -> [call(tell_and_nap, [Self, {ran, N}, 0]) || _ <- [1, 2]] end),
+         target:wait(fun() -> map_get(waiting, hermod:info(unruly)) =:= N end)
+     end || N <- lists:seq(1, 5)],
+    exit(Blocker, kill),
+    ?assertEqual([1, 2, 3, 4, 5], [?EXPECT({ran, N}, N) || _ <- lists:seq(1, 5)]).
+
+a_call_follows_a_message(_) ->
+    start([{servers, [unruly_server]}]),
+    [begin
+         Request = gen_server:send_request(unruly_server, count),
+         {ok, ok} = call(tell_and_nap, [self(), ran, 0]),
+         ?assertEqual({reply, N}, gen_server:check_response(?EXPECT(First, First), Request)),
+         ?EXPECT(ran)
+     end || N <- lists:seq(1, 200)].
+
 %% ---- the VM's side
 
 a_code_purge_ends_nothing(_) ->
@@ -281,7 +321,7 @@ killed_helpers_are_replaced(_) ->
          {ok, ok} = call(tell_and_nap, [self(), Module, 0]),
          ?EXPECT(Module),
          1 = gen_server:call(unruly_server, count)
-     end || Module <- [hermod_connection, hermod_worker, hermod_credit, hermod_output]],
+     end || Module <- [hermod_connection, hermod_worker, hermod_credit, hermod_output, hermod_call_socket]],
     ?assertEqual(Child, whereis(unruly)).
 
 no_descriptors_for_a_while(_) -> passes_in_own_vm(crash_without_descriptors, []).
@@ -317,7 +357,12 @@ the_connection_is_private(_) ->
     {ok, <<"unset">>} = call(cookie, []),
     {ok, Command} = file:read_file("/proc/" ++ integer_to_list(os_pid()) ++ "/cmdline"),
     {match, [Address]} = re:run(Command, "unix:(@[^\\0]+)", [{capture, [1], list}]),
-    ?assertEqual({error, econnrefused}, gen_tcp:connect(hermod_system:socket_address(Address), 0, [])).
+    [begin
+         {ok, Socket} = gen_tcp:connect(hermod_system:socket_address(Address), 0, [{packet, 2}, {active, false}]),
+         ok = gen_tcp:send(Socket, Hello),
+         ?assertEqual({error, closed}, gen_tcp:recv(Socket, 0, ?PATIENCE))
+     end || Hello <- [<<0:16, (binary:copy(<<"0">>, 32))/binary>>, <<0:16>>, <<$N, -1:64, 1:32, 3:16, "a@b">>]],
+    {ok, 1} = call(echo, [1]).
 
 %% Workers use socket files on systems without abstract socket names.
 a_socket_file_is_removed(_) ->
@@ -325,7 +370,7 @@ a_socket_file_is_removed(_) ->
     Port = open_port({spawn_executable, target:hermod()}, [{args, ["start", "--child", "--listen", "unix:" ++ File]}, {env, [{"HERMOD_COOKIE", "secret"}]}, {line, 999}]),
     ?EXPECT({Port, {data, {eol, "native@localhost is ready" ++ _}}}),
     {ok, Options} = hermod_options:read([{name, unruly}, {load, unruly:library()}]),
-    {ok, _, Guard} = hermod_link:connect(node, File, "secret", hermod_guard:new(Options)),
+    {ok, _, Guard} = hermod_link:connect(hermod_node_protocol, File, <<"secret">>, hermod_guard:new(Options)),
     'native@localhost' = hermod_guard:peer(Guard),
     {ok, _} = file:read_file_info(File),
     ok = hermod_system:forget_address(File),

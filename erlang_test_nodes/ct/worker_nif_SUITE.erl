@@ -386,7 +386,7 @@ failure(Function) ->
 
 the_worker_ends_with_its_pool(_) ->
     OsPid = probe_nif:os_pid(),
-    exit(whereis(hermod_nif:process_name(probe_nif)), kill),
+    exit(whereis(hermod_children:process(probe_nif)), kill),
     await_end(OsPid, ?PATIENCE div 10).
 
 await_end(OsPid, 0) -> error({still_runs, OsPid});

@@ -20,12 +20,12 @@ end_per_suite(_) -> ok.
 
 end_per_testcase(_, _) ->
     _ = logger:remove_handler(unruly),
-    gen_server:stop(hermod_nif:process_name(probe_nif)).
+    gen_server:stop(hermod_children:process(probe_nif)).
 
 load(Options) ->
     ok = logger:add_handler(unruly, unruly, #{config => self()}),
     {probe_nif, Original, File} = code:get_object_code(probe_nif),
-    {ok, Beam} = hermod_nif_patch:patch(Original, probe, [unruly:transport(), {start_timeout, ?PATIENCE} | Options]),
+    {ok, Beam} = hermod_nif_patch:patch(Original, probe, [{start_timeout, ?PATIENCE} | Options]),
     _ = code:purge(probe_nif),
     {module, probe_nif} = code:load_binary(probe_nif, File, Beam),
     ok = probe_nif:load(filename:join(filename:dirname(unruly:library()), "probe_nif"), 42).

@@ -72,7 +72,7 @@ patched_copy(Ebin, Modules) ->
 
 patch(File) ->
     {ok, Beam} = file:read_file(File),
-    {ok, Patched} = hermod_nif_patch:patch(Beam, packages, [unruly:transport(), {start_timeout, ?PATIENCE}]),
+    {ok, Patched} = hermod_nif_patch:patch(Beam, packages, [{start_timeout, ?PATIENCE}]),
     ok = file:write_file(File, Patched).
 
 outcome(Module, Function, Arguments) ->

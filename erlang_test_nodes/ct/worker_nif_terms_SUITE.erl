@@ -155,7 +155,7 @@ library() -> filename:join(filename:dirname(unruly:library()), "terms_nif").
 load_in(Where, HaltFile) ->
     {terms_nif, Original, File} = code:get_object_code(terms_nif),
     {ok, Beam} = case Where of
-        worker -> hermod_nif_patch:patch(Original, terms, [unruly:transport(), {start_timeout, ?PATIENCE}]);
+        worker -> hermod_nif_patch:patch(Original, terms, [{start_timeout, ?PATIENCE}]);
         vm -> {ok, Original}
     end,
     _ = [code:purge(terms_nif), code:delete(terms_nif), code:purge(terms_nif)],

@@ -9,7 +9,7 @@ all() ->
     case target:kind() of
         hermod -> [terms_are_never_larger_than_measured, mutated_frames_are_judged, new_funs_are_counted, a_call_without_time_left_does_not_start,
                    rare_slow_calls_count_only_under_overload, a_call_behind_too_many_is_refused, the_past_refuses_nobody, a_hopeless_burst_is_refused_early,
-                   callers_that_exit_together_share_a_sweep];
+                   callers_that_exit_together_share_a_sweep, callers_get_the_same_handle, a_slot_survives_any_order];
         beam -> []
     end.
 
@@ -82,7 +82,7 @@ new_funs_are_counted(_) ->
 
 call(Function, TimeoutMinutes, WaitedMinutes) ->
     Timeout = TimeoutMinutes * 60000,
-    #call{id = erlang:unique_integer([positive, monotonic]), function = Function, timeout = Timeout,
+    #call{position = erlang:unique_integer([positive, monotonic]), function = Function, timeout = Timeout,
           deadline = erlang:monotonic_time(millisecond) + Timeout - WaitedMinutes * 60000}.
 
 add(Calls, Queue) -> lists:foldl(fun(Call, Q) -> hermod_queue:add({Call, make_ref()}, Q) end, Queue, Calls).
@@ -102,7 +102,7 @@ a_call_without_time_left_does_not_start(_) ->
 rare_slow_calls_count_only_under_overload(_) ->
     Verdict = fun(Queue) ->
         {[], Queue1} = finished(f, 1, 14, element(2, finished(f, 60, 2, Queue))),
-        element(1, hermod_queue:take(add([(call(f, 100, 50))#call{id = 0}], Queue1)))
+        element(1, hermod_queue:take(add([(call(f, 100, 50))#call{position = 0}], Queue1)))
     end,
     ?assertEqual([ok, too_late], [Verdict(add(Waiting, hermod_queue:new(1))) || Waiting <- [[], [call(f, 1000, 0)]]]).
 
@@ -125,15 +125,69 @@ a_hopeless_burst_is_refused_early(_) ->
 %% A sweep for each exit would collect the owner's garbage as many times.
 callers_that_exit_together_share_a_sweep(_) ->
     Numbers = lists:seq(1, 100),
-    Watching = lists:foldl(fun(Number, Table) ->
-        {_, Table1} = hermod_handles:from_wire(binary_to_term(<<?VERSION, ?HANDLE_REF(1, Number)>>), Table),
-        hermod_handles:watch(spawn(fun() -> ok end), Table1)
-    end, hermod_handles:new(1, 1), Numbers),
-    Exited = lists:foldl(fun(_, Table) ->
-        receive {hermod_handles, _, process, Holder, _} -> hermod_handles:holder_exited(Holder, Table) after ?PATIENCE -> error(not_watched) end
+    Handles = hermod_handles:new(1, 1),
+    Watching = lists:foldl(fun(Number, Sweeps) ->
+        {_, Exports} = hermod_handles:from_wire(wire_handle(Number), Handles),
+        hermod_sweeps:watch(spawn(fun() -> ok end), Exports, hermod_sweeps:add(Exports, Sweeps))
+    end, hermod_sweeps:new(Handles), Numbers),
+    Exited = lists:foldl(fun(_, Sweeps) ->
+        receive {hermod_sweeps, _, process, Holder, _} -> hermod_sweeps:holder_exited(Holder, Sweeps) after ?PATIENCE -> error(not_watched) end
     end, Watching, Numbers),
     {messages, Messages} = process_info(self(), messages),
-    ?assertEqual([orphans], [Sweep || {hermod_handles, Sweep} <- Messages, Sweep =/= newest]),
-    {[], Sweeping} = hermod_handles:sweep(orphans, Exited),
-    {Dead, _} = receive {hermod_handles, Young} when is_tuple(Young) -> hermod_handles:sweep(Young, Sweeping) after 0 -> error(no_sweep) end,
+    ?assertEqual([orphans], [Sweep || {hermod_sweeps, Sweep} <- Messages, Sweep =/= newest]),
+    {[], Sweeping} = hermod_sweeps:sweep(orphans, Exited),
+    {Dead, _} = receive {hermod_sweeps, Young} when is_tuple(Young) -> hermod_sweeps:sweep(Young, Sweeping) after 0 -> error(no_sweep) end,
     ?assertEqual([{Number, 1} || Number <- Numbers], lists:sort(Dead)).
+
+wire_handle(Number) -> binary_to_term(<<?VERSION, ?HANDLE_REF(1, Number)>>).
+
+%% In the second round, the table has the dead handles of the first.
+callers_get_the_same_handle(_) ->
+    {Handles, Wire} = {hermod_handles:new(1, 1), lists:map(fun wire_handle/1, lists:seq(1, 5000))},
+    [begin
+         garbage_collect(),
+         Callers = [spawn_monitor(fun() -> exit(hermod_handles:from_wire(Wire, Handles)) end) || _ <- lists:seq(1, 4)],
+         ?assertEqual(1, length(lists:usort([?EXPECT({'DOWN', Ref, _, _, {[_ | _] = Got, _}}, Got) || {_, Ref} <- Callers])))
+     end || _ <- [1, 2]].
+
+%% ---- slots
+
+%% Whatever the order of events, one worker serves at a time, and no worker is forgotten.
+a_slot_survives_any_order(_) ->
+    [begin
+         Start = slot_event(fill, {hermod_slot:new(), #{}}),
+         {Slot, Workers} = lists:foldl(fun(_, World) -> slot_event(any_event(World), World) end, Start, lists:seq(1, 40)),
+         Calm = fun(_, World = {_, Now}) ->
+             Events = [{exited, W, false, 0} || {W, retired} <- maps:to_list(Now)] ++ [{ready, W} || {W, starting} <- maps:to_list(Now)],
+             slot_event(hd(Events ++ [fill]), World)
+         end,
+         {Last, Left} = lists:foldl(Calm, {Slot, Workers}, lists:seq(1, 50)),
+         ?assertEqual(#{hermod_slot:worker(Last) => serving}, Left)
+     end || _ <- lists:seq(1, 500)].
+
+any_event({_, Workers}) ->
+    Names = #{starting => [ready, ready, outdated], ready => [outdated], retired => [idle, cancelled, stuck, recovered],
+              serving => [outdated, last_call, cancelled, stuck, recovered]},
+    pick([restart, fill] ++ [{exited, W, pick([true, false]), 0} || W <- maps:keys(Workers)] ++
+         [{Name, W} || {W, Status} <- maps:to_list(Workers), Name <- map_get(Status, Names)]).
+
+slot_event(Event, {Slot, Workers}) ->
+    {Changed, Effects} = hermod_slot:handle(Event, Slot),
+    lists:foldl(fun slot_effect/2, {Changed, case Event of
+        {exited, W, _, _} -> maps:remove(W, Workers);
+        {ready, W} -> Workers#{W := ready};
+        {last_call, W} -> Workers#{W := retired};
+        _ -> Workers
+    end}, Effects).
+
+slot_effect({start, Role}, {Slot, Workers}) ->
+    ?assertEqual([], [Status || Status <- maps:values(Workers), Status =:= starting orelse Status =:= ready]),
+    New = erlang:unique_integer([positive]),
+    slot_event({started, Role, New}, {Slot, Workers#{New => starting}});
+slot_effect({serve, W}, {Slot, Workers}) ->
+    ?assertEqual({ready, false}, {map_get(W, Workers), lists:member(serving, maps:values(Workers))}),
+    {Slot, Workers#{W := serving}};
+slot_effect({retire, W}, {Slot, Workers}) ->
+    {Slot, Workers#{W := retired}};
+slot_effect(_, World) ->
+    World.

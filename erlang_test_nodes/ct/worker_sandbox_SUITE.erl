@@ -26,7 +26,7 @@ end_per_suite(_) -> ok.
 end_per_testcase(_, _) -> stop().
 
 stop() ->
-    _ = whereis(hermod_nif:process_name(attempts_nif)) =/= undefined andalso gen_server:stop(hermod_nif:process_name(attempts_nif)),
+    _ = whereis(hermod_children:process(attempts_nif)) =/= undefined andalso gen_server:stop(hermod_children:process(attempts_nif)),
     unruly:stop().
 
 built(Name) -> filename:join(filename:dirname(unruly:library()), Name).
@@ -50,7 +50,7 @@ start(child, Sandbox, Variables) ->
     fun(Function, Arguments) -> {ok, Outcome} = call(Function, Arguments), Outcome end;
 start(nif, Sandbox, Variables) ->
     {attempts_nif, Original, File} = code:get_object_code(attempts_nif),
-    {ok, Beam} = hermod_nif_patch:patch(Original, probe, [unruly:transport(), {start_timeout, ?PATIENCE}, {timeout, ?PATIENCE}, {sandbox, Sandbox}, environment(Variables)]),
+    {ok, Beam} = hermod_nif_patch:patch(Original, probe, [{start_timeout, ?PATIENCE}, {timeout, ?PATIENCE}, {sandbox, Sandbox}, environment(Variables)]),
     _ = code:purge(attempts_nif),
     {module, attempts_nif} = code:load_binary(attempts_nif, File, Beam),
     ok = attempts_nif:load(built("attempts_nif")),
@@ -210,7 +210,7 @@ proc_self_is_the_worker(_) ->
 refusal(Sandbox) ->
     process_flag(trap_exit, true),
     {error, {sandbox, Text}} =
-        hermod:start_link([{name, unruly}, unruly:transport(), {load, built("attempts.so")}, {start_timeout, ?PATIENCE}, {sandbox, Sandbox}]),
+        hermod:start_link([{name, unruly}, {load, built("attempts.so")}, {start_timeout, ?PATIENCE}, {sandbox, Sandbox}]),
     Text.
 
 a_missing_path_is_named(_) ->

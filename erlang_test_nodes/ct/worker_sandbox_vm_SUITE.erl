@@ -21,7 +21,7 @@ init_per_suite(Config) ->
 end_per_suite(_) -> ok.
 
 end_per_testcase(_, _) ->
-    _ = whereis(hermod_nif:process_name(probe_nif)) =/= undefined andalso gen_server:stop(hermod_nif:process_name(probe_nif)),
+    _ = whereis(hermod_children:process(probe_nif)) =/= undefined andalso gen_server:stop(hermod_children:process(probe_nif)),
     unruly:stop().
 
 library(Name) -> filename:join(filename:dirname(unruly:library()), Name).
@@ -33,8 +33,8 @@ bystander() ->
 
 expect(Message) -> receive Message -> ok after ?PATIENCE -> error({missing, Message}) end.
 
-frame(Control) -> iolist_to_binary(hermod_link:frame(Control)).
-frame(Control, Payload) -> iolist_to_binary(hermod_link:frame(Control, Payload)).
+frame(Control) -> iolist_to_binary(hermod_frames:frame(Control)).
+frame(Control, Payload) -> iolist_to_binary(hermod_frames:frame(Control, Payload)).
 
 workers_pid() -> binary_to_term(<<?VERSION, ?NEW_PID_EXT, ?SMALL_ATOM_UTF8_EXT, 16, "native@localhost", 99:32, 0:32, 1:32>>).
 
@@ -112,7 +112,7 @@ typed_functions_work(_) ->
 load_nif(Options) ->
     ok = logger:add_handler(unruly, unruly, #{config => self()}),
     {probe_nif, Original, File} = code:get_object_code(probe_nif),
-    {ok, Beam} = hermod_nif_patch:patch(Original, probe, [unruly:transport(), ?SANDBOX, {start_timeout, ?PATIENCE} | Options]),
+    {ok, Beam} = hermod_nif_patch:patch(Original, probe, [?SANDBOX, {start_timeout, ?PATIENCE} | Options]),
     _ = code:purge(probe_nif),
     {module, probe_nif} = code:load_binary(probe_nif, File, Beam),
     ok = probe_nif:load(library("probe_nif"), 42).
@@ -162,7 +162,7 @@ in_parallel(Count, Fun) ->
     [receive {'DOWN', Monitor, _, _, Result} -> Result end || {_, Monitor} <- [spawn_monitor(fun() -> exit(Fun()) end) || _ <- lists:seq(1, Count)]].
 
 each_call_has_a_fresh_worker(_) ->
-    start([{max_calls, 1}, {size, 2}, {transport, socket}]), % shared_memory would log its fallback
+    start([{max_calls, 1}, {size, 2}, {transport, shared_memory}]), % the option is accepted, and has no effect
     Workers = in_parallel(20, fun unruly:os_pid/0),
     ?assertEqual(20, length(lists:usort([OsPid || OsPid <- Workers, is_integer(OsPid)]))),
     ?assertEqual([], given:mailbox()).

@@ -138,7 +138,7 @@ setup_runs_in_each_worker(_) ->
 a_failed_setup_fails_the_start(_) ->
     process_flag(trap_exit, true),
     Start = fun(File, Setup) ->
-        hermod:start_link([{name, unruly}, unruly:transport(), {load, File}, {setup, Setup}, {size, 2}, {start_timeout, ?PATIENCE}])
+        hermod:start_link([{name, unruly}, {load, File}, {setup, Setup}, {size, 2}, {start_timeout, ?PATIENCE}])
     end,
     ?assertEqual({error, {setup, <<"/ exists">>}}, Start(library(), [{unless_exists, <<"/">>}])),
     ?assertEqual({error, {setup, <<"greeting_text: expected string, got 1">>}}, Start(library(), #{greeting_text => 1})),
@@ -160,7 +160,7 @@ options_come_from_the_configuration(_) ->
 
 children_have_any_name(_) ->
     [begin
-         {ok, Pid} = hermod:start_link([{name, Name}, unruly:transport(), {load, library()}, {start_timeout, ?PATIENCE}, {timeout, ?PATIENCE}]),
+         {ok, Pid} = hermod:start_link([{name, Name}, {load, library()}, {start_timeout, ?PATIENCE}, {timeout, ?PATIENCE}]),
          {ok, Box} = hermod:call(Name, new, [5]),
          ?assertEqual({ok, 5}, hermod:call(Pid, value, [Box])),
          ok = hermod:close(Box),
@@ -258,7 +258,7 @@ an_object_has_one_handle(_) ->
 
 handles_have_types(_) ->
     start(),
-    {ok, Other} = hermod:start_link([{name, other}, unruly:transport(), {load, library()}, {start_timeout, ?PATIENCE}]),
+    {ok, Other} = hermod:start_link([{name, other}, {load, library()}, {start_timeout, ?PATIENCE}]),
     [{1, Text}] = problem(fun() -> hermod:call(other, value, [value(new, [1])], ?PATIENCE) end),
     ?assertMatch({match, _}, re:run(Text, ", which is a handle of the child unruly$")),
     ok = gen_server:stop(Other),
@@ -370,7 +370,7 @@ streams_wait_for_their_consumer(_) ->
     OsPid = value(getpid, []),
     Stream = open(count, [1 bsl 60]),
     [{ok, N} = hermod:next(Stream) || N <- lists:seq(1, 8)],
-    target:wait(fun() -> length(given:mailbox()) =:= 16 end),
+    target:wait(fun() -> [queue:len(Items) || Items <- tuple_to_list(sys:get_state(element(2, Stream))), queue:is_queue(Items)] =:= [16] end),
     ?assertEqual({error, busy}, call(yielded, [], 20)),
     ok = hermod:close_stream(Stream),
     ?assertEqual({24, []}, {value(yielded, []), given:mailbox()}),

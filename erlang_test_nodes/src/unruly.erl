@@ -1,6 +1,6 @@
 %% What the worker suites share: the application hermod, a child with the native code of c_src/unruly, and its log.
 -module(unruly).
--export([load_application/0, library/0, transport/0, start/1, stop/0, call/2, call/3, os_pid/0, runs/1, logged/1, logged_until/1, in_own_vm/3, is_sanitized/0]).
+-export([load_application/0, library/0, start/1, stop/0, call/2, call/3, os_pid/0, runs/1, logged/1, logged_until/1, in_own_vm/3, is_sanitized/0]).
 -export([write_raw/2, log/2]).
 
 -define(PATIENCE, 30000).
@@ -21,10 +21,6 @@ load_application() ->
 -spec library() -> file:filename().
 library() -> filename:join(filename:dirname(os:getenv("TEST_SUBJECT")), "unruly.so").
 
-%% The option for the workers of a suite.
--spec transport() -> {transport, atom()}.
-transport() -> {transport, socket}.
-
 -spec is_sanitized() -> boolean().
 is_sanitized() -> os:getenv("HERMOD_VARIANT") =:= "asan".
 
@@ -32,7 +28,7 @@ is_sanitized() -> os:getenv("HERMOD_VARIANT") =:= "asan".
 -spec start([hermod:option()]) -> pid().
 start(Options) ->
     ok = logger:add_handler(?MODULE, ?MODULE, #{config => self()}),
-    {ok, Child} = hermod:start_link([{name, unruly}, {load, library()}, {start_timeout, ?PATIENCE}, transport() | Options]),
+    {ok, Child} = hermod:start_link([{name, unruly}, {load, library()}, {start_timeout, ?PATIENCE} | Options]),
     unlink(Child),
     Child.
 

@@ -1,22 +1,42 @@
-%% A call of a function, on its way from the caller through the pool to a worker. See hermod_call.
+%% What the pool knows of a call. The arguments stay with the caller.
 -record(call, {
-    id :: pos_integer(),                    % ids increase, so they also give the order of the queue
-    alias :: reference() | undefined,       % where the answer goes
-    progress :: atomics:atomics_ref() | integer(), % whether and when a worker started the call; a direct call has only the start time
-    pool :: pid(),
-    worker :: pos_integer() | any,          % the number of the worker that owns the call's handles
-    kind :: call | stream,
+    position :: integer(),                  % its place in the order of arrival; calls compare by this first field
+    id :: pos_integer(),
     caller :: pid(),
-    leader :: pid(),                        % the group leader that the function gets
     function :: atom(),
-    request :: {encoded, iodata()} | {term, [term()]}, % a request with pids is encoded when its worker is known
-    gives = [] :: [hermod_given:key()],     % the pids, ports and references that the call gives to a sandboxed worker
+    kind = call :: call | stream | resumed, % `resumed' is a NIF that has yielded
+    worker = any :: pos_integer() | any,    % the number of the worker that owns the call's handles
+    class = 0 :: hermod_claims:class(),
     timeout :: timeout(),
-    deadline :: infinity | integer()        % monotonic time in ms
+    deadline :: hermod_exchange:deadline()
 }).
+
+%% What a caller needs to know of a worker. The worker's connection creates it, and owns its tables.
+-record(route, {
+    number :: pos_integer(),
+    worker :: pid(),
+    connection :: pid(),
+    home = node() :: node(),                % the VM's name, as the worker knows it
+    guard :: hermod_guard:guard(),
+    given :: hermod_given:given() | undefined,
+    handles :: hermod_handles:table(),
+    shared :: atomics:atomics_ref()
+}).
+
+%% The indexes of a route's `shared' array
+-define(SENT, 1).        % the bytes that the connection has sent
+-define(HANDLED, 2).     % the bytes from the worker that the connection has handled
+-define(HAS_PROXIES, 3).
+-define(IS_UNUSABLE, 4). % 1 if no new call may start in the worker
+-define(CALLS, 5).       % how many calls have started
+-define(MISSES, 6).      % how many calls in a row took too long for polling
+-define(SHARED_SIZE, 6).
+
+%% A call socket, as its borrower sees it. No key is ever used for a second socket.
+-record(loan, {key :: hermod_claims:key(), socket :: socket:socket(), route :: #route{}}).
+
+%% A borrowed socket.
+-record(claim, {key :: hermod_claims:key(), worker :: pos_integer(), call :: #call{}, since_us :: integer()}).
 
 %% The id of the call that sets a worker up
 -define(SETUP_ID, 0).
-
-%% How many items a stream's consumer requests at a time (c_src/node/worker.h)
--define(DEMAND, 8).

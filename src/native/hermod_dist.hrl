@@ -63,9 +63,6 @@
 -define(HANDLE_NODE, 'handle@hermod').
 -define(HANDLE_REF(Exports, Number), ?NEWER_REFERENCE_EXT, 3:16, ?SMALL_ATOM_UTF8_EXT, 13, "handle@hermod", 1:32, Exports:32, Number:64).
 
-%% Messages to this name are the items of the running stream: c_src/otp/typed/call.c
--define(ITEM_RECEIVER, '$hermod_item').
-
 %% A frame from a worker that hermod_guard has accepted.
 -record(signal, {
     control :: hermod_guard:control(),

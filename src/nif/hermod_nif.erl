@@ -4,7 +4,7 @@
 %% Each library has a pool like that of any child, with hermod-nif as the executable. load_nif/3 starts the pool, because a release runs the on_load functions
 %% of its modules before it starts any application. So the pool has no supervisor. If it is killed, the next call starts it again.
 -module(hermod_nif).
--export([load_nif/3, call/2, key/3, process_name/1, reconfigure/0]).
+-export([load_nif/3, call/2, key/3, reconfigure/0]).
 -export_type([place/0, listing/0]).
 
 %% The value under a NIF's key in persistent_term.
@@ -28,18 +28,12 @@
 key(Module, Function, Arity) ->
     binary_to_atom(<<(atom_to_binary(Module))/binary, $:, (atom_to_binary(Function))/binary, $/, (integer_to_binary(Arity))/binary>>).
 
-%% Returns the registered name of a child. A NIF module's child does not get the module's name, because the package may use that name itself.
--spec process_name(atom()) -> atom().
-process_name(Name) ->
-    persistent_term:get({?MODULE, name, Name}, Name).
-
 %% ---- loading
 
 %% Replaces erlang:load_nif/2. A module that is loaded again gets a new worker.
 -spec load_nif(file:filename_all(), term(), {listing(), own()}) -> ok | {error, {load_failed | bad_lib | load, string()}}.
 load_nif(Path, Info, {Listing = {Module, _, _}, Own}) ->
     File = filename:absname(hermod_system:os_text(Path) ++ ".so"),
-    persistent_term:put({?MODULE, name, Module}, binary_to_atom(<<"hermod_nif ", (atom_to_binary(Module))/binary>>)),
     unload(Module),
     hermod_nif_config:warn(Listing),
     load(#library{listing = Listing, own = Own, file = File, info = Info, given = hermod_nif_config:options(Listing), functions = []}).
@@ -71,7 +65,7 @@ start(#library{listing = {Module, App, _}, file = File, info = Info, given = Giv
         {_, {error, Problem}} ->
             own_failure("the options of ~ts: ~ts", [hermod_output:label(Module), hermod_options:explain(Problem)]);
         {true, {ok, Options}} ->
-            started(hermod_pool:start(process_name(Module), Options#{name := Module, module := Module, load := [File], nif := #{info => Info}}))
+            started(hermod_pool:start(hermod_children:name_library(Module), Options#{name := Module, module := Module, load := [File], nif := #{info => Info}}))
     end.
 
 started({ok, Pool}) -> hermod_pool:loaded(Pool);
@@ -96,7 +90,7 @@ unload(Module) ->
     stop(Module).
 
 stop(Module) ->
-    try gen_server:stop(process_name(Module)) catch exit:_ -> ok end.
+    try gen_server:stop(hermod_children:name_library(Module)) catch exit:_ -> ok end.
 
 %% Restarts the libraries whose configuration has changed. A release reads runtime.exs only after it has loaded its modules.
 -spec reconfigure() -> ok | {error, term()}.

@@ -6,12 +6,10 @@
 %% A package may use these names for settings of its own.
 -define(COMMON_KEYS, [size, timeout, env, transport]).
 
-%% While a release boots, the shared memory NIF may not be loaded yet. The transport is then ignored, and hermod_nif:reconfigure/0 applies it later.
 -spec options(hermod_nif:listing()) -> [{atom(), term()}].
 options({Module, App, Listed}) ->
     Given = maps:from_list(Listed ++ lists:append([hermod_options:configured(App, Key) || Key <- keys(Module)])),
-    IsTooEarly = code:get_mode() =:= embedded andalso not erlang:module_loaded(hermod_shm_nif),
-    maps:to_list(if IsTooEarly -> maps:remove(transport, Given); true -> Given end).
+    maps:to_list(Given).
 
 %% In the configuration, as in the `nifs' list, a package's application name applies to all its modules.
 keys(Module) -> package(Module) ++ [Module].

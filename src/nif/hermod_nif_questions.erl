@@ -4,16 +4,13 @@
 %% The connection process keeps this state, and owns the library's monitors. No answer blocks or creates atoms.
 -module(hermod_nif_questions).
 -export([new/1, receivers/1, answer/3, went_down/2]).
--export([note_frame/3, refused_exports/2, hold_encoded/3, take_encoded/2]).
 -export_type([questions/0]).
 
 -record(questions, {
     max_monitors :: pos_integer(),
     max_inflated :: pos_integer(),
     env :: [{string(), string() | false}] | all, % what the library may see of the VM's environment
-    monitors = #{} :: #{non_neg_integer() => reference()},
-    was_refused = false :: boolean(),            % whether the last payload was refused; `exports' frames don't count
-    encoded = #{} :: #{CallId :: pos_integer() => #{reference() => []}} % the handles that the library has encoded during each running call
+    monitors = #{} :: #{non_neg_integer() => reference()}
 }).
 -opaque questions() :: #questions{}.
 
@@ -42,6 +39,8 @@ answer({monitor, {Pid, Number}}, _, Questions = #questions{monitors = Monitors, 
         true -> {true, Questions#questions{monitors = Monitors#{Number => erlang:monitor(process, Pid, [{tag, {?MODULE, Number}}])}}};
         false -> {false, Questions}
     end;
+answer({monitor, _}, _, Questions = #questions{monitors = Monitors, max_monitors = Max}) when map_size(Monitors) >= Max ->
+    {system_limit, Questions};
 answer({demonitor, Number}, _, Questions = #questions{monitors = Monitors}) when is_map_key(Number, Monitors) ->
     erlang:demonitor(map_get(Number, Monitors)),
     {true, Questions#questions{monitors = maps:remove(Number, Monitors)}};
@@ -71,7 +70,6 @@ ask(make_ref, _) -> make_ref();
 ask(now, _) -> unique_timestamp();
 ask(unique_integer, Flags) -> erlang:unique_integer([positive || Flags band 1 =/= 0] ++ [monotonic || Flags band 2 =/= 0]);
 ask(phash2, Term) -> erlang:phash2(Term);
-ask(hash, Term) -> erlang:phash2(Term, 1 bsl 32);
 ask(term_to_binary, Term) -> term_to_binary(Term);
 ask(print, Term) -> iolist_to_binary(hermod_nif_print:print(Term));
 ask(inflate, {Size, Bytes}) when is_binary(Bytes) -> inflate(Size, Bytes);
@@ -81,34 +79,6 @@ ask(_, _) -> false.
 
 %% enif_now_time corresponds to the deprecated erlang:now/0.
 unique_timestamp() -> apply(erlang, binary_to_existing_atom(<<"now">>), []).
-
-%% ---- handles
-
-%% Records whether a frame's payload was refused. Called for each frame from the worker.
--spec note_frame(hermod_guard:control(), hermod_guard:payload(), questions()) -> questions().
-note_frame({question, 0}, {ok, {exports, _}}, Questions) -> Questions;
-note_frame(_, {refused, _, _}, Questions) -> Questions#questions{was_refused = true};
-note_frame(_, _, Questions) -> Questions#questions{was_refused = false}.
-
-%% Handles an `exports' frame. Returns the exports to give back to the worker, because the VM refused their payload without reading it.
--spec refused_exports(Numbers :: binary(), questions()) -> [{Number :: non_neg_integer(), Exports :: 1}].
-refused_exports(Numbers, #questions{was_refused = WasRefused}) ->
-    [{Number, 1} || WasRefused, <<Number:64>> <= Numbers].
-
-%% Keeps the handles in an encoded term alive. The bytes from enif_term_to_binary decode to a handle only while a process holds it. A call that encodes a new
-%% resource and then returns it has to return that same handle. A question does not name its call, so all running calls hold the handle.
--spec hold_encoded(term(), CallIds :: [pos_integer()], questions()) -> questions().
-hold_encoded(Term, Ids, Questions = #questions{encoded = Encoded}) ->
-    {_, Handles} = hermod_terms:mapfold_references(fun(Reference, Found) -> {Reference, Found#{Reference => []}} end, #{}, Term),
-    Questions#questions{encoded = maps:from_list([{Id, maps:merge(maps:get(Id, Encoded, #{}), Handles)} || Id <- Ids])}.
-
-%% Removes and returns the handles that a finished call has held.
--spec take_encoded(CallId :: pos_integer(), questions()) -> {[reference()], questions()} | error.
-take_encoded(Id, Questions = #questions{encoded = Encoded}) ->
-    case maps:take(Id, Encoded) of
-        {Held, Rest} -> {maps:keys(Held), Questions#questions{encoded = Rest}};
-        error -> error
-    end.
 
 %% ---- compressed terms
 

@@ -1,0 +1,309 @@
+%% @private
+%% One call, from its start to its end. The caller borrows a call socket, writes its request, reads and checks the
+%% answer, and gives the socket back.
+%%
+%% The caller keeps its own timeout, so that holds whatever the pool does. Only the caller sends the request, so
+%% `busy' always means that the function did not run.
+-module(hermod_call).
+-export([run/4, run_uncancelled/4, prepare/5, perform/2]).
+-export_type([request/0, event/0]).
+
+-include("../hermod_call.hrl").
+-include("../hermod_dist.hrl").
+
+-record(request, {
+    child :: hermod_children:child(),
+    call :: #call{},
+    owner = self() :: pid(),          % the process on whose behalf the call is made
+    arguments :: [term()],
+    term :: [term()],                 % what the worker gets
+    encoded :: iodata(),
+    home = node() :: node(),          % the VM's name in `encoded'
+    has_ids :: boolean(),
+    observer :: fun((event()) -> term()) | undefined,
+    answers = 0 :: non_neg_integer(), % how many items have been read
+    started_at :: integer() | undefined
+}).
+-opaque request() :: #request{}.
+
+-type event() :: queued | {started, Worker :: pid(), CallId :: pos_integer()} | {item, term(), Bytes :: non_neg_integer()}.
+
+-define(MAX_REQUEST_BYTES, 16#7fff0000).
+
+%% The flags of a request
+-define(MAY_POLL, 1).
+-define(MAY_YIELD, 2).
+
+%% Returns the result, and the time at which the call got its worker, in native units. Raises any exception of the function.
+-spec run(hermod_children:child(), atom(), [term()], timeout()) -> {hermod_result:result(), integer() | undefined}.
+run(Child = #{module := Module}, Function, Arguments, Timeout) ->
+    case prepare(Child, Function, Arguments, Timeout, call) of
+        {ok, Request} ->
+            {Answer, StartedAt} = borrow(Request),
+            {hermod_result:of_answer(Answer, Module, Function, Arguments), StartedAt}; % keeps the handles alive until now
+        Error ->
+            {Error, undefined}
+    end.
+
+%% Makes a call that is never cancelled. After the timeout it returns `later', and the call keeps its place in the queue.
+-spec run_uncancelled(hermod_children:child(), atom(), [term()], timeout()) -> hermod_result:result() | later.
+run_uncancelled(Child = #{module := Module, pool := Pool}, Function, Arguments, Timeout) ->
+    {ok, Request} = prepare(Child, Function, Arguments, infinity, call),
+    Alias = alias([reply]),
+    {_, Monitor} = spawn_monitor(fun() -> exit({answer, perform(Request, fun(_) -> Alias ! {Alias, has_place} end)}) end),
+    receive {Alias, has_place} -> ok end,
+    receive
+        {'DOWN', Monitor, _, _, {answer, Answer}} -> hermod_result:of_answer(Answer, Module, Function, Arguments)
+    after hermod_exchange:time_left(hermod_exchange:deadline(Timeout)) ->
+        erlang:demonitor(Monitor, [flush]),
+        try gen_server:call(Pool, info, 100) of _ -> later catch exit:_ -> later end % the pool has seen the call by then
+    end.
+
+%% ---- the request
+
+-spec prepare(hermod_children:child(), atom(), [term()], timeout(), call | stream) -> {ok, request()} | {error, hermod:reason()}.
+prepare(_, _, _, 0, _) ->
+    {error, busy};
+prepare(Child = #{module := Module, number := Number, classes := Classes}, Function, Arguments, Timeout, Kind) ->
+    Deadline = hermod_exchange:deadline(Timeout),
+    HasIds = hermod_terms:has_ids(Arguments),
+    case if HasIds -> hermod_handles:to_wire(Arguments, Number); true -> {Arguments, []} end of
+        {_, [_, _ | _]} ->
+            {error, different_workers};
+        {Wire, Workers} ->
+            Id = erlang:unique_integer([positive, monotonic]),
+            Call = #call{position = Id, id = Id, caller = self(), function = Function, kind = Kind, worker = hd(Workers ++ [any]),
+                         class = maps:get({Function, length(Arguments)}, Classes, 0), timeout = Timeout, deadline = Deadline},
+            Term = [0, Module, Function, Wire],
+            {ok, #request{child = Child, call = Call, arguments = Arguments, term = Term, encoded = encode(Term), has_ids = HasIds}}
+    end.
+
+encode(Term) ->
+    Encoded = erlang:term_to_iovec(Term),
+    case iolist_size(Encoded) > ?MAX_REQUEST_BYTES of
+        true -> erlang:error(system_limit);
+        false -> Encoded
+    end.
+
+%% Makes a call that another process has prepared. The fun gets its events.
+-spec perform(request(), fun((event()) -> term())) -> hermod_result:answer().
+perform(Request = #request{call = Call}, Observer) ->
+    element(1, borrow(Request#request{call = Call#call{caller = self()}, observer = Observer})).
+
+report(_, #request{observer = undefined}) -> ok;
+report(Event, #request{observer = Observer}) -> _ = Observer(Event), ok.
+
+%% The consumer of a stream has a timeout for each item.
+deadline(#request{call = #call{kind = stream}}) -> infinity;
+deadline(#request{call = #call{deadline = Deadline}}) -> Deadline.
+
+%% ---- the socket
+
+borrow(Request = #request{child = #{claims := Claims}, call = Call}) ->
+    case hermod_claims:claim(Call, Claims) of
+        {ok, Loan} -> use(Loan, Request);
+        none -> wait({wait, Call}, Request)
+    end.
+
+wait(Message, Request = #request{call = Call, started_at = StartedAt}) ->
+    case ask_pool(Message, Request) of
+        {ok, Loan} -> use(Loan, Request);
+        {error, _} = Error -> {Error, StartedAt};
+        timeout -> tell_pool({withdraw, Call}, Request), {{error, timeout_reason(Call)}, StartedAt}
+    end.
+
+timeout_reason(#call{kind = resumed}) -> timeout;
+timeout_reason(_) -> busy.
+
+tell_pool(Message, #request{child = #{pool := Pool}}) ->
+    Pool ! {hermod_lending, Message},
+    ok.
+
+ask_pool(Message, Request = #request{child = #{pool := Pool}}) ->
+    Alias = erlang:monitor(process, Pool, [{alias, reply_demonitor}]),
+    tell_pool({Message, Alias}, Request),
+    report(queued, Request),
+    receive
+        {Alias, Reply} -> Reply;
+        {'DOWN', Alias, _, _, noproc} when element(1, Message) =:= wait -> {error, not_started};
+        {'DOWN', Alias, _, _, _} -> {error, stopped}
+    after hermod_exchange:time_left(deadline(Request)) ->
+        erlang:demonitor(Alias, [flush]),
+        receive {Alias, _} -> timeout after 0 -> timeout end
+    end.
+
+%% Each outcome ends the loan in its own way.
+use(Loan = #loan{key = Key, route = Route}, Request = #request{child = #{claims := Claims}, call = Call}) ->
+    StartedAt = case Request of #request{started_at = undefined} -> erlang:monotonic_time(); _ -> Request#request.started_at end,
+    case try start(Loan, Request) catch error:badarg -> closed end of % the worker's tables go with its connection
+        {complete, Answer} ->
+            hermod_claims:release(Key, Claims),
+            {Answer, StartedAt};
+        not_started ->
+            hermod_claims:release(Key, Claims),
+            wait({wait, Call}, Request);
+        unsent -> % the worker had exited before the call
+            _ = ask_pool({lost, Key}, Request),
+            wait({wait, Call}, Request);
+        {yield, Class} -> % the call goes to the end of the queue, where `timeout = infinity' keeps it from getting `busy'
+            Next = Call#call{kind = resumed, worker = Route#route.number, class = Class, timeout = infinity,
+                             position = erlang:unique_integer([positive, monotonic])},
+            wait({yield, Key, Next}, Request#request{call = Next, started_at = StartedAt});
+        {incomplete, Answer} ->
+            tell_pool({abandon, Key, caller}, Request),
+            {Answer, StartedAt};
+        timeout ->
+            give_up(Loan, Request),
+            {{error, timeout}, StartedAt};
+        closed ->
+            {case ask_pool({lost, Key}, Request) of timeout -> {error, timeout}; Error -> Error end, StartedAt}
+    end.
+
+%% Without a grace period the worker is about to be killed, so the caller's next call must not start there.
+give_up(#loan{key = Key, route = #route{shared = Shared}}, Request = #request{child = #{grace := Grace}}) ->
+    tell_pool({abandon, Key, timeout}, Request),
+    case Grace of
+        0 -> atomics:put(Shared, ?IS_UNUSABLE, 1);
+        _ -> ok
+    end.
+
+%% ---- sending
+
+start(Loan, Request = #request{call = #call{kind = resumed, id = Id}}) ->
+    send(hermod_nif_protocol:resume(Id), Loan, Request);
+start(Loan = #loan{route = Route = #route{home = Home, shared = Shared}}, Request = #request{call = #call{id = Id}}) ->
+    report({started, Route#route.worker, Id}, Request),
+    case atomics:get(Shared, ?IS_UNUSABLE) of
+        0 when Home =:= node() ->
+            #request{child = Child = #{protocol := Protocol}, owner = Owner} = Request,
+            Protocol:before_call(Child, Loan, deadline(Request)),
+            case arguments(Route, Request) of
+                {ok, Encoded} ->
+                    give(Route, Request),
+                    atomics:add(Shared, ?CALLS, 1),
+                    send(Protocol:request(Id, Owner, Encoded), Loan, Request);
+                timeout -> {complete, {error, busy}};
+                closed -> unusable(Route)
+            end;
+        0 ->
+            hermod_connection:tell(Route, renamed),
+            unusable(Route);
+        _ ->
+            not_started
+    end.
+
+unusable(#route{shared = Shared}) ->
+    atomics:put(Shared, ?IS_UNUSABLE, 1),
+    not_started.
+
+%% Only the connection knows which pids are proxies of the worker's processes.
+arguments(Route = #route{shared = Shared}, Request = #request{term = Term, has_ids = HasIds, home = Home}) ->
+    case HasIds andalso atomics:get(Shared, ?HAS_PROXIES) =:= 1 andalso hermod_terms:any_pid(fun erlang:is_pid/1, Term) of
+        true -> hermod_connection:ask(Route, {encode, Term}, deadline(Request));
+        false when Home =:= node() -> {ok, Request#request.encoded};
+        false -> {ok, erlang:term_to_iovec(Term)}
+    end.
+
+give(#route{given = undefined}, _) -> ok;
+give(#route{given = Given}, #request{owner = Owner, has_ids = HasIds, arguments = Arguments}) ->
+    hermod_given:add(hermod_given:keys(if HasIds -> [Owner | Arguments]; true -> Owner end), Given).
+
+send(Body, Loan = #loan{socket = Socket, route = #route{shared = Shared}}, Request = #request{call = Call}) ->
+    #{claims := Claims, max_pollers := MaxPollers, is_concurrent := IsConcurrent} = Request#request.child,
+    MayPoll = hermod_claims:count(Claims) =< MaxPollers,
+    Flags = if MayPoll -> ?MAY_POLL; true -> 0 end bor if IsConcurrent -> ?MAY_YIELD; true -> 0 end,
+    case hermod_exchange:send(Socket, Flags, atomics:get(Shared, ?SENT), Body, deadline(Request)) of
+        ok when MayPoll -> read(hermod_exchange:poll(Loan), Loan, Request);
+        ok -> read(<<>>, Loan, Request);
+        timeout -> {incomplete, {error, timeout_reason(Call)}};
+        unsent when Call#call.kind =/= resumed -> unsent;
+        _ -> closed
+    end.
+
+%% ---- the answers
+
+read(Buffer, Loan = #loan{route = Route}, Request = #request{child = #{module := Module}, call = #call{id = Id}}) ->
+    case hermod_exchange:read(Loan, Id, Buffer, deadline(Request)) of
+        {Signal, After, Rest} ->
+            case hermod_connection:judge(Signal, Module, Route) of
+                ok ->
+                    case await_connection(After, Loan, Request) of
+                        {ok, _} -> take(Signal, Rest, Loan, Request);
+                        Failure -> Failure
+                    end;
+                Why ->
+                    break(Why, Route)
+            end;
+        malformed ->
+            break(protocol_error, Route);
+        Failure ->
+            Failure
+    end.
+
+break(Why, #route{worker = Worker}) ->
+    hermod_worker:kill(Worker, Why),
+    closed.
+
+%% What the call has sent over the connection arrives before its answer.
+await_connection(After, #loan{key = Key, route = Route = #route{shared = Shared}}, Request) ->
+    case atomics:get(Shared, ?HANDLED) >= After orelse hermod_connection:ask(Route, {await, Key, After}, deadline(Request)) of
+        true -> {ok, ok};
+        closed -> case atomics:get(Shared, ?HANDLED) >= After of true -> {ok, ok}; false -> closed end;
+        Reply -> Reply
+    end.
+
+take(#signal{control = {result, _}, has_handles = true}, <<>>, Loan, Request = #request{child = #{has_handles := false}}) ->
+    take_back({error, handle_with_size}, Loan, Request);
+take(Signal = #signal{control = {result, _}}, <<>>, Loan, Request) ->
+    case localize(Signal, Loan, Request) of
+        {ok, {ok, Outcome}} -> {complete, {done, Outcome}};
+        {ok, {refused, Excess, _}} -> take_back(too_much(Excess, Loan, Request), Loan, Request);
+        Failure -> Failure
+    end;
+take(Signal = #signal{control = item, size = Size}, Rest, Loan, Request = #request{call = #call{kind = stream}}) ->
+    case localize(Signal, Loan, Request) of
+        {ok, {ok, Item}} ->
+            report({item, Item, Size}, Request),
+            read(Rest, Loan, Request#request{answers = Request#request.answers + 1});
+        {ok, {refused, Excess, _}} ->
+            {incomplete, too_much(Excess, Loan, Request)};
+        Failure ->
+            Failure
+    end;
+take(#signal{control = refusal, payload = {ok, Reason}}, <<>>, _, _) when is_atom(Reason) ->
+    {complete, {refused, Reason}};
+take(#signal{control = yield, payload = {ok, Class}}, <<>>, _, Request = #request{child = #{is_concurrent := true}})
+        when Class =:= 0; Class =:= 1; Class =:= 2 ->
+    case hermod_exchange:time_left(deadline(Request)) of
+        0 -> {incomplete, {error, timeout}};
+        _ -> {yield, Class}
+    end;
+take(_, _, #loan{route = Route}, _) ->
+    break(protocol_error, Route).
+
+too_much(Excess, #loan{route = Route}, #request{call = #call{function = Function}}) ->
+    hermod_connection:tell(Route, {refused, Function, Excess}),
+    {too_much, Excess}.
+
+%% The worker destroys the objects of a result that nobody gets, before the socket's next call.
+take_back(Answer, #loan{key = Key, route = Route}, Request = #request{call = #call{id = Id}}) ->
+    case hermod_connection:ask(Route, {take_back, Key, Id}, deadline(Request)) of
+        timeout -> {incomplete, Answer};
+        _ -> {complete, Answer}
+    end.
+
+%% Turns the worker's objects into handles, and its pids into proxies.
+localize(Signal = #signal{has_handles = true, payload = {ok, Term}}, Loan = #loan{key = Key, route = Route}, Request) ->
+    #request{child = #{claims := Claims}, call = Call, owner = Owner, answers = Answers} = Request,
+    {Local, Exports} = hermod_handles:from_wire(Term, Route#route.handles),
+    hermod_connection:tell(Route, {imported, Key, {Call#call.id, Answers + 1}, Owner, Exports}),
+    hermod_handles:note_holder(Owner, Route#route.handles),
+    case Call of
+        #call{worker = any} -> hermod_claims:pass_turn(Route#route.number, Claims);
+        _ -> ok
+    end,
+    localize(Signal#signal{has_handles = false, payload = {ok, Local}}, Loan, Request);
+localize(Signal = #signal{has_pids = true}, #loan{route = Route}, Request) ->
+    hermod_connection:ask(Route, {localize, Signal}, deadline(Request));
+localize(#signal{payload = Payload}, _, _) ->
+    {ok, Payload}.

@@ -1,0 +1,144 @@
+%% @private
+%% Writes a request to a call socket, and reads its answers. docs/call-sockets.md has the frames.
+%%
+%% Waking a sleeping process takes longer than a small call. So the caller polls briefly before it waits, and
+%% yields to other processes meanwhile. It stops polling when that has not helped lately.
+-module(hermod_exchange).
+-export([deadline/1, time_left/1, max_pollers/0, send/5, poll/1, read/4]).
+-export_type([deadline/0]).
+
+-include("../hermod_call.hrl").
+-include("../hermod_dist.hrl").
+
+%% A monotonic time in milliseconds.
+-type deadline() :: integer() | infinity.
+
+-define(MAX_WAIT_MS, 16#ffffffff). % the longest timeout of a receive
+-define(HEAD_BYTES, 9).            % of a request, without its length
+-define(MERGED_BYTES, 65536).
+-define(PIECE_BYTES, 131072).      % on OTP 25, a larger read takes quadratic time
+-define(POLL_US, 100).
+-define(MAX_MISSES, 4).
+-define(PROBE_EVERY, 16).          % after MAX_MISSES, one in this many calls still polls
+
+-spec deadline(timeout()) -> deadline().
+deadline(infinity) -> infinity;
+deadline(Timeout) -> erlang:monotonic_time(millisecond) + Timeout.
+
+-spec time_left(deadline()) -> timeout().
+time_left(infinity) -> infinity;
+time_left(Deadline) -> min(?MAX_WAIT_MS, max(0, Deadline - erlang:monotonic_time(millisecond))).
+
+%% Returns how many calls may poll at a time. Each needs two processors, and polling would use up a CPU quota.
+-spec max_pollers() -> non_neg_integer().
+max_pollers() ->
+    Processors = case erlang:system_info(logical_processors_available) of
+        unknown -> erlang:system_info(schedulers_online);
+        Count -> Count
+    end,
+    case erlang:system_info(cpu_quota) of
+        Quota when is_integer(Quota), Quota < Processors -> 0; % OTP 29 may report all processors as a quota
+        _ -> Processors div 2
+    end.
+
+%% ---- writing
+
+%% After `unsent', the worker has not got a byte of the request.
+-spec send(socket:socket(), Flags :: 0..15, After :: non_neg_integer(), [binary() | [binary()]], deadline()) ->
+          ok | timeout | unsent | closed.
+send(Socket, Flags, After, Body, Deadline) ->
+    Parts = case ?HEAD_BYTES + iolist_size(Body) of
+        Size when Size =< ?MERGED_BYTES ->
+            [iolist_to_binary([<<Size:32, Flags, After:64>>, Body])];
+        Size ->
+            Binaries = lists:flatten(Body),
+            merge_small([<<Size:32, (shift(Binaries)):4, Flags:4, After:64>> | Binaries], [], 0)
+    end,
+    send_parts(Socket, Parts, Deadline, unsent).
+
+%% Returns the address modulo 16 at which the worker has to store the body, so that its largest binary is aligned.
+shift(Binaries) ->
+    {Placed, _} = lists:mapfoldl(fun(Part, At) -> {{byte_size(Part), At}, At + byte_size(Part)} end, 0, Binaries),
+    -element(2, lists:max(Placed)) band 15.
+
+%% socket:send copies a list, so each large binary is a part of its own. The small ones between them are merged.
+merge_small([Small | Rest], Merged, Bytes) when Bytes + byte_size(Small) =< ?MERGED_BYTES ->
+    merge_small(Rest, [Merged, Small], Bytes + byte_size(Small));
+merge_small([Large | Rest], _, 0) -> [Large | merge_small(Rest, [], 0)];
+merge_small([], _, 0) -> [];
+merge_small(Rest, Merged, _) -> [Merged | merge_small(Rest, [], 0)].
+
+send_parts(_, [], _, _) ->
+    ok;
+send_parts(Socket, [Part | Parts], Deadline, Failure) ->
+    case socket:send(Socket, Part, [], max(1, time_left(Deadline))) of
+        ok -> send_parts(Socket, Parts, Deadline, closed);
+        {ok, Rest} -> send_parts(Socket, [Rest | Parts], Deadline, closed);
+        {error, Reason} when is_atom(Reason), Reason =/= timeout -> Failure;
+        {error, Reason} -> failure(Reason)
+    end.
+
+failure({Reason, _Partial}) -> failure(Reason);
+failure(timeout) -> timeout;
+failure(_) -> closed.
+
+%% ---- reading
+
+%% Returns the first bytes of an answer that comes quickly, or else an empty binary.
+-spec poll(#loan{}) -> binary().
+poll(#loan{socket = Socket, route = #route{shared = Shared}}) ->
+    Misses = atomics:add_get(Shared, ?MISSES, 1),
+    case Misses =< ?MAX_MISSES orelse Misses rem ?PROBE_EVERY =:= 0 of
+        true -> poll_until(Socket, erlang:monotonic_time(microsecond) + ?POLL_US, Shared);
+        false -> <<>>
+    end.
+
+poll_until(Socket, EndUs, Shared) ->
+    erlang:yield(),
+    case socket:recv(Socket, 0, [], 0) of
+        {Tag, Bytes} when Tag =/= error ->
+            atomics:put(Shared, ?MISSES, 0),
+            Bytes;
+        _ ->
+            case erlang:monotonic_time(microsecond) < EndUs of
+                true -> poll_until(Socket, EndUs, Shared);
+                false -> <<>>
+            end
+    end.
+
+%% Reads and checks the next answer. Buffer has the bytes that were read before, and Rest those after the answer.
+-spec read(#loan{}, CallId :: pos_integer(), Buffer :: binary(), deadline()) ->
+          {#signal{} | malformed, After :: non_neg_integer(), Rest :: binary()} | malformed | timeout | closed.
+read(Loan = #loan{socket = Socket, route = #route{guard = Guard}}, Id, Buffer, Deadline) ->
+    case hermod_guard:answer_head(Buffer, Id, Guard) of
+        {ok, Control, After, Size, Bytes} when byte_size(Bytes) >= Size ->
+            <<Payload:Size/binary, Rest/binary>> = Bytes,
+            {hermod_guard:answer(Control, Payload, Guard), After, Rest};
+        {Verdict, Control, After, Size, Bytes} ->
+            case read_rest(Socket, Size - byte_size(Bytes), if Verdict =:= ok -> [Bytes]; true -> oversized end, Deadline) of
+                {ok, Payload} -> {hermod_guard:answer(Control, Payload, Guard), After, <<>>};
+                Failure -> Failure
+            end;
+        incomplete ->
+            case socket:recv(Socket, 0, [], max(1, time_left(Deadline))) of
+                {ok, More} when Buffer =:= <<>> -> read(Loan, Id, More, Deadline);
+                {ok, More} -> read(Loan, Id, iolist_to_binary([Buffer, More]), Deadline);
+                {error, Reason} -> failure(Reason)
+            end;
+        malformed ->
+            malformed
+    end.
+
+%% An oversized answer is read and dropped.
+read_rest(_, 0, oversized, _) ->
+    {ok, oversized};
+read_rest(_, 0, Pieces, _) ->
+    {ok, iolist_to_binary(Pieces)};
+read_rest(Socket, Left, Pieces, Deadline) ->
+    Ms = time_left(Deadline),
+    case Ms > 0 andalso socket:recv(Socket, min(Left, ?PIECE_BYTES), [], Ms) of
+        {ok, Piece} when Pieces =:= oversized -> read_rest(Socket, Left - byte_size(Piece), oversized, Deadline);
+        {ok, Piece} -> read_rest(Socket, Left - byte_size(Piece), [Pieces, Piece], Deadline);
+        {error, Reason} -> failure(Reason);
+        false -> timeout
+    end.

@@ -1,0 +1,78 @@
+%% @private
+%% Raises the failure of a native function in its caller, with the explanations that the shells and Elixir print (EEP 54).
+-module(hermod_failure).
+-export([raise/5, blame_result/5, blame_arguments/3, callers/0, format_error/2]).
+
+%% Raises an error from a worker. Reasons that begin with hermod_ come from typed functions (c_src/otp/typed/call.c).
+-spec raise(Reason :: term(), Stack :: term(), module(), atom(), [term()]) -> no_return().
+raise(undef, [{Module, _, _, _} | _], Module, Function, Arguments) ->
+    no_function(Module, Function, Arguments);
+raise({bad_result, Problem} = Reason, [_], Module, Function, Arguments) when is_binary(Problem) ->
+    blame_result(Reason, hermod_text:printable(Problem), Module, Function, Arguments);
+raise({hermod_badarg, Position, Name, Path, Text}, _, Module, Function, Arguments) when is_integer(Position), is_binary(Name), is_binary(Path),
+                                                                                        is_binary(Text) ->
+    Problem = iolist_to_binary([text(<<Path/binary, ": ", Text/binary>>), other_child(Position, Text, Arguments), call_option(Text)]),
+    Cause = case Name of <<>> -> string:trim(Problem, leading, ": "); _ -> <<(text(Name))/binary, Problem/binary>> end,
+    explained(badarg, #{cause => #{Position => Cause}, argument => {Position, text(Name), Problem}}, Module, Function, Arguments);
+raise({hermod_badarg, Text}, _, Module, Function, Arguments) when is_binary(Text) ->
+    explained(badarg, #{cause => #{general => text(Text)}, message => text(Text)}, Module, Function, Arguments);
+raise({hermod_failed, Text}, _, Module, Function, Arguments) when is_binary(Text) ->
+    explained({failed, text(Text)}, #{message => text(Text)}, Module, Function, length(Arguments));
+raise(Reason, Stack, _, _, _) when length(Stack) >= 0 ->
+    badarg = erlang:raise(error, Reason, Stack ++ callers()), % returns only if the stack trace is invalid
+    erlang:error(Reason);
+raise(Reason, _, _, _, _) ->
+    erlang:error(Reason).
+
+%% A worker sees the handle of another child as an ordinary reference.
+other_child(Position, Text, Arguments) when Position >= 1, Position =< length(Arguments) ->
+    case {hermod_handles:child_of(lists:nth(Position, Arguments)), binary:match(Text, <<"got a handle">>)} of
+        {{ok, Child}, nomatch} -> [", which is a handle of the child ", hermod_output:label(Child)];
+        _ -> []
+    end;
+other_child(_, _, _) ->
+    [].
+
+%% Callers easily put the call's options into the function's own keyword list.
+call_option(Text) ->
+    ["; the options of the call go into a second list" || re:run(Text, "^expected one of the keys .*, got :?(timeout|name)$", [{capture, none}]) =:= match].
+
+text(Bytes) ->
+    case unicode:characters_to_binary(Bytes) of
+        Bytes -> Bytes;
+        _ -> hermod_text:printable(Bytes)
+    end.
+
+-spec explained(term(), map(), module(), atom(), [term()] | arity()) -> no_return().
+explained(Reason, Info, Module, Function, Arguments) ->
+    erlang:raise(error, Reason, [{Module, Function, Arguments, [{error_info, Info#{module => ?MODULE}}]} | callers()]).
+
+%% Raises badarg instead of undef. undef would name the generated function through which the call has usually just passed.
+-spec no_function(module(), atom(), [term()]) -> no_return().
+no_function(Module, Function, Arguments) ->
+    Cause = io_lib:format("the C code of ~ts exports no ~ts/~b: is it in HM_NATIVE, or defined with HM_DEF, HM_STREAM or HM_EXPORT?",
+                          [hermod_output:label(Module), Function, length(Arguments)]),
+    erlang:error(badarg, [Module, Function, Arguments], [{error_info, #{cause => #{2 => Cause}}}]).
+
+-spec blame_result(term(), unicode:chardata(), module(), atom(), [term()]) -> no_return().
+blame_result(Reason, Problem, Module, Function, Arguments) ->
+    Cause = #{general => unicode:characters_to_binary(["the result of the C function cannot be used: ", Problem])},
+    explained(Reason, #{cause => Cause}, Module, Function, length(Arguments)).
+
+-spec blame_arguments(module(), atom(), [term()]) -> no_return().
+blame_arguments(Module, Function, Arguments) ->
+    Cause = #{general => <<"the worker has refused the arguments as too large or too deep, or has no memory for them; "
+                           "to allow more than 128 MiB, give the child an option such as args: [\"--max-frame\", \"512M\"]">>},
+    explained(system_limit, #{cause => Cause}, Module, Function, length(Arguments)).
+
+%% Returns the caller's stack trace without Hermod's own functions.
+-spec callers() -> erlang:stacktrace().
+callers() ->
+    {current_stacktrace, Stack} = process_info(self(), current_stacktrace),
+    Own = [?MODULE, hermod_nif, hermod_call, hermod_result, hermod_stream, hermod, hermod_generated, hermod_telemetry,
+           'Elixir.Hermod', 'Elixir.Hermod.Call'],
+    [Frame || Frame = {Module, _, _, _} <- Stack, not lists:member(Module, Own)].
+
+-spec format_error(term(), erlang:stacktrace()) -> #{pos_integer() | general | reason => unicode:chardata()}.
+format_error(_, [{_, _, _, Info} | _]) ->
+    maps:get(cause, proplists:get_value(error_info, Info, #{}), #{}).

@@ -1,0 +1,53 @@
+%% @private
+%% Keeps a call from overtaking what its caller expects to happen first. A call has a socket of its own, so
+%% nothing else orders it. Usually there is nothing to wait for, and the caller sends no message.
+-module(hermod_order).
+-export([await_messages/3, await_library/3]).
+
+-include("../hermod_call.hrl").
+
+-define(DEAD_CALL_US, 1000000). % an ordinary NIF should take a millisecond, and one that hangs must not block all calls
+
+%% Waits until the connection has sent the caller's earlier messages to the worker's servers.
+-spec await_messages(Servers :: [atom()], #route{}, hermod_exchange:deadline()) -> ok.
+await_messages([], _, _) ->
+    ok;
+await_messages(Servers, Route = #route{connection = Connection}, Deadline) ->
+    Busy = [Proxy || Name <- Servers, Proxy <- [whereis(Name)], is_pid(Proxy), not is_idle(Proxy)],
+    lists:foreach(fun(Proxy) -> hermod_proxy:flush(Proxy, hermod_exchange:time_left(Deadline)) end, Busy),
+    case is_idle(Connection) of
+        true -> ok;
+        false -> _ = hermod_connection:ask(Route, flush, Deadline), ok
+    end.
+
+is_idle(Pid) -> process_info(Pid, [message_queue_len, status]) =:= [{message_queue_len, 0}, {status, waiting}].
+
+%% Waits for what code that was written for the VM relies on. There the destructor of a collected resource runs
+%% before the next call, and no process exits inside an ordinary NIF.
+-spec await_library(hermod_claims:claims(), #loan{}, hermod_exchange:deadline()) -> ok.
+await_library(Claims, Loan = #loan{route = Route = #route{handles = Handles}}, Deadline) ->
+    case other_calls(Claims, Loan) of
+        [] ->
+            case hermod_handles:may_be_collected(Handles) of
+                true -> _ = hermod_connection:ask(Route, sweep_latest, Deadline), ok;
+                false -> ok
+            end;
+        Others ->
+            await_ends([Claim || Claim = #claim{call = #call{class = 0, caller = Pid}} <- Others, not is_process_alive(Pid)],
+                       Claims, Deadline)
+    end.
+
+other_calls(Claims, #loan{key = Own, route = #route{number = Number}}) ->
+    case hermod_claims:count(Claims) of
+        1 -> [];
+        _ -> [Claim || Claim = #claim{key = Key, worker = Worker} <- hermod_claims:all(Claims), Worker =:= Number, Key =/= Own]
+    end.
+
+await_ends([], _, _) ->
+    ok;
+await_ends(Dead = [Claim = #claim{since_us = Since} | Others], Claims, Deadline) ->
+    IsRecent = erlang:monotonic_time(microsecond) < Since + ?DEAD_CALL_US,
+    case IsRecent andalso hermod_exchange:time_left(Deadline) > 0 andalso lists:member(Claim, hermod_claims:all(Claims)) of
+        true -> timer:sleep(1), await_ends(Dead, Claims, Deadline);
+        false -> await_ends(Others, Claims, Deadline)
+    end.

@@ -1,0 +1,118 @@
+%% @private
+%% Describes where a worker crashed: the innermost function of the application's own code, and its callers.
+%%
+%% Line numbers come from binutils' addr2line, which reads the debug information. If the tool or that information is
+%% missing, the description has only the symbols that the worker reported.
+-module(hermod_backtrace).
+-export([frames/1, sender/1, describe/2]).
+-export_type([frame/0]).
+
+-type frame() :: {File :: binary(), Symbol :: binary(), Offset :: binary()}.
+
+-define(MAX_LOCATIONS, 8).
+-define(TOOL_MS, 10000).
+%% Matches source files that end up in an application's library but are not the application's own code.
+-define(NOT_OWN, "^/usr/(local/)?(include|lib)/|/include/(c\\+\\+|hermod)/|/lib(stdc|supc)\\+\\+|/libgcc/").
+
+%% Parses the output of glibc's backtrace_symbols_fd. Each frame is FILE(SYMBOL+OFFSET)[ADDRESS] and a newline, innermost
+%% frame first. FILE may contain any character. A frame outside any file has only its address.
+-spec frames(binary()) -> [frame()].
+frames(Backtrace) ->
+    Frame = "\\G(?:\\[0x[0-9a-f]+\\]\\n)*(.*?)\\(([^()\\s]*)[+-](0x[0-9a-f]+|0)\\) ?\\[0x[0-9a-f]+\\]\\n",
+    case re:run(Backtrace, Frame, [global, dotall, {capture, all_but_first, binary}]) of
+        {match, Found} -> [list_to_tuple(Parts) || Parts <- Found];
+        nomatch -> []
+    end.
+
+%% Returns a line about the OS process that has sent the signal. The text is empty if the worker has caused the signal itself.
+-spec sender(binary()) -> unicode:chardata().
+sender(Backtrace) ->
+    case re:run(Backtrace, "^sent by process (\\d{1,10})\\n\\z", [multiline, {capture, all_but_first, binary}]) of
+        {match, [OsPid]} -> ["\n  the signal was sent by the OS process ", OsPid];
+        nomatch -> ""
+    end.
+
+%% Returns a text such as " in parse at native.c:14", plus a line for each caller. The text is empty if there are no
+%% frames. Loaded lists the application's libraries.
+-spec describe([frame()], Loaded :: [file:filename()]) -> unicode:chardata().
+describe([], _) ->
+    "";
+describe(Frames = [Innermost | _], Loaded) ->
+    Files = maps:from_list([{hermod_system:file_bytes(File), File} || File <- Loaded]),
+    Own = [Frame || Frame = {File, _, _} <- Frames, is_map_key(File, Files)],
+    Locations = maps:fold(fun(Bytes, File, Found) -> maps:merge(Found, look_up(File, [F || F = {B, _, _} <- Own, B =:= Bytes])) end, #{}, Files),
+    [First | Callers] = case {[Location || Frame <- Own, Location <- maps:get(Frame, Locations, [])], Own} of
+        {[], []} -> [symbol(Frame) || Frame <- [Innermost | lists:sublist(named_callers(Frames), ?MAX_LOCATIONS - 1)]];
+        {[], _} -> [symbol(Frame) || Frame <- lists:sublist(without_runtime(Own), ?MAX_LOCATIONS)];
+        {Lines, _} -> lists:sublist(Lines, ?MAX_LOCATIONS)
+    end,
+    [" in ", printable(First), [["\n    called from ", printable(Caller)] || Caller <- Callers]].
+
+%% Returns the callers in other shared libraries that have a name. They show which library has called abort, for example.
+named_callers([{Innermost, _, _} | Callers]) ->
+    [Frame || Frame = {File, Symbol, _} <- Callers, File =/= Innermost, Symbol =/= <<>>, re:run(File, "\\.so[.0-9]*$", [{capture, none}]) =:= match].
+
+printable(Text) -> hermod_text:printable(iolist_to_binary(Text)).
+
+%% Drops the frames of the C++ runtime. The runtime is linked into the library, and an uncaught exception aborts inside it.
+without_runtime(Frames) ->
+    IsRuntime = fun({_, Symbol, _}) -> re:run(Symbol, "^(__cxa_|_Unwind|_Z(N?K?St|N9__gnu_cxx|N10__cxxabi))", [{capture, none}]) =:= match end,
+    case lists:splitwith(fun(Frame) -> not IsRuntime(Frame) end, lists:reverse(Frames)) of
+        {[], _} -> Frames;
+        {Outer, _} -> lists:reverse(Outer)
+    end.
+
+symbol({File, <<>>, Offset}) ->
+    [lists:last(binary:split(File, <<"/">>, [global])), "+", Offset];
+symbol({_, <<"_Z", _/binary>> = Symbol, _}) ->
+    hd(run("c++filt", [Symbol]) ++ [Symbol]);
+symbol({_, Symbol, _}) ->
+    Symbol.
+
+%% ---- addr2line
+
+%% Finds each frame's locations in the application's code: its function, and the functions into which the compiler inlined it. If a frame
+%% has a symbol, its offset is relative to that symbol. addr2line understands that form since binutils 2.35.
+look_up(_, []) ->
+    #{};
+look_up(File, Frames) ->
+    Addresses = [case Symbol of <<>> -> Offset; _ -> <<Symbol/binary, "+", Offset/binary>> end || {_, Symbol, Offset} <- Frames],
+    case by_address(run("addr2line", ["-afpiCe", File, "--" | Addresses])) of
+        Groups when length(Groups) =:= length(Frames) -> maps:from_list(lists:zip(Frames, [lists:flatmap(fun own_location/1, Group) || Group <- Groups]));
+        _ -> #{}
+    end.
+
+by_address([]) ->
+    [];
+by_address([First | Lines]) ->
+    {Inlined, Others} = lists:splitwith(fun(Line) -> binary:longest_common_prefix([Line, <<"0x">>]) < 2 end, Lines),
+    [[First | Inlined] | by_address(Others)].
+
+%% A location without a line number is skipped: in a stripped library, addr2line just names the last exported symbol before the address.
+own_location(Line) ->
+    Location = "^(?:0x[0-9a-f]+:| \\(inlined by\\)) (.*?) at (.*/)?([^/]*:[1-9]\\d*)(?: \\(discriminator \\d+\\))?$",
+    case re:run(Line, Location, [{capture, all_but_first, binary}]) of
+        {match, [<<"hm_run_", _/binary>>, _, _]} -> []; % the wrapper that HM_DEF generates
+        {match, [<<"hm_def_", Body/binary>>, _, FileAndLine]} -> [[Body, " at ", FileAndLine]];
+        {match, [Function, Folder, FileAndLine]} -> [[Function, " at ", FileAndLine] || re:run(Folder, ?NOT_OWN, [{capture, none}]) =:= nomatch];
+        nomatch -> []
+    end.
+
+%% Returns the lines that a tool prints, or [] if the tool is not installed or fails.
+run(Name, Arguments) ->
+    try
+        Port = open_port({spawn_executable, os:find_executable(Name)}, [binary, exit_status, stderr_to_stdout, {args, Arguments}]),
+        [Line || Line <- binary:split(collect(Port, []), <<"\n">>, [global, trim]), binary:longest_common_prefix([Line, <<"addr2line: ">>]) < 11]
+    catch
+        error:_ -> []
+    end.
+
+collect(Port, Text) ->
+    receive
+        {Port, {data, More}} -> collect(Port, [Text, More]);
+        {Port, {exit_status, 0}} -> iolist_to_binary(Text);
+        {Port, {exit_status, _}} -> <<>>
+    after ?TOOL_MS ->
+        port_close(Port),
+        <<>>
+    end.

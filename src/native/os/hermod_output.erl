@@ -1,0 +1,190 @@
+%% @private
+%% The process that writes a child's events to the application's log: what its workers print, and why they exited.
+%%
+%% A log handler may block, and locating a crash takes time, so no other process waits for this one. Its mailbox and the rate of events both
+%% have limits. Anything over a limit is dropped, and the dropped items are counted in a warning once a second.
+%%
+%% Events have the metadata `hermod' (the child's name) and `os_pid'. They have no domain, because OTP's default handler drops events of other domains than
+%% its own.
+-module(hermod_output).
+-behaviour(gen_server).
+
+-export([start_link/3, stop/1, write/3, event/5, label/1]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+-export_type([output/0, item/0]).
+
+-record(output, {
+    pid :: pid(),
+    counts :: atomics:atomics_ref(),
+    max_waiting :: pos_integer()
+}).
+-opaque output() :: #output{}.
+
+-type item() ::
+    {line, binary()}
+  | {dropped, pos_integer()}                % the number of lines that a watchdog has dropped
+  | {once, binary()}                        % a warning that each new worker would repeat
+  | {event, logger:level(), io:format(), [term()]}
+  | {crash, hermod_watchdog:status(), Backtrace :: binary(), LastLines :: [binary()]}.
+
+-record(state, {
+    name :: hermod:name(),
+    loaded :: [file:filename()],
+    max_lines :: pos_integer(),
+    counts :: atomics:atomics_ref(),
+    os_pid = 0 :: non_neg_integer(),                     % the OS pid of the last item's worker
+    logged :: #{line | event | crash => pos_integer()} | undefined, % the counts of this second; undefined while there is nothing to log
+    warned = #{} :: #{binary() => true},
+    locations = #{} :: #{term() => unicode:chardata()}      % caches the locations of this second's crashes
+}).
+
+%% The indexes of the `counts' array
+-define(WAITING, 1).
+-define(DROPPED_LINES, 2).
+-define(DROPPED_EVENTS, 3).
+
+-define(MAX_EVENTS, 20).   % per second
+-define(MAX_WARNED, 1000). % the most `once' warnings that this process ever logs
+-define(MAX_CRASHES, 200).
+-define(STOP_MS, 500).
+
+%% Starts the process, linked to the caller. Returns its pid, and the value that the other functions take.
+-spec start_link(hermod:name(), Loaded :: [file:filename()], MaxLines :: pos_integer()) -> {pid(), output()}.
+start_link(Name, Loaded, MaxLines) ->
+    Counts = atomics:new(3, []),
+    {ok, Pid} = gen_server:start_link(?MODULE, #state{name = Name, loaded = Loaded, max_lines = MaxLines, counts = Counts}, []),
+    {Pid, #output{pid = Pid, counts = Counts, max_waiting = 1000 + MaxLines}}.
+
+%% Stops the process, after giving it a moment to log the waiting items.
+-spec stop(output()) -> ok.
+stop(#output{pid = Pid}) ->
+    unlink(Pid),
+    try gen_server:stop(Pid, normal, ?STOP_MS) catch exit:_ -> exit(Pid, kill), ok end.
+
+%% Queues an item, and never blocks. Crashes have a higher limit, so they are still queued when lines have filled the mailbox.
+-spec write(output(), OsPid :: non_neg_integer(), item()) -> ok.
+write(#output{pid = Pid, counts = Counts, max_waiting = Max}, OsPid, Item) ->
+    case atomics:get(Counts, ?WAITING) < Max + if element(1, Item) =:= crash -> ?MAX_CRASHES; true -> 0 end of
+        true ->
+            atomics:add(Counts, ?WAITING, 1),
+            gen_server:cast(Pid, {OsPid, Item});
+        false ->
+            drop(Item, Counts)
+    end.
+
+%% Logs a message about a worker, prefixed with the child's name.
+-spec event(output(), OsPid :: non_neg_integer(), logger:level(), io:format(), [term()]) -> ok.
+event(Output, OsPid, Level, Format, Arguments) ->
+    write(Output, OsPid, {event, Level, Format, Arguments}).
+
+%% Returns a child's name as the log shows it, such as MyApp.Text.
+-spec label(hermod:name()) -> binary().
+label({via, _, Name}) ->
+    label({global, Name});
+label({global, Name}) ->
+    unicode:characters_to_binary(io_lib:format("~0tp", [Name], [{chars_limit, 200}]));
+label(Name) ->
+    case atom_to_binary(Name) of
+        <<"Elixir.", Rest/binary>> -> Rest;
+        Whole -> Whole
+    end.
+
+drop({line, _}, Counts) -> atomics:add(Counts, ?DROPPED_LINES, 1);
+drop({dropped, Count}, Counts) -> atomics:add(Counts, ?DROPPED_LINES, Count);
+drop(_, Counts) -> atomics:add(Counts, ?DROPPED_EVENTS, 1).
+
+%% ---- the process
+
+-spec init(#state{}) -> {ok, #state{}}.
+init(State) ->
+    {ok, State}.
+
+-spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_call}, #state{}}.
+handle_call(_, _, State) ->
+    {reply, {error, unknown_call}, State}.
+
+-spec handle_cast({non_neg_integer(), item()}, #state{}) -> {noreply, #state{}}.
+handle_cast({OsPid, {once, Text}}, State = #state{warned = Warned, counts = Counts}) ->
+    atomics:sub(Counts, ?WAITING, 1),
+    case is_map_key(Text, Warned) orelse map_size(Warned) >= ?MAX_WARNED of
+        true ->
+            {noreply, State};
+        false ->
+            log(warning, "~ts", [hermod_text:printable(Text)], State#state{os_pid = OsPid}),
+            {noreply, State#state{warned = Warned#{Text => true}}}
+    end;
+handle_cast(Message, State = #state{logged = undefined}) ->
+    erlang:send_after(1000, self(), second_is_over),
+    handle_cast(Message, State#state{logged = #{}});
+handle_cast({OsPid, Item}, State = #state{counts = Counts, logged = Logged}) ->
+    atomics:sub(Counts, ?WAITING, 1),
+    Kind = element(1, Item),
+    Count = maps:get(Kind, Logged, 0),
+    case Count < limit(Kind, State) of
+        true ->
+            {noreply, log(Item, State#state{os_pid = OsPid, logged = Logged#{Kind => Count + 1}})};
+        false ->
+            drop(Item, Counts),
+            {noreply, State#state{os_pid = OsPid}}
+    end.
+
+-spec handle_info(term(), #state{}) -> {noreply, #state{}}.
+handle_info(second_is_over, State) ->
+    log_dropped(State),
+    {noreply, State#state{logged = undefined, locations = #{}}};
+handle_info(_, State) ->
+    {noreply, State}.
+
+-spec terminate(term(), #state{}) -> ok.
+terminate(_, State) ->
+    log_dropped(State).
+
+limit(line, #state{max_lines = Max}) -> Max;
+limit(event, _) -> ?MAX_EVENTS;
+limit(crash, _) -> ?MAX_CRASHES;
+limit(dropped, _) -> 0.
+
+log({line, Line}, State) ->
+    log_line(hermod_text:printable(Line), State),
+    State;
+log({event, Level, Format, Arguments}, State) ->
+    log(Level, Format, Arguments, State),
+    State;
+log({crash, Status, Backtrace, LastLines}, State = #state{os_pid = OsPid, counts = Counts, locations = Locations, loaded = Loaded}) ->
+    Frames = hermod_backtrace:frames(Backtrace),
+    Location = case Locations of
+        #{Frames := Known} -> Known;
+        #{} -> hermod_backtrace:describe(Frames, Loaded)
+    end,
+    %% The last output before a crash matters most, and it may be among the dropped lines
+    LastOutput = case atomics:get(Counts, ?DROPPED_LINES) > 0 andalso LastLines of
+        [_ | _] -> ["\n  its last output:" | [["\n    ", Line] || Line <- LastLines]];
+        _ -> ""
+    end,
+    log(error, "the worker (~b) ended: ~ts~ts~ts~ts", [OsPid, cause(Status), Location, hermod_backtrace:sender(Backtrace), LastOutput], State),
+    State#state{locations = Locations#{Frames => Location}}.
+
+cause({signal, Signal}) when is_atom(Signal) -> [if C >= $a, C =< $z -> C - $a + $A; true -> C end || C <- atom_to_list(Signal)];
+cause({signal, Number}) -> ["signal ", integer_to_list(Number)];
+cause({exit_status, Status}) -> ["exit status ", integer_to_list(Status)].
+
+%% Errors and warnings from the node's own log keep their level. Its other log lines are of no interest to an application, so they become debug messages.
+log_line(Line, State) ->
+    case re:run(Line, "^\\d\\S+T\\S+ (error|warn|info|debug) +(\\S+) +(.*)", [{capture, all_but_first, binary}]) of
+        {match, [Level, Id, Text]} -> log(level(Level), "~ts (~ts)", [Text, Id], State);
+        nomatch -> log(notice, "~ts", [Line], State)
+    end.
+
+level(<<"error">>) -> error;
+level(<<"warn">>) -> warning;
+level(_) -> debug.
+
+log_dropped(State = #state{counts = Counts, max_lines = Max}) ->
+    Lines = atomics:exchange(Counts, ?DROPPED_LINES, 0),
+    Events = atomics:exchange(Counts, ?DROPPED_EVENTS, 0),
+    _ = Lines > 0 andalso log(warning, "~b lines of output were dropped; max_lines allows ~b a second", [Lines, Max], State),
+    _ = Events > 0 andalso log(warning, "~b further log events were dropped", [Events], State),
+    ok.
+
+log(Level, Format, Arguments, #state{name = Name, os_pid = OsPid}) ->
+    logger:log(Level, "~ts: " ++ Format, [label(Name) | Arguments], #{hermod => Name, os_pid => OsPid}).

@@ -1,0 +1,121 @@
+%% @private
+%% Runs a worker under hermod-watchdog, and reads the watchdog's reports. c_src/watchdog/main.c says what a watchdog does and why.
+%%
+%% The owner of the port has to trap exits. When the owner exits, the watchdog stops the worker. The worker's output is forwarded to hermod_output.
+-module(hermod_watchdog).
+-export([node_command/1, open/5, read/2, stop/1, kill/1, cancel/2, demand/2, close/1, os_pid/1, last_lines/1, log_crash/2]).
+-export_type([watchdog/0, status/0, event/0]).
+
+-record(watchdog, {
+    port :: port(),
+    output :: hermod_output:output(),
+    os_pid = 0 :: non_neg_integer(),  % the worker's OS pid
+    frames = [] :: [binary()],        % the lines of a crash's backtrace, newest first
+    last_lines = [] :: [binary()]     % the newest first
+}).
+-opaque watchdog() :: #watchdog{}.
+
+-type status() :: {signal, atom() | pos_integer()} | {exit_status, non_neg_integer()}.
+-type event() :: none | {started, OsPid :: pos_integer()} | ready | {ended, status()}
+               | {cannot_enforce | bad_sandbox, Text :: binary()}. % the worker is not run, unless the sandbox is optional and cannot be enforced
+
+-define(REPORT(Letter, Text), {eol, <<1, Letter, Text/binary>>}). % c_src/watchdog/report.h
+-define(LINE_BYTES, 8200).
+-define(LAST_LINES, 20).
+-define(SIGNALS, [sighup, sigint, sigquit, sigill, sigtrap, sigabrt, sigbus, sigfpe, sigkill, sigusr1, sigsegv, sigusr2, sigpipe, sigalrm, sigterm,
+                  sigxcpu, sigxfsz, sigprof, sigio, sigsys, sigvtalrm, sigpwr, sigstkflt, sigemt]).
+
+%% Returns the command that starts a node with these options of `hermod start'.
+-spec node_command([string()]) -> [string()].
+node_command(Options) ->
+    [hermod_system:program(), "start", "--watched" | Options].
+
+%% Starts a worker with this command, which may begin with options for the watchdog. With the scope `all', descendants that leave the
+%% worker's process group are killed with it, too. Fails if the VM has no free file descriptor or port.
+-spec open([string()], [{string(), string() | false}], all | group, MaxLines :: pos_integer(), hermod_output:output()) -> {ok, watchdog()} | {error, term()}.
+open(Arguments, Environment, Scope, MaxLines, Output) ->
+    Program = hermod_system:watchdog(),
+    Command = [integer_to_list(MaxLines), atom_to_list(Scope) | Arguments],
+    try open_port({spawn_executable, Program}, [binary, exit_status, stderr_to_stdout, {line, ?LINE_BYTES}, {args, Command}, {env, Environment}]) of
+        Port -> {ok, #watchdog{port = Port, output = Output}}
+    catch
+        error:Reason -> {error, Reason}
+    end.
+
+%% Interprets a message that the port's owner has received. `ended' is the last event, after which the owner closes the watchdog.
+-spec read(term(), watchdog()) -> {event(), watchdog()} | unknown.
+read({Port, {data, Report}}, Watchdog = #watchdog{port = Port}) -> report(Report, Watchdog);
+%% The watchdog itself has failed or was killed. Its worker notices that and kills itself.
+read({Port, {exit_status, Status}}, Watchdog = #watchdog{port = Port}) when Status =< 128 -> {{ended, {exit_status, Status}}, Watchdog};
+read({Port, {exit_status, _}}, Watchdog = #watchdog{port = Port}) -> {{ended, {signal, sigkill}}, Watchdog};
+read({'EXIT', Port, _}, Watchdog = #watchdog{port = Port}) -> {{ended, {signal, sigkill}}, Watchdog};
+read(_, _) -> unknown.
+
+report(?REPORT($P, Number), Watchdog) ->
+    OsPid = binary_to_integer(Number),
+    {{started, OsPid}, Watchdog#watchdog{os_pid = OsPid}};
+report(?REPORT($R, _), Watchdog) -> {ready, Watchdog};
+report(?REPORT($O, Line), Watchdog) -> write({line, Line}, Watchdog);
+report(?REPORT($C, Line), Watchdog) -> write({line, <<Line/binary, " [cut]">>}, Watchdog);
+report(?REPORT($D, Count), Watchdog) -> write({dropped, binary_to_integer(Count)}, Watchdog);
+report(?REPORT($F, Line), Watchdog = #watchdog{frames = Frames}) -> {none, Watchdog#watchdog{frames = [Line | Frames]}};
+report(?REPORT($L, Line), Watchdog) -> {none, remember(Line, Watchdog)};
+report(?REPORT($M, Text), Watchdog) -> {{cannot_enforce, hermod_text:printable(Text)}, Watchdog};
+report(?REPORT($E, Text), Watchdog) -> {{bad_sandbox, hermod_text:printable(Text)}, Watchdog};
+report(?REPORT($N, Text), Watchdog) -> write({once, <<"a worker ", Text/binary>>}, Watchdog);
+report(?REPORT($X, Number), Watchdog) -> {{ended, {exit_status, binary_to_integer(Number)}}, Watchdog};
+report(?REPORT($S, Signal), Watchdog) -> {{ended, {signal, signal(Signal)}}, Watchdog};
+report({_, Line}, Watchdog) -> write({line, Line}, remember(Line, Watchdog)). % the watchdog says why it cannot start
+
+signal(Text) ->
+    case [Name || Name <- ?SIGNALS, atom_to_binary(Name) =:= Text] of
+        [Name] -> Name;
+        [] -> binary_to_integer(Text)
+    end.
+
+write(Item, Watchdog = #watchdog{output = Output, os_pid = OsPid}) ->
+    hermod_output:write(Output, OsPid, Item),
+    {none, Watchdog}.
+
+remember(Line, Watchdog = #watchdog{last_lines = Lines}) ->
+    Watchdog#watchdog{last_lines = lists:sublist([Line | Lines], ?LAST_LINES)}.
+
+%% ---- commands to the watchdog
+
+%% Asks the worker to stop gracefully.
+-spec stop(watchdog()) -> ok.
+stop(Watchdog) -> send_command("q", Watchdog).
+
+-spec kill(watchdog()) -> ok.
+kill(Watchdog) -> send_command("k", Watchdog).
+
+%% Makes hm_work_is_wanted false for this call.
+-spec cancel(watchdog(), CallId :: pos_integer()) -> ok.
+cancel(Watchdog, Id) -> send_command([integer_to_list(Id), "c"], Watchdog).
+
+%% Lets the stream of this call yield more items.
+-spec demand(watchdog(), CallId :: pos_integer()) -> ok.
+demand(Watchdog, Id) -> send_command([integer_to_list(Id), "d"], Watchdog).
+
+send_command(Bytes, #watchdog{port = Port}) ->
+    try port_command(Port, Bytes, [nosuspend]) of _ -> ok catch error:badarg -> ok end.
+
+-spec close(watchdog()) -> ok.
+close(#watchdog{port = Port}) ->
+    try port_close(Port) of _ -> ok catch error:badarg -> ok end.
+
+%% ---- information about the worker
+
+%% Returns 0 until the worker has started.
+-spec os_pid(watchdog()) -> non_neg_integer().
+os_pid(#watchdog{os_pid = OsPid}) -> OsPid.
+
+%% Returns the last output lines of a worker that has exited, oldest first.
+-spec last_lines(watchdog()) -> [binary()].
+last_lines(#watchdog{last_lines = Lines}) ->
+    lists:reverse([hermod_text:printable(Line) || Line <- Lines]).
+
+%% Logs that the worker has exited by itself. For a crash, the log also has the location.
+-spec log_crash(watchdog(), status()) -> ok.
+log_crash(Watchdog = #watchdog{output = Output, os_pid = OsPid, frames = Frames}, Status) ->
+    hermod_output:write(Output, OsPid, {crash, Status, iolist_to_binary([[Line, $\n] || Line <- lists:reverse(Frames)]), last_lines(Watchdog)}).

@@ -1,0 +1,328 @@
+%% @private
+%% Manages the life cycle of one worker, which is one OS process. This Erlang process exits when the OS process has exited. The pool then starts the next one.
+%%
+%%   starting     until the watchdog reports that the worker listens
+%%   connecting   until the connection is up, the set-up has run, and every server of `servers' has a proxy
+%%   running      the pool gives it calls
+%%   stopping     it was told to stop, or was killed
+%%   draining     it has exited, and the connection handles its last frames
+%%
+%% This process never waits for the worker, the connection or the log, so it can always kill the worker. The pool
+%% receives {hermod_worker, Number, event()}, and the exit reason {shutdown, ending()}.
+-module(hermod_worker).
+-behaviour(gen_statem).
+
+-export([start_link/1, cancel/4, recovered/1, end_grace/1, interrupt/2, disconnected/1, demand/2, stop/2, kill/2]).
+-export([callback_mode/0, init/1, handle_event/4]).
+-export_type([event/0, ending/0, why/0]).
+
+-include("../hermod_call.hrl").
+
+-type event() ::
+    {started, OsPid :: pos_integer()}
+  | {connected, #route{}, hermod_call_socket:listener(), Servers :: #{atom() => pid()}, hermod_protocol:loaded()}
+  | {server, atom(), Proxy :: pid()}     % a server was restarted
+  | outdated.                            % the worker uses too much memory, or knows the VM by an old name
+
+%% Why the VM stopped or killed a worker. It is `undefined' if the worker exited by itself.
+-type why() :: undefined | stopped | replaced | timeout | caller | silence | start_timeout | disconnected | protocol_error | not_reading
+             | {no_server, [atom()]} | {name_taken, atom()} | {no_connection, term()} | {cannot_start, term()} | {setup, binary()}
+             | {load_nif, Reason :: atom(), Text :: binary()} | {sandbox, Problem :: binary()} | {forbidden, Act :: binary()}.
+-type ending() :: #{why := why(), status := hermod_watchdog:status(), last_lines := [binary()]}.
+
+-type state() :: starting | connecting | running | stopping | draining.
+
+-record(data, {
+    context :: hermod_pool:context(),
+    watchdog :: hermod_watchdog:watchdog() | undefined,
+    listener :: hermod_call_socket:listener() | undefined,
+    connection :: pid() | undefined,
+    set_up :: {#route{}, hermod_protocol:loaded()} | undefined,
+    servers = #{} :: #{atom() => pid()},
+    was_ready = false :: boolean(),
+    silent_ms = 0 :: non_neg_integer(),
+    cancelled :: {CallId :: pos_integer(), Function :: atom(), timeout | caller} | undefined,
+    why :: why(),
+    status = {signal, sigkill} :: hermod_watchdog:status()
+}).
+
+-define(CANCEL_MS, 50).
+-define(MEMORY_MS, 1000).
+-define(MAX_PING_MS, 1000).
+-define(END_MS, 1000).    % how long a worker may take to exit after it was killed or closed its connection
+-define(DRAIN_MS, 5000).
+
+-spec start_link(hermod_pool:context()) -> {ok, pid()}.
+start_link(Context) ->
+    {ok, _} = gen_statem:start_link(?MODULE, Context, []).
+
+%% Tells the running function that its caller no longer waits for it. The worker is killed after `grace', unless
+%% recovered/1 comes first.
+-spec cancel(pid(), CallId :: pos_integer(), Function :: atom(), timeout | caller) -> ok.
+cancel(Worker, Id, Function, Why) -> gen_statem:cast(Worker, {cancel, Id, Function, Why}).
+
+-spec recovered(pid()) -> ok.
+recovered(Worker) -> gen_statem:cast(Worker, recovered).
+
+%% Kills the worker if it is still in a cancelled call.
+-spec end_grace(pid()) -> ok.
+end_grace(Worker) -> gen_statem:cast(Worker, end_grace).
+
+%% Asks the running function to return, without a grace period.
+-spec interrupt(pid(), CallId :: pos_integer()) -> ok.
+interrupt(Worker, Id) -> gen_statem:cast(Worker, {interrupt, Id}).
+
+%% Reports that the worker has closed a call socket.
+-spec disconnected(pid()) -> ok.
+disconnected(Worker) -> gen_statem:cast(Worker, disconnected).
+
+%% Requests more items from this call's stream.
+-spec demand(pid(), CallId :: pos_integer()) -> ok.
+demand(Worker, Id) -> gen_statem:cast(Worker, {demand, Id}).
+
+%% Stops the worker gracefully, and kills it after `shutdown'. A worker in a cancelled call is killed at once.
+-spec stop(pid(), stopped | replaced) -> ok.
+stop(Worker, Why) -> gen_statem:cast(Worker, {stop, Why}).
+
+-spec kill(pid(), why()) -> ok.
+kill(Worker, Why) -> gen_statem:cast(Worker, {kill, Why}).
+
+%% ---- the process
+
+-spec callback_mode() -> handle_event_function.
+callback_mode() -> handle_event_function.
+
+-spec init(hermod_pool:context()) -> gen_statem:init_result(state(), #data{}).
+init(Context) ->
+    process_flag(trap_exit, true),
+    {ok, starting, #data{context = Context}, {next_event, internal, launch}}.
+
+-spec handle_event(gen_statem:event_type(), term(), state(), #data{}) -> gen_statem:event_handler_result(state(), #data{}).
+handle_event(internal, launch, starting, Data = #data{context = #{options := Options, output := Output}}) ->
+    Cookie = hermod_system:new_secret() ++ hermod_system:new_secret(), % a half for each side of a call socket
+    Address = hermod_system:new_address(),
+    {Command, Variables} = hermod_command:of_options(Options),
+    Environment = Variables ++ [{"HERMOD_COOKIE", Cookie}],
+    Sandbox = hermod_sandbox_options:watchdog_options(option(sandbox, Data), option(load, Data), [Name || {Name, _} <- Environment]),
+    Changes = hermod_environment:of_worker(Options, Environment),
+    case hermod_watchdog:open(Sandbox ++ Command ++ ["--listen", "unix:" ++ Address], Changes, all, option(max_lines, Data), Output) of
+        {ok, Watchdog} ->
+            {keep_state, Data#data{watchdog = Watchdog, listener = hermod_call_socket:listener(Address, Cookie)},
+             {{timeout, start}, option(start_timeout, Data), start}};
+        {error, Reason} ->
+            hermod_output:event(Output, 0, error, "a worker cannot be started: ~p", [Reason]),
+            {stop, {shutdown, #{why => {cannot_start, Reason}, status => Data#data.status, last_lines => []}}}
+    end;
+
+%% Commands from the pool
+handle_event(cast, {cancel, Id, Function, Why}, running, Data) ->
+    {keep_state, Data#data{cancelled = {Id, Function, Why}},
+     [{next_event, {timeout, cancel}, again}, {{timeout, grace}, option(grace, Data), end_grace}]};
+handle_event({timeout, cancel}, _, running, #data{watchdog = Watchdog, cancelled = {Id, _, _}}) ->
+    hermod_watchdog:cancel(Watchdog, Id), % repeated, because a library may ignore an HM_CANCEL that comes before its work begins
+    {keep_state_and_data, {{timeout, cancel}, ?CANCEL_MS, again}};
+handle_event(cast, recovered, running, Data) ->
+    {keep_state, Data#data{cancelled = undefined}, [{{timeout, cancel}, cancel}, {{timeout, grace}, cancel}]};
+handle_event(_, end_grace, running, Data = #data{cancelled = {_, _, Why}}) ->
+    kill(Why, running, Data);
+handle_event(cast, {interrupt, Id}, running, #data{watchdog = Watchdog}) ->
+    hermod_watchdog:cancel(Watchdog, Id),
+    keep_state_and_data;
+handle_event(cast, disconnected, State, Data) ->
+    handle_event(info, {hermod_connection, closed}, State, Data);
+handle_event(cast, {demand, Id}, running, #data{watchdog = Watchdog}) ->
+    hermod_watchdog:demand(Watchdog, Id),
+    keep_state_and_data;
+handle_event(cast, {stop, Why}, running, Data = #data{watchdog = Watchdog, cancelled = undefined}) ->
+    hermod_watchdog:stop(Watchdog),
+    {next_state, stopping, Data#data{why = Why}, {{timeout, shutdown}, option(shutdown, Data), shutdown}};
+handle_event(cast, {Command, Why}, State, Data) when Command =:= kill; Command =:= stop, State =/= stopping ->
+    kill(Why, State, Data);
+
+%% Events of the connection
+handle_event(info, {hermod_connection, {set_up, Route, Loaded}}, connecting, Data) ->
+    check_ready(Data#data{set_up = {Route, Loaded}});
+handle_event(info, {hermod_connection, renamed}, _, Data) ->
+    notify_pool(outdated, Data),
+    keep_state_and_data;
+handle_event(info, {hermod_connection, {server, Name, Proxy}}, connecting, Data = #data{servers = Servers}) ->
+    check_ready(Data#data{servers = Servers#{Name => Proxy}});
+handle_event(info, {hermod_connection, {server, _, _} = Event}, running, Data) ->
+    notify_pool(Event, Data),
+    keep_state_and_data;
+handle_event(info, {hermod_connection, alive}, _, Data) ->
+    {keep_state, Data#data{silent_ms = 0}};
+handle_event(info, {hermod_connection, closed}, _, _) ->
+    {keep_state_and_data, {{timeout, lost}, ?END_MS, disconnected}}; % usually the worker's exit follows, with a better reason
+handle_event(info, {hermod_connection, {broken, {no_connection, _} = Why}}, _, _) ->
+    {keep_state_and_data, {{timeout, lost}, ?END_MS, Why}};
+handle_event(info, {hermod_connection, {broken, Why}}, State, Data) ->
+    kill(Why, State, Data);
+handle_event(info, {'EXIT', Connection, _}, draining, Data = #data{connection = Connection}) ->
+    finish(Data);
+handle_event(info, {'EXIT', Connection, _}, State, Data = #data{connection = Connection}) ->
+    kill(disconnected, State, Data#data{connection = undefined});
+
+%% Reports of the watchdog
+handle_event(info, Message, State, Data = #data{watchdog = Watchdog}) when State =/= draining ->
+    case hermod_watchdog:read(Message, Watchdog) of
+        {Event, Watchdog1} -> on_watchdog(Event, State, Data#data{watchdog = Watchdog1});
+        unknown -> keep_state_and_data
+    end;
+
+%% Timeouts
+handle_event({timeout, start}, _, starting, Data) ->
+    kill(start_timeout, starting, Data);
+handle_event({timeout, start}, _, connecting, Data) ->
+    kill(case missing_servers(Data) of [] -> start_timeout; Missing -> {no_server, Missing} end, connecting, Data);
+handle_event({timeout, lost}, Why, State, Data) when State =:= connecting; State =:= running ->
+    kill(Why, State, Data);
+handle_event({timeout, shutdown}, _, stopping, Data = #data{why = Why}) ->
+    kill(Why, stopping, Data);
+handle_event({timeout, killed}, _, stopping, Data) -> % a process that hangs in a system call cannot be killed
+    ended({signal, sigkill}, Data);
+handle_event(state_timeout, _, draining, #data{connection = Connection}) ->
+    exit(Connection, kill),
+    keep_state_and_data;
+handle_event({timeout, memory}, _, running, Data) ->
+    check_memory(Data);
+handle_event({timeout, ping}, _, running, Data) ->
+    check_silence(Data);
+handle_event({call, From}, _, _, _) ->
+    {keep_state_and_data, {reply, From, {error, unknown_call}}};
+handle_event(_, _, _, _) ->
+    keep_state_and_data.
+
+option(Key, #data{context = #{options := Options}}) -> map_get(Key, Options).
+
+os_pid(#data{watchdog = Watchdog}) -> hermod_watchdog:os_pid(Watchdog).
+
+notify_pool(Event, #data{context = #{pool := Pool, worker_number := Number}}) -> Pool ! {?MODULE, Number, Event}.
+
+warn(Format, Arguments, Data = #data{context = #{output := Output}}) ->
+    hermod_output:event(Output, os_pid(Data), warning, "the worker (~b) " ++ Format, [os_pid(Data) | Arguments]).
+
+%% ---- starting
+
+on_watchdog({started, _} = Event, _, Data) ->
+    notify_pool(Event, Data),
+    {keep_state, Data};
+on_watchdog(ready, starting, Data = #data{context = Context, listener = Listener}) ->
+    {ok, Connection} = hermod_connection:start_link(Context, os_pid(Data), Listener),
+    {next_state, connecting, Data#data{connection = Connection}};
+on_watchdog({cannot_enforce, Missing}, _, Data = #data{context = #{options := #{sandbox := #{optional := true}}, output := Output}}) ->
+    hermod_output:write(Output, os_pid(Data), {once, <<"the workers run without their full sandbox, because ", Missing/binary>>}),
+    {keep_state, Data};
+on_watchdog({cannot_enforce, Missing}, State, Data) ->
+    kill({sandbox, <<"the sandbox cannot be enforced, because ", Missing/binary, "; sandbox: [optional: true] runs the workers without it">>}, State, Data);
+on_watchdog({bad_sandbox, Problem}, State, Data) ->
+    kill({sandbox, <<"sandbox: ", Problem/binary>>}, State, Data);
+on_watchdog({ended, Status}, _, Data) ->
+    ended(Status, Data);
+on_watchdog(_, _, Data) ->
+    {keep_state, Data}.
+
+%% A NIF library may be loaded before the telemetry application has started. An event would then make telemetry log a warning.
+is_booting(Data = #data{context = #{is_first_start := IsFirst}}) ->
+    IsFirst andalso option(nif, Data) =/= undefined andalso whereis(telemetry_handler_table) =:= undefined.
+
+missing_servers(Data = #data{servers = Servers}) ->
+    [Name || Name <- option(servers, Data), not is_map_key(Name, Servers)].
+
+check_ready(Data = #data{set_up = SetUp, listener = Listener, servers = Servers}) ->
+    case {missing_servers(Data), SetUp} of
+        {[], {Route, Loaded}} ->
+            notify_pool({connected, Route, Listener, Servers, Loaded}, Data),
+            _ = is_booting(Data) orelse hermod_telemetry:worker_started(option(name, Data), os_pid(Data)),
+            Checks = [{{timeout, memory}, ?MEMORY_MS, memory} || option(max_memory, Data) =/= infinity]
+                ++ [{{timeout, ping}, ping_ms(Data), ping} || map_size(Servers) > 0],
+            {next_state, running, Data#data{was_ready = true}, [{{timeout, start}, cancel} | Checks]};
+        _ ->
+            {keep_state, Data}
+    end.
+
+%% ---- checks of a running worker
+
+check_memory(Data) ->
+    Bytes = hermod_system:resident_bytes(os_pid(Data)),
+    case Bytes > option(max_memory, Data) of
+        true ->
+            warn("has ~b bytes of memory, more than max_memory, and is replaced", [Bytes], Data),
+            notify_pool(outdated, Data),
+            keep_state_and_data;
+        false ->
+            {keep_state_and_data, {{timeout, memory}, ?MEMORY_MS, memory}}
+    end.
+
+%% While one handler blocks, no server of the worker answers.
+check_silence(Data = #data{connection = Connection, silent_ms = SilentMs}) ->
+    case SilentMs >= option(max_silence, Data) of
+        true ->
+            kill(silence, running, Data);
+        false ->
+            hermod_connection:ping(Connection),
+            {keep_state, Data#data{silent_ms = SilentMs + ping_ms(Data)}, {{timeout, ping}, ping_ms(Data), ping}}
+    end.
+
+ping_ms(Data) -> min(?MAX_PING_MS, max(1, option(max_silence, Data) div 4)).
+
+%% ---- stopping
+
+%% Kills the worker. If it was already stopped or killed, the first reason is kept.
+kill(_, draining, Data) ->
+    {keep_state, Data};
+kill(Why, _, Data = #data{watchdog = Watchdog, why = Before}) ->
+    case Data of
+        #data{set_up = {#route{shared = Shared}, _}} -> atomics:put(Shared, ?IS_UNUSABLE, 1);
+        _ -> ok
+    end,
+    hermod_watchdog:kill(Watchdog),
+    {next_state, stopping, Data#data{why = if Before =:= undefined -> Why; true -> Before end}, {{timeout, killed}, ?END_MS, killed}}.
+
+ended(Status, Data = #data{watchdog = Watchdog, listener = Listener, connection = Connection, why = Why}) ->
+    hermod_watchdog:close(Watchdog),
+    hermod_system:forget_address(element(1, hermod_call_socket:reveal(Listener))),
+    case Connection of
+        undefined ->
+            finish(Data#data{status = Status});
+        _ ->
+            hermod_connection:finish(Connection, if Why =:= stopped -> shutdown; true -> {shutdown, Status} end),
+            {next_state, draining, Data#data{status = Status}, {state_timeout, ?DRAIN_MS, drain}}
+    end.
+
+finish(Data = #data{watchdog = Watchdog, why = Why, status = Status, was_ready = WasReady, context = Context}) ->
+    Lines = hermod_watchdog:last_lines(Watchdog),
+    %% A worker that fails during the child's first start is not logged, because start_link returns the reason
+    ShouldReport = Why =/= stopped andalso (WasReady orelse (Why =/= replaced andalso not map_get(is_first_start, Context))),
+    _ = ShouldReport andalso report_end(Data),
+    Hint = hermod_sandbox_options:memory_hint(Lines, option(sandbox, Data)),
+    {stop, {shutdown, #{why => with_memory_hint(Why, Data), status => Status, last_lines => Lines ++ Hint}}}.
+
+with_memory_hint({load_nif, Reason, Text}, Data) ->
+    {load_nif, Reason, iolist_to_binary(lists:join("; ", [Text | hermod_sandbox_options:memory_hint([Text], option(sandbox, Data))]))};
+with_memory_hint(Why, _) ->
+    Why.
+
+report_end(Data = #data{watchdog = Watchdog, why = Why, status = Status}) ->
+    case Why of
+        undefined -> hermod_watchdog:log_crash(Watchdog, Status);
+        replaced -> ok;
+        _ when Why =:= timeout; Why =:= caller -> warn("was ended: ~ts (the function ~ts)", [explain(Why), element(2, Data#data.cancelled)], Data);
+        _ -> warn("was ended: ~ts", [explain(Why)], Data)
+    end,
+    hermod_telemetry:worker_stopped(option(name, Data), os_pid(Data), if Why =:= undefined -> Status; true -> Why end).
+
+explain(timeout) -> "a call took longer than its timeout, and did not return when it was cancelled";
+explain(caller) -> "the caller of its call had exited, and the call did not return when it was cancelled";
+explain(silence) -> "a handler of its servers has blocked for longer than max_silence";
+explain(start_timeout) -> "it was not ready within start_timeout, which includes HM_SETUP";
+explain(disconnected) -> "its connection to the VM was closed";
+explain(protocol_error) -> "it sent malformed data; does the native code write to a file descriptor that is not its own?";
+explain(not_reading) -> "it kept sending without reading, until max_unread bytes were queued for it";
+explain({load_nif, _, Text}) -> ["its library cannot be loaded: ", Text];
+explain({sandbox, Problem}) -> Problem;
+explain({forbidden, Act}) -> ["it ", Act, "; no option allows that in a sandbox"];
+explain({setup, Text}) -> ["its set-up has failed: ", Text];
+explain({no_server, Names}) -> io_lib:format("it has not registered the servers ~tp", [Names]);
+explain({name_taken, Name}) -> io_lib:format("another process has the name of its server ~tp", [Name]);
+explain({no_connection, Reason}) -> io_lib:format("the VM cannot connect to it: ~tp", [Reason]).

@@ -1,0 +1,121 @@
+%% @private
+%% The process that owns one call socket of a worker. It does the waiting that the pool must not do: it opens
+%% the socket, and replaces it after an abandoned call. docs/call-sockets.md has the protocol.
+%%
+%% The pool receives {hermod_lending, {opened, Owner, #loan{}}} for each new socket.
+-module(hermod_call_socket).
+-behaviour(gen_server).
+
+-export([listener/2, reveal/1, start_link/4, replace/2]).
+-export([init/1, handle_continue/2, handle_call/3, handle_cast/2]).
+-export_type([listener/0]).
+
+-include("../hermod_call.hrl").
+
+%% A worker's address and cookie. The array keeps the cookie out of crash reports; a fun would not survive a code upgrade.
+-opaque listener() :: {Address :: string(), Cookie :: atomics:atomics_ref()}.
+
+-record(state, {
+    pool = self() :: pid(),
+    route :: #route{},
+    listener :: listener(),
+    index :: non_neg_integer(),
+    patience_ms :: pos_integer() | optional,
+    loan :: #loan{} | undefined
+}).
+
+-define(RETRY_MS, 100).
+-define(READ_BYTES, 4096).
+-define(SEND_BUFFER_BYTES, (4 bsl 20)). % the system may grant less
+
+-spec listener(Address :: string(), Cookie :: string()) -> listener().
+listener(Address, Cookie) ->
+    Array = atomics:new(length(Cookie), []),
+    lists:foreach(fun({Index, Byte}) -> atomics:put(Array, Index, Byte) end, lists:enumerate(Cookie)),
+    {Address, Array}.
+
+-spec reveal(listener()) -> {Address :: string(), Cookie :: binary()}.
+reveal({Address, Array}) ->
+    {Address, << <<(atomics:get(Array, Index))>> || Index <- lists:seq(1, map_get(size, atomics:info(Array))) >>}.
+
+%% If the worker does not accept the socket within PatienceMs, it is killed. If it does not accept an
+%% `optional' one, this process exits normally.
+-spec start_link(#route{}, listener(), Index :: non_neg_integer(), PatienceMs :: pos_integer() | optional) -> pid().
+start_link(Route, Listener, Index, PatienceMs) ->
+    State = #state{route = Route, listener = Listener, index = Index, patience_ms = PatienceMs},
+    {ok, Pid} = gen_server:start_link(?MODULE, State, []),
+    Pid.
+
+%% Waits for the end of the abandoned call, releases the handles that nobody has got, and opens a new socket.
+-spec replace(pid(), CallId :: pos_integer()) -> ok.
+replace(Owner, Id) -> gen_server:cast(Owner, {replace, Id}).
+
+-spec init(#state{}) -> {ok, #state{}, {continue, open}}.
+init(State) -> {ok, State, {continue, open}}.
+
+-spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_call}, #state{}}.
+handle_call(_, _, State) -> {reply, {error, unknown_call}, State}.
+
+-spec handle_cast({replace, pos_integer()}, #state{}) -> {noreply, #state{}, {continue, open}}.
+handle_cast({replace, Id}, State = #state{loan = #loan{key = Key, socket = Socket}, route = Route}) ->
+    _ = socket:shutdown(Socket, write),
+    discard_input(Socket),
+    _ = socket:close(Socket),
+    _ = hermod_connection:ask(Route, {closed, Key, Id}, infinity),
+    {noreply, State, {continue, open}}.
+
+discard_input(Socket) ->
+    case socket:recv(Socket, 65536) of
+        {ok, _} -> discard_input(Socket);
+        {error, _} -> ok
+    end.
+
+-spec handle_continue(open, #state{}) -> {noreply, #state{}} | {stop, normal, #state{}}.
+handle_continue(open, State = #state{patience_ms = optional}) -> open(infinity, State);
+handle_continue(open, State = #state{patience_ms = Ms}) -> open(hermod_exchange:deadline(Ms), State).
+
+open(Deadline, State = #state{pool = Pool, route = Route}) ->
+    case {connect(Deadline, State), hermod_exchange:time_left(Deadline)} of
+        {{ok, Socket}, _} ->
+            Loan = #loan{key = erlang:unique_integer([positive, monotonic]), socket = Socket, route = Route},
+            hermod_connection:tell(Route, {opened, Loan#loan.key}),
+            Pool ! {hermod_lending, {opened, self(), Loan}},
+            {noreply, State#state{loan = Loan}};
+        {_, infinity} ->
+            timer:sleep(?RETRY_MS),
+            {stop, normal, State};
+        {no_descriptor, _} -> % not the worker's fault
+            timer:sleep(?RETRY_MS),
+            handle_continue(open, State);
+        {{error, Reason}, 0} ->
+            hermod_worker:kill(Route#route.worker, {no_connection, Reason}),
+            {noreply, State};
+        _ ->
+            timer:sleep(?RETRY_MS),
+            open(Deadline, State)
+    end.
+
+connect(Deadline, State) ->
+    case socket:open(local, stream) of
+        {ok, Socket} ->
+            try
+                shake_hands(Socket, Deadline, State),
+                {ok, Socket}
+            catch
+                error:{badmatch, Failure} ->
+                    _ = socket:close(Socket),
+                    {error, case Failure of {error, Reason} when is_atom(Reason) -> Reason; _ -> handshake end}
+            end;
+        {error, _} ->
+            no_descriptor
+    end.
+
+shake_hands(Socket, Deadline, #state{listener = Listener, index = Index}) ->
+    {Address, Cookie} = reveal(Listener),
+    {Ours, Theirs} = split_binary(Cookie, byte_size(Cookie) div 2),
+    {local, Path} = hermod_system:socket_address(Address),
+    ok = socket:connect(Socket, #{family => local, path => hermod_system:file_bytes(Path)}, hermod_exchange:time_left(Deadline)),
+    _ = socket:setopt(Socket, {socket, sndbuf}, ?SEND_BUFFER_BYTES),
+    ok = socket:setopt(Socket, {otp, rcvbuf}, {1, ?READ_BYTES}), % one read, so a flood can't make recv collect without end
+    ok = socket:send(Socket, <<(2 + byte_size(Ours)):16, Index:16, Ours/binary>>),
+    {ok, <<_:16, Theirs/binary>>} = socket:recv(Socket, 2 + byte_size(Theirs), hermod_exchange:time_left(Deadline)).

@@ -1,0 +1,142 @@
+%% @private
+%% The tables through which callers borrow a child's call sockets without sending a message.
+%%
+%% The pool offers a socket while no call waits for it. A caller inserts its claim, and then checks that the
+%% offer still stands. It checks again after it has deleted its claim. The pool withdraws an offer before it
+%% looks at the claims. So either the pool finds the socket free, or the caller reports that it has become free.
+%%
+%% A claim is one row, so the pool can clean up after a caller that was killed between any two steps.
+-module(hermod_claims).
+-export([new/0, claim/2, release/2, count/1, all/1, pass_turn/2]).
+-export([offer/2, insert/3, is_claimed/2, delete/2, forget_caller/2, in_turn/2]).
+-export_type([claims/0, key/0, class/0]).
+
+-include("../hermod_call.hrl").
+
+-record(claims, {
+    pool = self() :: pid(),
+    offers :: ets:table(),        % {key(), #loan{}}, and {{Worker | any, class()}, [{Worker, key()}]}
+    claims :: ets:table(),        % #claim{}
+    callers :: ets:table(),       % {pid(), the key of its last socket}, for each process that the pool monitors
+    turn :: atomics:atomics_ref() % the last worker that has created a handle in a call without handles
+}).
+-opaque claims() :: #claims{}.
+
+-type key() :: pos_integer().
+%% The flags of a NIF: ordinary, dirty CPU or dirty I/O. A worker with one socket has only the class 0.
+-type class() :: 0..2.
+
+%% Called by the pool.
+-spec new() -> claims().
+new() ->
+    #claims{offers = ets:new(hermod_offers, [protected]),
+            claims = ets:new(hermod_claims, [public, ordered_set, {keypos, #claim.key}]),
+            callers = ets:new(hermod_callers, [public]), turn = atomics:new(1, [{signed, false}])}.
+
+%% ---- for callers
+
+%% Claims an offered socket. In any case, the pool monitors the caller from now on.
+-spec claim(#call{}, claims()) -> {ok, #loan{}} | none.
+claim(Call = #call{worker = Worker, class = Class, kind = Kind}, Claims = #claims{offers = Offers}) ->
+    try
+        Last = last_socket(Claims),
+        case ets:lookup(Offers, {Worker, Class}) of
+            [{_, [_] = Only}] -> claim_first(Only, Call, Last, Claims);
+            [{_, Sockets}] when Kind =:= call -> claim_first(by_preference(Sockets, Last, Claims), Call, Last, Claims);
+            _ -> none % the pool chooses the worker of a stream
+        end
+    catch
+        error:badarg -> none % the pool has exited
+    end.
+
+last_socket(#claims{pool = Pool, callers = Callers}) ->
+    case ets:lookup(Callers, self()) of
+        [{_, Key}] ->
+            Key;
+        [] ->
+            Pool ! {hermod_lending, {new_caller, self()}},
+            ets:insert(Callers, {self(), none}),
+            none
+    end.
+
+%% A caller prefers its last socket of a worker, so that it keeps its thread.
+by_preference(Sockets, Last, Claims) ->
+    Ordered = [{Worker, _} | _] = in_turn(Sockets, Claims),
+    case lists:member({Worker, Last}, Ordered) of
+        true -> [{Worker, Last} | Ordered];
+        false -> Ordered
+    end.
+
+claim_first([], _, _, _) ->
+    none;
+claim_first([{_, Key} = Socket | Others], Call, Last, Claims = #claims{offers = Offers, callers = Callers}) ->
+    case insert(Socket, Call, Claims) andalso ets:lookup(Offers, Key) of
+        false ->
+            claim_first(Others, Call, Last, Claims);
+        [{Last, Loan}] ->
+            {ok, Loan};
+        [{_, Loan}] ->
+            ets:insert(Callers, {self(), Key}),
+            {ok, Loan};
+        [] ->
+            delete(Key, Claims),
+            Claims#claims.pool ! {hermod_lending, {free, Key}},
+            none
+    end.
+
+%% Gives a socket back after a complete call.
+-spec release(key(), claims()) -> ok.
+release(Key, #claims{pool = Pool, offers = Offers, claims = Table}) ->
+    try
+        Taken = ets:take(Table, Key),
+        case {ets:member(Offers, Key), Taken} of
+            {false, [Claim]} -> Pool ! {hermod_lending, {released, Claim}}, ok;
+            _ -> ok
+        end
+    catch
+        error:badarg -> ok % the pool has exited
+    end.
+
+-spec count(claims()) -> non_neg_integer() | undefined.
+count(#claims{claims = Table}) -> ets:info(Table, size).
+
+-spec all(claims()) -> [#claim{}].
+all(#claims{claims = Table}) -> ets:tab2list(Table).
+
+%% Workers take turns at creating handles, or else all calls with handles would wait for one worker.
+-spec pass_turn(Worker :: pos_integer(), claims()) -> ok.
+pass_turn(Worker, #claims{turn = Turn}) -> atomics:put(Turn, 1, Worker).
+
+%% Rotates sorted sockets, so that the worker whose turn it is comes first.
+-spec in_turn([{Worker :: pos_integer(), key()}], claims()) -> [{pos_integer(), key()}].
+in_turn(Sockets, #claims{turn = Turn}) ->
+    Last = atomics:get(Turn, 1),
+    {Before, After} = lists:splitwith(fun({Worker, _}) -> Worker =< Last end, Sockets),
+    After ++ Before.
+
+%% ---- for the pool
+
+%% Offers exactly these sockets.
+-spec offer([{class(), #loan{}}], claims()) -> ok.
+offer(Loans, #claims{offers = Offers}) ->
+    Listed = lists:sort([{{Target, Class}, {Worker, Key}}
+                         || {Class, #loan{key = Key, route = #route{number = Worker}}} <- Loans, Target <- [any, Worker]]),
+    Lists = maps:groups_from_list(fun({List, _}) -> List end, fun({_, Socket}) -> Socket end, Listed),
+    Rows = maps:merge(Lists, maps:from_list([{Loan#loan.key, Loan} || {_, Loan} <- Loans])),
+    Withdrawn = [Key || [Key] <- ets:match(Offers, {'$1', '_'}), not is_map_key(Key, Rows)],
+    ets:insert(Offers, maps:to_list(Rows)),
+    lists:foreach(fun(Key) -> ets:delete(Offers, Key) end, Withdrawn).
+
+%% Returns false if the socket is already claimed.
+-spec insert({Worker :: pos_integer(), key()}, #call{}, claims()) -> boolean().
+insert({Worker, Key}, Call, #claims{claims = Table}) ->
+    ets:insert_new(Table, #claim{key = Key, worker = Worker, call = Call, since_us = erlang:monotonic_time(microsecond)}).
+
+-spec is_claimed(key(), claims()) -> boolean().
+is_claimed(Key, #claims{claims = Table}) -> ets:member(Table, Key).
+
+-spec delete(key(), claims()) -> true.
+delete(Key, #claims{claims = Table}) -> ets:delete(Table, Key).
+
+-spec forget_caller(pid(), claims()) -> true.
+forget_caller(Pid, #claims{callers = Callers}) -> ets:delete(Callers, Pid).

@@ -1,0 +1,131 @@
+%% @private
+%% Holds the calls that wait for a worker, oldest first, and decides which of them get `busy'.
+%%
+%% A call that starts too late times out, and its work is lost. Under overload that would happen to every call. So a call
+%% that has waited starts only if it has as much time left as its function has recently needed.
+%%
+%% A call is refused on arrival if the calls ahead of it will use up its time. That forecast uses only calls that have finished since the queue was
+%% last empty. So one slow call in the past causes no refusals, and a burst that fits into its timeouts is served completely.
+-module(hermod_queue).
+-export([new/1, size/1, has_time/2, add/2, remove/2, take/1, oldest/1, finished/3, to_list/1]).
+-export_type([queue/0, entry/0]).
+
+-include("../hermod_call.hrl").
+
+%% A call, and the alias at which its caller waits.
+-type entry() :: {#call{}, reference()}.
+
+-record(queue, {
+    workers :: pos_integer(),
+    entries = gb_trees:empty() :: gb_trees:tree(integer(), entry()),
+    durations = #{} :: #{Function :: atom() => [Us :: integer()]},  % the durations of each function's last calls, newest first
+    served = 0 :: non_neg_integer(),                                % how many calls have finished since the queue was empty
+    recent = [] :: [Us :: integer()],                               % the durations of the last of those calls
+    mean_us = 0 :: non_neg_integer()                                % the mean of `recent'; 0 while there are too few
+}).
+-opaque queue() :: #queue{}.
+
+-define(SAMPLES, 16).
+-define(MIN_SAMPLES, 4).
+
+-spec new(Workers :: pos_integer()) -> queue().
+new(Workers) ->
+    #queue{workers = Workers}.
+
+-spec size(queue()) -> non_neg_integer().
+size(#queue{entries = Entries}) -> gb_trees:size(Entries).
+
+-spec to_list(queue()) -> [entry()].
+to_list(#queue{entries = Entries}) -> gb_trees:values(Entries).
+
+%% Returns true if a call that arrives now can expect to finish in time. A tenth of its timeout is the margin for error.
+-spec has_time(#call{}, queue()) -> boolean().
+has_time(#call{timeout = Timeout}, #queue{mean_us = Mean}) when Timeout =:= infinity; Mean =:= 0 ->
+    true;
+has_time(Call = #call{timeout = Timeout}, Queue = #queue{entries = Entries}) ->
+    WaitMs = wait_ms(gb_trees:size(Entries) + 1, Queue),
+    WaitMs < Timeout / 10 orelse WaitMs + needed_ms(Call, Queue) < left_ms(Call) - Timeout / 10.
+
+%% A call that could not start in its first worker gets its old position.
+-spec add(entry(), queue()) -> queue().
+add(Entry = {#call{position = Key}, _}, Queue = #queue{entries = Entries}) ->
+    Queue#queue{entries = gb_trees:insert(Key, Entry, Entries)}.
+
+-spec remove(Key :: term(), queue()) -> {entry(), queue()} | error.
+remove(Key, Queue = #queue{entries = Entries}) ->
+    case gb_trees:take_any(Key, Entries) of
+        {Entry, Entries1} -> {Entry, with_entries(Entries1, Queue)};
+        error -> error
+    end.
+
+-spec oldest(queue()) -> #call{} | none.
+oldest(#queue{entries = Entries}) ->
+    case gb_trees:is_empty(Entries) of
+        true -> none;
+        false -> element(1, element(2, gb_trees:smallest(Entries)))
+    end.
+
+%% Takes the oldest call. With `too_late', the call has to be answered with `busy'.
+-spec take(queue()) -> {ok | too_late, entry(), queue()} | empty.
+take(Queue = #queue{entries = Entries}) ->
+    case gb_trees:is_empty(Entries) of
+        true ->
+            empty;
+        false ->
+            {_, Entry = {Call, _}, Entries1} = gb_trees:take_smallest(Entries),
+            {case may_start(Call, Queue) of true -> ok; false -> too_late end, Entry, with_entries(Entries1, Queue)}
+    end.
+
+%% A call that has hardly waited always starts, so the durations can't go stale.
+may_start(#call{timeout = infinity}, _) ->
+    true;
+may_start(Call = #call{timeout = Timeout}, Queue) ->
+    LeftMs = left_ms(Call),
+    LeftMs >= Timeout * 0.9 orelse LeftMs > needed_ms(Call, Queue) + Timeout / 20.
+
+with_entries(Entries, Queue) ->
+    case gb_trees:is_empty(Entries) of
+        true -> Queue#queue{entries = Entries, served = 0, recent = [], mean_us = 0};
+        false -> Queue#queue{entries = Entries}
+    end.
+
+%% Records how long a call took. Returns the waiting calls that can no longer finish in time. They have to be answered with `busy'.
+-spec finished(Function :: atom(), Us :: integer(), queue()) -> {[entry()], queue()}.
+finished(Function, Us, Queue = #queue{entries = Entries, durations = Durations, served = Served, recent = Recent}) ->
+    Queue1 = Queue#queue{durations = Durations#{Function => lists:sublist([Us | maps:get(Function, Durations, [])], ?SAMPLES)}},
+    case gb_trees:is_empty(Entries) of
+        true -> {[], Queue1};
+        false -> forecast(Queue1#queue{served = Served + 1, recent = lists:sublist([Us | Recent], ?SAMPLES)})
+    end.
+
+%% The mean excludes the slowest call. Calls that arrived before there was a forecast are reviewed after 4, 8, 16 ... finished calls, which keeps the cost low.
+forecast(Queue = #queue{served = Served}) when Served < ?MIN_SAMPLES ->
+    {[], Queue};
+forecast(Queue = #queue{served = Served, recent = Recent}) ->
+    Queue1 = Queue#queue{mean_us = max(1, (lists:sum(Recent) - lists:max(Recent)) div (length(Recent) - 1))},
+    case Served band (Served - 1) of
+        0 -> review(to_list(Queue1), 1, [], Queue1);
+        _ -> {[], Queue1}
+    end.
+
+%% An accepted call is refused later only if its expected wait is more than twice its remaining time.
+review([], _, TooLate, Queue) ->
+    {TooLate, Queue};
+review([Entry = {Call = #call{position = Key, timeout = Timeout}, _} | Entries], Position, TooLate, Queue) ->
+    case Timeout =/= infinity andalso wait_ms(Position - 1, Queue) > 2 * left_ms(Call) of
+        true -> review(Entries, Position, [Entry | TooLate], element(2, remove(Key, Queue)));
+        false -> review(Entries, Position + 1, TooLate, Queue)
+    end.
+
+wait_ms(CallsAhead, #queue{mean_us = Mean, workers = Workers}) -> CallsAhead * Mean / Workers / 1000.
+
+left_ms(#call{deadline = Deadline}) -> Deadline - erlang:monotonic_time(millisecond).
+
+%% Estimates a call's duration as 1.2 times the median of the function's last calls. If the queue has been busy for long, a call that
+%% times out costs other calls their turn. Then the second slowest duration is used instead of the median.
+needed_ms(#call{kind = stream}, _) -> % a stream's timeout covers only the wait for its first item
+    0;
+needed_ms(#call{function = Function}, #queue{durations = Durations, served = Served}) ->
+    SlowestFirst = lists:reverse(lists:sort(maps:get(Function, Durations, [0]))),
+    Position = if Served < ?SAMPLES -> length(SlowestFirst) div 2 + 1; true -> min(2, length(SlowestFirst)) end,
+    1.2 * lists:nth(Position, SlowestFirst) / 1000.

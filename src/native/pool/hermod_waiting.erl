@@ -1,0 +1,107 @@
+%% @private
+%% The callers that wait for a call socket. The pool keeps this state.
+%%
+%% Each class of calls has a queue for the calls that any worker can run, and one for each worker's handles.
+%% hermod_queue decides which calls get `busy', and this module tells their callers.
+-module(hermod_waiting).
+-export([new/2, count/1, count/2, oldest/2, add/3, remove/2, take/2, note_duration/3, refuse/3, forget_worker/2]).
+-export_type([waiting/0, target/0]).
+
+-include("../hermod_call.hrl").
+
+-type target() :: {Worker :: pos_integer() | any, hermod_claims:class()}.
+
+-record(waiting, {
+    size :: pos_integer(),
+    capacity :: hermod_lending:capacity(),
+    queues = #{} :: #{target() => hermod_queue:queue()},
+    callers = #{} :: #{pid() => #call{}}
+}).
+-opaque waiting() :: #waiting{}.
+
+-spec new(Workers :: pos_integer(), hermod_lending:capacity()) -> waiting().
+new(Size, Capacity) -> #waiting{size = Size, capacity = Capacity}.
+
+-spec count(waiting()) -> non_neg_integer().
+count(#waiting{callers = Callers}) -> map_size(Callers).
+
+-spec count(target(), waiting()) -> non_neg_integer().
+count(Target, #waiting{queues = Queues}) ->
+    case Queues of
+        #{Target := Queue} -> hermod_queue:size(Queue);
+        #{} -> 0
+    end.
+
+%% Returns the oldest call in these queues.
+-spec oldest([target()], waiting()) -> #call{} | none.
+oldest(Targets, #waiting{queues = Queues}) ->
+    case [Call || Target <- Targets, #{Target := Queue} <- [Queues], Call = #call{} <- [hermod_queue:oldest(Queue)]] of
+        [] -> none;
+        Calls -> lists:min(Calls)
+    end.
+
+-spec add(#call{}, ReplyTo :: reference(), waiting()) -> waiting().
+add(Call = #call{caller = Caller}, Alias, Waiting = #waiting{callers = Callers}) ->
+    Queue = queue(Call, Waiting),
+    case hermod_queue:has_time(Call, Queue) of
+        true -> store(Call, hermod_queue:add({Call, Alias}, Queue), Waiting#waiting{callers = Callers#{Caller => Call}});
+        false -> fail({Call, Alias}, busy, Waiting)
+    end.
+
+%% Removes the call of a process that waits no longer.
+-spec remove(pid(), waiting()) -> {#call{} | none, waiting()}.
+remove(Caller, Waiting = #waiting{callers = Callers}) ->
+    case Callers of
+        #{Caller := Call} ->
+            {_, Queue} = hermod_queue:remove(Call#call.position, queue(Call, Waiting)),
+            {Call, store(Call, Queue, forget(Call, Waiting))};
+        #{} ->
+            {none, Waiting}
+    end.
+
+%% Takes the call that oldest/2 has returned.
+-spec take(#call{}, waiting()) -> {{ok, ReplyTo :: reference()} | too_late, waiting()}.
+take(Call, Waiting) ->
+    {Verdict, Entry = {_, Alias}, Queue} = hermod_queue:take(queue(Call, Waiting)),
+    case Verdict =:= ok andalso is_process_alive(Call#call.caller) of
+        true -> {{ok, Alias}, store(Call, Queue, forget(Call, Waiting))};
+        false -> {too_late, fail(Entry, busy, store(Call, Queue, Waiting))}
+    end.
+
+-spec note_duration(#call{}, Us :: integer(), waiting()) -> waiting().
+note_duration(Call = #call{function = Function}, Us, Waiting) ->
+    {TooLate, Queue} = hermod_queue:finished(Function, Us, queue(Call, Waiting)),
+    lists:foldl(fun(Entry, W) -> fail(Entry, busy, W) end, store(Call, Queue, Waiting), TooLate).
+
+%% Fails each call for this worker for which the fun returns a reason.
+-spec refuse(Worker :: pos_integer() | any, fun((#call{}) -> hermod:reason() | keep), waiting()) -> waiting().
+refuse(Worker, Judge, Waiting = #waiting{queues = Queues}) ->
+    Entries = [Entry || {{Target, _}, Queue} <- maps:to_list(Queues), Target =:= Worker, Entry <- hermod_queue:to_list(Queue)],
+    lists:foldl(fun(Entry = {Call, _}, W) ->
+        case Judge(Call) of
+            keep -> W;
+            Reason -> fail(Entry, Reason, element(2, remove(Call#call.caller, W)))
+        end
+    end, Waiting, Entries).
+
+%% Drops the empty queues of a worker that is gone.
+-spec forget_worker(pos_integer(), waiting()) -> waiting().
+forget_worker(Worker, Waiting = #waiting{queues = Queues}) ->
+    Waiting#waiting{queues = maps:filter(fun({Target, _}, _) -> Target =/= Worker end, Queues)}.
+
+queue(#call{worker = Worker, class = Class}, #waiting{queues = Queues, size = Size, capacity = Capacity}) ->
+    case Queues of
+        #{{Worker, Class} := Queue} -> Queue;
+        #{} when Worker =:= any -> hermod_queue:new(Size * map_get(Class, Capacity));
+        #{} -> hermod_queue:new(map_get(Class, Capacity))
+    end.
+
+store(#call{worker = Worker, class = Class}, Queue, Waiting = #waiting{queues = Queues}) ->
+    Waiting#waiting{queues = Queues#{{Worker, Class} => Queue}}.
+
+forget(#call{caller = Caller}, Waiting = #waiting{callers = Callers}) ->
+    Waiting#waiting{callers = maps:remove(Caller, Callers)}.
+
+fail({Call, Alias}, Reason, Waiting) ->
+    Alias ! {Alias, {error, Reason}},
+    forget(Call, Waiting).
