@@ -30,14 +30,35 @@ patch({bad_entry, Entry}, _) ->
 patch({bad_options, Name, Problem}, _) ->
     [io_lib:format("in rebar.config: nifs: ~tw: ~ts", [Name, Problem])];
 patch({ok, Entries}, Project) ->
-    case hermod_system:is_supported() of
+    case hermod_system:supports_nifs() of
         true ->
             {Listed, NotFound} = hermod_nif_build:resolve(Entries, Project),
             {_, Failed} = hermod_nif_build:update(Listed, Project),
             explain(NotFound ++ Failed, Project);
         false ->
-            io:format("hermod: the libraries of nifs run inside the VM on this system~n"),
-            []
+            Names = hermod_nif_fallback:names(Entries, Project),
+            Files = filelib:wildcard("config/**/*.config{,.src}") ++ filelib:wildcard("sys.config{,.src}"),
+            fall_back(hermod_nif_fallback:judge(Entries, [File || File <- Files, asks_for_sandbox(File, Names)]))
+    end.
+
+fall_back(ok) ->
+    [];
+fall_back({warning, Text}) ->
+    io:format(standard_error, "hermod: warning: ~ts~n", [Text]),
+    [];
+fall_back({error, Text}) ->
+    [Text].
+
+%% A template with ${VARIABLES} is not a term, so only its text can tell.
+asks_for_sandbox(File, Names) ->
+    case file:consult(File) of
+        {ok, [Apps]} when is_list(Apps) ->
+            lists:any(fun hermod_nif_fallback:requires_sandbox/1,
+                      [Options || {_, Keys = [_ | _]} <- Apps, {Key, Options} <- Keys, lists:member(Key, Names)]);
+        _ ->
+            {ok, Text} = file:read_file(File),
+            Required = "^[^%\\n]*\\bsandbox\\s*(,|=>)\\s*+(?!false|\\[\\s*{optional,\\s*true})",
+            re:run(Text, Required, [multiline]) =/= nomatch
     end.
 
 explain([], _) ->

@@ -2,7 +2,7 @@
 %% The parts of running a worker that depend on the operating system.
 -module(hermod_system).
 -export([is_supported/0, program/0, nif_program/0, watchdog/0, new_secret/0, new_address/0, socket_address/1, forget_address/1, resident_bytes/1]).
--export([os_text/1, file_bytes/1, load_modules/0]).
+-export([supports_nifs/0, os_text/1, file_bytes/1, load_modules/0]).
 
 -spec program() -> file:filename().
 program() ->
@@ -35,6 +35,10 @@ system_random(Size) ->
 -spec is_supported() -> boolean().
 is_supported() ->
     os:type() =:= {unix, linux} orelse filelib:is_regular(program()).
+
+-spec supports_nifs() -> boolean().
+supports_nifs() ->
+    os:type() =:= {unix, linux} orelse lists:all(fun filelib:is_regular/1, [nif_program(), watchdog()]).
 
 %% Returns an address for a new worker to listen on, as it appears after "unix:" in --listen. On Linux it is an abstract name (unix(7)),
 %% which leaves nothing behind. Elsewhere it is a file in $TMPDIR, a folder that only this user can read.

@@ -79,7 +79,9 @@ defmodule Hermod.Compiler.Nifs do
     end
   end
 
-  defp project do
+  @doc "Describes the current project."
+  @spec project() :: :hermod_nif_build.project()
+  def project do
     app = Mix.Project.config()[:app]
     apps = Enum.uniq(List.wrap(app) ++ Mix.Project.deps_apps())
 

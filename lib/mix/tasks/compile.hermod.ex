@@ -43,7 +43,7 @@ defmodule Mix.Tasks.Compile.Hermod do
   use Mix.Task.Compiler
 
   alias Hermod.Compiler
-  alias Hermod.Compiler.{Manifest, Nifs, Options, Output, Sanitizer}
+  alias Hermod.Compiler.{Manifest, Nifs, Options, Output, Sanitizer, Unsupported}
 
   @recursive true
 
@@ -52,22 +52,37 @@ defmodule Mix.Tasks.Compile.Hermod do
     # In an umbrella, recompile() enables only the compilers that the root project lists
     Mix.Task.reenable("compile.hermod")
 
-    if :hermod_system.is_supported() do
-      options = Options.read(Mix.Project.config()[:hermod] || [])
-      Output.remove_from_priv(root())
-      Nifs.patch(options.nifs)
-      result = if Options.sources(options) == [], do: no_sources(options), else: compile(options, arguments)
-      strict(result, "--warnings-as-errors" in arguments)
+    options = Options.read(Mix.Project.config()[:hermod] || [])
+    warnings = move_nifs(options.nifs)
+    {status, diagnostics} = build(options, arguments)
+    strict({status, warnings ++ diagnostics}, "--warnings-as-errors" in arguments)
+  end
+
+  defp move_nifs(entries) do
+    if :hermod_system.supports_nifs() do
+      Nifs.patch(entries)
+      []
     else
-      Mix.shell().info(
-        "hermod: there is no executable for this system, so C code is not compiled; calls return {:error, :unsupported}"
-      )
-
-      if Mix.Project.config()[:hermod][:nifs] not in [nil, []],
-        do: Mix.shell().info("hermod: the libraries of nifs: run inside the VM on this system")
-
-      :noop
+      Unsupported.check(entries)
     end
+  end
+
+  defp build(options, arguments) do
+    Output.remove_from_priv(root())
+
+    cond do
+      Options.sources(options) == [] -> no_sources(options)
+      :hermod_system.is_supported() -> compile(options, arguments)
+      true -> no_executable()
+    end
+  end
+
+  defp no_executable do
+    Mix.shell().info(
+      "hermod: there is no executable for this system, so C code is not compiled; calls return {:error, :unsupported}"
+    )
+
+    {:noop, []}
   end
 
   defp compile(options, arguments) do

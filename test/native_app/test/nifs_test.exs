@@ -327,6 +327,58 @@ defmodule MyApp.NifsTest do
     end)
   end
 
+  # Returns the start of a command whose VM sees another system, and a Hermod without programs
+  defp elsewhere do
+    write("elsewhere.c", """
+    #include <sys/utsname.h>
+    int uname(struct utsname *name) { *name = (struct utsname){.sysname = "SunOS"}; return 0; }
+    """)
+
+    sh("cc -shared -fPIC -o elsewhere.so elsewhere.c; mkdir hermod")
+    sh("cp -RL '#{Application.app_dir(:hermod, "ebin")}' hermod")
+    "env -u MIX_DEPS_PATH LD_PRELOAD=./elsewhere.so ERL_FLAGS='-pa hermod/ebin'"
+  end
+
+  test "without programs, Mix refuses a required sandbox and otherwise warns" do
+    with_project(fn app ->
+      project(app, [{Own.Nif, sandbox: [optional: true]}], [])
+
+      write("script.exs", """
+      import ExUnit.Assertions
+      {:noop, [%{severity: :warning}]} = Mix.Task.run("compile.hermod")
+      refuses = &assert_raise(Mix.Error, &1, fn -> Mix.Task.run("compile.hermod") end)
+
+      File.mkdir!("config")
+      File.write!("config/runtime.exs", "config :#{app}, Other, sandbox: true")
+      {:error, [_]} = Mix.Task.run("compile.hermod", ["--warnings-as-errors"])
+      File.write!("config/runtime.exs", "if prod?, do: config(:#{app}, Own.Nif, sandbox: [read: folder])")
+      refuses.(~r/runtime.exs asks for a sandbox/)
+      Application.put_env(:#{app}, Own.Nif, sandbox: true)
+      refuses.(~r/the configuration asks for a sandbox/)
+      """)
+
+      mix = "#{elsewhere()} mix"
+      assert sh("#{mix} run --no-compile --no-start script.exs") =~ ~r/warning: .* run inside the VM/
+      project(app, [{Own.Nif, sandbox: true}], [])
+      assert sh("! #{mix} compile") =~ "Own.Nif asks for a sandbox"
+    end)
+  end
+
+  test "without programs, rebar3's hook refuses a required sandbox and otherwise warns" do
+    with_project(fn _ ->
+      hook = "#{elsewhere()} REBAR_DEPS_DIR=_build/lib erl -noinput -s hermod_nif_rebar3 main"
+      write("rebar.config", "{hermod, [{nifs, [{made, [{sandbox, true}]}]}]}.")
+      assert sh("! #{hook}") =~ "made asks for a sandbox"
+      write("rebar.config", "{hermod, [{nifs, [made]}]}.")
+      assert sh(hook) =~ ~r/warning: .* run inside the VM/
+
+      for sandbox <- ["true", "[{memory, ${MEMORY}}]"] do
+        write("config/sys.config.src", "[{shop, [{made, [{sandbox, #{sandbox}}]}]}].")
+        assert sh("! #{hook}") =~ "sys.config.src asks for a sandbox"
+      end
+    end)
+  end
+
   describe "the patch" do
     defp compiled(source, options \\ []) do
       file = Path.join(System.tmp_dir!(), "hermod patch #{System.pid()}/patched.erl")
