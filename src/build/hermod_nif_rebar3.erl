@@ -34,11 +34,20 @@ patch({ok, Entries}, Project) ->
         true ->
             {Listed, NotFound} = hermod_nif_build:resolve(Entries, Project),
             {_, Failed} = hermod_nif_build:update(Listed, Project),
-            explain(NotFound ++ Failed, Project);
+            explain(NotFound ++ Failed, Project) ++ provide_program(Project);
         false ->
             Names = hermod_nif_fallback:names(Entries, Project),
             Files = filelib:wildcard("config/**/*.config{,.src}") ++ filelib:wildcard("sys.config{,.src}"),
             fall_back(hermod_nif_fallback:judge(Entries, [File || File <- Files, asks_for_sandbox(File, Names)]))
+    end.
+
+provide_program(#{build := Build, apps := Apps}) ->
+    Ebins = [filename:join([Build, Folder, "ebin"]) || {App, Folder} <- Apps, App =/= hermod],
+    IsNeeded = hermod_program:is_pending() andalso
+        (filelib:is_regular("priv/native.so") orelse lists:any(fun hermod_program:starts_child/1, Ebins)),
+    case IsNeeded andalso hermod_program:build(linked) of
+        error -> ["the program that runs C code and children cannot be built"];
+        _ -> []
     end.
 
 fall_back(ok) ->

@@ -2,10 +2,20 @@
 %% The parts of running a worker that depend on the operating system.
 -module(hermod_system).
 -export([is_supported/0, program/0, nif_program/0, watchdog/0, new_secret/0, new_address/0, socket_address/1, forget_address/1, resident_bytes/1]).
--export([supports_nifs/0, os_text/1, file_bytes/1, load_modules/0]).
+-export([supports_nifs/0, program_file/0, os_text/1, file_bytes/1, load_modules/0]).
 
+%% In a project with only `nifs', a test or a shell may be the first to start a child. The program is then
+%% built here. If that fails, the caller finds the file missing.
 -spec program() -> file:filename().
 program() ->
+    _ = case hermod_program:is_pending() of
+        true -> hermod_program:build(linked);
+        false -> ok
+    end,
+    program_file().
+
+-spec program_file() -> file:filename().
+program_file() ->
     filename:join(code:priv_dir(hermod), "hermod").
 
 -spec nif_program() -> file:filename().
@@ -34,7 +44,7 @@ system_random(Size) ->
 %% Linux is always supported, so a missing executable is an error there. Other systems may have no executable; scripts/get-program has reported that.
 -spec is_supported() -> boolean().
 is_supported() ->
-    os:type() =:= {unix, linux} orelse filelib:is_regular(program()).
+    os:type() =:= {unix, linux} orelse filelib:is_regular(program_file()).
 
 -spec supports_nifs() -> boolean().
 supports_nifs() ->

@@ -43,7 +43,7 @@ defmodule Mix.Tasks.Compile.Hermod do
   use Mix.Task.Compiler
 
   alias Hermod.Compiler
-  alias Hermod.Compiler.{Manifest, Nifs, Options, Output, Sanitizer, Unsupported}
+  alias Hermod.Compiler.{Manifest, Nifs, Options, Output, Program, Sanitizer, Unsupported}
 
   @recursive true
 
@@ -53,6 +53,7 @@ defmodule Mix.Tasks.Compile.Hermod do
     Mix.Task.reenable("compile.hermod")
 
     options = Options.read(Mix.Project.config()[:hermod] || [])
+    Program.provide(options)
     warnings = move_nifs(options.nifs)
     {status, diagnostics} = build(options, arguments)
     strict({status, warnings ++ diagnostics}, "--warnings-as-errors" in arguments)
