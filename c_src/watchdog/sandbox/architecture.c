@@ -1,21 +1,13 @@
 /* The system calls of the architecture that this program is compiled for. */
-#include <linux/audit.h>
 #include <string.h>
 
+#include "base/platform_audit.h"
 #include "watchdog/sandbox/filter.h"
 
-#if defined __x86_64__ && defined __LP64__
-#define NATIVE_ID AUDIT_ARCH_X86_64
+#if PLATFORM_AUDIT_ARCH == AUDIT_ARCH_X86_64
 #define CALL(name, x86_64, generic) {#name, x86_64},
 #else
 #define CALL(name, x86_64, generic) {#name, generic},
-#if defined __AARCH64EL__ && defined __LP64__
-#define NATIVE_ID AUDIT_ARCH_AARCH64
-#elif defined __riscv && defined __LP64__
-#define NATIVE_ID AUDIT_ARCH_RISCV64
-#else
-#define NATIVE_ID 0
-#endif
 #endif
 
 static const struct {
@@ -32,7 +24,7 @@ static int number_of(const char *name) {
     return -1;
 }
 
-const struct architecture native_architecture = {NATIVE_ID, number_of};
+const struct architecture native_architecture = {PLATFORM_AUDIT_ARCH, number_of};
 
 const char *system_call_name(int number) {
     for (size_t i = 0; number >= 0 && i < sizeof calls / sizeof *calls; i++)
