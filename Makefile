@@ -70,7 +70,7 @@ archives_upto = $(foreach l,$(filter $(HAVE_LAYERS),$(upto_$1)),$(B)/lib$l.a)
 ALL_OBJS := $(foreach l,$(filter $(HAVE_LAYERS),$(PROGRAM_LAYERS)),$(call objs_of,$l))
 LIB_OBJS := $(foreach l,$(filter $(HAVE_LAYERS),$(LIB_LAYERS)),$(call objs_of,$l))
 # hermod-nif and hermod-watchdog need only the C library, so they take just these files of base.
-PLAIN_BASE := $(filter $(addprefix %/,utf8.o shared_page.o $(patsubst %,platform_%.o,proc macos glibc libc epoll poll)),$(call objs_of,base))
+PLAIN_BASE := $(filter $(addprefix %/,utf8.o $(patsubst %,platform_%.o,proc macos glibc libc epoll poll)),$(call objs_of,base))
 NIF_INPUTS := $(call objs_of,nif) $(call objs_of,worker) $(PLAIN_BASE)
 WATCHDOG_INPUTS := $(call objs_of,watchdog) $(PLAIN_BASE)
 SUPPORT_OBJS := $(patsubst %.c,$(B)/%.o,$(wildcard test/support/*.c))

@@ -10,9 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "worker/child_crash.h"
 #include "base/platform.h"
-#include "base/shared_page.h"
+#include "worker/child_crash.h"
 
 /* ---- the parent ---- */
 
@@ -118,10 +117,4 @@ void child_life_wipe_cookie(void) {
 void child_life_report_ready(void) {
     static const char line[] = "\n" WATCHDOG_READY "\n";
     (void)!write(parent_fd, line, sizeof line - 1);
-}
-
-bool child_life_attach(struct shared_end *end) {
-    bool is_offered = getenv(SHARED_PAGE_VARIABLE) != NULL;
-    unsetenv(SHARED_PAGE_VARIABLE);
-    return is_offered && shared_end_attach(end);
 }

@@ -12,8 +12,6 @@
 #define WATCHDOG_READY "hermod: ready"
 #define WATCHDOG_CRASH "hermod: crash"
 
-struct shared_end;
-
 enum { CHILD_PARENT_GONE = -1 };
 
 /*
@@ -27,7 +25,5 @@ int child_life_next_order(void);
 /* Overwrites $HERMOD_COOKIE, and removes it from the environment. */
 void child_life_wipe_cookie(void);
 void child_life_report_ready(void);
-/* Maps the shared memory that the watchdog has passed. Call it before native code is loaded. Returns false if there is no shared memory. */
-bool child_life_attach(struct shared_end *end);
 
 #endif
