@@ -28,9 +28,11 @@ run(Kind, Seed, OwnTables) ->
     Counts = phase(Kind, rough, Seed) ++ calm_phase(Kind, Seed),
     eventually(Kind, "leaks", fun() ->
         Now = usage(Kind, OwnTables),
-        case [What || {What, Count} <- maps:to_list(Now), Count > map_get(What, Before) + spare(Kind, What)] of
+        Spare = spare(Kind, map_get(sockets, Now) - map_get(sockets, Before)),
+        case [What || {What, Count} <- maps:to_list(Now),
+                      Count > map_get(What, Before) + maps:get(What, Spare, 0)] of
             [] -> true;
-            Leaked -> {Leaked, Before, Now}
+            Leaked -> {Leaked, Before, Now, sockets()}
         end
     end),
     stop(Kind),
@@ -104,7 +106,7 @@ os_pid(Kind) ->
     eventually(Kind, "does not answer", fun() ->
         case elsewhere(fun() -> hermod:call(child(Kind), Function, [], ?PATIENCE div 2) end) of
             {ok, OsPid} -> {true, OsPid};
-            Error -> {Error, hermod:info(child(Kind))}
+            Error -> {Error, hermod:info(child(Kind)), sockets()}
         end
     end).
 
@@ -119,7 +121,7 @@ usage(Kind, OwnTables) ->
     eventually(Kind, "stays busy", fun() ->
         case hermod:info(child(Kind)) of
             #{waiting := 0, programs := [#{busy := false}]} -> true;
-            Info -> Info
+            Info -> {Info, sockets()}
         end
     end),
     Descriptors = [file:read_link(File) || File <- entries(OsPid, "fd")],
@@ -139,14 +141,20 @@ objects(_) -> 0.
 
 entries(OsPid, Folder) -> filelib:wildcard(lists:concat(["/proc/", OsPid, "/", Folder, "/*"])).
 
-%% A NIF library opens its call sockets when it needs them: one for each scheduler and each kind of NIF.
-spare(nif, What) when What =:= sockets; What =:= descriptors; What =:= threads; What =:= rows ->
-    3 * erlang:system_info(schedulers_online);
-%% A worker gets a table with its first handle.
-spare(_, tables) ->
-    1;
+%% A NIF library opens call sockets when it needs them, up to one for each scheduler. Each socket has a process
+%% and a row, and each kind of dirty NIF has two rows.
+spare(nif, Opened) ->
+    Most = lists:sum([erlang:system_info(Item)
+                      || Item <- [schedulers_online, dirty_cpu_schedulers_online, dirty_io_schedulers]]),
+    #{sockets => Most - 1, threads => Most, descriptors => Opened, processes => Opened, rows => Opened + 4};
 spare(_, _) ->
-    0.
+    #{}.
+
+%% For the report of a failure: the state of each socket, and what its owner does.
+sockets() ->
+    [{maps:with([rstates, wstates, num_readers, num_writers], Info),
+      is_pid(Owner) andalso process_info(Owner, current_stacktrace)}
+     || Socket <- socket:which_sockets(), Info = #{owner := Owner} <- [socket:info(Socket)]].
 
 %% ---- what happens to callers
 
@@ -172,7 +180,7 @@ with_caller(Kind, Phase, Fate) ->
         {'DOWN', Monitor, _, _, Reason} -> fail("~p: a caller has failed: ~P", [{Kind, Phase, Fate}, Reason, 40])
     after ?PATIENCE ->
         fail("~p: a caller hangs: ~P~n~p", [{Kind, Phase, Fate}, process_info(Caller, current_stacktrace), 40,
-                                            hermod:info(child(Kind))])
+                                            {hermod:info(child(Kind)), sockets()}])
     end.
 
 await_destructors(nif) ->
