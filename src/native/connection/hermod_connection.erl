@@ -263,7 +263,7 @@ read(State = #state{status = Status, held = Held}) when Status =:= broken; Held 
     State;
 read(State = #state{link = Link, route = Route = #route{guard = Guard, shared = Shared}, context = #{options := #{module := Module}}}) ->
     atomics:put(Shared, ?HANDLED, hermod_link:received(Link)),
-    case hermod_link:next(Link, Guard) of
+    case hermod_link:next(Link, if State#state.is_set_up -> Guard; true -> hermod_guard:for_setup(Guard) end) of
         {more, Link1} ->
             give_credit(State#state{link = Link1});
         {Signal, Link1} ->

@@ -6,7 +6,7 @@
 %%
 %% Other limits need state across frames. They are in hermod_credit (unread messages), hermod_signals (processes and monitors) and hermod_output (lines).
 -module(hermod_guard).
--export([new/1, connected/2, peer/1, frame_size/2, signal/2, oversized/2, answer_head/3, answer/3]).
+-export([new/1, connected/2, peer/1, for_setup/1, frame_size/2, signal/2, oversized/2, answer_head/3, answer/3]).
 -export_type([guard/0, control/0, payload/0, excess/0]).
 -dialyzer(no_improper_lists).
 
@@ -47,6 +47,7 @@
 -define(DEFAULT_MAX_HEAP, (256 bsl 20)). % sending and garbage collection copy a heap, so it costs several times its size
 -define(ENVELOPE_BYTES, 256).            % the allowance for the tuple around a result or a reply
 -define(CONTROL_BYTES, 8192).            % the largest size of a control message or a tag
+-define(SETUP_BYTES, (1 bsl 20)).
 -define(SHARED_BINARY_BYTES, 65536).
 -define(HEAD_BYTES, 17).                 % of an answer, without its length
 -define(MAX_FUNS, 10000).                % the VM never frees a fun's table entry, and those tables are smaller than the atom table
@@ -84,6 +85,11 @@ connected(Name, Guard) ->
 
 -spec peer(guard()) -> node().
 peer(#guard{peer = Peer}) -> Peer.
+
+%% The list of a NIF library's functions has to fit, however small max_result is.
+-spec for_setup(guard()) -> guard().
+for_setup(Guard = #guard{max_bytes = MaxBytes, max_heap = MaxHeap}) ->
+    Guard#guard{max_bytes = max(MaxBytes, ?SETUP_BYTES), max_heap = max(MaxHeap, ?SETUP_BYTES)}.
 
 %% ---- frames
 

@@ -30,12 +30,14 @@
     workers = #{} :: #{pos_integer() => #worker{}},
     lending :: hermod_lending:lending(),
     loaded = none :: hermod_protocol:loaded(),
+    is_collecting = false :: boolean(),
     restarting = [] :: [gen_server:from()]
 }).
 
 -define(HEAP_WORDS, 4000). % with less, every few waiting calls would cost a garbage collection
 -define(SPAWN, [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
 -define(PAUSE_MS, 1000).
+-define(WAITING_PER_MS, 50).
 
 -spec start_link(hermod_options:options()) -> {ok, pid()} | {error, term()}.
 start_link(Options = #{name := Name}) ->
@@ -136,7 +138,10 @@ handle_info(Message, State) ->
 handle({hermod_lending, Message}, State = #state{lending = Lending}) ->
     State#state{lending = hermod_lending:handle(Message, Lending)};
 handle({caller_exited, _, process, Pid, Reason}, State) ->
-    handle({hermod_lending, {caller_exited, Pid, Reason}}, State);
+    handle({hermod_lending, {caller_exited, Pid, Reason}}, collect_soon(Reason, State));
+handle({?MODULE, collect}, State) ->
+    garbage_collect(),
+    State#state{is_collecting = false};
 handle({hermod_worker, Number, Event}, State = #state{workers = Workers}) when is_map_key(Number, Workers) ->
     on_worker(Event, Number, map_get(Number, Workers), State);
 handle({hermod_slot, {_, Number} = Event}, State = #state{workers = Workers}) when is_map_key(Number, Workers) ->
@@ -156,6 +161,14 @@ handle({'EXIT', Pid, Reason}, State) ->
         Number -> on_exit(Number, Reason, State)
     end;
 handle(_, State) ->
+    State.
+
+%% A caller's exit reason may hold handles, which this process would keep alive. A collection takes longer with
+%% more waiting calls, so it is then done less often.
+collect_soon(Reason, State = #state{is_collecting = false, lending = Lending}) when not is_atom(Reason) ->
+    erlang:send_after(hermod_lending:waiting(Lending) div ?WAITING_PER_MS, self(), {?MODULE, collect}),
+    State#state{is_collecting = true};
+collect_soon(_, State) ->
     State.
 
 number_of(Pid, #state{workers = Workers}) ->
