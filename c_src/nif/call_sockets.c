@@ -54,6 +54,11 @@ static struct call *yielded_take(uint64_t id) {
 
 /* ---- one request ---- */
 
+/* The upper half of the flags places the body so that its largest binary is aligned, and needs no copy. */
+static size_t request_place(uint8_t flags) {
+    return ((size_t)(flags >> 4) - sizeof flags - sizeof(uint64_t)) % 16;
+}
+
 static void request_begin(struct call_thread *thread, uint64_t id) {
     pthread_mutex_lock(&thread->lock);
     thread->id = id;
@@ -135,7 +140,7 @@ static void *call_thread_run(void *argument) {
     for (;;) {
         struct in_frame frame;
         frame_input_init(&thread->input, call_thread_await_socket(thread));
-        while (in_frame_read(&frame, &thread->input))
+        while (in_frame_read(&frame, &thread->input, request_place))
             if (request_serve(thread, &frame) & MAY_POLL)
                 busy_wait(&thread->busy_wait, &thread->input);
         socket_end(thread->input.fd);

@@ -55,16 +55,17 @@ static bool input_take(struct frame_input *input, uint8_t *to, size_t size) {
     return true;
 }
 
-bool in_frame_read(struct in_frame *frame, struct frame_input *input) {
+bool in_frame_read(struct in_frame *frame, struct frame_input *input, size_t (*place)(uint8_t first)) {
     uint8_t length[FRAME_LENGTH_BYTES];
     if (!input_take(input, length, sizeof length))
         return false;
     size_t size = get_be32(length);
-    frame->memory = counted_bytes_new(size);
+    size_t padding = place && size && input_fill(input, 0) > 0 ? place(input->bytes[input->begin]) : 0;
+    frame->memory = size <= SIZE_MAX - padding ? counted_bytes_new(padding + size) : NULL;
     if (!frame->memory)
         nif_fatal("out of memory for a frame of %zu bytes", size);
-    frame->rest = reader_of(bytes_of(frame->memory->bytes, size));
-    if (input_take(input, frame->memory->bytes, size))
+    frame->rest = reader_of(bytes_of(frame->memory->bytes + padding, size));
+    if (input_take(input, frame->memory->bytes + padding, size))
         return true;
     in_frame_fini(frame);
     return false;

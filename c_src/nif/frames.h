@@ -27,8 +27,9 @@ void frame_input_init(struct frame_input *input, int fd);
 /* Returns whether bytes or the end of file have arrived. It does not block. */
 bool frame_input_poll(struct frame_input *input);
 
-/* Blocks until a frame has arrived. Returns false at the end of file, and drops an incomplete frame. */
-bool in_frame_read(struct in_frame *frame, struct frame_input *input);
+/* Blocks until a frame has arrived. Returns false at the end of file, and drops an incomplete frame.
+ * `place` may be NULL. It gets the frame's first byte, and returns the address modulo 16 for that byte. */
+bool in_frame_read(struct in_frame *frame, struct frame_input *input, size_t (*place)(uint8_t first));
 /* Decodes the next term of the frame. Handles in it become resources. */
 ERL_NIF_TERM in_frame_take_term(struct in_frame *frame, ErlNifEnv *env);
 void in_frame_fini(struct in_frame *frame);

@@ -66,7 +66,7 @@ void link_read_all(void (*handle)(struct in_frame *frame)) {
     struct frame_input input;
     struct in_frame frame;
     frame_input_init(&input, link_fd);
-    while (in_frame_read(&frame, &input)) {
+    while (in_frame_read(&frame, &input, NULL)) {
         size_t size = FRAME_LENGTH_BYTES + reader_left(&frame.rest);
         handle(&frame);
         in_frame_fini(&frame);
