@@ -68,8 +68,7 @@ defmodule Hermod do
     * `:max_atoms` - how many new atoms the child's workers may create. Defaults to `100_000`.
     * `:max_processes` - how many processes one worker may have in the VM. Defaults to `10_000`.
     * `:max_lines` - how many lines of output are logged per second. Defaults to `250`.
-    * `:transport` - how calls reach a worker. `:shared_memory` makes [small calls faster](shared-memory.md).
-      Defaults to `:socket`.
+    * `:busy_wait` - whether callers and workers poll briefly before they sleep. Defaults to `true`.
     * `:max_calls` - the number of calls after which a worker is replaced. Defaults to `:infinity`.
     * `:sandbox` - `true`, or a keyword list with `:read`, `:write`, `:memory` and `:optional`. In a
       [sandbox](sandbox.md), workers have no network, and only the files and environment variables that you name.

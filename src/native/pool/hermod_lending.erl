@@ -68,7 +68,7 @@ new(Options = #{size := Size, is_concurrent := IsConcurrent}, Claims) ->
 
 %% ---- workers
 
-%% Opens the first socket of a new worker. The event `ready' follows.
+%% Opens the first sockets of a new worker. The event `ready' follows.
 -spec add(#route{}, hermod_call_socket:listener(), lending()) -> lending().
 add(Route, Listener, Lending = #lending{options = #{max_calls := MaxCalls}}) ->
     settle(store(#worker{route = Route, listener = Listener, calls_left = MaxCalls}, Lending)).
@@ -248,8 +248,8 @@ note_duration(_, Lending) ->
     Lending.
 
 note_opened(opening, Number, Lending) ->
-    case status(Number, Lending) of
-        starting -> notify(ready, Number);
+    case {status(Number, Lending), [Owner || {Owner, #socket{status = opening}} <- sockets(Number, Lending)]} of
+        {starting, [_]} -> notify(ready, Number);
         _ -> ok
     end;
 note_opened(_, Number, Lending) ->
@@ -384,22 +384,17 @@ settle_worker(Number, Lending = #lending{capacity = Capacity, waiting = Waiting}
     case status(Number, Lending) of
         {ended, Reason} ->
             close_worker(Number, Reason, Lending);
-        starting ->
-            case sockets(Number, Lending) of [] -> open_socket(Number, 0, Lending); _ -> Lending end;
+        starting -> % each class gets a socket now, because the worker may later run out of threads
+            Missing = maps:keys(Capacity) -- [Class || {_, #socket{class = Class}} <- sockets(Number, Lending)],
+            lists:foldl(fun(Class, L) -> open_socket(Number, Class, L) end, Lending, Missing);
         Status ->
             Stuck = [Key || hermod_waiting:count({any, 0}, Waiting) > 0, {Key, #socket{status = stuck}} <- sockets(Number, Lending)],
             Reported = lists:foldl(fun(Key, L) -> notify(stuck, Number), set_socket(Key, abandoned, L) end, Lending, Stuck),
             case Status =:= retired andalso Awaited =:= [] andalso not is_busy(Number, Lending) of
                 true -> stop_worker(Number, Reported);
-                false -> lists:foldl(fun(Class, L) -> open_socket(Number, Class, L) end, Reported, to_open(Awaited, Number, Lending))
+                false -> lists:foldl(fun(Class, L) -> open_socket(Number, Class, L) end, Reported, Awaited)
             end
     end.
-
-%% Each class gets its first socket before any gets a second, because a worker may run out of threads.
-to_open([], _, _) ->
-    [];
-to_open(Awaited, Number, Lending = #lending{capacity = Capacity}) ->
-    (maps:keys(Capacity) -- [Class || {_, #socket{class = Class}} <- sockets(Number, Lending)]) ++ Awaited.
 
 is_busy(Number, Lending = #lending{claims = Claims}) ->
     lists:any(fun({Key, _}) -> is_integer(Key) andalso hermod_claims:is_claimed(Key, Claims) end, sockets(Number, Lending)).
