@@ -48,6 +48,11 @@ await_ends([], _, _) ->
 await_ends(Dead = [Claim = #claim{since_us = Since} | Others], Claims, Deadline) ->
     IsRecent = erlang:monotonic_time(microsecond) < Since + ?DEAD_CALL_US,
     case IsRecent andalso hermod_exchange:time_left(Deadline) > 0 andalso lists:member(Claim, hermod_claims:all(Claims)) of
-        true -> timer:sleep(1), await_ends(Dead, Claims, Deadline);
+        true -> pause(), await_ends(Dead, Claims, Deadline);
         false -> await_ends(Others, Claims, Deadline)
     end.
+
+%% OTP 29.0 can lose the timeout of a receive when the process is suspended and resumed.
+pause() ->
+    Timer = erlang:start_timer(1, self(), pause),
+    receive {timeout, Timer, pause} -> ok end.

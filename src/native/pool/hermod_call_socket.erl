@@ -60,9 +60,16 @@ handle_call(_, _, State) -> {reply, {error, unknown_call}, State}.
 handle_cast({replace, Id}, State = #state{loan = #loan{key = Key, socket = Socket}, route = Route}) ->
     _ = socket:shutdown(Socket, write),
     discard_input(Socket),
-    _ = socket:close(Socket),
+    close(Socket),
     _ = hermod_connection:ask(Route, {closed, Key, Id}, infinity),
     {noreply, State, {continue, open}}.
+
+%% If a process exits inside socket:close/1, its socket stays in OTP's registry for ever.
+close(Socket) ->
+    process_flag(trap_exit, true),
+    _ = socket:close(Socket),
+    process_flag(trap_exit, false),
+    receive {'EXIT', _, Reason} -> exit(Reason) after 0 -> ok end.
 
 discard_input(Socket) ->
     case socket:recv(Socket, 65536) of
@@ -103,7 +110,7 @@ connect(Deadline, State) ->
                 {ok, Socket}
             catch
                 error:{badmatch, Failure} ->
-                    _ = socket:close(Socket),
+                    close(Socket),
                     {error, case Failure of {error, Reason} when is_atom(Reason) -> Reason; _ -> handshake end}
             end;
         {error, _} ->
