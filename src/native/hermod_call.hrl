@@ -29,7 +29,7 @@
 -define(HAS_PROXIES, 3).
 -define(IS_UNUSABLE, 4). % 1 if no new call may start in the worker
 -define(CALLS, 5).       % how many calls have started
--define(MISSES, 6).      % how many calls in a row took too long for polling
+-define(POLL_DEBT, 6).   % grows while polling does not pay (hermod_exchange)
 -define(SHARED_SIZE, 6).
 
 %% A call socket, as its borrower sees it. No key is ever used for a second socket.

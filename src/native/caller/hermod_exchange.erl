@@ -17,9 +17,10 @@
 -define(HEAD_BYTES, 9).            % of a request, without its length
 -define(MERGED_BYTES, 65536).
 -define(PIECE_BYTES, 131072).      % on OTP 25, a larger read takes quadratic time
--define(POLL_US, 100).
--define(MAX_MISSES, 4).
--define(PROBE_EVERY, 16).          % after MAX_MISSES, one in this many calls still polls
+-define(POLL_US, 60).
+-define(MISS_COST, 2).             % a poll in vain costs as much as this many successful ones save
+-define(MAX_DEBT, 8).
+-define(SKIPPED_POLLS, 16).
 
 -spec deadline(timeout()) -> deadline().
 deadline(infinity) -> infinity;
@@ -87,21 +88,27 @@ failure(_) -> closed.
 %% Returns the first bytes of an answer that comes quickly, or else an empty binary.
 -spec poll(#loan{}) -> binary().
 poll(#loan{socket = Socket, route = #route{shared = Shared}}) ->
-    Misses = atomics:add_get(Shared, ?MISSES, 1),
-    case Misses =< ?MAX_MISSES orelse Misses rem ?PROBE_EVERY =:= 0 of
-        true -> poll_until(Socket, erlang:monotonic_time(microsecond) + ?POLL_US, Shared);
-        false -> <<>>
+    case atomics:get(Shared, ?POLL_DEBT) of
+        Debt when Debt > ?MAX_DEBT ->
+            atomics:put(Shared, ?POLL_DEBT, Debt - 1),
+            <<>>;
+        Debt ->
+            Bytes = poll_until(Socket, erlang:monotonic_time(microsecond) + ?POLL_US),
+            atomics:put(Shared, ?POLL_DEBT, debt(Bytes, Debt)),
+            Bytes
     end.
 
-poll_until(Socket, EndUs, Shared) ->
+debt(<<>>, Debt) -> case Debt + ?MISS_COST > ?MAX_DEBT of true -> ?MAX_DEBT + ?SKIPPED_POLLS; false -> Debt + ?MISS_COST end;
+debt(_, Debt) -> max(0, Debt - 1).
+
+poll_until(Socket, EndUs) ->
     erlang:yield(),
     case socket:recv(Socket, 0, [], 0) of
         {Tag, Bytes} when Tag =/= error ->
-            atomics:put(Shared, ?MISSES, 0),
             Bytes;
         _ ->
             case erlang:monotonic_time(microsecond) < EndUs of
-                true -> poll_until(Socket, EndUs, Shared);
+                true -> poll_until(Socket, EndUs);
                 false -> <<>>
             end
     end.

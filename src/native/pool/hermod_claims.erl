@@ -8,7 +8,7 @@
 %% A claim is one row, so the pool can clean up after a caller that was killed between any two steps.
 -module(hermod_claims).
 -export([new/0, claim/2, release/2, count/1, all/1, pass_turn/2]).
--export([offer/2, insert/3, is_claimed/2, delete/2, forget_caller/2, in_turn/2]).
+-export([list/2, offer/3, insert/3, is_claimed/2, delete/2, forget_caller/2, in_turn/2]).
 -export_type([claims/0, key/0, class/0]).
 
 -include("../hermod_call.hrl").
@@ -70,7 +70,7 @@ by_preference(Sockets, Last, Claims) ->
 claim_first([], _, _, _) ->
     none;
 claim_first([{_, Key} = Socket | Others], Call, Last, Claims = #claims{offers = Offers, callers = Callers}) ->
-    case insert(Socket, Call, Claims) andalso ets:lookup(Offers, Key) of
+    case ets:member(Offers, Key) andalso insert(Socket, Call, Claims) andalso ets:lookup(Offers, Key) of
         false ->
             claim_first(Others, Call, Last, Claims);
         [{Last, Loan}] ->
@@ -116,15 +116,18 @@ in_turn(Sockets, #claims{turn = Turn}) ->
 
 %% ---- for the pool
 
-%% Offers exactly these sockets.
--spec offer([{class(), #loan{}}], claims()) -> ok.
-offer(Loans, #claims{offers = Offers}) ->
-    Listed = lists:sort([{{Target, Class}, {Worker, Key}}
-                         || {Class, #loan{key = Key, route = #route{number = Worker}}} <- Loans, Target <- [any, Worker]]),
+%% Sets the sockets that callers try.
+-spec list([{Worker :: pos_integer(), class(), key()}], claims()) -> ok.
+list(Sockets, #claims{offers = Offers}) ->
+    Listed = lists:sort([{{Target, Class}, {Worker, Key}} || {Worker, Class, Key} <- Sockets, Target <- [any, Worker]]),
     Lists = maps:groups_from_list(fun({List, _}) -> List end, fun({_, Socket}) -> Socket end, Listed),
-    Rows = maps:merge(Lists, maps:from_list([{Loan#loan.key, Loan} || {_, Loan} <- Loans])),
-    Withdrawn = [Key || [Key] <- ets:match(Offers, {'$1', '_'}), not is_map_key(Key, Rows)],
-    ets:insert(Offers, maps:to_list(Rows)),
+    Gone = [{Target, Class} || [Target, Class] <- ets:match(Offers, {{'$1', '$2'}, '_'})] -- maps:keys(Lists),
+    ets:insert(Offers, maps:to_list(Lists)),
+    lists:foreach(fun(List) -> ets:delete(Offers, List) end, Gone).
+
+-spec offer(Offered :: [#loan{}], Withdrawn :: [key()], claims()) -> ok.
+offer(Loans, Withdrawn, #claims{offers = Offers}) ->
+    ets:insert(Offers, [{Loan#loan.key, Loan} || Loan <- Loans]),
     lists:foreach(fun(Key) -> ets:delete(Offers, Key) end, Withdrawn).
 
 %% Returns false if the socket is already claimed.

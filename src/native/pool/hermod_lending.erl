@@ -50,6 +50,7 @@
     waiting :: hermod_waiting:waiting(),
     workers = #{} :: #{pos_integer() => #worker{}},
     sockets = #{} :: #{hermod_claims:key() | pid() => #socket{}}, % a socket that is opening is under its owner
+    listed = [] :: [{Worker :: pos_integer(), hermod_claims:class(), hermod_claims:key()}],
     offered = [] :: [hermod_claims:key()],
     is_checking = false :: boolean()
 }).
@@ -317,15 +318,23 @@ check_claim(Claim = #claim{key = Key, worker = Number, call = Call}, Lending = #
 %% Brings offers, loans, sockets and workers up to date. It runs after each change, except while calls just pass
 %% through a queue that is not empty.
 settle(Lending = #lending{workers = Workers}) ->
-    Lent = case waiting(Lending) of
-        0 -> Lending;
-        _ -> lists:foldl(fun lend/2, update_offers(Lending), by_preference(Lending))
+    Lent = case awaited(Lending) of
+        [] -> Lending;
+        Before -> lists:foldl(fun lend/2, update_offers(Before, Lending), by_preference(Before, Lending))
     end,
-    keep_checking(lists:foldl(fun settle_worker/2, update_offers(Lent), maps:keys(Workers))).
+    Awaited = awaited(Lent),
+    Settle = fun(Number, L) -> settle_worker(Number, [Class || {N, Class} <- Awaited, N =:= Number], L) end,
+    keep_checking(lists:foldl(Settle, update_offers(Awaited, Lent), maps:keys(Workers))).
+
+%% Returns the workers and classes for whose sockets a call waits.
+awaited(Lending = #lending{workers = Workers, capacity = Capacity}) ->
+    [{Number, Class} || waiting(Lending) > 0, Number <- maps:keys(Workers), Class <- maps:keys(Capacity),
+                        next_call(Number, Class, Lending) =/= none].
 
 %% A stream blocks the calls with its worker's handles, so it gets the worker with the fewest handles.
-by_preference(Lending = #lending{sockets = Sockets, claims = Claims, waiting = Waiting}) ->
-    Open = lists:sort([{Number, Key} || {Key, #socket{worker = Number, status = open}} <- maps:to_list(Sockets)]),
+by_preference(Awaited, Lending = #lending{sockets = Sockets, claims = Claims, waiting = Waiting}) ->
+    Open = lists:sort([{Number, Key} || {Key, #socket{worker = Number, class = Class, status = open}} <- maps:to_list(Sockets),
+                                        lists:member({Number, Class}, Awaited)]),
     Ordered = case hermod_waiting:oldest([{any, 0}], Waiting) of
         #call{kind = stream} -> lists:sort([{hermod_handles:count((route(N, Lending))#route.handles), Key} || {N, Key} <- Open]);
         _ -> hermod_claims:in_turn(Open, Claims)
@@ -333,14 +342,22 @@ by_preference(Lending = #lending{sockets = Sockets, claims = Claims, waiting = W
     [Key || {_, Key} <- Ordered].
 
 %% The pool counts the calls for max_calls, so it offers no socket then.
-update_offers(Lending = #lending{options = #{max_calls := infinity}, sockets = Sockets, offered = Before}) ->
-    Free = [{Class, Loan} || Socket = #socket{status = open, worker = Number, class = Class, loan = Loan} <- maps:values(Sockets),
-                             takes_calls(Number, Lending), not is_awaited(Socket, Lending)],
-    case [Key || {_, #loan{key = Key}} <- Free] of
-        Before -> Lending;
-        Keys -> hermod_claims:offer(Free, Lending#lending.claims), Lending#lending{offered = Keys}
+update_offers(Awaited, Lending = #lending{options = #{max_calls := infinity}, sockets = Sockets, claims = Claims}) ->
+    Serving = [Number || Number <- maps:keys(Lending#lending.workers), takes_calls(Number, Lending)],
+    Listed = [{Number, Class, Key} || {Key, #socket{status = open, worker = Number, class = Class}} <- maps:to_list(Sockets),
+                                      lists:member(Number, Serving)],
+    case Lending of
+        #lending{listed = Listed} -> ok;
+        _ -> hermod_claims:list(Listed, Claims)
+    end,
+    case {Lending#lending.offered, [Key || {Number, Class, Key} <- Listed, not lists:member({Number, Class}, Awaited)]} of
+        {Same, Same} ->
+            Lending#lending{listed = Listed};
+        {Before, Keys} ->
+            hermod_claims:offer([(map_get(Key, Sockets))#socket.loan || Key <- Keys -- Before], Before -- Keys, Claims),
+            Lending#lending{listed = Listed, offered = Keys}
     end;
-update_offers(Lending) ->
+update_offers(_, Lending) ->
     Lending.
 
 takes_calls(Number, #lending{workers = Workers}) ->
@@ -379,8 +396,7 @@ count_call(Number, Lending = #lending{workers = Workers}) ->
         Worker = #worker{calls_left = Left} -> store(Worker#worker{calls_left = Left - 1}, Lending)
     end.
 
-settle_worker(Number, Lending = #lending{capacity = Capacity, waiting = Waiting}) ->
-    Awaited = [Class || Class <- maps:keys(Capacity), next_call(Number, Class, Lending) =/= none],
+settle_worker(Number, Awaited, Lending = #lending{capacity = Capacity, waiting = Waiting}) ->
     case status(Number, Lending) of
         {ended, Reason} ->
             close_worker(Number, Reason, Lending);
