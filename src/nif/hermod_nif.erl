@@ -4,7 +4,7 @@
 %% Each library has a pool like that of any child, with hermod-nif as the executable. load_nif/3 starts the pool, because a release runs the on_load functions
 %% of its modules before it starts any application. So the pool has no supervisor. If it is killed, the next call starts it again.
 -module(hermod_nif).
--export([load_nif/3, call/2, key/3, reconfigure/0]).
+-export([load_nif/3, call/2, key/3, children/1, reconfigure/0]).
 -export_type([place/0, listing/0]).
 
 %% The value under a NIF's key in persistent_term.
@@ -27,6 +27,13 @@
 -spec key(module(), atom(), arity()) -> atom().
 key(Module, Function, Arity) ->
     binary_to_atom(<<(atom_to_binary(Module))/binary, $:, (atom_to_binary(Function))/binary, $/, (integer_to_binary(Arity))/binary>>).
+
+%% Returns the listed modules of a package, and loads them if necessary.
+-spec children(hermod:child()) -> [module()].
+children(Name) when is_atom(Name) ->
+    [Module || Module <- hermod_nif_package:modules(Name), code:ensure_loaded(Module) =:= {module, Module}];
+children(_) ->
+    [].
 
 %% ---- loading
 
