@@ -22,10 +22,12 @@
     {started, OsPid :: pos_integer()}
   | {connected, #route{}, hermod_call_socket:listener(), Servers :: #{atom() => pid()}, hermod_protocol:loaded()}
   | {server, atom(), Proxy :: pid()}     % a server was restarted
-  | outdated.                            % the worker uses too much memory, or knows the VM by an old name
+  | renamed                              % the worker knows the VM by an old name
+  | outdated.                            % the worker uses more memory than max_memory
 
 %% Why the VM stopped or killed a worker. It is `undefined' if the worker exited by itself.
 -type why() :: undefined | stopped | replaced | timeout | caller | silence | start_timeout | disconnected | protocol_error | not_reading
+             | abandoned | out_of_memory | {after_start, Text :: binary()}
              | {no_server, [atom()]} | {name_taken, atom()} | {no_connection, term()} | {cannot_start, term()} | {setup, binary()}
              | {load_nif, Reason :: atom(), Text :: binary()} | {sandbox, Problem :: binary()} | {forbidden, Act :: binary()}.
 -type ending() :: #{why := why(), status := hermod_watchdog:status(), last_lines := [binary()]}.
@@ -143,7 +145,7 @@ handle_event(cast, {Command, Why}, State, Data) when Command =:= kill; Command =
 handle_event(info, {hermod_connection, {set_up, Route, Loaded}}, connecting, Data) ->
     check_ready(Data#data{set_up = {Route, Loaded}});
 handle_event(info, {hermod_connection, renamed}, _, Data) ->
-    notify_pool(outdated, Data),
+    notify_pool(renamed, Data),
     keep_state_and_data;
 handle_event(info, {hermod_connection, {server, Name, Proxy}}, connecting, Data = #data{servers = Servers}) ->
     check_ready(Data#data{servers = Servers#{Name => Proxy}});
@@ -314,6 +316,8 @@ report_end(Data = #data{watchdog = Watchdog, why = Why, status = Status}) ->
 
 explain(timeout) -> "a call took longer than its timeout, and did not return when it was cancelled";
 explain(caller) -> "the caller of its call had exited, and the call did not return when it was cancelled";
+explain(abandoned) -> "only calls of exited callers were left";
+explain({after_start, Text}) -> ["after_start or a call of replay has failed: ", Text];
 explain(silence) -> "a handler of its servers has blocked for longer than max_silence";
 explain(start_timeout) -> "it was not ready within start_timeout, which includes HM_SETUP";
 explain(disconnected) -> "its connection to the VM was closed";
