@@ -53,6 +53,11 @@
   | {max_lines, PerSecond :: pos_integer()}
   | {max_calls, pos_integer() | infinity}
   | {sandbox, boolean() | [{read | write, [file:filename_all()]} | {memory, Bytes :: pos_integer() | infinity} | {optional, boolean()}]}
+  | {memory_limit, Bytes :: pos_integer() | container | infinity}
+  | {replay | ignore_stale, [atom() | {atom(), arity()}]}
+  | {after_start, {module(), atom(), [term()]}}
+  | {dependents, [name()]}
+  | {drain, Ms :: non_neg_integer()}
   | {busy_wait, boolean()}
   | {transport, socket | shared_memory}
   | {env, [{string(), string() | false}]}
@@ -61,7 +66,7 @@
 
 -type reason() ::
     {signal, atom() | pos_integer()} | {exit_status, non_neg_integer()} | disconnected | protocol_error | forbidden | timeout | busy
-  | closed | stale_handle | different_workers | handle_with_size | load_failed | stopped | not_started | unsupported.
+  | closed | stale_handle | different_workers | out_of_memory | restarting | load_failed | stopped | not_started | unsupported.
 %% Why a call returned no value.
 %% <ul>
 %% <li>`{signal, Signal}', `{exit_status, Status}': the worker crashed or exited during the call.</li>
@@ -73,16 +78,19 @@
 %% <li>`closed': a handle in the arguments was closed.</li>
 %% <li>`stale_handle': a handle in the arguments belongs to a worker that has exited.</li>
 %% <li>`different_workers': the handles in the arguments belong to more than one worker.</li>
-%% <li>`handle_with_size': a NIF library that has the option `size' or `max_calls' returned a resource.</li>
-%% <li>`load_failed': a new worker could not load its NIF library.</li>
-%% <li>`stopped': the child was stopped during the call.</li>
+%% <li>`out_of_memory': the worker was killed, because it had exceeded `memory_limit'.</li>
+%% <li>`restarting': the worker was lost, and its `dependents' are being stopped. The call never started.</li>
+%% <li>`load_failed': a new worker could not load its NIF library, or its set-up has failed.</li>
+%% <li>`stopped': the child was stopped, and the call did not finish within `shutdown'.</li>
 %% <li>`not_started': no child has this name.</li>
 %% <li>`unsupported': Hermod has no executable for this operating system.</li>
 %% </ul>
 
--type info() :: #{waiting := non_neg_integer(),
-                  programs := [#{os_pid := non_neg_integer() | undefined, calls := non_neg_integer(), ready := boolean(), busy := boolean()}]}.
-%% The number of waiting calls, and a map for each worker. `os_pid' is `undefined' while a worker is about to start.
+-type info() :: #{waiting := non_neg_integer(), programs := [worker_info()], draining := [worker_info()]}.
+%% The number of waiting calls, and a map for each worker. Workers under `draining' have been replaced, and finish their work.
+
+-type worker_info() :: #{os_pid := non_neg_integer() | undefined, calls := non_neg_integer(), ready := boolean(), busy := boolean()}.
+%% `os_pid' is `undefined' while a worker is about to start.
 
 %% @doc Returns a child specification for a supervisor. Raises `badarg', with an explanation, for invalid options.
 %%
@@ -131,11 +139,24 @@ call(Name, Function, Arguments) ->
 call(Name, Function, Arguments, Timeout) when is_atom(Function), is_list(Arguments), ?IS_TIMEOUT(Timeout) ->
     case hermod_children:find(Name) of
         Child = #{telemetry := false} ->
-            element(1, hermod_call:run(Child, Function, Arguments, timeout(Timeout, Child)));
+            element(1, run(Child, Function, Arguments, timeout(Timeout, Child)));
         Child = #{name := Registered} ->
-            hermod_telemetry:call(Registered, Function, length(Arguments), fun() -> hermod_call:run(Child, Function, Arguments, timeout(Timeout, Child)) end);
+            hermod_telemetry:call(Registered, Function, length(Arguments), fun() -> run(Child, Function, Arguments, timeout(Timeout, Child)) end);
         undefined ->
             no_child()
+    end.
+
+run(Child = #{replay := Replay, ignore_stale := IgnoreStale}, Function, Arguments, Timeout) ->
+    case hermod_replay:is_listed(Function, Arguments, Replay) orelse hermod_call:run(Child, Function, Arguments, Timeout) of
+        true ->
+            {hermod_replay:call(Child, Function, Arguments, Timeout), undefined};
+        {{error, Reason}, StartedAt} = Failed when Reason =/= timeout, Reason =/= busy, Reason =/= different_workers ->
+            case hermod_replay:is_listed(Function, Arguments, IgnoreStale) of
+                true -> {{ok, ok}, StartedAt}; % the object has gone with its worker
+                false -> Failed
+            end;
+        Outcome ->
+            Outcome
     end.
 
 timeout(default, #{timeout := Timeout}) -> Timeout;
@@ -192,18 +213,26 @@ close(Handle, Timeout) when ?IS_TIMEOUT(Timeout) ->
         _ -> ok
     end.
 
-%% @doc Returns the number of waiting calls, and a map for each worker.
+%% @doc Returns the number of waiting calls, and a map for each worker. It also takes the name of a NIF package.
 -spec info(child()) -> info().
 info(Name) ->
-    hermod_pool:info(Name).
+    Infos = lists:map(fun hermod_pool:info/1, children(Name)),
+    lists:foldl(fun(Info, Sum) -> maps:merge_with(fun(waiting, A, B) -> A + B; (_, A, B) -> A ++ B end, Sum, Info) end, #{}, Infos).
 
-%% @doc Replaces the workers of a child.
+%% The name of a package stands for its listed NIF modules.
+children(Name) ->
+    case is_atom(Name) andalso hermod_children:find(Name) =:= undefined andalso hermod_nif:children(Name) of
+        [_ | _] = Modules -> Modules;
+        _ -> [Name]
+    end.
+
+%% @doc Replaces the workers of a child or of a NIF package.
 %%
 %% An old worker accepts calls until its replacement is ready. If the replacement fails to start, the old worker keeps running. Returns when the new
 %% workers are ready, or after 250 ms if they take longer.
 -spec restart(child()) -> ok.
 restart(Name) ->
-    hermod_pool:restart(Name, ?RESTART_MS).
+    lists:foreach(fun(Child) -> hermod_pool:restart(Child, ?RESTART_MS) end, children(Name)).
 
 %% @doc Replaces all workers that have loaded this file. Build tools call it after compiling. Returns when the new workers are ready or have failed to start.
 -spec reload(file:filename_all()) -> ok.

@@ -126,13 +126,10 @@ a_hopeless_burst_is_refused_early(_) ->
 callers_that_exit_together_share_a_sweep(_) ->
     Numbers = lists:seq(1, 100),
     Handles = hermod_handles:new(1, 1),
-    Watching = lists:foldl(fun(Number, Sweeps) ->
+    Exited = lists:foldl(fun(Number, Sweeps) ->
         {_, Exports} = hermod_handles:from_wire(wire_handle(Number), Handles),
-        hermod_sweeps:watch(spawn(fun() -> ok end), Exports, hermod_sweeps:add(Exports, Sweeps))
+        hermod_sweeps:sweep_next([Number], hermod_sweeps:add(Exports, Sweeps))
     end, hermod_sweeps:new(Handles), Numbers),
-    Exited = lists:foldl(fun(_, Sweeps) ->
-        receive {hermod_sweeps, _, process, Holder, _} -> hermod_sweeps:holder_exited(Holder, Sweeps) after ?PATIENCE -> error(not_watched) end
-    end, Watching, Numbers),
     {messages, Messages} = process_info(self(), messages),
     ?assertEqual([orphans], [Sweep || {hermod_sweeps, Sweep} <- Messages, Sweep =/= newest]),
     {[], Sweeping} = hermod_sweeps:sweep(orphans, Exited),
@@ -155,7 +152,7 @@ callers_get_the_same_handle(_) ->
 %% Whatever the order of events, one worker serves at a time, and no worker is forgotten.
 a_slot_survives_any_order(_) ->
     [begin
-         Start = slot_event(fill, {hermod_slot:new(), #{}}),
+         Start = slot_event(fill, {hermod_slot:new(pick([always, on_restart, never])), #{}}),
          {Slot, Workers} = lists:foldl(fun(_, World) -> slot_event(any_event(World), World) end, Start, lists:seq(1, 40)),
          Calm = fun(_, World = {_, Now}) ->
              Events = [{exited, W, false, 0} || {W, retired} <- maps:to_list(Now)] ++ [{ready, W} || {W, starting} <- maps:to_list(Now)],
@@ -166,8 +163,8 @@ a_slot_survives_any_order(_) ->
      end || _ <- lists:seq(1, 500)].
 
 any_event({_, Workers}) ->
-    Names = #{starting => [ready, ready, outdated], ready => [outdated], retired => [idle, cancelled, stuck, recovered],
-              serving => [outdated, last_call, cancelled, stuck, recovered]},
+    Names = #{starting => [ready, ready, outdated, unfit], ready => [outdated], retired => [idle, cancelled, stuck, recovered],
+              serving => [outdated, unfit, last_call, cancelled, stuck, recovered]},
     pick([restart, fill] ++ [{exited, W, pick([true, false]), 0} || W <- maps:keys(Workers)] ++
          [{Name, W} || {W, Status} <- maps:to_list(Workers), Name <- map_get(Status, Names)]).
 
@@ -187,7 +184,7 @@ slot_effect({start, Role}, {Slot, Workers}) ->
 slot_effect({serve, W}, {Slot, Workers}) ->
     ?assertEqual({ready, false}, {map_get(W, Workers), lists:member(serving, maps:values(Workers))}),
     {Slot, Workers#{W := serving}};
-slot_effect({retire, W}, {Slot, Workers}) ->
+slot_effect({Leave, W}, {Slot, Workers}) when Leave =:= retire; Leave =:= drain ->
     {Slot, Workers#{W := retired}};
 slot_effect(_, World) ->
     World.

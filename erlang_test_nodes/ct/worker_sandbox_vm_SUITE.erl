@@ -174,7 +174,7 @@ the_next_worker_is_started_ahead(_) ->
     Test = self(),
     Caller = spawn(fun() -> call(tell_and_nap, [Test, inside, 10 * ?PATIENCE]) end),
     expect(inside),
-    receive {trace, Child, 'receive', {hermod_slot, {ready, _}}} -> ok after ?PATIENCE -> error(no_successor) end,
+    receive {trace, Child, 'receive', {hermod_lending, _, opened}} -> ok after ?PATIENCE -> error(no_successor) end,
     ?assertEqual({error, busy}, call(os_pid, [], 100)),
     exit(Caller, kill),
     _ = os_pid().

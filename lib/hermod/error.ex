@@ -39,11 +39,9 @@ defmodule Hermod.Error do
       "these handles belong to different workers; make one of them in a call that takes the other, " <>
         "or run this child with size: 1 (after a crash, one of them may be stale)"
 
-  defp explain(:handle_with_size),
-    do:
-      "the result has a resource, which only its own worker could use; remove the options size and max_calls of this library"
-
-  defp explain(:load_failed), do: "a new worker could not load the library; the log says why"
+  defp explain(:out_of_memory), do: "the worker exceeded its memory_limit, and was killed"
+  defp explain(:restarting), do: "the worker was lost and its dependents are stopping, so the call did not start"
+  defp explain(:load_failed), do: "a new worker could not load or set up the library; the log says why"
   defp explain(:stopped), do: "the child was stopped during the call"
   defp explain(:not_started), do: "the child is not started: is it among the children of a supervisor?"
   defp explain(:unsupported), do: "Hermod has no executable for this operating system"

@@ -6,6 +6,7 @@
     function :: atom(),
     kind = call :: call | stream | resumed, % `resumed' is a NIF that has yielded
     worker = any :: pos_integer() | any,    % the number of the worker that owns the call's handles
+    is_setup = false :: boolean(),          % calls of a set-up come first, and count towards no limit
     class = 0 :: hermod_claims:class(),
     timeout :: timeout(),
     deadline :: hermod_exchange:deadline()
@@ -30,7 +31,8 @@
 -define(IS_UNUSABLE, 4). % 1 if no new call may start in the worker
 -define(CALLS, 5).       % how many calls have started
 -define(POLL_DEBT, 6).   % grows while polling does not pay (hermod_exchange)
--define(SHARED_SIZE, 6).
+-define(HAD_HANDLES, 7). % 1 once the worker has sent a handle
+-define(SHARED_SIZE, 7).
 
 %% A call socket, as its borrower sees it. No key is ever used for a second socket.
 -record(loan, {key :: hermod_claims:key(), socket :: socket:socket(), route :: #route{}}).

@@ -14,6 +14,7 @@
 -record(request, {
     child :: hermod_children:child(),
     call :: #call{},
+    chosen_by :: handles | binding | setup, % why the call goes to its worker
     owner = self() :: pid(),          % the process on whose behalf the call is made
     arguments :: [term()],
     term :: [term()],                 % what the worker gets
@@ -67,16 +68,31 @@ prepare(_, _, _, 0, _) ->
 prepare(Child = #{module := Module, number := Number, classes := Classes}, Function, Arguments, Timeout, Kind) ->
     Deadline = hermod_exchange:deadline(Timeout),
     HasIds = hermod_terms:has_ids(Arguments),
-    case if HasIds -> hermod_handles:to_wire(Arguments, Number); true -> {Arguments, []} end of
-        {_, [_, _ | _]} ->
-            {error, different_workers};
-        {Wire, Workers} ->
+    {Wire, Owners} = if HasIds -> hermod_handles:to_wire(Arguments, Number); true -> {Arguments, []} end,
+    case choose_worker(Owners, hermod_bindings:find_pin(map_get(bindings, Child)), Child) of
+        {error, _} = Error ->
+            Error;
+        {Why, Worker} ->
             Id = erlang:unique_integer([positive, monotonic]),
-            Call = #call{position = Id, id = Id, caller = self(), function = Function, kind = Kind, worker = hd(Workers ++ [any]),
-                         class = maps:get({Function, length(Arguments)}, Classes, 0), timeout = Timeout, deadline = Deadline},
+            Call = #call{position = position(Why =:= setup, Id), id = Id, caller = self(), function = Function, kind = Kind,
+                         worker = Worker, is_setup = Why =:= setup, class = maps:get({Function, length(Arguments)}, Classes, 0),
+                         timeout = Timeout, deadline = Deadline},
             Term = [0, Module, Function, Wire],
-            {ok, #request{child = Child, call = Call, arguments = Arguments, term = Term, encoded = encode(Term), has_ids = HasIds}}
+            {ok, #request{child = Child, call = Call, chosen_by = Why, arguments = Arguments, term = Term, encoded = encode(Term),
+                          has_ids = HasIds}}
     end.
+
+choose_worker([], none, #{bindings := Bindings}) -> {binding, hermod_bindings:find_worker(Bindings)};
+choose_worker(Owners, {setup, Worker} = Pin, _) when Owners =:= []; Owners =:= [Worker] -> Pin;
+choose_worker([Worker], _, _) -> {handles, Worker};
+choose_worker(Owners, _, #{is_nif := IsNif, bindings := Bindings}) ->
+    case IsNif andalso not lists:all(fun(Worker) -> hermod_bindings:is_running(Worker, Bindings) end, Owners) of
+        true -> {error, stale_handle};
+        false -> {error, different_workers}
+    end.
+
+position(_IsSetup = true, Serial) -> Serial - (1 bsl 58);
+position(false, Serial) -> Serial.
 
 encode(Term) ->
     Encoded = erlang:term_to_iovec(Term),
@@ -108,6 +124,8 @@ borrow(Request = #request{child = #{claims := Claims}, call = Call}) ->
 wait(Message, Request = #request{call = Call, started_at = StartedAt}) ->
     case ask_pool(Message, Request) of
         {ok, Loan} -> use(Loan, Request);
+        {error, stale_handle} when Request#request.chosen_by =:= binding, Call#call.kind =/= resumed ->
+            borrow(Request#request{call = Call#call{worker = any}});
         {error, _} = Error -> {Error, StartedAt};
         timeout -> tell_pool({withdraw, Call}, Request), {{error, timeout_reason(Call)}, StartedAt}
     end.
@@ -147,7 +165,7 @@ use(Loan = #loan{key = Key, route = Route}, Request = #request{child = #{claims 
             wait({wait, Call}, Request);
         {yield, Class} -> % the call goes to the end of the queue, where `timeout = infinity' keeps it from getting `busy'
             Next = Call#call{kind = resumed, worker = Route#route.number, class = Class, timeout = infinity,
-                             position = erlang:unique_integer([positive, monotonic])},
+                             position = position(Call#call.is_setup, erlang:unique_integer([positive, monotonic]))},
             wait({yield, Key, Next}, Request#request{call = Next, started_at = StartedAt});
         {incomplete, Answer} ->
             tell_pool({abandon, Key, caller}, Request),
@@ -180,7 +198,7 @@ start(Loan = #loan{route = Route = #route{home = Home, shared = Shared}}, Reques
             case arguments(Route, Request) of
                 {ok, Encoded} ->
                     give(Route, Request),
-                    atomics:add(Shared, ?CALLS, 1),
+                    atomics:add(Shared, ?CALLS, if Request#request.chosen_by =:= setup -> 0; true -> 1 end),
                     send(Protocol:request(Id, Owner, Encoded), Loan, Request);
                 timeout -> {complete, {error, busy}};
                 closed -> unusable(Route)
@@ -210,8 +228,9 @@ give(#route{given = Given}, #request{owner = Owner, has_ids = HasIds, arguments 
 
 send(Body, Loan = #loan{socket = Socket, route = #route{shared = Shared}}, Request = #request{call = Call}) ->
     #{claims := Claims, max_pollers := MaxPollers, is_concurrent := IsConcurrent} = Request#request.child,
+    MayYield = IsConcurrent orelse atomics:get(Shared, ?HAD_HANDLES) =:= 1,
     MayPoll = hermod_claims:count(Claims) =< MaxPollers,
-    Flags = if MayPoll -> ?MAY_POLL; true -> 0 end bor if IsConcurrent -> ?MAY_YIELD; true -> 0 end,
+    Flags = if MayPoll -> ?MAY_POLL; true -> 0 end bor if MayYield -> ?MAY_YIELD; true -> 0 end,
     case hermod_exchange:send(Socket, Flags, atomics:get(Shared, ?SENT), Body, deadline(Request)) of
         ok when MayPoll -> read(hermod_exchange:poll(Loan), Loan, Request);
         ok -> read(<<>>, Loan, Request);
@@ -252,8 +271,6 @@ await_connection(After, #loan{key = Key, route = Route = #route{shared = Shared}
         Reply -> Reply
     end.
 
-take(#signal{control = {result, _}, has_handles = true}, <<>>, Loan, Request = #request{child = #{has_handles := false}}) ->
-    take_back({error, handle_with_size}, Loan, Request);
 take(Signal = #signal{control = {result, _}}, <<>>, Loan, Request) ->
     case localize(Signal, Loan, Request) of
         {ok, {ok, Outcome}} -> {complete, {done, Outcome}};
@@ -272,7 +289,7 @@ take(Signal = #signal{control = item, size = Size}, Rest, Loan, Request = #reque
     end;
 take(#signal{control = refusal, payload = {ok, Reason}}, <<>>, _, _) when is_atom(Reason) ->
     {complete, {refused, Reason}};
-take(#signal{control = yield, payload = {ok, Class}}, <<>>, _, Request = #request{child = #{is_concurrent := true}})
+take(#signal{control = yield, payload = {ok, Class}}, <<>>, _, Request = #request{child = #{is_nif := true}})
         when Class =:= 0; Class =:= 1; Class =:= 2 ->
     case hermod_exchange:time_left(deadline(Request)) of
         0 -> {incomplete, {error, timeout}};
@@ -294,8 +311,10 @@ take_back(Answer, #loan{key = Key, route = Route}, Request = #request{call = #ca
 
 %% Turns the worker's objects into handles, and its pids into proxies.
 localize(Signal = #signal{has_handles = true, payload = {ok, Term}}, Loan = #loan{key = Key, route = Route}, Request) ->
-    #request{child = #{claims := Claims}, call = Call, owner = Owner, answers = Answers} = Request,
+    #request{child = #{claims := Claims, bindings := Bindings}, call = Call, owner = Owner, answers = Answers} = Request,
+    atomics:put(Route#route.shared, ?HAD_HANDLES, 1),
     {Local, Exports} = hermod_handles:from_wire(Term, Route#route.handles),
+    hermod_bindings:count(Owner, Route#route.number, length(Exports), Bindings),
     hermod_connection:tell(Route, {imported, Key, {Call#call.id, Answers + 1}, Owner, Exports}),
     hermod_handles:note_holder(Owner, Route#route.handles),
     case Call of

@@ -8,7 +8,9 @@
     pool := pid(), name := hermod:name(), number := pos_integer(), module := atom(), load := [file:filename()],
     timeout := timeout(), grace := non_neg_integer(), max_unread := pos_integer(), servers := [atom()],
     telemetry := boolean(), protocol := module(), claims := hermod_claims:claims(), max_pollers := non_neg_integer(),
-    is_concurrent := boolean(), has_handles := boolean(), classes := #{{atom(), arity()} => hermod_claims:class()}
+    is_concurrent := boolean(), is_nif := boolean(), bindings := hermod_bindings:bindings(),
+    replay := [atom() | {atom(), arity()}], ignore_stale := [atom() | {atom(), arity()}],
+    classes := #{{atom(), arity()} => hermod_claims:class()}
 }.
 
 -spec find(hermod:child()) -> child() | undefined.
@@ -41,12 +43,12 @@ running() ->
 
 %% Publishes the calling pool's entry. Also removes the entries that killed pools have left behind.
 -spec publish(hermod_pool:context(), hermod_protocol:loaded()) -> ok.
-publish(#{options := Options = #{is_concurrent := IsConcurrent}, child_number := Number, claims := Claims}, Loaded) ->
-    Child = (maps:with([name, module, load, timeout, grace, max_unread, servers, is_concurrent], Options))#{
+publish(#{options := Options, child_number := Number, claims := Claims, bindings := Bindings}, Loaded) ->
+    Child = (maps:with([name, module, load, timeout, grace, max_unread, servers, is_concurrent, replay, ignore_stale], Options))#{
         pool => self(), number => Number, claims => Claims, telemetry => hermod_telemetry:is_wanted(),
-        protocol => hermod_protocol:of_options(Options), has_handles => IsConcurrent orelse Loaded =:= none,
+        protocol => hermod_protocol:of_options(Options), is_nif => Loaded =/= none, bindings => Bindings,
         max_pollers => case Options of #{busy_wait := true} -> hermod_exchange:max_pollers(); _ -> 0 end,
-        classes => case Loaded of {_, Classes} when IsConcurrent -> Classes; _ -> #{} end
+        classes => case Loaded of {_, Classes} -> Classes; none -> #{} end
     },
     _ = [persistent_term:erase(Key) || {Key = {?MODULE, Pool}, _} <- persistent_term:get(), not is_process_alive(Pool)],
     persistent_term:put({?MODULE, self()}, Child).

@@ -1,7 +1,7 @@
 %% @private
 %% Raises the failure of a native function in its caller, with the explanations that the shells and Elixir print (EEP 54).
 -module(hermod_failure).
--export([raise/5, blame_result/5, blame_arguments/3, callers/0, format_error/2]).
+-export([raise/5, blame_result/5, blame_arguments/3, blame_limit/4, callers/0, format_error/2]).
 
 %% Raises an error from a worker. Reasons that begin with hermod_ come from typed functions (c_src/otp/typed/call.c).
 -spec raise(Reason :: term(), Stack :: term(), module(), atom(), [term()]) -> no_return().
@@ -65,11 +65,15 @@ blame_arguments(Module, Function, Arguments) ->
                            "to allow more than 128 MiB, give the child an option such as args: [\"--max-frame\", \"512M\"]">>},
     explained(system_limit, #{cause => Cause}, Module, Function, length(Arguments)).
 
+-spec blame_limit(unicode:chardata(), module(), atom(), [term()]) -> no_return().
+blame_limit(Text, Module, Function, Arguments) ->
+    explained(system_limit, #{cause => #{general => unicode:characters_to_binary(Text)}}, Module, Function, length(Arguments)).
+
 %% Returns the caller's stack trace without Hermod's own functions.
 -spec callers() -> erlang:stacktrace().
 callers() ->
     {current_stacktrace, Stack} = process_info(self(), current_stacktrace),
-    Own = [?MODULE, hermod_nif, hermod_call, hermod_result, hermod_stream, hermod, hermod_generated, hermod_telemetry,
+    Own = [?MODULE, hermod_nif, hermod_call, hermod_replay, hermod_result, hermod_stream, hermod, hermod_generated, hermod_telemetry,
            'Elixir.Hermod', 'Elixir.Hermod.Call'],
     [Frame || Frame = {Module, _, _, _} <- Stack, not lists:member(Module, Own)].
 

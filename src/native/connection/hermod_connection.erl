@@ -22,6 +22,7 @@
     {await, key(), Offset :: non_neg_integer()} % answered when the worker's frames up to this offset are handled
   | flush
   | sweep_latest
+  | {sweep_holder, pid()}
   | {encode, term()}
   | {localize, #signal{}}
   | {take_back | closed, key(), CallId :: pos_integer()}.
@@ -30,6 +31,7 @@
   | {imported, key(), {CallId :: pos_integer(), Answers :: pos_integer()}, Holder :: pid(), hermod_handles:exports()}
   | {dropped, CallId :: pos_integer()}          % the caller of a yielding NIF is gone
   | {refused, Function :: atom(), hermod_guard:excess()}
+  | collect_holders
   | renamed.
 
 -record(state, {
@@ -48,6 +50,7 @@
     held :: #signal{} | undefined,              % the socket is not read until this signal's receivers have capacity
     was_held = false :: boolean(),              % whether a signal was held since the last ping
     sweeps :: hermod_sweeps:sweeps(),
+    holders :: hermod_holders:holders(),
     imported = #{} :: #{key() => {CallId :: non_neg_integer(), Answers :: non_neg_integer()}}, % for each open call socket
     awaiting = #{} :: #{key() => {Offset :: non_neg_integer(), gen_server:from()}}
 }).
@@ -102,6 +105,7 @@ init({Context = #{options := Options, child_number := Child, worker_number := Nu
                    given = case Options of #{sandbox := false} -> undefined; _ -> hermod_given:new() end,
                    shared = atomics:new(?SHARED_SIZE, [])},
     {ok, #state{context = Context, route = Route, os_pid = OsPid, protocol = hermod_protocol:of_options(Options),
+                holders = hermod_holders:new(Number, map_get(bindings, Context)),
                 sweeps = hermod_sweeps:new(Handles), flow = hermod_flow:new(map_get(credit, Context), map_get(max_unread, Options))},
      {continue, Listener}}.
 
@@ -129,6 +133,8 @@ answer(flush, State) ->
     {ok, State};
 answer(sweep_latest, State = #state{sweeps = Sweeps}) ->
     {ok, release(hermod_sweeps:sweep_latest(Sweeps), State)};
+answer({sweep_holder, Pid}, State = #state{sweeps = Sweeps, holders = Holders}) ->
+    {ok, release(hermod_sweeps:sweep_now(hermod_holders:numbers(Pid, Holders), Sweeps), State)};
 answer({encode, Term}, State = #state{protocol = Protocol}) ->
     {Protocol:encode(Term, State#state.protocol_state), State};
 answer({localize, Signal}, State = #state{protocol = Protocol}) ->
@@ -149,14 +155,17 @@ handle_cast({opened, Key}, State = #state{imported = Imported}) ->
     next(State#state{imported = Imported#{Key => {?SETUP_ID, 0}}});
 handle_cast({imported, Key, Progress, Holder, Exports}, State = #state{imported = Imported, sweeps = Sweeps})
         when is_map_key(Key, Imported) ->
-    Watching = hermod_sweeps:watch(Holder, Exports, hermod_sweeps:add(Exports, Sweeps)),
-    next(State#state{imported = Imported#{Key := Progress}, sweeps = Watching});
+    next(State#state{imported = Imported#{Key := Progress}, sweeps = hermod_sweeps:add(Exports, Sweeps),
+                     holders = hermod_holders:add(Holder, Exports, State#state.holders)});
 handle_cast({imported, _, _, _, _}, State = #state{sweeps = Sweeps}) -> % the worker has taken these exports back
     next(State#state{sweeps = hermod_sweeps:keep_sweeping(Sweeps)});
 handle_cast({dropped, Id}, State = #state{protocol = Protocol}) ->
     next(send(Protocol:take_back_frame(Id, 0), State));
 handle_cast({refused, Function, Excess}, State) ->
     next(command({warn, "the result of ~ts was refused: ~ts", [Function, hermod_text:explain(Excess)]}, State));
+handle_cast(collect_holders, State = #state{holders = Holders}) ->
+    hermod_holders:collect(Holders),
+    next(State);
 handle_cast(renamed, State) ->
     next(command(renamed, State));
 handle_cast(ping, State = #state{held = Held, was_held = true}) ->
@@ -188,8 +197,11 @@ handle_info({hermod_flow, Ms}, State) ->
 handle_info({hermod_sweeps, Sweep}, State = #state{sweeps = Sweeps}) ->
     {Dead, Swept} = hermod_sweeps:sweep(Sweep, Sweeps),
     next(release(Dead, State#state{sweeps = Swept}));
-handle_info({hermod_sweeps, _, process, Holder, _}, State = #state{sweeps = Sweeps}) ->
-    next(State#state{sweeps = hermod_sweeps:holder_exited(Holder, Sweeps)});
+handle_info({hermod_holders, _, process, Pid, _}, State = #state{sweeps = Sweeps, holders = Holders}) ->
+    {Numbers, Left} = hermod_holders:exited(Pid, Holders),
+    next(State#state{sweeps = hermod_sweeps:sweep_next(Numbers, Sweeps), holders = Left});
+handle_info({garbage_collect, {hermod_holders, Pid}, _}, State = #state{sweeps = Sweeps, holders = Holders}) ->
+    next(State#state{sweeps = hermod_sweeps:sweep_next(hermod_holders:numbers(Pid, Holders), Sweeps)});
 handle_info(Message, State = #state{protocol = Protocol}) ->
     next(carry_out(Protocol:info(Message, State#state.protocol_state), State)).
 
@@ -287,7 +299,10 @@ handle(#signal{control = {result, ?SETUP_ID}, payload = Payload}, State = #state
     end;
 handle(Signal = #signal{has_handles = true, payload = {ok, Term}}, State = #state{route = Route, sweeps = Sweeps}) ->
     {Local, Exports} = hermod_handles:from_wire(Term, Route#route.handles),
-    deliver(Signal#signal{payload = {ok, Local}}, State#state{sweeps = hermod_sweeps:add(Exports, Sweeps)});
+    {Receivers, _} = (State#state.protocol):receivers(Signal, State#state.protocol_state),
+    Holders = lists:foldl(fun(Pid, H) -> hermod_holders:add_receiver(Pid, Exports, H) end, State#state.holders, Receivers -- [aliases]),
+    Noted = share(?HAD_HANDLES, 1, State#state{sweeps = hermod_sweeps:add(Exports, Sweeps), holders = Holders}),
+    deliver(Signal#signal{payload = {ok, Local}}, Noted);
 handle(Signal, State) ->
     deliver(Signal, State).
 
@@ -328,7 +343,8 @@ progress(#state{link = Link, flow = Flow}) -> hermod_link:received(Link) + hermo
 
 release([], State) ->
     State;
-release(Dead, State = #state{protocol = Protocol}) ->
+release(Dead, State = #state{protocol = Protocol, holders = Holders}) ->
+    hermod_holders:release(Dead, Holders),
     send(Protocol:release_frame(<< <<Number:64, Exports:64>> || {Number, Exports} <- Dead >>), State).
 
 send([], State) -> State;

@@ -2,17 +2,16 @@
 %% Finds the handles of a worker that no process holds any more. The connection keeps this state, and reports them
 %% to the worker with their counts of exports. So a release and a new export of the same object may cross.
 %%
-%% Young handles are swept soon, and old ones rarely. When a caller exits, the handles that it got last are swept
+%% Young handles are swept soon, and old ones rarely. When a caller exits, the handles that it has got are swept
 %% at once. No timer runs while there are no handles.
 -module(hermod_sweeps).
--export([new/1, add/2, watch/3, holder_exited/2, sweep_soon/2, keep_sweeping/1, sweep/2, sweep_latest/1]).
+-export([new/1, add/2, sweep_next/2, sweep_soon/2, keep_sweeping/1, sweep/2, sweep_latest/1, sweep_now/2]).
 -export_type([sweeps/0, sweep/0]).
 
 -record(sweeps, {
     handles :: hermod_handles:table(),
     exports :: ets:table(),               % {Number, Exports}
     newest = [] :: [non_neg_integer()],   % the handles for which no sweep has been started yet
-    holders = #{} :: #{pid() => [non_neg_integer()]},
     orphans = [] :: [non_neg_integer()],  % the handles of holders that have exited, for the next sweep
     is_sweeping_all = false :: boolean(),
     full_gc_at = erlang:monotonic_time() :: integer() % the earliest time for the next full garbage collection
@@ -27,7 +26,6 @@
 -define(OLD_MS, 1000).
 -define(OLD_PER_MS, 20).  % full sweeps pause at least 1 ms for this many handles, so they take at most a few percent of a core
 -define(CHUNK, 500).      % how many handles a sweep checks before the owner does other work
--define(PER_HOLDER, 32).
 -define(LATEST, 8).       % how many handles sweep_latest/1 checks
 -define(FULL_GC_PAUSE, 30). % the pause after a full garbage collection, as a multiple of its duration
 -define(BEFORE_FIRST, -1). % where a sweep of all handles starts: below every handle's number
@@ -40,24 +38,14 @@ add(Exports, Sweeps = #sweeps{exports = Table}) ->
     New = [Number || {Number, Count} <- Exports, ets:update_counter(Table, Number, Count, {Number, 0}) =:= Count],
     make_young(New, Sweeps).
 
-%% Notes that this process has got these handles. When it exits, the owner receives
-%% {hermod_sweeps, _, process, Pid, _}, and has to call holder_exited/2.
--spec watch(pid(), hermod_handles:exports(), sweeps()) -> sweeps().
-watch(Pid, Exports, Sweeps = #sweeps{holders = Holders}) ->
-    Before = case Holders of
-        #{Pid := Numbers} -> Numbers;
-        #{} -> erlang:monitor(process, Pid, [{tag, ?MODULE}]), []
-    end,
-    Sweeps#sweeps{holders = Holders#{Pid => lists:sublist([Number || {Number, _} <- Exports] ++ Before, ?PER_HOLDER)}}.
-
-%% All exits that are already in the owner's mailbox share one sweep.
--spec holder_exited(pid(), sweeps()) -> sweeps().
-holder_exited(Pid, Sweeps = #sweeps{holders = Holders, orphans = Orphans}) ->
-    case Orphans of
-        [] -> self() ! {?MODULE, orphans}, ok;
-        _ -> ok
-    end,
-    Sweeps#sweeps{holders = maps:remove(Pid, Holders), orphans = maps:get(Pid, Holders, []) ++ Orphans}.
+%% Sweeps the handles of a process that has exited or collected its garbage. All such reports that are already in
+%% the owner's mailbox share one sweep.
+-spec sweep_next([non_neg_integer()], sweeps()) -> sweeps().
+sweep_next([_ | _] = Numbers, Sweeps = #sweeps{orphans = []}) ->
+    self() ! {?MODULE, orphans},
+    Sweeps#sweeps{orphans = Numbers};
+sweep_next(Numbers, Sweeps = #sweeps{orphans = Orphans}) ->
+    Sweeps#sweeps{orphans = Numbers ++ Orphans}.
 
 %% Sweeps the handles among these references as if they were new.
 -spec sweep_soon([reference()], sweeps()) -> sweeps().
@@ -113,8 +101,13 @@ sweep({all, After}, Sweeps = #sweeps{handles = Handles}) ->
 sweep_latest(Sweeps = #sweeps{exports = Table}) ->
     case ets:select_reverse(Table, [{{'$1', '_'}, [], ['$1']}], ?LATEST) of
         '$end_of_table' -> [];
-        {Latest, _} -> collect_young(), element(1, find_dead(Latest, Sweeps))
+        {Latest, _} -> sweep_now(Latest, Sweeps)
     end.
+
+-spec sweep_now([non_neg_integer()], sweeps()) -> hermod_handles:exports().
+sweep_now(Numbers, Sweeps) ->
+    collect_young(),
+    element(1, find_dead(Numbers, Sweeps)).
 
 start_young(_, []) ->
     ok;

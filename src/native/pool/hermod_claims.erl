@@ -8,7 +8,7 @@
 %% A claim is one row, so the pool can clean up after a caller that was killed between any two steps.
 -module(hermod_claims).
 -export([new/0, claim/2, release/2, count/1, all/1, pass_turn/2]).
--export([list/2, offer/3, insert/3, is_claimed/2, delete/2, forget_caller/2, in_turn/2]).
+-export([list/2, offer/3, insert/3, is_claimed/2, is_offered/2, take/2, forget_caller/2, in_turn/2]).
 -export_type([claims/0, key/0, class/0]).
 
 -include("../hermod_call.hrl").
@@ -79,7 +79,7 @@ claim_first([{_, Key} = Socket | Others], Call, Last, Claims = #claims{offers = 
             ets:insert(Callers, {self(), Key}),
             {ok, Loan};
         [] ->
-            delete(Key, Claims),
+            _ = take(Key, Claims),
             Claims#claims.pool ! {hermod_lending, {free, Key}},
             none
     end.
@@ -107,20 +107,26 @@ all(#claims{claims = Table}) -> ets:tab2list(Table).
 -spec pass_turn(Worker :: pos_integer(), claims()) -> ok.
 pass_turn(Worker, #claims{turn = Turn}) -> atomics:put(Turn, 1, Worker).
 
-%% Rotates sorted sockets, so that the worker whose turn it is comes first.
+%% Orders sorted sockets. The worker with the fewest running calls comes first, and among equals the one whose turn it is.
 -spec in_turn([{Worker :: pos_integer(), key()}], claims()) -> [{pos_integer(), key()}].
-in_turn(Sockets, #claims{turn = Turn}) ->
-    Last = atomics:get(Turn, 1),
-    {Before, After} = lists:splitwith(fun({Worker, _}) -> Worker =< Last end, Sockets),
-    After ++ Before.
+in_turn([], _) ->
+    [];
+in_turn(Sockets = [{First, _} | _], Claims = #claims{turn = Turn}) ->
+    case lists:last(Sockets) of
+        {First, _} ->
+            Sockets;
+        _ ->
+            Last = atomics:get(Turn, 1),
+            Calls = lists:foldl(fun(#claim{worker = W}, Counts) -> Counts#{W => maps:get(W, Counts, 0) + 1} end, #{}, all(Claims)),
+            [Socket || {_, _, Socket} <- lists:sort([{maps:get(W, Calls, 0), W =< Last, Socket} || Socket = {W, _} <- Sockets])]
+    end.
 
 %% ---- for the pool
 
 %% Sets the sockets that callers try.
--spec list([{Worker :: pos_integer(), class(), key()}], claims()) -> ok.
-list(Sockets, #claims{offers = Offers}) ->
-    Listed = lists:sort([{{Target, Class}, {Worker, Key}} || {Worker, Class, Key} <- Sockets, Target <- [any, Worker]]),
-    Lists = maps:groups_from_list(fun({List, _}) -> List end, fun({_, Socket}) -> Socket end, Listed),
+-spec list([{{Target :: pos_integer() | any, class()}, {Worker :: pos_integer(), key()}}], claims()) -> ok.
+list(Listed, #claims{offers = Offers}) ->
+    Lists = maps:groups_from_list(fun({List, _}) -> List end, fun({_, Socket}) -> Socket end, lists:sort(Listed)),
     Gone = [{Target, Class} || [Target, Class] <- ets:match(Offers, {{'$1', '$2'}, '_'})] -- maps:keys(Lists),
     ets:insert(Offers, maps:to_list(Lists)),
     lists:foreach(fun(List) -> ets:delete(Offers, List) end, Gone).
@@ -138,8 +144,11 @@ insert({Worker, Key}, Call, #claims{claims = Table}) ->
 -spec is_claimed(key(), claims()) -> boolean().
 is_claimed(Key, #claims{claims = Table}) -> ets:member(Table, Key).
 
--spec delete(key(), claims()) -> true.
-delete(Key, #claims{claims = Table}) -> ets:delete(Table, Key).
+-spec is_offered(key(), claims()) -> boolean().
+is_offered(Key, #claims{offers = Offers}) -> ets:member(Offers, Key).
+
+-spec take(key(), claims()) -> [#claim{}].
+take(Key, #claims{claims = Table}) -> ets:take(Table, Key).
 
 -spec forget_caller(pid(), claims()) -> true.
 forget_caller(Pid, #claims{callers = Callers}) -> ets:delete(Callers, Pid).

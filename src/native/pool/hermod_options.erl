@@ -12,7 +12,10 @@
     max_memory := pos_integer() | infinity, max_silence := pos_integer(), start_timeout := pos_integer(), shutdown := non_neg_integer(),
     grace := non_neg_integer(), max_result := pos_integer() | undefined, max_unread := pos_integer(), max_atoms := non_neg_integer(),
     max_processes := non_neg_integer(), max_lines := pos_integer(), transport := socket | shared_memory,
-    env := [{string(), string() | false}], args := [string()], busy_wait := boolean()
+    env := [{string(), string() | false}], args := [string()], busy_wait := boolean(),
+    replay := [atom() | {atom(), arity()}], ignore_stale := [atom() | {atom(), arity()}], recorded => [hermod_setup:call()],
+    after_start := {module(), atom(), [term()]} | undefined, dependents := [hermod:name()],
+    drain := non_neg_integer() | undefined, memory_limit := pos_integer() | container | infinity
 }.
 
 %% A test of a value, and the words that complete "it must be".
@@ -33,7 +36,7 @@ table() ->
      {servers,       [],         child, list_of(fun is_atom/1, "a list of atoms")},
      {args,          [],         child, list_of(fun is_text/1, "a list of strings")},
      {grace,         1000,       child, {fun is_timer/1, "a number of milliseconds"}},
-     {shutdown,      5000,       child, at_least(0, "a number of milliseconds")},
+     {shutdown,      5000,       all,   at_least(0, "a number of milliseconds")},
      {max_silence,   10000,      child, at_least(1, "a number of milliseconds, at least 1")},
      {size,          1,          all,   at_least(1, "a whole number, at least 1")},
      {timeout,       5000,       all,   limit("milliseconds")},
@@ -47,6 +50,12 @@ table() ->
      {env,           [],         all,   list_of(fun is_variable/1, "a list of {name, value} with strings")},
      {sandbox,       false,      all,   {fun(_) -> true end, ""}},
      {max_calls,     infinity,   all,   limit("calls")},
+     {replay,        [],         all,   functions()},
+     {ignore_stale,  [],         all,   functions()},
+     {after_start,   undefined,  all,   also(undefined, {fun is_mfa/1, "{Module, Function, Arguments}"})},
+     {dependents,    [],         all,   list_of(fun is_name/1, "a list of names of supervised processes and of applications")},
+     {drain,         undefined,  all,   also(undefined, {fun is_timer/1, "a number of milliseconds"})},
+     {memory_limit,  infinity,   all,   also(container, limit("bytes, container"))},
      {transport,     socket,     all,   one_of([socket, shared_memory])},
      {busy_wait,     true,       all,   one_of([true, false])}].
 
@@ -144,6 +153,8 @@ limit(Unit) -> also(infinity, at_least(1, ["a number of ", Unit, ", or infinity"
 
 bytes() -> at_least(?MIN_BYTES, ["a number of bytes, at least ", integer_to_list(?MIN_BYTES)]).
 
+functions() -> list_of(fun is_function_name/1, "a list of function names, or of {Name, Arity}").
+
 one_of(Atoms) -> {fun(V) -> lists:member(V, Atoms) end, lists:join(" or ", [atom_to_list(A) || A <- Atoms])}.
 
 list_of(IsValid, Text) -> {fun(V) -> is_list_of(IsValid, V) end, Text}.
@@ -158,6 +169,12 @@ is_name({via, Module, _}) -> is_atom(Module);
 is_name(Name) -> is_atom(Name) andalso Name =/= undefined.
 
 is_load(Load) -> Load =:= undefined orelse Load =/= [] andalso is_list_of(fun is_text/1, files(Load)).
+
+is_function_name({Name, Arity}) -> is_atom(Name) andalso is_integer(Arity) andalso Arity >= 0;
+is_function_name(Name) -> is_atom(Name).
+
+is_mfa({Module, Function, Arguments}) when is_atom(Module), is_atom(Function), length(Arguments) >= 0 -> true;
+is_mfa(_) -> false.
 
 is_timer(Ms) -> is_integer(Ms) andalso Ms >= 0 andalso Ms =< ?MAX_MS.
 

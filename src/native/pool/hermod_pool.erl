@@ -2,24 +2,24 @@
 %% The process that is registered under the child's name. It starts workers, and replaces those that exit. It never
 %% handles bytes from a worker, and a call that finds a free socket does not involve it.
 %%
-%% hermod_slot decides about replacements, and hermod_lending about call sockets.
+%% hermod_slot decides about replacements, hermod_lending about call sockets, and hermod_setup about set-ups.
 -module(hermod_pool).
 -behaviour(gen_server).
 
--export([start_link/1, start/2, loaded/1, info/1, restart/2]).
+-export([start_link/1, start/2, loaded/1, recorded/1, activate/1, info/1, restart/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export_type([context/0]).
 
 %% What the processes of a child share.
 -type context() :: #{pool := pid(), options := hermod_options:options(), guard := hermod_guard:guard(), credit := pid(),
                      output := hermod_output:output(), claims := hermod_claims:claims(), is_first_start := boolean(),
-                     child_number := pos_integer(), worker_number => pos_integer()}.
+                     bindings := hermod_bindings:bindings(), child_number := pos_integer(), worker_number => pos_integer()}.
 
 -record(worker, {
     pid :: pid(),
     slot :: pos_integer(),
     os_pid :: pos_integer() | undefined,
-    status = starting :: starting | connected | serving | retired,
+    status = starting :: starting | connected | setting_up | ready | serving | retired,
     servers = #{} :: #{atom() => pid()}
 }).
 
@@ -29,6 +29,9 @@
     slots :: #{pos_integer() => hermod_slot:slot()},
     workers = #{} :: #{pos_integer() => #worker{}},
     lending :: hermod_lending:lending(),
+    setup :: hermod_setup:setup(),
+    dependents_pid :: pid() | undefined,
+    dependents = running :: running | {stopping, Deferred :: [{hermod_slot:effect(), Slot :: pos_integer()}]} | stopped,
     loaded = none :: hermod_protocol:loaded(),
     is_collecting = false :: boolean(),
     restarting = [] :: [gen_server:from()]
@@ -53,6 +56,13 @@ start(Registered, Options) ->
 loaded(Pool) ->
     {Module, Functions} = gen_server:call(Pool, loaded, infinity),
     {ok, Module, maps:keys(Functions)}.
+
+-spec recorded(pid()) -> [hermod_setup:call()].
+recorded(Pool) -> gen_server:call(Pool, recorded, infinity).
+
+%% Lets a NIF library's after_start run. From now on, other calls wait until it has.
+-spec activate(pid()) -> ok.
+activate(Pool) -> gen_server:call(Pool, activate, infinity).
 
 -spec info(hermod:child()) -> hermod:info().
 info(Name) ->
@@ -79,14 +89,20 @@ init(Options = #{name := Name, size := Size, load := Files, max_lines := MaxLine
     hermod_system:load_modules(),
     {OutputPid, Output} = hermod_output:start_link(Name, Files, MaxLines),
     {ok, Credit} = hermod_credit:start_link(MaxUnread),
-    Claims = hermod_claims:new(),
+    Bindings = hermod_bindings:new(Options),
     Context = #{pool => self(), options => Options, guard => hermod_guard:new(Options), credit => Credit, output => Output,
-                claims => Claims, is_first_start => true, child_number => hermod_handles:child_number(Name)},
-    Empty = #state{context = Context, output_pid = OutputPid, lending = hermod_lending:new(Options, Claims),
-                   slots = maps:from_keys(lists:seq(1, Size), hermod_slot:new())},
+                claims => hermod_claims:new(), bindings => Bindings, is_first_start => true,
+                child_number => hermod_handles:child_number(Name)},
+    {Overlap, Dependents} = case Options of
+        #{dependents := [_ | _] = Names} -> {never, hermod_dependents:start_link(Names, Output)};
+        #{servers := [_ | _]} -> {on_restart, undefined};
+        #{} -> {always, undefined}
+    end,
+    Empty = #state{context = Context, output_pid = OutputPid, lending = hermod_lending:new(Context),
+                   setup = hermod_setup:new(Options, Bindings), dependents_pid = Dependents,
+                   slots = maps:from_keys(lists:seq(1, Size), hermod_slot:new(Overlap))},
     case await_workers(tell_slots(fill, Empty)) of
-        {ok, State = #state{loaded = Loaded}} ->
-            hermod_children:publish(Context, Loaded),
+        {ok, State} ->
             {ok, State#state{context = Context#{is_first_start := false}}};
         {failed, Reason, State} ->
             terminate(Reason, State),
@@ -97,29 +113,50 @@ await_workers(State = #state{workers = Workers, slots = Slots}) ->
     case length([x || #worker{status = serving} <- maps:values(Workers)]) < map_size(Slots) of
         true ->
             receive
-                {'EXIT', Pid, Reason} ->
-                    {failed, start_error(Reason), State#state{workers = maps:remove(number_of(Pid, State), Workers)}};
-                Message when element(1, Message) =:= hermod_worker, element(3, Message) =/= outdated;
-                             element(1, Message) =:= hermod_slot; element(1, Message) =:= hermod_lending ->
+                {'EXIT', Pid, Reason} = Message ->
+                    case {number_of(Pid, State), process_info(self(), parent)} of
+                        {undefined, {parent, Pid}} -> {failed, Reason, State};
+                        {undefined, _} -> await_workers(handle(Message, State));
+                        {Number, _} -> {failed, start_error(Reason), forget(Number, note_exit(Number, Reason, State))}
+                    end;
+                Message when element(1, Message) =:= hermod_worker, not is_atom(element(3, Message));
+                             element(1, Message) =:= hermod_slot; element(1, Message) =:= hermod_setup;
+                             element(1, Message) =:= hermod_lending, tuple_size(Message) =:= 2 orelse element(3, Message) =:= opened ->
                     await_workers(handle(Message, State))
             end;
         false ->
             {ok, State}
     end.
 
+start_error({shutdown, #{why := {after_start, _} = Why}}) -> Why;
 start_error({shutdown, #{why := Why}}) when element(1, Why) =:= setup; element(1, Why) =:= load_nif; element(1, Why) =:= sandbox -> Why;
 start_error({shutdown, #{why := undefined, status := Status, last_lines := Lines}}) -> {program, Status, Lines};
 start_error({shutdown, #{why := Why, last_lines := Lines}}) -> {program, Why, Lines};
 start_error(Reason) -> Reason.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}} | {noreply, #state{}}.
-handle_call(info, _, State = #state{slots = Slots, lending = Lending}) ->
-    Programs = [describe(hermod_slot:worker(Slot), State) || {_, Slot} <- lists:keysort(1, maps:to_list(Slots))],
-    {reply, #{waiting => hermod_lending:waiting(Lending), programs => Programs}, State};
+handle_call(info, _, State = #state{slots = Slots, workers = Workers, lending = Lending}) ->
+    Current = [hermod_slot:worker(Slot) || {_, Slot} <- lists:keysort(1, maps:to_list(Slots))],
+    Replaced = lists:sort([Number || {Number, #worker{status = retired}} <- maps:to_list(Workers)]) -- Current,
+    [Programs, Draining] = [[describe(Number, State) || Number <- Numbers] || Numbers <- [Current, Replaced]],
+    {reply, #{waiting => hermod_lending:waiting(Lending), programs => Programs, draining => Draining}, State};
+handle_call(activate, _, State = #state{setup = Setup}) ->
+    {reply, ok, set_up_all(hermod_setup:activate(Setup), State)};
+handle_call(recorded, _, State = #state{setup = Setup}) ->
+    {reply, hermod_setup:recorded(Setup), State};
+handle_call({hermod_replay, {may_record, Call}}, _, State = #state{setup = Setup}) ->
+    {reply, hermod_setup:may_record(Call, Setup), State};
+handle_call({hermod_replay, {record, Call, {Pid, Id}}}, _, State = #state{setup = Setup}) ->
+    {reply, ok, set_up_all(hermod_setup:record(Call, number_of(Pid, State), Id, Setup), State)};
+handle_call({hermod_replay, {cannot_record, Function, Arity}}, _, State = #state{context = #{output := Output}}) ->
+    Text = io_lib:format("a call of ~tp/~b has a resource in its arguments, so replay cannot repeat it in other workers", [Function, Arity]),
+    {reply, hermod_output:write(Output, 0, {once, unicode:characters_to_binary(Text)}), State};
 handle_call(loaded, _, State = #state{loaded = Loaded}) ->
     {reply, Loaded, State};
-handle_call(restart, From, State = #state{restarting = Restarting}) ->
-    {noreply, tell_slots(restart, State#state{restarting = [From | Restarting]})};
+handle_call(restart, From, State = #state{restarting = Restarting, workers = Workers, lending = Lending}) ->
+    Draining = [Number || {Number, #worker{status = retired}} <- maps:to_list(Workers)],
+    Retired = lists:foldl(fun hermod_lending:retire/2, Lending, Draining),
+    {noreply, tell_slots(restart, State#state{restarting = [From | Restarting], lending = Retired})};
 handle_call(_, _, State) -> % users easily mistake the child for one of its servers
     {reply, {error, unknown_call}, State}.
 
@@ -142,10 +179,15 @@ handle({caller_exited, _, process, Pid, Reason}, State) ->
 handle({?MODULE, collect}, State) ->
     garbage_collect(),
     State#state{is_collecting = false};
-handle({hermod_worker, Number, Event}, State = #state{workers = Workers}) when is_map_key(Number, Workers) ->
+handle({Source, Number, Event}, State = #state{workers = Workers})
+        when Source =:= hermod_worker orelse Source =:= hermod_lending, is_map_key(Number, Workers) ->
     on_worker(Event, Number, map_get(Number, Workers), State);
-handle({hermod_slot, {_, Number} = Event}, State = #state{workers = Workers}) when is_map_key(Number, Workers) ->
-    tell_slot((map_get(Number, Workers))#worker.slot, Event, State);
+handle({hermod_setup, Pid, timeout}, State) ->
+    end_setup(Pid, timeout, State);
+handle({hermod_dependents, stopped}, State = #state{dependents = {stopping, Deferred}, workers = Workers}) ->
+    Stopped = lending(fun(L) -> hermod_lending:refuse(keep, L) end, State#state{dependents = stopped}),
+    Effects = [Entry || Entry = {{_, Number}, _} <- Deferred, is_map_key(Number, Workers)],
+    lists:foldr(fun({Effect, Slot}, S) -> carry_out(Effect, Slot, S) end, Stopped, Effects);
 handle({hermod_slot, Slot, fill}, State) ->
     tell_slot(Slot, fill, State);
 handle({'EXIT', Pid, _}, State = #state{output_pid = Pid, context = Context}) ->
@@ -155,9 +197,11 @@ handle({'EXIT', Pid, _}, State = #state{output_pid = Pid, context = Context}) ->
 handle({'EXIT', Pid, _}, State = #state{context = Context = #{credit := Pid, options := #{max_unread := Max}}}) ->
     {ok, Credit} = hermod_credit:start_link(Max),
     tell_slots(restart, State#state{context = Context#{credit := Credit}});
+handle({'EXIT', Pid, _}, State = #state{dependents_pid = Pid, context = #{options := #{dependents := Names}, output := Output}}) ->
+    handle({hermod_dependents, stopped}, State#state{dependents_pid = hermod_dependents:start_link(Names, Output)});
 handle({'EXIT', Pid, Reason}, State) ->
     case number_of(Pid, State) of
-        undefined -> handle({hermod_lending, {owner_exited, Pid, Reason}}, State);
+        undefined -> handle({hermod_lending, {owner_exited, Pid, Reason}}, end_setup(Pid, Reason, State));
         Number -> on_exit(Number, Reason, State)
     end;
 handle(_, State) ->
@@ -174,50 +218,78 @@ collect_soon(_, State) ->
 number_of(Pid, #state{workers = Workers}) ->
     hd([Number || {Number, Worker} <- maps:to_list(Workers), Worker#worker.pid =:= Pid] ++ [undefined]).
 
-%% Stops all workers at the same time.
+%% Running calls may finish during four fifths of `shutdown'. The rest is for destructors.
 -spec terminate(term(), #state{}) -> ok.
-terminate(_, State = #state{context = #{output := Output, credit := Credit}, workers = Workers, lending = Lending}) ->
+terminate(_, State = #state{context = #{output := Output, credit := Credit, options := #{shutdown := Ms}}, setup = Setup}) ->
     _ = hermod_children:withdraw(),
-    Stopped = hermod_lending:stop(Lending),
-    maps:foreach(fun(_, #worker{pid = Pid}) -> hermod_worker:stop(Pid, stopped) end, Workers),
-    await_exits(State#state{lending = Stopped}),
+    _ = lists:foldl(fun hermod_setup:remove/2, Setup, hermod_setup:workers(Setup)),
+    _ = [exit(Pid, shutdown) || Pid <- [State#state.dependents_pid], is_pid(Pid)],
+    erlang:send_after(Ms * 4 div 5, self(), {?MODULE, cancel_calls}),
+    _ = [hermod_worker:stop(Pid, stopped) || #worker{status = starting, pid = Pid} <- maps:values(State#state.workers)],
+    await_exits(lending(fun hermod_lending:finish/1, State), Ms div 5),
     exit(Credit, shutdown),
     hermod_output:stop(Output).
 
-await_exits(#state{workers = Workers, lending = Lending}) when map_size(Workers) =:= 0 ->
-    hermod_lending:close(Lending);
-await_exits(State = #state{workers = Workers}) ->
-    receive
-        {'EXIT', Pid, _} ->
-            case maps:take(number_of(Pid, State), Workers) of
-                {#worker{servers = Servers}, Left} ->
-                    hermod_server_names:unregister(Servers),
-                    await_exits(State#state{workers = Left});
-                error ->
-                    await_exits(State)
-            end;
-        {hermod_lending, {_, Alias}} when is_reference(Alias) ->
-            Alias ! {Alias, {error, stopped}},
-            await_exits(State);
-        _ ->
-            await_exits(State)
+await_exits(State = #state{workers = Workers, lending = Lending}, LastMs) ->
+    case map_size(Workers) =:= 0 andalso (LastMs =:= over orelse hermod_lending:workers(Lending) =:= []) of
+        true -> hermod_lending:close(Lending);
+        false -> receive Message -> while_stopping(Message, State, LastMs) end
     end.
+
+while_stopping({?MODULE, cancel_calls}, State = #state{workers = Workers}, LastMs) ->
+    Cancelled = lending(fun hermod_lending:cancel_all/1, State),
+    maps:foreach(fun(_, #worker{pid = Pid}) -> hermod_worker:stop(Pid, stopped) end, Workers),
+    erlang:send_after(LastMs, self(), {?MODULE, kill}),
+    await_exits(Cancelled, over);
+while_stopping({?MODULE, kill}, State = #state{workers = Workers}, LastMs) ->
+    maps:foreach(fun(_, #worker{pid = Pid}) -> hermod_worker:kill(Pid, stopped) end, Workers),
+    await_exits(State, LastMs);
+while_stopping({'EXIT', Pid, Reason}, State, LastMs) ->
+    await_exits(case number_of(Pid, State) of undefined -> State; Number -> forget(Number, note_exit(Number, Reason, State)) end, LastMs);
+while_stopping({hermod_lending, _} = Message, State, LastMs) ->
+    await_exits(handle(Message, State), LastMs);
+while_stopping({caller_exited, _, _, _, _} = Message, State, LastMs) ->
+    await_exits(handle(Message, State), LastMs);
+while_stopping(_, State, LastMs) ->
+    await_exits(State, LastMs).
 
 %% ---- events of a worker
 
 store(Number, Worker, State = #state{workers = Workers}) -> State#state{workers = Workers#{Number => Worker}}.
 
+lending(Change, State = #state{lending = Lending}) -> State#state{lending = Change(Lending)}.
+
+log(Level, Format, Arguments, #worker{os_pid = OsPid}, #state{context = #{output := Output}}) ->
+    hermod_output:event(Output, if OsPid =:= undefined -> 0; true -> OsPid end, Level, Format, Arguments).
+
 on_worker({started, OsPid}, Number, Worker, State) ->
     store(Number, Worker#worker{os_pid = OsPid}, State);
 on_worker({connected, Route, Listener, Servers, Loaded}, Number, Worker = #worker{status = starting}, State) ->
-    Lending = hermod_lending:add(Route, Listener, State#state.lending),
-    store(Number, Worker#worker{status = connected, servers = Servers}, State#state{lending = Lending, loaded = Loaded});
+    case hermod_children:find(self()) of
+        undefined -> hermod_children:publish(State#state.context, Loaded); % the set-up makes calls
+        _ -> ok
+    end,
+    Added = lending(fun(L) -> hermod_lending:add(Route, Listener, L) end, State#state{loaded = Loaded}),
+    store(Number, Worker#worker{status = connected, servers = Servers}, Added);
+on_worker(opened, Number, Worker = #worker{status = connected}, State = #state{setup = Setup}) ->
+    set_up(Number, store(Number, Worker#worker{status = setting_up}, State#state{setup = hermod_setup:add(Number, Setup)}));
 on_worker({server, Name, Proxy}, Number, Worker = #worker{status = Status, servers = Servers}, State) ->
     hermod_server_names:unregister(maps:with([Name], Servers)),
     _ = register_servers(if Status =:= serving -> #{Name => Proxy}; true -> #{} end, Worker),
     store(Number, Worker#worker{servers = Servers#{Name => Proxy}}, State);
-on_worker(outdated, Number, #worker{slot = Slot}, State) ->
-    tell_slot(Slot, {outdated, Number}, State);
+on_worker(hung, Number, Worker = #worker{slot = Slot}, State) ->
+    log(warning, "a worker is replaced, because calls of exited processes hold all its threads of one kind", [], Worker, State),
+    tell_slot(Slot, {unfit, Number}, lose(Worker, State));
+on_worker(renamed, Number, Worker = #worker{slot = Slot}, State) ->
+    tell_slot(Slot, {unfit, Number}, lending(fun(L) -> hermod_lending:retire(Number, L) end, lose(Worker, State)));
+on_worker(last_call, Number, Worker = #worker{slot = Slot}, State) ->
+    tell_slot(Slot, {last_call, Number}, lose(Worker, State));
+on_worker({drain_is_over, Handles}, _, Worker, State) ->
+    log(warning, "a replaced worker can drain no longer, so its ~b handles become stale; see the option drain", [Handles], Worker, State),
+    State;
+on_worker(Event, Number, #worker{slot = Slot}, State)
+        when Event =:= outdated; Event =:= idle; Event =:= cancelled; Event =:= stuck; Event =:= recovered ->
+    tell_slot(Slot, {Event, Number}, State);
 on_worker(_, _, _, State) ->
     State.
 
@@ -229,22 +301,77 @@ register_servers(Servers, #worker{pid = Pid}) ->
 
 %% Only a worker that never got a call counts as a bad start. A call that crashes its worker does not delay the next one.
 on_exit(Number, Reason, State = #state{workers = Workers, lending = Lending}) ->
-    #worker{slot = Slot, servers = Servers} = map_get(Number, Workers),
-    {Why, Status} = case Reason of
-        {shutdown, #{why := W, status := S}} -> {W, S};
-        _ -> {disconnected, undefined} % the hermod_worker process has crashed or was killed
-    end,
-    hermod_server_names:unregister(Servers),
+    Worker = #worker{slot = Slot} = map_get(Number, Workers),
+    {Why, _} = ending(Reason),
     #{calls := Calls, busy := IsBusy} = hermod_lending:describe(Number, Lending),
     IsBadStart = Calls =:= 0 andalso not IsBusy andalso Why =/= replaced andalso Why =/= silence,
-    Ended = State#state{lending = hermod_lending:ended(Number, error_reason(Why, Status), Lending)},
-    Told = tell_slot(Slot, {exited, Number, IsBadStart, erlang:monotonic_time(millisecond)}, Ended),
-    Told#state{workers = maps:remove(Number, Told#state.workers)}.
+    Ended = note_exit(Number, Reason, lose(Worker, State)),
+    forget(Number, tell_slot(Slot, {exited, Number, IsBadStart, erlang:monotonic_time(millisecond)}, Ended)).
 
-error_reason(Why, _) when Why =:= disconnected; Why =:= protocol_error -> Why;
+note_exit(Number, Reason, State = #state{workers = Workers, setup = Setup}) ->
+    {Why, Status} = ending(Reason),
+    hermod_server_names:unregister((map_get(Number, Workers))#worker.servers),
+    lending(fun(L) -> hermod_lending:ended(Number, error_reason(Why, Status), L) end, State#state{setup = hermod_setup:remove(Number, Setup)}).
+
+forget(Number, State = #state{workers = Workers}) -> State#state{workers = maps:remove(Number, Workers)}.
+
+ending({shutdown, #{why := Why, status := Status}}) -> {Why, Status};
+ending(_) -> {disconnected, undefined}. % the hermod_worker process has crashed or was killed
+
+error_reason(Why, _) when Why =:= disconnected; Why =:= protocol_error; Why =:= out_of_memory -> Why;
 error_reason(not_reading, _) -> protocol_error;
 error_reason({forbidden, _}, _) -> forbidden;
 error_reason(_, Status) -> Status.
+
+%% ---- the set-up
+
+set_up_all(Setup, State) -> lists:foldl(fun set_up/2, State#state{setup = Setup}, hermod_setup:workers(Setup)).
+
+set_up(Number, State = #state{setup = Setup, workers = Workers}) ->
+    {Progress, Started} = hermod_setup:start(Number, Setup),
+    Updated = lending(fun(L) -> hermod_lending:set_updating(Number, Progress =:= running, L) end, State#state{setup = Started}),
+    case map_get(Number, Workers) of
+        Worker = #worker{status = setting_up, slot = Slot} when Progress =:= done ->
+            tell_slot(Slot, {ready, Number}, store(Number, Worker#worker{status = ready}, Updated));
+        _ ->
+            Updated
+    end.
+
+%% A retired worker refuses the calls of its set-up, and may still finish its own.
+end_setup(Pid, Reason, State = #state{setup = Setup, workers = Workers, lending = Lending}) ->
+    case hermod_setup:finished(Pid, Reason, Setup) of
+        {Number, ok, Left} ->
+            set_up(Number, State#state{setup = Left});
+        {Number, Why, Left} ->
+            case lists:member(hermod_lending:status(Number, Lending), [retired, stopping]) of
+                true -> ok;
+                false -> hermod_worker:kill((map_get(Number, Workers))#worker.pid, Why)
+            end,
+            State#state{setup = Left};
+        unknown ->
+            State
+    end.
+
+%% ---- dependents
+
+%% Dependents may call the library while they stop. Without a worker these calls have to fail, or they would wait
+%% for the next one, which waits for the dependents.
+lose(#worker{status = serving}, State = #state{dependents_pid = Pid, dependents = Dependents}) when is_pid(Pid), Dependents =/= stopped ->
+    lending(fun(L) -> hermod_lending:refuse(restarting, L) end, stop_dependents(State));
+lose(_, State) ->
+    State.
+
+stop_dependents(State = #state{dependents = running, dependents_pid = Pid}) ->
+    hermod_dependents:stop_all(Pid),
+    State#state{dependents = {stopping, []}};
+stop_dependents(State) ->
+    State.
+
+start_dependents(State = #state{dependents = stopped, dependents_pid = Pid}) ->
+    hermod_dependents:start_all(Pid),
+    State#state{dependents = running};
+start_dependents(State) ->
+    State.
 
 %% ---- slots
 
@@ -255,6 +382,14 @@ tell_slot(Slot, Event, State = #state{slots = Slots}) ->
     {Changed, Effects} = hermod_slot:handle(Event, map_get(Slot, Slots)),
     lists:foldl(fun(Effect, S) -> carry_out(Effect, Slot, S) end, State#state{slots = Slots#{Slot := Changed}}, Effects).
 
+%% Dependents stop while the old worker still serves them, and before the next one does.
+carry_out({retire, Number} = Effect, Slot, State = #state{dependents = running, dependents_pid = Pid, workers = Workers})
+        when is_pid(Pid), (map_get(Number, Workers))#worker.status =:= serving ->
+    carry_out(Effect, Slot, stop_dependents(State));
+carry_out({Change, _} = Effect, Slot, State = #state{dependents = {stopping, Deferred}}) when Change =:= retire; Change =:= serve ->
+    State#state{dependents = {stopping, [{Effect, Slot} | Deferred]}};
+carry_out({drain, Number}, _, State = #state{workers = Workers}) ->
+    store(Number, (map_get(Number, Workers))#worker{status = retired}, lending(fun(L) -> hermod_lending:drain(Number, L) end, State));
 carry_out({start, Role}, Slot, State = #state{context = Context}) ->
     Number = erlang:unique_integer([positive, monotonic]),
     try hermod_worker:start_link(Context#{worker_number => Number}) of
@@ -268,7 +403,7 @@ carry_out(pause, Slot, State) ->
 carry_out({serve, Number}, _, State = #state{workers = Workers, lending = Lending}) ->
     Worker = #worker{servers = Servers} = map_get(Number, Workers),
     case register_servers(Servers, Worker) of
-        ok -> store(Number, Worker#worker{status = serving}, State#state{lending = hermod_lending:serve(Number, Lending)});
+        ok -> store(Number, Worker#worker{status = serving}, start_dependents(State#state{lending = hermod_lending:serve(Number, Lending)}));
         error -> State
     end;
 carry_out({retire, Number}, _, State = #state{workers = Workers, lending = Lending}) ->
@@ -283,11 +418,12 @@ carry_out({end_grace, Number}, _, State = #state{workers = Workers}) ->
     State;
 carry_out(start_failed, _, State = #state{context = #{options := #{nif := undefined}}}) ->
     State;
+carry_out(start_failed, _, State = #state{dependents = {stopping, _}}) ->
+    State;
 carry_out(start_failed, _, State = #state{lending = Lending}) -> % calls of NIFs have no timeout by default
-    State#state{lending = hermod_lending:refuse_waiting(load_failed, Lending)};
-carry_out({restart_failed, Number}, _, State = #state{context = #{output := Output}, workers = Workers}) ->
-    OsPid = case (map_get(Number, Workers))#worker.os_pid of undefined -> 0; Known -> Known end,
-    hermod_output:event(Output, OsPid, error, "the restart has failed, so the old worker stays", []),
+    State#state{lending = hermod_lending:refuse(keep, hermod_lending:refuse(load_failed, Lending))};
+carry_out({restart_failed, Number}, _, State = #state{workers = Workers}) ->
+    log(error, "the restart has failed, so the old worker stays", [], map_get(Number, Workers), State),
     State.
 
 answer_restarts(State = #state{restarting = []}) ->

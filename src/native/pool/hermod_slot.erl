@@ -4,19 +4,22 @@
 %% A pool has `size' slots. A slot has at most one current worker, which takes calls, and one next worker. Workers
 %% that the slot has retired finish their calls.
 -module(hermod_slot).
--export([new/0, handle/2, worker/1, is_starting/1]).
+-export([new/1, handle/2, worker/1, is_starting/1]).
 -export_type([slot/0, event/0, effect/0, role/0]).
 
 -type worker() :: pos_integer().
 %% A standby is needed only while the current worker is stuck.
 -type role() :: successor | standby.
+%% When the next worker may run beside the current one.
+-type overlap() :: always | on_restart | never.
 
 -type event() ::
     fill                          % the slot is new, or its pause is over
   | restart
   | {started, role(), worker()}   % the answer to the effect `start'
   | {ready, worker()}
-  | {outdated, worker()}          % it has to stop before the next one starts
+  | {outdated, worker()}          % it has to be replaced, and can serve until then
+  | {unfit, worker()}             % it has to be replaced, and can serve no longer
   | {last_call, worker()}         % it runs the last call that max_calls allows
   | {idle, worker()}              % it takes no more calls, and has finished its last one
   | {cancelled, worker()}         % its call was cancelled
@@ -27,6 +30,7 @@
 -type effect() ::
     {start, role()}
   | {serve, worker()}             % give it calls, and the names of its servers
+  | {drain, worker()}             % let it serve its handles for a while
   | {retire, worker()}            % give it no more calls, and stop it when it is idle
   | {end_grace, worker()}
   | pause                         % send `fill' in a second
@@ -34,9 +38,13 @@
   | {restart_failed, worker()}.
 
 -record(slot, {
+    overlap :: overlap(),
     current :: worker() | undefined,
+    leaves = no :: no | later | now, % whether the current worker has to go, even if no successor can start beside it
+    drains = false :: boolean(),
     is_in_last_call = false :: boolean(),
     next :: {worker(), role() | waiting} | undefined,
+    outdated_next :: worker() | undefined,
     cancelled = [] :: [worker()],
     bad_starts = [] :: [Ms :: integer()]
 }).
@@ -46,8 +54,8 @@
 -define(BAD_STARTS, 5).
 -define(BAD_STARTS_MS, 10000).
 
--spec new() -> slot().
-new() -> #slot{}.
+-spec new(overlap()) -> slot().
+new(Overlap) -> #slot{overlap = Overlap}.
 
 %% Returns the current worker, or else the one that is starting.
 -spec worker(slot()) -> worker() | undefined.
@@ -56,15 +64,19 @@ worker(#slot{current = Current}) -> Current.
 
 -spec is_starting(slot()) -> boolean().
 is_starting(#slot{next = {_, Role}}) -> Role =/= waiting;
-is_starting(_) -> false.
+is_starting(#slot{leaves = Leaves}) -> Leaves =:= now.
 
 -spec handle(event(), slot()) -> {slot(), [effect()]}.
 handle(fill, Slot = #slot{current = undefined, next = undefined}) ->
     {Slot, [{start, successor}]};
+handle(restart, Slot = #slot{overlap = never, next = {Next, _}}) ->
+    stop_first(Slot#slot{current = Next, next = undefined});
+handle(restart, Slot = #slot{overlap = never, current = Current}) when Current =/= undefined ->
+    stop_first(Slot);
 handle(restart, Slot = #slot{next = {Next, _}}) -> % it may already have loaded the old file
-    {Slot#slot{next = undefined}, [{retire, Next}, {start, successor}]};
+    {Slot#slot{next = undefined, drains = false}, [{retire, Next}, {start, successor}]};
 handle(restart, Slot) ->
-    {Slot, [{start, successor}]};
+    {Slot#slot{drains = false}, [{start, successor}]};
 handle({started, Role, Worker}, Slot) ->
     {Slot#slot{next = {Worker, Role}}, []};
 handle({ready, Next}, Slot = #slot{next = {Next, _}, current = Current, cancelled = Cancelled}) ->
@@ -72,19 +84,28 @@ handle({ready, Next}, Slot = #slot{next = {Next, _}, current = Current, cancelle
         true -> {Slot#slot{next = {Next, waiting}}, []}; % a slot runs one call at a time
         false -> take_over(Slot)
     end;
+handle({Event, Current}, Slot = #slot{current = Current, overlap = Overlap})
+        when Overlap =/= always, Event =:= outdated orelse Event =:= unfit orelse Event =:= last_call ->
+    stop_first(Slot);
 handle({outdated, Current}, Slot = #slot{current = Current}) ->
-    {Slot, [{retire, Current}]};
-handle({outdated, Next}, Slot = #slot{next = {Next, _}}) ->
+    start_first(Slot, []);
+handle({unfit, Current}, Slot = #slot{current = Current}) ->
+    start_first(Slot, [{retire, Current}]);
+handle({last_call, Current}, Slot = #slot{current = Current}) ->
+    start_first(Slot#slot{is_in_last_call = true}, []);
+handle({unfit, Next}, Slot = #slot{next = {Next, _}}) ->
     handle(restart, Slot);
-handle({last_call, Current}, Slot = #slot{current = Current, next = Next}) ->
-    {Slot#slot{is_in_last_call = true}, [{start, successor} || Next =:= undefined]};
+handle({unfit, Draining}, Slot) ->
+    {Slot, [{retire, Draining}]};
+handle({outdated, Next}, Slot = #slot{next = {Next, _}}) ->
+    {Slot#slot{outdated_next = Next}, []};
 handle({Event, Current}, Slot = #slot{current = Current, next = {_, waiting}}) when Event =:= idle; Event =:= stuck ->
     take_over(Slot);
 handle({idle, Current}, Slot = #slot{current = Current}) ->
     {Slot#slot{is_in_last_call = false}, []};
 handle({cancelled, Worker}, Slot = #slot{cancelled = Cancelled}) ->
     {Slot#slot{cancelled = [Worker | Cancelled]}, []};
-handle({stuck, Current}, Slot = #slot{current = Current, next = undefined}) ->
+handle({stuck, Current}, Slot = #slot{current = Current, next = undefined, overlap = always}) ->
     {Slot, [{start, standby}]};
 handle({recovered, Current}, Slot = #slot{current = Current, next = {Next, standby}, cancelled = Cancelled}) ->
     {Slot#slot{next = undefined, cancelled = Cancelled -- [Current]}, [{retire, Next}]};
@@ -98,15 +119,27 @@ handle(_, Slot) -> % the event is about a retired worker
 %% A slot keeps at most one retired worker with a cancelled call. Otherwise a series of hanging calls would
 %% fill the machine with workers.
 take_over(Slot = #slot{current = Old, next = {Next, _}, cancelled = Cancelled}) ->
+    Leave = if Slot#slot.drains -> drain; true -> retire end,
     Effects = case {Old, lists:member(Old, Cancelled)} of
         {undefined, _} -> [];
-        {_, false} -> [{retire, Old}];
-        {_, true} -> [{retire, Old} | [{end_grace, Worker} || Worker <- Cancelled -- [Old]]]
+        {_, false} -> [{Leave, Old}];
+        {_, true} -> [{Leave, Old} | [{end_grace, Worker} || Worker <- Cancelled -- [Old]]]
     end,
-    {Slot#slot{current = Next, next = undefined, is_in_last_call = false}, Effects ++ [{serve, Next}]}.
+    {Taken, More} = handle(if Slot#slot.outdated_next =:= Next -> {outdated, Next}; true -> fill end,
+                           (vacate(Slot))#slot{current = Next, next = undefined}),
+    {Taken, Effects ++ [{serve, Next} | More]}.
+
+vacate(Slot) -> Slot#slot{current = undefined, is_in_last_call = false, leaves = no, drains = false}.
+
+%% A successor that is already starting belongs to a restart, which makes handles stale.
+start_first(Slot = #slot{next = undefined}, Effects) -> {Slot#slot{leaves = later, drains = true}, Effects ++ [{start, successor}]};
+start_first(Slot = #slot{next = {Next, standby}}, Effects) -> {Slot#slot{leaves = later, drains = true, next = {Next, successor}}, Effects};
+start_first(Slot, Effects) -> {Slot#slot{leaves = later}, Effects}.
+
+stop_first(Slot = #slot{current = Current}) -> {Slot#slot{leaves = now}, [{retire, Current}]}.
 
 exited(Current, IsBadStart, NowMs, Slot = #slot{current = Current, next = Next}) ->
-    Empty = Slot#slot{current = undefined, is_in_last_call = false},
+    Empty = vacate(Slot),
     case Next of
         undefined -> start_again(IsBadStart, NowMs, Empty);
         {_, waiting} -> take_over(Empty);
@@ -115,6 +148,8 @@ exited(Current, IsBadStart, NowMs, Slot = #slot{current = Current, next = Next})
 exited(Next, IsBadStart, NowMs, Slot = #slot{next = {Next, _}, current = undefined}) ->
     {Slot1, Effects} = start_again(IsBadStart, NowMs, Slot#slot{next = undefined}),
     {Slot1, [start_failed | Effects]};
+exited(Next, _, _, Slot = #slot{next = {Next, _}, leaves = later}) -> % the current worker may hold a lock or a port
+    stop_first(Slot#slot{next = undefined});
 exited(Next, _, _, Slot = #slot{next = {Next, Role}}) ->
     {Slot#slot{next = undefined}, [{restart_failed, Next} || Role =:= successor]};
 exited(_, _, _, Slot) ->

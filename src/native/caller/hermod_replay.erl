@@ -1,0 +1,47 @@
+%% @private
+%% A call that changes a library's settings. It runs in one worker. If it returns, the pool records it, and every
+%% other worker repeats it before its next call (hermod_setup).
+-module(hermod_replay).
+-export([is_listed/3, call/4]).
+
+%% Returns whether an option such as `replay' names this function.
+-spec is_listed(atom(), [term()], [atom() | {atom(), arity()}]) -> boolean().
+is_listed(_, _, []) -> false;
+is_listed(Function, Arguments, List) -> lists:member(Function, List) orelse lists:member({Function, length(Arguments)}, List).
+
+%% The calls of a pinned process concern only its own worker.
+-spec call(hermod_children:child(), atom(), [term()], timeout() | default) -> hermod_result:result().
+call(Child = #{timeout := Timeout}, Function, Arguments, default) ->
+    call(Child, Function, Arguments, Timeout);
+call(Child = #{number := Number, bindings := Bindings, module := Module}, Function, Arguments, Timeout) ->
+    case {hermod_bindings:find_pin(Bindings), hermod_handles:to_wire(Arguments, Number)} of
+        {none, {_, []}} ->
+            case {ask_pool(Child, {may_record, {Function, Arguments}}), hermod_call:prepare(Child, Function, Arguments, Timeout, call)} of
+                {{full, Text}, _} -> hermod_failure:blame_limit(Text, Module, Function, Arguments);
+                {_, {ok, Request}} -> hermod_result:of_answer(run(Child, {Function, Arguments}, Request), Module, Function, Arguments);
+                {_, Error} -> Error
+            end;
+        {none, _} ->
+            _ = ask_pool(Child, {cannot_record, Function, length(Arguments)}),
+            element(1, hermod_call:run(Child, Function, Arguments, Timeout));
+        _ ->
+            element(1, hermod_call:run(Child, Function, Arguments, Timeout))
+    end.
+
+%% Another process makes the call, so that a killed caller can't leave a setting in only one worker.
+run(Child, Call, Request) ->
+    Alias = alias([reply]),
+    {_, Monitor} = spawn_monitor(fun() -> Alias ! {Alias, run_and_record(Child, Call, Request)} end),
+    receive
+        {Alias, Answer} -> erlang:demonitor(Monitor, [flush]), Answer;
+        {'DOWN', Monitor, _, _, _} -> unalias(Alias), {error, disconnected}
+    end.
+
+run_and_record(Child, Call, Request) ->
+    case hermod_call:perform(Request, fun({started, Worker, Id}) -> put(started, {Worker, Id}); (_) -> ok end) of
+        {done, {_, return, _}} = Answer -> _ = ask_pool(Child, {record, Call, get(started)}), Answer;
+        Answer -> Answer
+    end.
+
+ask_pool(#{pool := Pool}, Request) ->
+    try gen_server:call(Pool, {?MODULE, Request}, infinity) catch exit:_ -> ok end.

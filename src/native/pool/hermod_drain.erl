@@ -1,0 +1,45 @@
+%% @private
+%% Decides how long a replaced worker keeps serving its handles.
+-module(hermod_drain).
+-export([follows_max_calls/1, new/2, check/5]).
+-export_type([drain/0]).
+
+-include("../hermod_call.hrl").
+
+-record(drain, {
+    until_ms :: integer(),
+    collect_at_ms :: integer(),
+    used_at_ms :: integer(),       % when the worker last had a handle or a call
+    linger_ms :: non_neg_integer()
+}).
+-opaque drain() :: #drain{}.
+
+-define(DEFAULT_MS, 30000).
+-define(COLLECT_MS, 1000).
+-define(LINGER_MS, 150). % the destructor of a NIF's last resource may send another one to its package's janitor
+
+%% With a sandbox or `max_calls: 1', users rely on a worker seeing no further call. So these drain only on request.
+-spec follows_max_calls(hermod_options:options()) -> boolean().
+follows_max_calls(#{dependents := [_ | _]}) -> false;
+follows_max_calls(#{drain := undefined, sandbox := Sandbox, max_calls := Calls}) -> Sandbox =:= false andalso Calls > 1;
+follows_max_calls(#{drain := Ms}) -> Ms > 0.
+
+-spec new(hermod_options:options(), NowMs :: integer()) -> drain().
+new(#{drain := Ms, nif := Nif}, NowMs) ->
+    #drain{until_ms = NowMs + if Ms =:= undefined -> ?DEFAULT_MS; true -> Ms end, collect_at_ms = NowMs, used_at_ms = NowMs,
+           linger_ms = if Nif =:= undefined -> 0; true -> ?LINGER_MS end}.
+
+%% An idle process holds the handles that it has dropped, so the holders are made to collect their garbage.
+-spec check(#route{}, IsBusy :: boolean(), IsOneTooMany :: boolean(), NowMs :: integer(), drain()) -> drain() | over.
+check(_, _, IsOneTooMany, NowMs, #drain{until_ms = UntilMs}) when IsOneTooMany; NowMs >= UntilMs ->
+    over;
+check(Route = #route{handles = Handles, shared = Shared}, IsBusy, _, NowMs, Drain) ->
+    LingerMs = Drain#drain.linger_ms * atomics:get(Shared, ?HAD_HANDLES),
+    case IsBusy orelse hermod_handles:count(Handles) > 0 of
+        true when NowMs >= Drain#drain.collect_at_ms ->
+            hermod_connection:tell(Route, collect_holders),
+            Drain#drain{used_at_ms = NowMs, collect_at_ms = NowMs + ?COLLECT_MS};
+        true -> Drain#drain{used_at_ms = NowMs};
+        false when NowMs >= Drain#drain.used_at_ms + LingerMs -> over;
+        false -> Drain
+    end.
