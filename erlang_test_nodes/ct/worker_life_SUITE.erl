@@ -268,10 +268,12 @@ a_suspended_caller_delays_no_replacement(_) ->
     gone(Old).
 
 a_suspended_caller_loses_its_socket(_) ->
-    start([]),
+    start([{grace, ?NEVER}, {servers, [unruly_server]}]),
+    Worker = os_pid(),
     Caller = running_call(200, 1000),
+    target:wait(fun() -> process_info(Caller, status) =:= {status, waiting} end),
     erlang:suspend_process(Caller),
-    ?assertEqual({ok, mine}, call(echo, [mine])),
+    ?assertEqual(Worker, os_pid()),
     erlang:resume_process(Caller),
     ?EXPECT({Caller, _}).
 

@@ -16,7 +16,7 @@
 -define(MAX_WAIT_MS, 16#ffffffff). % the longest timeout of a receive
 -define(HEAD_BYTES, 9).            % of a request, without its length
 -define(MERGED_BYTES, 65536).
--define(PIECE_BYTES, 131072).      % on OTP 25, a larger read takes quadratic time
+-define(PIECE_BYTES, 131072).      % each read allocates this much, however little has arrived
 -define(POLL_US, 60).
 -define(MISS_COST, 2).             % a poll in vain costs as much as this many successful ones save
 -define(MAX_DEBT, 8).
@@ -127,10 +127,10 @@ read(Loan = #loan{socket = Socket, route = #route{guard = Guard}}, Id, Buffer, D
                 Failure -> Failure
             end;
         incomplete ->
-            case socket:recv(Socket, 0, [], max(1, time_left(Deadline))) of
-                {ok, More} when Buffer =:= <<>> -> read(Loan, Id, More, Deadline);
+            case receive_bytes(Socket, 0, [], Deadline) of
+                {ok, [[], More]} when Buffer =:= <<>> -> read(Loan, Id, More, Deadline);
                 {ok, More} -> read(Loan, Id, iolist_to_binary([Buffer, More]), Deadline);
-                {error, Reason} -> failure(Reason)
+                Failure -> Failure
             end;
         malformed ->
             malformed
@@ -142,10 +142,30 @@ read_rest(_, 0, oversized, _) ->
 read_rest(_, 0, Pieces, _) ->
     {ok, iolist_to_binary(Pieces)};
 read_rest(Socket, Left, Pieces, Deadline) ->
-    Ms = time_left(Deadline),
-    case Ms > 0 andalso socket:recv(Socket, min(Left, ?PIECE_BYTES), [], Ms) of
-        {ok, Piece} when Pieces =:= oversized -> read_rest(Socket, Left - byte_size(Piece), oversized, Deadline);
-        {ok, Piece} -> read_rest(Socket, Left - byte_size(Piece), [Pieces, Piece], Deadline);
-        {error, Reason} -> failure(Reason);
-        false -> timeout
+    case time_left(Deadline) > 0 andalso receive_bytes(Socket, min(Left, ?PIECE_BYTES), [], Deadline) of
+        {ok, Piece} when Pieces =:= oversized -> read_rest(Socket, Left - iolist_size(Piece), oversized, Deadline);
+        {ok, Piece} -> read_rest(Socket, Left - iolist_size(Piece), [Pieces, Piece], Deadline);
+        false -> timeout;
+        Failure -> Failure
+    end.
+
+%% socket:recv with a timeout can time out and stay the socket's reader. The caller would then get a stray
+%% message when the socket closes. So this function waits by itself.
+receive_bytes(Socket, Length, Before, Deadline) ->
+    Ref = make_ref(),
+    case socket:recv(Socket, Length, [], Ref) of
+        {ok, Bytes} ->
+            {ok, [Before, Bytes]};
+        {select, Selected} ->
+            {Info, Bytes} = case Selected of {_, _} -> Selected; _ -> {Selected, []} end,
+            receive
+                {'$socket', _, select, Ref} when Bytes =:= [] -> receive_bytes(Socket, Length, Before, Deadline);
+                {'$socket', _, select, Ref} -> receive_bytes(Socket, max(0, Length - byte_size(Bytes)), [Before, Bytes], Deadline);
+                {'$socket', _, abort, {Ref, _}} -> closed
+            after time_left(Deadline) ->
+                _ = socket:cancel(Socket, Info),
+                receive {'$socket', _, select, Ref} -> timeout after 0 -> timeout end
+            end;
+        {error, _} ->
+            closed
     end.

@@ -59,10 +59,23 @@ handle_call(_, _, State) -> {reply, {error, unknown_call}, State}.
 -spec handle_cast({replace, pos_integer()}, #state{}) -> {noreply, #state{}, {continue, open}}.
 handle_cast({replace, Id}, State = #state{loan = #loan{key = Key, socket = Socket}, route = Route}) ->
     _ = socket:shutdown(Socket, write),
-    discard_input(Socket),
-    close(Socket),
+    Own = take_over(Socket),
+    discard_input(Own),
+    close(Own),
     _ = hermod_connection:ask(Route, {closed, Key, Id}, infinity),
     {noreply, State, {continue, open}}.
+
+%% A suspended caller would stay the socket's reader, and keep this process from reading. So a copy of the
+%% descriptor replaces the socket, unless the VM has no descriptor left.
+take_over(Socket) ->
+    try
+        {ok, Fd} = socket:getopt(Socket, {otp, fd}),
+        {ok, Copy} = socket:open(Fd, #{domain => local, type => stream, protocol => default, dup => true}),
+        close(Socket),
+        Copy
+    catch
+        error:{badmatch, _} -> Socket
+    end.
 
 %% If a process exits inside socket:close/1, its socket stays in OTP's registry for ever.
 close(Socket) ->
