@@ -11,7 +11,7 @@ start(_, _) ->
     Compiler = 'Elixir.Hermod.Compiler.Nifs',
     _ = whereis('Elixir.Mix.ProjectStack') =/= undefined andalso code:ensure_loaded(Compiler) =:= {module, Compiler} andalso
         apply(Compiler, warn_without_compiler, []),
-    case hermod_nif:reconfigure() of
+    case hermod_nif_libraries:activate_all() of
         ok -> {ok, _} = supervisor:start_link(?MODULE, []);
         Error -> Error
     end.

@@ -1,20 +1,37 @@
 %% @private
 %% Reads the options of a NIF library from the `nifs' list and the application's configuration, and warns of configuration that has no effect.
 -module(hermod_nif_config).
--export([options/1, warn/1]).
+-export([options/1, given/1, package/1, warn/1]).
 
 %% A package may use these names for settings of its own.
 -define(COMMON_KEYS, [size, timeout, env, transport]).
 
 -spec options(hermod_nif:listing()) -> [{atom(), term()}].
-options({Module, App, Listed}) ->
+options(Listing = {Module, _, _}) ->
+    maps:to_list(maps:from_list(hermod_known:defaults(Module) ++ given(Listing))).
+
+%% Like options/1, without the defaults of known packages.
+-spec given(hermod_nif:listing()) -> [{atom(), term()}].
+given({Module, App, Listed}) ->
     Given = maps:from_list(Listed ++ lists:append([hermod_options:configured(App, Key) || Key <- keys(Module)])),
     maps:to_list(Given).
 
 %% In the configuration, as in the `nifs' list, a package's application name applies to all its modules.
 keys(Module) -> package(Module) ++ [Module].
 
-package(Module) -> [Package || {ok, Package} <- [application:get_application(Module)]].
+%% The search reads the module lists of all applications, so its result is kept.
+-spec package(module()) -> [App :: atom()].
+package(Module) ->
+    case persistent_term:get({?MODULE, package, Module}, undefined) of
+        undefined -> keep_package(Module, application:get_application(Module));
+        Package -> [Package]
+    end.
+
+keep_package(_, undefined) ->
+    [];
+keep_package(Module, {ok, Package}) ->
+    persistent_term:put({?MODULE, package, Module}, Package),
+    [Package].
 
 %% Logs each warning once. An ignored `sandbox' would otherwise go unnoticed.
 -spec warn(hermod_nif:listing()) -> ok.

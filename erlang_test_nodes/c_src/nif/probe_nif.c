@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <math.h>
 #include <signal.h>
+#include <stdio.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
@@ -446,7 +447,34 @@ static int load(ErlNifEnv *env, void **priv_data, ERL_NIF_TERM info) {
     return !box_type || enif_init_resource_type(env, "absent", &callbacks, ERL_NIF_RT_TAKEOVER, NULL);
 }
 
+/* ---- state that a new worker lacks ---- */
+
+static unsigned digits;
+
+NIF(append_digit) {
+    unsigned digit;
+    if (!enif_get_uint(env, argv[0], &digit)) return enif_make_badarg(env);
+    digits = digits * 10 + digit;
+    return atom(env, "ok");
+}
+
+NIF(get_digits) {
+    return enif_make_uint(env, digits);
+}
+
+/* The line stays in the buffer of a file that is never closed. */
+NIF(buffer_line) {
+    static FILE *file;
+    char path[4096];
+    if (enif_get_string(env, argv[0], path, sizeof path, ERL_NIF_LATIN1) <= 0) return enif_make_badarg(env);
+    if (!file) file = fopen(path, "w");
+    return boolean(env, file && fputs("line\n", file) >= 0);
+}
+
 static ErlNifFunc functions[] = {
+    {"append_digit", 1, append_digit, 0},
+    {"digits", 0, get_digits, 0},
+    {"buffer_line", 1, buffer_line, 0},
     {"box", 1, box_new, 0},
     {"number", 1, box_number, 0},
     {"keep", 1, box_keep, 0},

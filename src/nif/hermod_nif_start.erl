@@ -1,0 +1,99 @@
+%% @private
+%% Starts a pool for a NIF library, and checks that library, module and options fit together.
+-module(hermod_nif_start).
+-export([start/1, stop/1]).
+-export_type([library/0, failure/0]).
+
+-type library() :: #{
+    listing := hermod_nif:listing(), own := hermod_nif:own(), file := file:filename(), info := term(),
+    recorded => [{atom(), [term()]}], % the calls that a new pool repeats
+    has_resources => boolean(),       % whether on_load got a resource
+    pool => pid(), functions => [{atom(), arity()}],
+    given => [{atom(), term()}], node => node() % the options and the VM's name when the pool started
+}.
+-type failure() :: {error, {load_failed | bad_lib | load, string()}}.
+
+%% The new pool has no name, so no caller finds it yet.
+-spec start(library()) -> {ok, library()} | failure().
+start(Library = #{listing := Listing = {Module, App, _}}) ->
+    Given = hermod_nif_config:options(Listing),
+    Program = hermod_system:nif_program(),
+    case {filelib:is_regular(Program), hermod_options:read_nif(Given, App)} of
+        {false, _} ->
+            own_failure("Hermod has no program for NIF libraries on this system: ~ts is missing", [Program]);
+        {_, {error, Problem}} ->
+            wrong_options(Module, hermod_options:explain(Problem));
+        {true, {ok, Options}} ->
+            start_pool(Library#{given => Given, node => node()}, Options)
+    end.
+
+-spec stop(library() | undefined) -> ok.
+stop(undefined) -> ok;
+stop(#{pool := Pool}) -> try gen_server:stop(Pool) catch exit:_ -> ok end.
+
+start_pool(Library = #{listing := {Module, _, _}, file := File, info := Info}, Options) ->
+    Name = binary_to_atom(<<"hermod_nif_start ", (atom_to_binary(Module))/binary>>),
+    All = Options#{name := Module, module := Module, load := [File], nif := #{info => Info},
+                   recorded => maps:get(recorded, Library, [])},
+    Start = fun() ->
+        case hermod_pool:start(Name, All) of
+            {ok, Started} -> unregister(Name), {ok, Started};
+            Failed -> explain(Failed)
+        end
+    end,
+    case hermod_nif_lock:run(start, Module, Start) of
+        {ok, Pool} ->
+            {ok, Named, Functions} = hermod_pool:loaded(Pool),
+            Loaded = Library#{pool => Pool, functions => Functions},
+            case check(Named, Loaded) of
+                ok -> {ok, Loaded};
+                Misfit -> stop(Loaded), Misfit
+            end;
+        Error ->
+            Error
+    end.
+
+check(Module, #{listing := Listing = {Module, _, _}, own := Own, functions := Functions}) ->
+    case [Nif || Nif <- Functions, not maps:get(Nif, Own, false)] of
+        [] ->
+            check_names(Module, Functions, hermod_nif_config:given(Listing));
+        [Nif = {Function, Arity} | _] ->
+            Problem = if is_map_key(Nif, Own) -> "not declared as nif"; true -> "not found" end,
+            failure(bad_lib, "Function ~s ~tp:~tp/~b", [Problem, Module, Function, Arity])
+    end;
+check(Other, #{listing := {Module, _, _}}) ->
+    failure(bad_lib, "Library module name ~tp does not match calling module ~tp", [Other, Module]).
+
+%% The options of a package apply to all its modules, so a name may belong to any of them.
+check_names(Module, Functions, Given) ->
+    case [{Key, Name} || Key <- [replay, ignore_stale], Name <- proplists:get_value(Key, Given, []),
+                         not is_among(Name, Functions), not is_among(Name, nifs_of_siblings(Module))] of
+        [] -> ok;
+        [{Key, Name} | _] -> wrong_options(Module, io_lib:format("~s: the library has no NIF ~0tp", [Key, Name]))
+    end.
+
+is_among(Name, Functions) -> lists:member(Name, Functions) orelse lists:keymember(Name, 1, Functions).
+
+nifs_of_siblings(Module) -> lists:flatmap(fun nifs/1, hermod_nif_package:siblings(Module)).
+
+nifs(Module) ->
+    case hermod_nif_libraries:find(Module) of
+        #{functions := Functions} -> Functions;
+        undefined -> hermod_nif_package:possible_nifs(Module)
+    end.
+
+wrong_options(Module, Text) -> own_failure("the options of ~ts: ~ts", [hermod_output:label(Module), Text]).
+
+explain({error, {load_nif, Reason, Text}}) -> failure(Reason, "~ts", [Text]);
+explain({error, {sandbox, Text}}) -> own_failure("~ts", [Text]);
+explain({error, {program, Why, Lines}}) ->
+    failure(load, "the worker ended while it loaded the library: ~0tp~ts", [Why, [["\n", Line] || Line <- Lines]]);
+explain({error, Reason}) -> failure(load_failed, "the worker cannot be started: ~0tp", [Reason]).
+
+%% Also logs the failure, because many packages discard the error of load_nif and blame the C compiler.
+own_failure(Format, Arguments) ->
+    logger:error("hermod: " ++ Format, Arguments),
+    failure(load_failed, Format, Arguments).
+
+failure(Reason, Format, Arguments) ->
+    {error, {Reason, unicode:characters_to_list(io_lib:format(Format, Arguments))}}.
