@@ -4,7 +4,7 @@
 %% Several applications can share a build directory, so one file there records the list of each. A module is restored when no
 %% list names it any more. Nothing outside the build directory is written, even through symbolic links.
 -module(hermod_nif_build).
--export([read/1, candidates/1, resolve/2, update/2]).
+-export([read/1, candidates/1, resolve/2, warnings/2, recorded/1, update/2]).
 -export_type([project/0, listed/0]).
 
 -include_lib("kernel/include/file.hrl").
@@ -84,7 +84,20 @@ is_installed(Name) ->
     lists:member(Name, erlang:pre_loaded()) orelse
         [] =/= lists:append([filelib:wildcard("*/ebin/" ++ atom_to_list(Name) ++ Extension, code:lib_dir()) || Extension <- [".beam", ".app"]]).
 
+%% Returns a text for each known problem of the listed modules.
+-spec warnings([listed()], project()) -> [unicode:chardata()].
+warnings(Listed, #{apps := Apps}) ->
+    [[hermod_output:label(Module), ": ", Text]
+     || {Module, _, Options} <- Listed, Text <- hermod_known:problems(Module, Options, proplists:get_keys(Apps))].
+
 %% ---- the files
+
+%% Returns the modules that any application of the build directory has listed, with the state of their files.
+-spec recorded(Build :: file:filename_all()) -> [{module(), Folder :: file:filename_all(), patched | original}].
+recorded(Build) ->
+    [{Module, Folder, case hermod_nif_patch:is_patched(Beam) of true -> patched; false -> original end}
+     || {{Module, Folder}, _} <- wanted(read_record(Build)),
+        {ok, Beam} <- [file:read_file(beam_file(Build, Folder, Module))], hermod_nif_patch:loads_nif(Beam)].
 
 %% Replaces the project's list, then patches and restores files. Returns the files that are patched now or were before, and the modules that failed.
 -spec update([listed()], project()) -> {[{module(), file:filename_all()}], Problems :: [{module(), unicode:chardata()}]}.

@@ -34,6 +34,7 @@ patch({ok, Entries}, Project) ->
         true ->
             {Listed, NotFound} = hermod_nif_build:resolve(Entries, Project),
             {_, Failed} = hermod_nif_build:update(Listed, Project),
+            lists:foreach(fun warn/1, hermod_nif_build:warnings(Listed, Project)),
             explain(NotFound ++ Failed, Project) ++ provide_program(Project);
         false ->
             Names = hermod_nif_fallback:names(Entries, Project),
@@ -53,10 +54,12 @@ provide_program(#{build := Build, apps := Apps}) ->
 fall_back(ok) ->
     [];
 fall_back({warning, Text}) ->
-    io:format(standard_error, "hermod: warning: ~ts~n", [Text]),
+    warn(Text),
     [];
 fall_back({error, Text}) ->
     [Text].
+
+warn(Text) -> io:format(standard_error, "hermod: warning: ~ts~n", [Text]).
 
 %% A template with ${VARIABLES} is not a term, so only its text can tell.
 asks_for_sandbox(File, Names) ->

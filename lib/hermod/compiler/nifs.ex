@@ -13,20 +13,58 @@ defmodule Hermod.Compiler.Nifs do
 
   def patch(entries) do
     update(entries)
+    run = make_ref()
+    Application.put_env(:hermod, :patching, Map.put(runs(), Mix.Project.config()[:app], run))
+    for compiler <- [:erlang, :elixir], do: keep_patched(compiler, entries, run)
 
     Mix.Task.Compiler.after_compiler(List.last(Mix.Project.config()[:compilers] || Mix.compilers()), fn
       {:error, _} = failure -> failure
-      result -> with [] <- update(entries), do: result, else: (problems -> refuse(problems))
+      result -> finish(entries, result)
     end)
+  end
+
+  # Known problems are not diagnostics: a project that avoids them must pass --warnings-as-errors.
+  defp finish(entries, result) do
+    with [_ | _] = problems <- update(entries), do: refuse(problems)
+    {listed, _} = :hermod_nif_build.resolve(entries, project())
+
+    for text <- :hermod_nif_build.warnings(listed, project()),
+        do: IO.puts(:stderr, "warning: hermod: #{text}")
+
+    result
+  end
+
+  # Phoenix's reloader runs only some compilers, but also their hooks. Mix drops a hook that has run, so this
+  # one adds itself again, until a later run of patch/1 replaces it.
+  defp keep_patched(compiler, entries, run) do
+    Mix.Task.Compiler.after_compiler(compiler, fn {status, _} = result ->
+      if run in Map.values(runs()) do
+        keep_patched(compiler, entries, run)
+        if status == :ok or unpatched?(), do: patch_again(entries)
+      end
+
+      result
+    end)
+  end
+
+  defp runs, do: Application.get_env(:hermod, :patching, %{})
+
+  defp unpatched?, do: List.keymember?(:hermod_nif_build.recorded(Mix.Project.build_path()), :original, 2)
+
+  # A module may still be missing here, but one that exists must be patched.
+  defp patch_again(entries) do
+    problems = update(entries)
+    if problems != [] and unpatched?(), do: refuse(problems)
   end
 
   @doc "Restores the modules that only this project has listed."
   @spec restore() :: :ok
   def restore, do: with([] <- update([]), do: :ok, else: (problems -> refuse(problems)))
 
-  @doc "Logs a warning if the current project lists NIFs, but Mix does not run the compiler that moves them."
+  @doc "Logs a warning if the current project lists NIFs, but the compiler that moves them is missing or bypassed."
   @spec warn_without_compiler() :: :ok
   def warn_without_compiler do
+    if Mix.Project.get(), do: Hermod.Compiler.Unmoved.warn()
     config = Mix.Project.config()
 
     cond do

@@ -7,8 +7,11 @@ defmodule Mix.Tasks.Hermod.Nifs do
       $ mix hermod.nifs
       :exqlite
         Exqlite.Sqlite3NIF (in a worker)
-      :vix
-        Vix.Nif (in the VM)
+          default replay: [:set_log_hook]
+      :jiffy
+        :jiffy (in the VM)
+
+  For [known packages](nif-packages.md), it also prints the default options, and what fails in a worker.
 
   Add a module or its application to `hermod: [nifs: [...]]` in `mix.exs` to run its library in a worker.
   [NIF packages](nifs.md) is the guide.
@@ -36,6 +39,14 @@ defmodule Mix.Tasks.Hermod.Nifs do
     for module <- modules do
       place = if Nifs.patched?(app, module), do: "in a worker", else: "in the VM"
       Mix.shell().info("  #{inspect(module)} (#{place})")
+      Enum.each(notes(module), &Mix.shell().info("    " <> &1))
     end
+  end
+
+  defp notes(module) do
+    defaults = for {key, value} <- :hermod_known.defaults(module), do: "default #{key}: #{inspect(value)}"
+
+    defaults ++
+      for text <- :hermod_known.problems(module, [], Mix.Project.deps_apps()), do: "warning: #{text}"
   end
 end

@@ -147,6 +147,90 @@ defmodule MyApp.NifsTest do
     end)
   end
 
+  test "a module that is compiled without :hermod is patched again, or there is a warning" do
+    with_project(fn app ->
+      elixir_nif(".", app, Own.Nif)
+      project(app, [Own.Nif], [])
+
+      output =
+        run("""
+        for edit <- 1..2 do
+          :worker = place.(Own.Nif, :#{app})
+          File.write!("lib/nif.ex", String.replace(File.read!("lib/nif.ex"), "@on_load", "def v\#{edit}, do: 0; @on_load"))
+          # This is how Phoenix's reloader compiles
+          {:ok, _} = result = Mix.Task.rerun("compile.elixir", ["--force"])
+          Enum.each(Mix.ProjectStack.pop_after_compiler(:elixir), & &1.(result))
+        end
+
+        {0, :worker} = {Own.Nif.v2(), place.(Own.Nif, :#{app})}
+        {:ok, _} = :cover.compile_beam(Own.Nif)
+        Application.ensure_all_started(:hermod)
+        Application.stop(:hermod)
+        file = Path.join(Mix.Project.compile_path(), "Elixir.Own.Nif.beam")
+        File.write!(file, :hermod_nif_patch.original(File.read!(file)))
+        Application.start(:hermod)
+        Logger.flush()
+        """)
+
+      assert output =~
+               "Own.Nif is listed in nifs:, but runs in the VM, because it was compiled again to measure"
+
+      assert output =~ "because it was compiled without Hermod"
+    end)
+  end
+
+  test "known packages get their defaults and warnings" do
+    with_project(fn app ->
+      for module <- [Exile.Process.Nif, Pythonx.NIF, Explorer.PolarsBackend.Native] do
+        write("lib/#{module}.ex", "defmodule #{module} do def load, do: :erlang.load_nif([], 0) end")
+      end
+
+      project(app, [{app, size: 2}], [])
+      output = with_hermod("env -u MIX_QUIET mix hermod.nifs")
+      assert output =~ "warning: hermod: Exile.Process.Nif: every command fails"
+      assert output =~ "warning: hermod: Pythonx.NIF: a size above 1"
+      assert output =~ "Exile.Process.Nif (in a worker)\n    warning: every command fails"
+      assert output =~ "    default dependents: [:pythonx]\n    default replay: [:init]\n"
+      refute output =~ "from_query"
+
+      write("rebar.config", "{hermod, [{nifs, [#{app}]}]}.")
+
+      assert with_hermod("REBAR_DEPS_DIR=_build/test/lib erl -noinput -s hermod_nif_rebar3 main") =~
+               "hermod: warning: Exile.Process.Nif: every command fails"
+    end)
+
+    on_exit(fn -> Application.delete_env(:pythonx, :uv_init) end)
+    Application.put_env(:pythonx, :uv_init, pyproject_toml: "")
+    assert :hermod_known.defaults(Pythonx.NIF) == [dependents: [:pythonx]]
+  end
+
+  test "a script moves a package of Mix.install, and leaves its files unchanged" do
+    with_project(fn _ ->
+      mix_dependency("vendor/tiny")
+
+      run(
+        """
+        import ExUnit.Assertions
+        Mix.install([{:tiny, path: "vendor/tiny"}])
+        Code.prepend_path(#{inspect(Application.app_dir(:hermod, "ebin"))})
+        :vm = place.(Tiny.Nif, :tiny)
+        assert_raise ArgumentError, ~r/:tyni is not a module/, fn -> Hermod.Nifs.move([:tyni]) end
+        assert_raise ArgumentError, ~r/size cannot/, fn -> Hermod.Nifs.move(tiny: [size: 0]) end
+        Hermod.Nifs.move([:tiny])
+        :worker = place.(Tiny.Nif, :tiny)
+        worker = Tiny.Nif.os_pid()
+        Hermod.Nifs.move([:tiny])
+        ^worker = Tiny.Nif.os_pid()
+        Hermod.Nifs.move(tiny: [size: 2])
+        [_, _] = Hermod.info(Tiny.Nif).programs
+        assert List.keymember?(Application.started_applications(), :tiny, 0)
+        refute :hermod_nif_patch.is_patched(File.read!(:code.which(Tiny.Nif)))
+        """,
+        ~s(MIX_INSTALL_DIR="$PWD/installs" elixir)
+      )
+    end)
+  end
+
   test "a missing compiler and mistakes in the configuration are logged" do
     with_project(fn app ->
       mix_dependency("vendor/tiny")
@@ -228,10 +312,13 @@ defmodule MyApp.NifsTest do
         run("#{inspect(place)} = place.(Tiny.Nif, :tiny)")
       end
 
+      project("apps/first/mix.exs", :first, [:tiny], config)
+      write("config/config.exs", "import Config\nconfig :second, Web.Endpoint, code_reloader: true")
       write("mix.exs", mix_file(:all, apps_path: "apps", compilers: [:hermod], hermod: [nifs: [:tiny]]))
 
-      assert run("Application.ensure_all_started(:hermod); Logger.flush()") =~
-               "nifs: has no effect in the root of an umbrella"
+      output = run("Application.ensure_all_started(:hermod); Logger.flush()")
+      assert output =~ "nifs: has no effect in the root of an umbrella"
+      assert output =~ "add :hermod to reloadable_compilers of Web.Endpoint"
     end)
   end
 
