@@ -222,7 +222,7 @@ defmodule MyApp.NifsTest do
         Hermod.Nifs.move([:tiny])
         ^worker = Tiny.Nif.os_pid()
         Hermod.Nifs.move(tiny: [size: 2])
-        [_, _] = Hermod.info(Tiny.Nif).programs
+        [_, _] = Hermod.info(:tiny).programs
         assert List.keymember?(Application.started_applications(), :tiny, 0)
         refute :hermod_nif_patch.is_patched(File.read!(:code.which(Tiny.Nif)))
         """,
@@ -293,10 +293,10 @@ defmodule MyApp.NifsTest do
       end
       """)
 
-      write("rel/vm.args.eex", "-s Elixir.Shop show")
+      write("rel/vm.args.eex", "-start_epmd false -dist_listen false -s Elixir.Shop show")
       with_hermod("mix release --path moved")
       sh("rm -r vendor _build")
-      assert sh("RELEASE_DISTRIBUTION=none moved/bin/shop start") == "{:embedded, :worker, 2}\n"
+      assert sh("RELEASE_NODE=shop@localhost moved/bin/shop start") == "{:embedded, :worker, 2}\n"
     end)
   end
 
