@@ -7,6 +7,7 @@
 #include "nif/busy_wait.h"
 #include "nif/calls.h"
 #include "nif/fatal.h"
+#include "nif/idle.h"
 #include "nif/link.h"
 #include "nif/schedulers.h"
 #include "worker/child_crash.h"
@@ -33,6 +34,7 @@ struct call_thread {
 
 /* Only the main thread adds to this list, and nothing is removed. */
 static struct call_thread *_Atomic call_threads;
+static atomic_bool is_stopping;
 
 static struct {
     pthread_mutex_t lock; /* taken after a thread's lock */
@@ -72,9 +74,14 @@ static void request_answer(struct call_thread *thread, uint8_t type, ERL_NIF_TER
     struct exports exports = out_frame_init(&frame, term);
     pthread_mutex_lock(&thread->lock);
     thread->exports = exports;
-    if (thread->is_abandoned)
+    bool is_withheld = is_stopping && exports.count;
+    if (thread->is_abandoned || is_withheld)
         exports_take_back(&thread->exports);
     pthread_mutex_unlock(&thread->lock);
+    if (is_withheld) {
+        term_encoder_fini(&frame.encoder);
+        return;
+    }
 
     uint8_t head[1 + 2 * sizeof(uint64_t)] = {type};
     set_be64(head + 1, thread->id);
@@ -102,6 +109,8 @@ static unsigned request_serve(struct call_thread *thread, struct in_frame *frame
     if (frame->rest.failed || (type != 'C' && type != 'R'))
         nif_fatal("the VM has sent an unknown request");
     link_await(after); /* those frames may take back the previous result */
+    while (is_stopping)
+        pause();
     request_begin(thread, id);
     struct call *call = type == 'C' ? call_new(id, frame) : yielded_take(id);
     in_frame_fini(frame);
@@ -113,6 +122,7 @@ static unsigned request_serve(struct call_thread *thread, struct in_frame *frame
     } else {
         request_yield(thread, call);
     }
+    idle_note_work();
     return flags;
 }
 
@@ -179,6 +189,10 @@ void call_sockets_serve(struct call_thread *thread, int fd) {
     thread->next_fd = fd;
     pthread_mutex_unlock(&thread->lock);
     pthread_cond_signal(&thread->has_socket);
+}
+
+void call_sockets_stop(void) {
+    is_stopping = true;
 }
 
 /* A call that has yielded may have been the last one of several threads. */

@@ -17,5 +17,7 @@ struct call_thread *call_sockets_thread(uint16_t index);
 void call_sockets_serve(struct call_thread *thread, int fd);
 /* Drops the call if it has yielded. If `kept` is 0, takes back the exports of its result. */
 void call_sockets_take_back(uint64_t id, uint64_t kept);
+/* From now on no request starts, and no result with a resource is sent. Those callers see the worker exit. */
+void call_sockets_stop(void);
 
 #endif

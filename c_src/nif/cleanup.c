@@ -9,15 +9,18 @@ enum { WAIT_SECONDS = 1 };
 
 static struct {
     pthread_mutex_t lock;
-    pthread_cond_t are_done;
+    pthread_cond_t are_done, are_all_done;
     uint64_t round; /* a new round begins when a wait has timed out */
     size_t pending; /* cleanups of this round */
-} cleanups = {.lock = PTHREAD_MUTEX_INITIALIZER, .are_done = PTHREAD_COND_INITIALIZER};
+    size_t total;   /* cleanups of all rounds */
+} cleanups = {.lock = PTHREAD_MUTEX_INITIALIZER, .are_done = PTHREAD_COND_INITIALIZER,
+              .are_all_done = PTHREAD_COND_INITIALIZER};
 
 uint64_t cleanup_begin(void) {
     pthread_mutex_lock(&cleanups.lock);
     uint64_t round = cleanups.round;
     cleanups.pending++;
+    cleanups.total++;
     pthread_mutex_unlock(&cleanups.lock);
     return round;
 }
@@ -26,6 +29,8 @@ void cleanup_end(uint64_t round) {
     pthread_mutex_lock(&cleanups.lock);
     if (round == cleanups.round && --cleanups.pending == 0)
         pthread_cond_signal(&cleanups.are_done);
+    if (--cleanups.total == 0)
+        pthread_cond_signal(&cleanups.are_all_done);
     pthread_mutex_unlock(&cleanups.lock);
 }
 
@@ -40,5 +45,12 @@ void cleanup_await(void) {
         cleanups.round += cleanups.pending > 0;
         cleanups.pending = 0;
     }
+    pthread_mutex_unlock(&cleanups.lock);
+}
+
+void cleanup_await_all(void) {
+    pthread_mutex_lock(&cleanups.lock);
+    while (cleanups.total)
+        pthread_cond_wait(&cleanups.are_all_done, &cleanups.lock);
     pthread_mutex_unlock(&cleanups.lock);
 }

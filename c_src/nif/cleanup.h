@@ -14,5 +14,7 @@ uint64_t cleanup_begin(void);
 void cleanup_end(uint64_t round);
 /* Waits at most a second for all cleanups. Later calls do not wait for a cleanup that took longer. One thread at a time. */
 void cleanup_await(void);
+/* Waits for all cleanups, without a limit. One thread at a time. */
+void cleanup_await_all(void);
 
 #endif

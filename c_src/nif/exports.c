@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "nif/resources.h"
+#include "worker/growth.h"
 
 static struct {
     pthread_mutex_t lock;
@@ -13,11 +14,14 @@ static struct {
 uint64_t exports_add(struct exports *list, struct counted *counted) {
     struct resource *resource = (struct resource *)counted;
     pthread_mutex_lock(&exported.lock);
-    if (resource->exports++ == 0) {
+    bool is_new = resource->exports++ == 0;
+    if (is_new) {
         counted_hold(counted);
         table_add(&exported.by_number, &resource->entry);
     }
     pthread_mutex_unlock(&exported.lock);
+    if (is_new)
+        growth_check();
     if (list->count == list->capacity) {
         list->capacity = 2 * list->capacity + 4;
         list->numbers = nif_reallocate(list->numbers, list->capacity * sizeof *list->numbers);
@@ -61,4 +65,17 @@ void exports_release(uint64_t number, uint64_t count) {
     pthread_mutex_unlock(&exported.lock);
     if (was_last)
         counted_release(&resource->counted);
+}
+
+/* The lock may be held, because a destructor runs as a job. */
+static void exported_release(void *entry) {
+    struct resource *resource = (struct resource *)((char *)entry - offsetof(struct resource, entry));
+    resource->exports = 0;
+    counted_release(&resource->counted);
+}
+
+void exports_release_all(void) {
+    pthread_mutex_lock(&exported.lock);
+    table_clear(&exported.by_number, exported_release);
+    pthread_mutex_unlock(&exported.lock);
 }

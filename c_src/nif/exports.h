@@ -25,5 +25,6 @@ void exports_take_back(struct exports *list);
 /* Returns the resource with a new reference, or NULL if the VM has no such handle. */
 struct counted *exports_hold(uint64_t number);
 void exports_release(uint64_t number, uint64_t count);
+void exports_release_all(void);
 
 #endif

@@ -1,5 +1,6 @@
 #include "nif/jobs.h"
 
+#include "nif/idle.h"
 #include "nif/schedulers.h"
 #include "worker/child_crash.h"
 
@@ -59,6 +60,7 @@ static void pool_run_first(struct job_queue *queue) {
     scheduler_enter(SCHEDULER_NORMAL);
     job->run(job);
     scheduler_leave();
+    idle_note_work();
     pthread_mutex_lock(&pool.lock);
     pool.idle_threads++;
     queue->running--;

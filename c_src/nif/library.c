@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/platform.h"
+#include "nif/cleanup.h"
 #include "nif/clock.h"
 #include "nif/fatal.h"
 #include "nif/link.h"
@@ -186,11 +187,16 @@ ERL_NIF_TERM library_module(void) {
 }
 
 void library_halt(void) {
+    if (library.is_loaded) {
+        exports_release_all();
+        fflush(NULL); /* a destructor may block until the watchdog kills the worker */
+        cleanup_await_all();
+    }
     if (library.is_loaded && library.on_halt)
         library.on_halt(library.priv_data);
     if (library.is_loaded && (library.options & 1U << ERL_NIF_OPT_DELAY_HALT))
         schedulers_drain();
-    fflush(stdout);
+    fflush(NULL);
     _exit(0); /* exit would run the library's destructors while its threads use what they destroy */
 }
 

@@ -16,7 +16,8 @@ struct job *library_new_load_job(struct in_frame *frame);
 const ErlNifFunc *library_find(ERL_NIF_TERM name, unsigned arity);
 ERL_NIF_TERM library_module(void);
 
-/* Runs the halt actions that the library has requested with enif_set_option, and exits. */
+/* Releases the VM's resources and waits for their destructors. Then runs the halt actions that the library has
+ * requested with enif_set_option, flushes all files, and exits. */
 _Noreturn void library_halt(void);
 
 #endif

@@ -8,9 +8,9 @@
 
 #include "worker/child_crash.h"
 #include "worker/child_life.h"
-#include "base/platform.h"
 #include "nif/call_sockets.h"
 #include "nif/fatal.h"
+#include "nif/idle.h"
 #include "nif/library.h"
 #include "nif/link.h"
 #include "nif/listener.h"
@@ -21,7 +21,7 @@
 
 #define LOCAL "unix:"
 
-enum { EXIT_USAGE = 2, KEPT_MEMORY_BYTES = 32 << 20 };
+enum { EXIT_USAGE = 2 };
 
 /* The watchdog decides how long a graceful stop may take. */
 static void *obey(void *unused) {
@@ -39,6 +39,7 @@ static void take_releases(struct reader *rest) {
         uint64_t number = reader_u64(rest);
         exports_release(number, reader_u64(rest));
     }
+    idle_note_work();
 }
 
 static void take_abandoned_call(struct reader *rest) {
@@ -78,6 +79,7 @@ static void *read_connection(void *listener_name) {
     link_read_all(take_frame);
     if (name[0] != '@')
         unlink(name);
+    call_sockets_stop();
     questions_close();
     library_halt();
 }
@@ -110,15 +112,17 @@ int main(int argc, char **argv) {
     strcpy(cookie, given);
     child_life_wipe_cookie();
     unsetenv("RUSTLER_BEAM_LIBRARY_PATH"); /* otherwise Rustler looks for enif_* in the VM's executable */
-    platform_keep_memory(KEPT_MEMORY_BYTES);
     int error = child_life_begin(true, obey);
     if (error)
         return fail("start a thread", error);
+    child_life_ignore_sigterm();
     if (!nif_listener_open(name, cookie))
         return fail("listen", errno);
     child_life_report_ready();
     link_open(nif_listener_accept_connection());
     error = jobs_start();
+    if (!error)
+        error = idle_start();
     if (!error)
         error = scheduler_start(read_connection, name);
     if (error)

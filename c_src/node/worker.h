@@ -25,6 +25,7 @@ struct worker_orders {
     uint64_t hook_call;
     void (*hook)(void *arg);
     void *hook_arg;
+    void (*on_handle)(void); /* set before worker_begin, or NULL; called for each handle that goes to the VM */
 };
 #define WORKER_ORDERS_INIT {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER}
 

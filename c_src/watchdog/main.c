@@ -7,12 +7,13 @@
  *
  * The worker is PROGRAM, in a process group of its own and with default signal handlers. When it exits, the watchdog kills that group. With the SCOPE `all`
  * instead of `group` it also kills descendants that have left the group, where the system can find them. At most LINES lines a second of the worker's
- * output reach the VM (lines.h). The options put the worker into a sandbox (options.h).
+ * output reach the VM (lines.h). The first options limit its memory (memory.h). The others put it into a sandbox (options.h).
  *
  * Orders come on standard input. `k` kills the worker. All other bytes go on to the worker's standard input (cli/daemon/child.h). At the end of the input,
- * and on SIGTERM, the worker gets `q` and is killed two seconds later.
+ * the worker gets `q` and is killed two seconds later. SIGTERM does the same with the scope `group`, which full nodes have.
+ * With `all` it is ignored, because the VM may have got it too, and needs its workers to finish its requests.
  *
- * The worker's standard input is a socket, to which it writes the line WATCHDOG_READY, and after a crash WATCHDOG_CRASH and a backtrace.
+ * The worker's standard input is a socket, to which it writes the lines WATCHDOG_READY and WATCHDOG_GROWN, and after a crash WATCHDOG_CRASH and a backtrace.
  * report.h has what the VM is told.
  */
 #include <errno.h>
@@ -27,6 +28,7 @@
 
 #include "base/platform.h"
 #include "watchdog/lines.h"
+#include "watchdog/memory.h"
 #include "watchdog/options.h"
 #include "watchdog/report.h"
 #include "worker/child_life.h"
@@ -34,6 +36,7 @@
 enum {
     ORPHAN_MS = 2000,     /* how long a worker may take to stop gracefully after its VM has gone */
     MAX_FRAMES = 100,     /* lines of backtraces that reach the VM */
+    GROWTH_MS = 2,        /* the least time between two reports of growth, which cost the VM work */
     READ_BYTES = 64 * 1024,
     LAST_READS = 32,      /* reads from a pipe after the worker's exit; a process that has escaped may write for ever */
     EXIT_USAGE = 2,
@@ -50,7 +53,9 @@ struct watchdog {
     int64_t kill_at_ms; /* 0: the VM is still there */
     struct output_lines output;
     struct line_reader control;
-    bool is_ready, has_crashed;
+    struct memory_watch memory;
+    int64_t next_growth_ms;
+    bool is_ready, has_crashed, ignores_sigterm;
     unsigned frames;
 };
 
@@ -156,6 +161,13 @@ static bool is_line(const char *text, size_t size, const char *expected) {
     return size == strlen(expected) && memcmp(text, expected, size) == 0;
 }
 
+static void pass_growth(struct watchdog *watchdog) {
+    if (now_ms() < watchdog->next_growth_ms)
+        return;
+    watchdog->next_growth_ms = now_ms() + GROWTH_MS;
+    report_text(stdout, REPORT_GROWN, "", 0);
+}
+
 /* Native code may write to this socket by mistake, so all other lines are skipped. */
 static void on_control_line(void *arg, const char *text, size_t size, bool is_cut) {
     struct watchdog *watchdog = arg;
@@ -163,6 +175,8 @@ static void on_control_line(void *arg, const char *text, size_t size, bool is_cu
     if (!watchdog->is_ready && is_line(text, size, WATCHDOG_READY)) {
         watchdog->is_ready = true;
         report_text(stdout, REPORT_READY, "", 0);
+    } else if (is_line(text, size, WATCHDOG_GROWN)) {
+        pass_growth(watchdog);
     } else if (is_line(text, size, WATCHDOG_CRASH)) {
         watchdog->has_crashed = true;
     } else if (watchdog->has_crashed && watchdog->frames < MAX_FRAMES) {
@@ -180,7 +194,7 @@ static void on_bytes(struct watchdog *watchdog, enum source source, const char *
         output_lines_add(&watchdog->output, bytes, size, now_ms());
     else
         for (size_t i = 0; i < size; i++)
-            if (bytes[i] != SIGCHLD)
+            if (bytes[i] != SIGCHLD && !(bytes[i] == SIGTERM && watchdog->ignores_sigterm))
                 stop_without_vm(watchdog);
 }
 
@@ -212,14 +226,29 @@ static bool has_worker_exited(const struct watchdog *watchdog) {
     }
 }
 
+/* Returns the ms until the next check, or -1. */
+static int check_memory(struct watchdog *watchdog, int64_t now) {
+    int wait_ms = memory_watch_tick(&watchdog->memory, watchdog->worker, now);
+    if (wait_ms != MEMORY_EXCEEDED)
+        return wait_ms;
+    kill_worker(watchdog);
+    report_number(stdout, REPORT_MEMORY, (uint64_t)watchdog->memory.worker_bytes);
+    watchdog->memory = (struct memory_watch){0};
+    return -1;
+}
+
+static int shorter_wait(int a_ms, int b_ms) {
+    return a_ms < 0 || (b_ms >= 0 && b_ms < a_ms) ? b_ms : a_ms;
+}
+
 /* Does what is due. Returns how long poll may wait, in ms; -1: for ever. */
 static int run_timers(struct watchdog *watchdog) {
     int64_t now = now_ms();
-    int wait_ms = output_lines_tick(&watchdog->output, now);
+    int wait_ms = shorter_wait(check_memory(watchdog, now), output_lines_tick(&watchdog->output, now));
     if (!watchdog->kill_at_ms)
         return wait_ms;
     if (now < watchdog->kill_at_ms)
-        return (int)(watchdog->kill_at_ms - now);
+        return shorter_wait(wait_ms, (int)(watchdog->kill_at_ms - now));
     kill_worker(watchdog);
     return -1;
 }
@@ -285,7 +314,7 @@ int main(int count, char **arguments) {
     static struct watchdog watchdog;
     static struct sandbox_options sandbox;
     long long per_second = count < 4 ? 0 : strtoll(arguments[1], NULL, 10);
-    char **command = per_second > 0 ? arguments + 3 : NULL;
+    char **command = per_second > 0 ? memory_watch_parse(&watchdog.memory, arguments + 3) : NULL;
     if (command && strcmp(command[0], "--sandbox") == 0) {
         command = sandbox_parse(command, &sandbox);
         watchdog.sandbox = &sandbox;
@@ -298,8 +327,10 @@ int main(int count, char **arguments) {
     signal(SIGPIPE, SIG_IGN); /* the VM or the worker may be gone */
     watchdog.output.vm = stdout;
     watchdog.output.per_second = (uint64_t)per_second;
-    if (strcmp(arguments[2], "all") == 0)
+    if (strcmp(arguments[2], "all") == 0) {
+        watchdog.ignores_sigterm = true;
         platform_adopt_orphans();
+    }
     if (!start_worker(&watchdog, command)) {
         fprintf(stderr, "hermod: cannot start a worker: %s\n", strerror(errno));
         return EXIT_FAILURE;

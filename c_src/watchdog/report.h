@@ -20,6 +20,8 @@ enum report_kind {
     REPORT_MISSING = 'M', /* what the system lacks for a sandbox; the worker runs only if that is optional */
     REPORT_MISTAKE = 'E', /* a mistake in the sandbox's options; the worker does not run */
     REPORT_DENIAL = 'N',  /* what the sandbox has denied, as a sentence without a subject; each text once */
+    REPORT_GROWN = 'G',   /* the worker has grown while it made handles (worker/growth.h) */
+    REPORT_MEMORY = 'K',  /* the worker is killed for its memory; its size in bytes */
     REPORT_STATUS = 'X',  /* its exit status; the last report */
     REPORT_SIGNAL = 'S',  /* instead of REPORT_STATUS: the name of the signal that killed it, or its number if it has no name */
 };

@@ -45,13 +45,15 @@ static void on_ignored_signal(int number) {
     (void)number;
 }
 
-/* Uses an empty handler instead of SIG_IGN, because exec resets handlers but keeps SIG_IGN. SIGINT comes from Ctrl-C in the parent's terminal. */
-static void ignore_signals(void) {
-    static const int numbers[] = {SIGINT, SIGPIPE, SIGXFSZ};
+/* Uses an empty handler instead of SIG_IGN, because exec resets handlers but keeps SIG_IGN. */
+static void ignore_signal(int number) {
     struct sigaction action = {.sa_handler = on_ignored_signal, .sa_flags = SA_RESTART};
     sigemptyset(&action.sa_mask);
-    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
-        sigaction(numbers[i], &action, NULL);
+    sigaction(number, &action, NULL);
+}
+
+void child_life_ignore_sigterm(void) {
+    ignore_signal(SIGTERM);
 }
 
 /* Runs in a process that native code has forked. There, libevent's handler would stop the node instead of the forked process. */
@@ -89,7 +91,9 @@ int child_life_begin(bool is_watched, void *(*obey)(void *unused)) {
     sigemptyset(&none);
     setvbuf(stdout, NULL, _IOLBF, 0); /* otherwise the last output before a crash is lost */
     signal(SIGTERM, SIG_DFL);         /* the parent may have ignored it */
-    ignore_signals();
+    ignore_signal(SIGINT);            /* Ctrl-C in the parent's terminal */
+    ignore_signal(SIGPIPE);
+    ignore_signal(SIGXFSZ);
     platform_fit_address_limit();
     parent_fd = take_input();
     pthread_sigmask(SIG_SETMASK, &all, NULL);
@@ -116,5 +120,10 @@ void child_life_wipe_cookie(void) {
 
 void child_life_report_ready(void) {
     static const char line[] = "\n" WATCHDOG_READY "\n";
+    (void)!write(parent_fd, line, sizeof line - 1);
+}
+
+void child_life_report_growth(void) {
+    static const char line[] = "\n" WATCHDOG_GROWN "\n";
     (void)!write(parent_fd, line, sizeof line - 1);
 }

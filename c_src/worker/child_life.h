@@ -11,6 +11,7 @@
 /* The lines that a worker writes to its watchdog (watchdog/main.c). */
 #define WATCHDOG_READY "hermod: ready"
 #define WATCHDOG_CRASH "hermod: crash"
+#define WATCHDOG_GROWN "hermod: grown"
 
 enum { CHILD_PARENT_GONE = -1 };
 
@@ -20,10 +21,14 @@ enum { CHILD_PARENT_GONE = -1 };
  * or the error of pthread_create.
  */
 int child_life_begin(bool is_watched, void *(*obey)(void *unused));
+/* For a worker, after child_life_begin. A service manager sends SIGTERM to all processes at once, while the
+ * VM still has requests to finish. */
+void child_life_ignore_sigterm(void);
 /* Waits for the next byte from the parent. Returns CHILD_PARENT_GONE at the end of the input. */
 int child_life_next_order(void);
 /* Overwrites $HERMOD_COOKIE, and removes it from the environment. */
 void child_life_wipe_cookie(void);
 void child_life_report_ready(void);
+void child_life_report_growth(void);
 
 #endif

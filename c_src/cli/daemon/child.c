@@ -1,6 +1,7 @@
 #include "cli/daemon/child.h"
 
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +10,7 @@
 #include <hermod/error.h>
 
 #include "worker/child_life.h"
+#include "worker/growth.h"
 #include "cli/program/complain.h"
 #include "node/worker.h"
 #include "otp/typed/typed.h"
@@ -46,27 +48,30 @@ int child_settings(struct settings *settings, char *why, size_t capacity) {
 
 /* Static, because a process has one parent, and the thread that reads the parent's orders runs until the process exits. */
 static struct {
-    bool is_watchdog;
+    bool is_watchdog, is_worker;
+    atomic_bool is_stopping;
     struct worker_orders orders;
 } parent = {.orders = WORKER_ORDERS_INIT};
 
 /* Sends SIGTERM only once: a second one would end the program immediately. */
-static void stop_gracefully(bool *is_stopping) {
-    if (!*is_stopping)
+static void stop_gracefully(void) {
+    if (!atomic_exchange(&parent.is_stopping, true))
         kill(getpid(), SIGTERM);
-    *is_stopping = true;
+}
+
+bool child_ignores_sigterm(void) {
+    return parent.is_worker && !parent.is_stopping;
 }
 
 /* Runs on its own thread, because the event loop reads nothing while a handler runs, and some handlers never return. While the parent lives, it decides how
  * long a stop may take. */
 static void *obey(void *arg) {
-    bool is_stopping = false;
     uint64_t number = 0;
     int order;
     (void)arg;
     while ((order = child_life_next_order()) != CHILD_PARENT_GONE && order != 'k') {
         if (order == 'q')
-            stop_gracefully(&is_stopping);
+            stop_gracefully();
         if (order == 'c')
             worker_cancel(&parent.orders, number);
         if (order == 'd')
@@ -76,7 +81,7 @@ static void *obey(void *arg) {
     if (parent.is_watchdog) /* the watchdog was killed, so nobody else will kill the process group */
         kill(-getpid(), SIGKILL);
     if (order == CHILD_PARENT_GONE) {
-        stop_gracefully(&is_stopping);
+        stop_gracefully();
         usleep(GRACE_MS * 1000);
     }
     kill(getpid(), SIGKILL);
@@ -88,6 +93,9 @@ static void *obey(void *arg) {
 int child_begin(const struct settings *settings) {
     parent.is_watchdog = settings->watched;
     int error = child_life_begin(settings->watched, obey);
+    parent.is_worker = settings->child && settings->watched;
+    if (parent.is_worker)
+        child_life_ignore_sigterm();
     return error ? give_up(EXIT_FAILED, "--child: cannot start a thread: %s", strerror(error)) : EXIT_FINE;
 }
 
@@ -99,6 +107,7 @@ int child_keep_cookie(const char *cookie) {
 }
 
 int child_become_worker(hm_node *node) {
+    parent.orders.on_handle = growth_check;
     worker_begin(node, &parent.orders);
     return typed_serve_vm(node) == HM_OK ? EXIT_FINE : give_up(EXIT_FAILED, "out of memory");
 }

@@ -27,6 +27,8 @@ int child_settings(struct settings *settings, char *why, size_t capacity);
  * Returns an exit code, and prints a message on failure.
  */
 int child_begin(const struct settings *settings);
+/* Returns true in a worker (--child --watched) until its parent stops it. */
+bool child_ignores_sigterm(void);
 
 /* Removes the cookie from the environment; call it before native code is loaded. Refuses `nocookie`, which a VM without a name reports as its cookie.
  * Returns an exit code, and prints a message on failure. */

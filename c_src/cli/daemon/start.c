@@ -94,6 +94,8 @@ static bool is_wish(const struct daemon *daemon, int number) {
 static void on_signal(evutil_socket_t number, short what, void *arg) {
     struct daemon *daemon = arg;
     (void)what;
+    if (number == SIGTERM && child_ignores_sigterm())
+        return;
     if (is_wish(daemon, (int)number)) {
         if (daemon->node)
             hm_node_log(daemon->node, HM_LOG_INFO, "node.hangup",

@@ -152,6 +152,8 @@ void call_put_handle(struct typed_call *call, const struct hm_codec *codec, hm_b
     void *at = exported->at;
     if (!typed->is_worker)
         call_fail(call, FAILURE_TEXT, strdup("handles work only in the workers of an application"));
+    if (typed->node->orders && typed->node->orders->on_handle)
+        typed->node->orders->on_handle();
     bool is_ready = typed->is_worker && grow(call, &at, exported->count, &exported->capacity, sizeof *exported->at);
     exported->at = at;
     if (!is_ready || (!handle && !find_parent(call, &parent))) {

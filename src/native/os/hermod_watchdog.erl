@@ -17,6 +17,7 @@
 
 -type status() :: {signal, atom() | pos_integer()} | {exit_status, non_neg_integer()}.
 -type event() :: none | {started, OsPid :: pos_integer()} | ready | {ended, status()}
+               | grown | {out_of_memory, Bytes :: non_neg_integer()}
                | {cannot_enforce | bad_sandbox, Text :: binary()}. % the worker is not run, unless the sandbox is optional and cannot be enforced
 
 -define(REPORT(Letter, Text), {eol, <<1, Letter, Text/binary>>}). % c_src/watchdog/report.h
@@ -32,7 +33,7 @@ node_command(Options) ->
 
 %% Starts a worker with this command, which may begin with options for the watchdog. With the scope `all', descendants that leave the
 %% worker's process group are killed with it, too. Fails if the VM has no free file descriptor or port.
--spec open([string()], [{string(), string() | false}], all | group, MaxLines :: pos_integer(), hermod_output:output()) -> {ok, watchdog()} | {error, term()}.
+-spec open([string() | binary()], [{string(), string() | false}], all | group, MaxLines :: pos_integer(), hermod_output:output()) -> {ok, watchdog()} | {error, term()}.
 open(Arguments, Environment, Scope, MaxLines, Output) ->
     Program = hermod_system:watchdog(),
     Command = [integer_to_list(MaxLines), atom_to_list(Scope) | Arguments],
@@ -63,6 +64,8 @@ report(?REPORT($L, Line), Watchdog) -> {none, remember(Line, Watchdog)};
 report(?REPORT($M, Text), Watchdog) -> {{cannot_enforce, hermod_text:printable(Text)}, Watchdog};
 report(?REPORT($E, Text), Watchdog) -> {{bad_sandbox, hermod_text:printable(Text)}, Watchdog};
 report(?REPORT($N, Text), Watchdog) -> write({once, <<"a worker ", Text/binary>>}, Watchdog);
+report(?REPORT($G, _), Watchdog) -> {grown, Watchdog};
+report(?REPORT($K, Bytes), Watchdog) -> {{out_of_memory, binary_to_integer(Bytes)}, Watchdog};
 report(?REPORT($X, Number), Watchdog) -> {{ended, {exit_status, binary_to_integer(Number)}}, Watchdog};
 report(?REPORT($S, Signal), Watchdog) -> {{ended, {signal, signal(Signal)}}, Watchdog};
 report({_, Line}, Watchdog) -> write({line, Line}, remember(Line, Watchdog)). % the watchdog says why it cannot start

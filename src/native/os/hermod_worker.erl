@@ -44,6 +44,8 @@
     was_ready = false :: boolean(),
     silent_ms = 0 :: non_neg_integer(),
     cancelled :: {CallId :: pos_integer(), Function :: atom(), timeout | caller} | undefined,
+    fresh_bytes = 0 :: non_neg_integer(), % its size when it became ready, if it has servers
+    last_bytes = 0 :: non_neg_integer(), % its size when it exceeded memory_limit
     why :: why(),
     status = {signal, sigkill} :: hermod_watchdog:status()
 }).
@@ -107,7 +109,8 @@ handle_event(internal, launch, starting, Data = #data{context = #{options := Opt
     Environment = Variables ++ [{"HERMOD_COOKIE", Cookie}],
     Sandbox = hermod_sandbox_options:watchdog_options(option(sandbox, Data), option(load, Data), [Name || {Name, _} <- Environment]),
     Changes = hermod_environment:of_worker(Options, Environment),
-    case hermod_watchdog:open(Sandbox ++ Command ++ ["--listen", "unix:" ++ Address], Changes, all, option(max_lines, Data), Output) of
+    Arguments = memory_options(Data) ++ Sandbox ++ Command ++ ["--listen", "unix:" ++ Address],
+    case hermod_watchdog:open(Arguments, Changes, all, option(max_lines, Data), Output) of
         {ok, Watchdog} ->
             {keep_state, Data#data{watchdog = Watchdog, listener = hermod_call_socket:listener(Address, Cookie)},
              {{timeout, start}, option(start_timeout, Data), start}};
@@ -204,7 +207,18 @@ notify_pool(Event, #data{context = #{pool := Pool, worker_number := Number}}) ->
 warn(Format, Arguments, Data = #data{context = #{output := Output}}) ->
     hermod_output:event(Output, os_pid(Data), warning, "the worker (~b) " ++ Format, [os_pid(Data) | Arguments]).
 
+warn_once(Text, #data{context = #{output := Output}}) -> hermod_output:write(Output, 0, {once, Text}).
+
 %% ---- starting
+
+memory_options(Data) ->
+    case hermod_memory_limit:watchdog_options(option(memory_limit, Data), "/proc/self") of
+        {ok, Arguments} ->
+            Arguments;
+        {error, Warning} ->
+            warn_once(Warning, Data),
+            []
+    end.
 
 on_watchdog({started, _} = Event, _, Data) ->
     notify_pool(Event, Data),
@@ -219,6 +233,11 @@ on_watchdog({cannot_enforce, Missing}, State, Data) ->
     kill({sandbox, <<"the sandbox cannot be enforced, because ", Missing/binary, "; sandbox: [optional: true] runs the workers without it">>}, State, Data);
 on_watchdog({bad_sandbox, Problem}, State, Data) ->
     kill({sandbox, <<"sandbox: ", Problem/binary>>}, State, Data);
+on_watchdog(grown, running, Data = #data{set_up = {Route, _}}) ->
+    hermod_connection:tell(Route, collect_holders),
+    {keep_state, Data};
+on_watchdog({out_of_memory, Bytes}, State, Data) ->
+    kill(out_of_memory, State, Data#data{last_bytes = Bytes});
 on_watchdog({ended, Status}, _, Data) ->
     ended(Status, Data);
 on_watchdog(_, _, Data) ->
@@ -238,7 +257,7 @@ check_ready(Data = #data{set_up = SetUp, listener = Listener, servers = Servers}
             _ = is_booting(Data) orelse hermod_telemetry:worker_started(option(name, Data), os_pid(Data)),
             Checks = [{{timeout, memory}, ?MEMORY_MS, memory} || option(max_memory, Data) =/= infinity]
                 ++ [{{timeout, ping}, ping_ms(Data), ping} || map_size(Servers) > 0],
-            {next_state, running, Data#data{was_ready = true}, [{{timeout, start}, cancel} | Checks]};
+            {next_state, running, Data#data{was_ready = true, fresh_bytes = fresh_bytes(Data)}, [{{timeout, start}, cancel} | Checks]};
         _ ->
             {keep_state, Data}
     end.
@@ -247,14 +266,25 @@ check_ready(Data = #data{set_up = SetUp, listener = Listener, servers = Servers}
 
 check_memory(Data) ->
     Bytes = hermod_system:resident_bytes(os_pid(Data)),
-    case Bytes > option(max_memory, Data) of
-        true ->
+    case {Bytes > option(max_memory, Data), is_fresh(Bytes, Data)} of
+        {true, true} ->
+            warn_once(<<"max_memory is below the size of a fresh worker, so each worker is replaced once it is used">>, Data),
+            {keep_state_and_data, {{timeout, memory}, ?MEMORY_MS, memory}};
+        {true, false} ->
             warn("has ~b bytes of memory, more than max_memory, and is replaced", [Bytes], Data),
             notify_pool(outdated, Data),
             keep_state_and_data;
-        false ->
+        {false, _} ->
             {keep_state_and_data, {{timeout, memory}, ?MEMORY_MS, memory}}
     end.
+
+%% Replacing a fresh worker gains nothing. Messages to servers are not counted, so there the size has to tell.
+is_fresh(Bytes, Data = #data{set_up = {#route{shared = Shared}, _}, servers = Servers, fresh_bytes = Fresh}) ->
+    atomics:get(Shared, ?CALLS) =:= 0
+        andalso (map_size(Servers) =:= 0 orelse (Fresh > option(max_memory, Data) andalso Bytes < 2 * Fresh)).
+
+fresh_bytes(Data = #data{servers = Servers}) when map_size(Servers) > 0 -> hermod_system:resident_bytes(os_pid(Data));
+fresh_bytes(_) -> 0.
 
 %% While one handler blocks, no server of the worker answers.
 check_silence(Data = #data{connection = Connection, silent_ms = SilentMs}) ->
@@ -309,6 +339,8 @@ report_end(Data = #data{watchdog = Watchdog, why = Why, status = Status}) ->
     case Why of
         undefined -> hermod_watchdog:log_crash(Watchdog, Status);
         replaced -> ok;
+        out_of_memory ->
+            warn("was ended: ~ts", [hermod_memory_limit:explain(option(memory_limit, Data), Data#data.last_bytes)], Data);
         _ when Why =:= timeout; Why =:= caller -> warn("was ended: ~ts (the function ~ts)", [explain(Why), element(2, Data#data.cancelled)], Data);
         _ -> warn("was ended: ~ts", [explain(Why)], Data)
     end,

@@ -1,0 +1,79 @@
+/* A NIF library for worker_memory_SUITE: large resources, a leak, and buffered files. */
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <erl_nif.h>
+
+#define UNUSED __attribute__((unused))
+#define NIF(name) static ERL_NIF_TERM name(ErlNifEnv *env, UNUSED int argc, UNUSED const ERL_NIF_TERM argv[])
+
+enum { FRAME_BYTES = 4 << 20, PATH_BYTES = 4096 };
+
+static ErlNifResourceType *frame_type, *journal_type;
+static atomic_int frames;
+
+static ERL_NIF_TERM give(ErlNifEnv *env, void *object) {
+    ERL_NIF_TERM term = enif_make_resource(env, object);
+    enif_release_resource(object);
+    return term;
+}
+
+static void *frame_new(void) {
+    frames++;
+    return memset(enif_alloc_resource(frame_type, FRAME_BYTES), 1, FRAME_BYTES);
+}
+
+static void frame_destroy(UNUSED ErlNifEnv *env, UNUSED void *object) {
+    frames--;
+}
+
+NIF(frame) {
+    return give(env, frame_new());
+}
+
+NIF(alive) {
+    return enif_make_int(env, frames);
+}
+
+NIF(leak_and_hang) {
+    for (int i = 0; i < 40; i++)
+        frame_new();
+    return enif_make_uint(env, sleep(60));
+}
+
+/* It is slow, and leaves the file to be flushed at the exit. */
+static void journal_destroy(UNUSED ErlNifEnv *env, void *file) {
+    usleep(50000);
+    fputs("end", *(FILE **)file);
+}
+
+NIF(journal) {
+    char path[PATH_BYTES];
+    FILE **file = enif_alloc_resource(journal_type, sizeof(FILE *));
+    enif_get_string(env, argv[0], path, sizeof path, ERL_NIF_LATIN1);
+    *file = fopen(path, "w");
+    if (!*file)
+        abort();
+    fputs("begin ", *file);
+    return give(env, file);
+}
+
+NIF(os_pid) {
+    return enif_make_int(env, getpid());
+}
+
+static int load(ErlNifEnv *env, UNUSED void **private_data, UNUSED ERL_NIF_TERM info) {
+    frame_type = enif_open_resource_type(env, NULL, "frame", frame_destroy, ERL_NIF_RT_CREATE, NULL);
+    journal_type = enif_open_resource_type(env, NULL, "journal", journal_destroy, ERL_NIF_RT_CREATE, NULL);
+    return 0;
+}
+
+static ErlNifFunc functions[] = {
+    {"frame", 0, frame, 0},     {"alive", 0, alive, 0},   {"leak_and_hang", 0, leak_and_hang, 0},
+    {"journal", 1, journal, 0}, {"os_pid", 0, os_pid, 0},
+};
+
+ERL_NIF_INIT(memory_nif, functions, load, NULL, NULL, NULL)
