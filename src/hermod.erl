@@ -221,6 +221,7 @@ info(Name) ->
 
 %% The name of a package stands for its listed NIF modules.
 children(Name) ->
+    _ = hermod_nif_on_load:status(Name), % waits for the pool of a module that was just reloaded
     case is_atom(Name) andalso hermod_children:find(Name) =:= undefined andalso hermod_nif:children(Name) of
         [_ | _] = Modules -> Modules;
         _ -> [Name]

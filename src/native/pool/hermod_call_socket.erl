@@ -59,19 +59,19 @@ handle_call(_, _, State) -> {reply, {error, unknown_call}, State}.
 -spec handle_cast({replace, pos_integer()}, #state{}) -> {noreply, #state{}, {continue, open}}.
 handle_cast({replace, Id}, State = #state{loan = #loan{key = Key, socket = Socket}, route = Route}) ->
     _ = socket:shutdown(Socket, write),
-    Own = take_over(Socket),
+    Own = copy(Socket),
     discard_input(Own),
+    close(Socket),
     close(Own),
     _ = hermod_connection:ask(Route, {closed, Key, Id}, infinity),
     {noreply, State, {continue, open}}.
 
-%% A suspended caller would stay the socket's reader, and keep this process from reading. So a copy of the
-%% descriptor replaces the socket, unless the VM has no descriptor left.
-take_over(Socket) ->
+%% A suspended caller would stay the socket's reader, and keep this process from reading. So this process reads a
+%% copy of the descriptor, if the VM has one left. Closing either makes the other blocking, so both stay open until the end.
+copy(Socket) ->
     try
         {ok, Fd} = socket:getopt(Socket, {otp, fd}),
         {ok, Copy} = socket:open(Fd, #{domain => local, type => stream, protocol => default, dup => true}),
-        close(Socket),
         Copy
     catch
         error:{badmatch, _} -> Socket
