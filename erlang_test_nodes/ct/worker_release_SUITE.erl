@@ -17,8 +17,8 @@ init_per_suite(Config) ->
     Modules = [list_to_atom(filename:basename(F, ".beam")) || F <- filelib:wildcard("ebin/*.beam", Hermod)],
     [copy(filename:join(Hermod, F), "libs/hermod/" ++ F) || F <- filelib:wildcard("{ebin,priv}/hermod*", Hermod)],
     write_app(hermod, hermod_app, Modules, [crypto]),
-    write_app(dep, ?MODULE, [?MODULE, probe_nif], []),
-    copy(code:which(?MODULE), "libs/dep/ebin/" ?MODULE_STRING ".beam"),
+    write_app(dep, ?MODULE, [?MODULE, unruly, probe_nif], []),
+    [copy(code:which(M), lists:concat(["libs/dep/ebin/", M, ".beam"])) || M <- [?MODULE, unruly]],
     copy(worker_sandbox_SUITE:built("probe_nif.so"), "libs/dep/priv/probe_nif.so"),
     write("libs/dep/ebin/probe_nif.beam", with_on_load()),
     write("mix.exs",
@@ -159,6 +159,10 @@ scenario(reload) ->
     application:set_env(shop, dep, [{ignore_stale, [load]}]),
     ?assertEqual({error, on_load_failure}, reload()),
     ?assertEqual(1, probe_nif:digits()),
+    ok = logger:add_handler(unruly, unruly, #{config => self()}),
+    application:set_env(shop, dep, [{dependents, [nobody]}]),
+    ?assertEqual({module, probe_nif}, reload()),
+    unruly:logged("dependents: nobody is neither"), % no worker has crashed
     init:stop();
 scenario(dependents) ->
     register(loner, spawn(timer, sleep, [infinity])),
