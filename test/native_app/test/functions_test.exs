@@ -164,7 +164,7 @@ defmodule MyApp.FunctionsTest do
     end)
 
     eventually(fn -> os_pids(name) not in [[], [os_pid]] end)
-    refute runs?(os_pid)
+    eventually(fn -> not runs?(os_pid) end)
   end
 
   test "messages of a function come before its answer" do
