@@ -258,7 +258,7 @@ defmodule MyApp.NifsTest do
 
       assert output =~ ~s(the options of Tiny.Nif: size cannot be "2")
       assert output =~ "did you mean timeout?"
-      assert output =~ "the key pool_size, which is ignored; the options are size, "
+      assert output =~ "the key pool_size, which is ignored; the options are shutdown, size, "
 
       for {key, place} <- [sandbox: ":#{app}, Tiny", size: ":logger, Tiny.Nif", max_calls: ":tiny"] do
         assert output =~
