@@ -3,11 +3,13 @@
 %%
 %% The owner of the port has to trap exits. When the owner exits, the watchdog stops the worker. The worker's output is forwarded to hermod_output.
 -module(hermod_watchdog).
--export([node_command/1, open/5, read/2, stop/1, kill/1, cancel/2, demand/2, close/1, os_pid/1, last_lines/1, log_crash/2]).
+-export([node_command/1, open/5, fork/4, read/2, stop/1, kill/1, freeze/1, cancel/2, demand/2, close/1]).
+-export([os_pid/1, last_lines/1, log_crash/2]).
 -export_type([watchdog/0, status/0, event/0]).
 
 -record(watchdog, {
-    port :: port(),
+    port :: port(),                   % for a fork, this is a socket
+    is_fork = false :: boolean(),
     output :: hermod_output:output(),
     os_pid = 0 :: non_neg_integer(),  % the worker's OS pid
     frames = [] :: [binary()],        % the lines of a crash's backtrace, newest first
@@ -17,6 +19,8 @@
 
 -type status() :: {signal, atom() | pos_integer()} | {exit_status, non_neg_integer()}.
 -type event() :: none | {started, OsPid :: pos_integer()} | ready | {ended, status()}
+               | {template, hermod_template:template()} | {no_template, Reason :: binary()}
+               | not_forked % the only event if the template has failed to fork
                | grown | {out_of_memory, Bytes :: non_neg_integer()}
                | {cannot_enforce | bad_sandbox, Text :: binary()}. % the worker is not run, unless the sandbox is optional and cannot be enforced
 
@@ -33,7 +37,8 @@ node_command(Options) ->
 
 %% Starts a worker with this command, which may begin with options for the watchdog. With the scope `all', descendants that leave the
 %% worker's process group are killed with it, too. Fails if the VM has no free file descriptor or port.
--spec open([string() | binary()], [{string(), string() | false}], all | group, MaxLines :: pos_integer(), hermod_output:output()) -> {ok, watchdog()} | {error, term()}.
+-spec open([string() | binary()], [{string(), string() | false}], all | group | template,
+           MaxLines :: pos_integer(), hermod_output:output()) -> {ok, watchdog()} | {error, term()}.
 open(Arguments, Environment, Scope, MaxLines, Output) ->
     Program = hermod_system:watchdog(),
     Command = [integer_to_list(MaxLines), atom_to_list(Scope) | Arguments],
@@ -43,12 +48,25 @@ open(Arguments, Environment, Scope, MaxLines, Output) ->
         error:Reason -> {error, Reason}
     end.
 
+%% Like open/5, for a fork of the template. The arguments end with the fork's address and cookie.
+-spec fork(hermod_template:template(), [string() | binary()], MaxLines :: pos_integer(), hermod_output:output()) ->
+    {ok, watchdog()} | {error, term()}.
+fork(Template, Arguments, MaxLines, Output) ->
+    case hermod_template:fork(Template, [integer_to_list(MaxLines), "all" | Arguments], ?LINE_BYTES) of
+        {ok, Socket} -> {ok, #watchdog{port = Socket, is_fork = true, output = Output}};
+        {error, _} = Error -> Error
+    end.
+
 %% Interprets a message that the port's owner has received. `ended' is the last event, after which the owner closes the watchdog.
 -spec read(term(), watchdog()) -> {event(), watchdog()} | unknown.
 read({Port, {data, Report}}, Watchdog = #watchdog{port = Port}) -> report(Report, Watchdog);
+read({tcp, Port, Line}, Watchdog = #watchdog{port = Port}) ->
+    report({eol, binary:part(Line, 0, byte_size(Line) - 1)}, Watchdog);
+read({tcp_closed, Port}, Watchdog = #watchdog{port = Port, os_pid = 0}) -> {not_forked, Watchdog};
 %% The watchdog itself has failed or was killed. Its worker notices that and kills itself.
 read({Port, {exit_status, Status}}, Watchdog = #watchdog{port = Port}) when Status =< 128 -> {{ended, {exit_status, Status}}, Watchdog};
 read({Port, {exit_status, _}}, Watchdog = #watchdog{port = Port}) -> {{ended, {signal, sigkill}}, Watchdog};
+read({tcp_closed, Port}, Watchdog = #watchdog{port = Port}) -> {{ended, {signal, sigkill}}, Watchdog};
 read({'EXIT', Port, _}, Watchdog = #watchdog{port = Port}) -> {{ended, {signal, sigkill}}, Watchdog};
 read(_, _) -> unknown.
 
@@ -64,6 +82,8 @@ report(?REPORT($L, Line), Watchdog) -> {none, remember(Line, Watchdog)};
 report(?REPORT($M, Text), Watchdog) -> {{cannot_enforce, hermod_text:printable(Text)}, Watchdog};
 report(?REPORT($E, Text), Watchdog) -> {{bad_sandbox, hermod_text:printable(Text)}, Watchdog};
 report(?REPORT($N, Text), Watchdog) -> write({once, <<"a worker ", Text/binary>>}, Watchdog);
+report(?REPORT($T, Name), Watchdog) -> {{template, hermod_template:new(Name, os_pid(Watchdog))}, Watchdog};
+report(?REPORT($U, Text), Watchdog) -> {{no_template, hermod_text:printable(Text)}, Watchdog};
 report(?REPORT($G, _), Watchdog) -> {grown, Watchdog};
 report(?REPORT($K, Bytes), Watchdog) -> {{out_of_memory, binary_to_integer(Bytes)}, Watchdog};
 report(?REPORT($X, Number), Watchdog) -> {{ended, {exit_status, binary_to_integer(Number)}}, Watchdog};
@@ -92,6 +112,10 @@ stop(Watchdog) -> send_command("q", Watchdog).
 -spec kill(watchdog()) -> ok.
 kill(Watchdog) -> send_command("k", Watchdog).
 
+%% Turns a worker of the scope `template' into a template.
+-spec freeze(watchdog()) -> ok.
+freeze(Watchdog) -> send_command([os:getpid(), "f"], Watchdog).
+
 %% Makes hm_work_is_wanted false for this call.
 -spec cancel(watchdog(), CallId :: pos_integer()) -> ok.
 cancel(Watchdog, Id) -> send_command([integer_to_list(Id), "c"], Watchdog).
@@ -100,6 +124,9 @@ cancel(Watchdog, Id) -> send_command([integer_to_list(Id), "c"], Watchdog).
 -spec demand(watchdog(), CallId :: pos_integer()) -> ok.
 demand(Watchdog, Id) -> send_command([integer_to_list(Id), "d"], Watchdog).
 
+send_command(Bytes, #watchdog{port = Socket, is_fork = true}) ->
+    _ = gen_tcp:send(Socket, Bytes),
+    ok;
 send_command(Bytes, #watchdog{port = Port}) ->
     try port_command(Port, Bytes, [nosuspend]) of _ -> ok catch error:badarg -> ok end.
 

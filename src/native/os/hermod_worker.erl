@@ -1,9 +1,11 @@
 %% @private
 %% Manages the life cycle of one worker, which is one OS process. This Erlang process exits when the OS process has exited. The pool then starts the next one.
 %%
+%%   pending      until the pool says where its OS process comes from
 %%   starting     until the watchdog reports that the worker listens
 %%   connecting   until the connection is up, the set-up has run, and every server of `servers' has a proxy
 %%   running      the pool gives it calls
+%%   frozen       it is a template, and has no connection
 %%   stopping     it was told to stop, or was killed
 %%   draining     it has exited, and the connection handles its last frames
 %%
@@ -12,7 +14,8 @@
 -module(hermod_worker).
 -behaviour(gen_statem).
 
--export([start_link/1, cancel/4, recovered/1, end_grace/1, interrupt/2, disconnected/1, demand/2, stop/2, kill/2]).
+-export([start_link/1, launch/2, freeze/1]).
+-export([cancel/4, recovered/1, end_grace/1, interrupt/2, disconnected/1, demand/2, stop/2, kill/2]).
 -export([callback_mode/0, init/1, handle_event/4]).
 -export_type([event/0, ending/0, why/0]).
 
@@ -22,17 +25,20 @@
     {started, OsPid :: pos_integer()}
   | {connected, #route{}, hermod_call_socket:listener(), Servers :: #{atom() => pid()}, hermod_protocol:loaded()}
   | {server, atom(), Proxy :: pid()}     % a server was restarted
+  | {template, hermod_template:template()}
+  | {no_template, Reason :: binary()}    % the text follows "because"
+  | not_forked                           % the template has gone, so the worker starts anew
   | renamed                              % the worker knows the VM by an old name
   | outdated.                            % the worker uses more memory than max_memory
 
 %% Why the VM stopped or killed a worker. It is `undefined' if the worker exited by itself.
 -type why() :: undefined | stopped | replaced | timeout | caller | silence | start_timeout | disconnected | protocol_error | not_reading
-             | abandoned | out_of_memory | {after_start, Text :: binary()}
+             | abandoned | finished | block_timeout | out_of_memory | {after_start, Text :: binary()}
              | {no_server, [atom()]} | {name_taken, atom()} | {no_connection, term()} | {cannot_start, term()} | {setup, binary()}
              | {load_nif, Reason :: atom(), Text :: binary()} | {sandbox, Problem :: binary()} | {forbidden, Act :: binary()}.
 -type ending() :: #{why := why(), status := hermod_watchdog:status(), last_lines := [binary()]}.
 
--type state() :: starting | connecting | running | stopping | draining.
+-type state() :: pending | starting | connecting | running | frozen | stopping | draining.
 
 -record(data, {
     context :: hermod_pool:context(),
@@ -54,11 +60,20 @@
 -define(MEMORY_MS, 1000).
 -define(MAX_PING_MS, 1000).
 -define(END_MS, 1000).    % how long a worker may take to exit after it was killed or closed its connection
+-define(FREEZE_MS, 5000).
 -define(DRAIN_MS, 5000).
 
 -spec start_link(hermod_pool:context()) -> {ok, pid()}.
 start_link(Context) ->
     {ok, _} = gen_statem:start_link(?MODULE, Context, []).
+
+%% Starts a worker whose origin is `pending'.
+-spec launch(pid(), hermod_template:template() | new) -> ok.
+launch(Worker, Source) -> gen_statem:cast(Worker, {launch, Source}).
+
+%% Ends the set-up of a worker whose origin is `template'. The event `template' or `no_template' follows.
+-spec freeze(pid()) -> ok.
+freeze(Worker) -> gen_statem:cast(Worker, freeze).
 
 %% Tells the running function that its caller no longer waits for it. The worker is killed after `grace', unless
 %% recovered/1 comes first.
@@ -85,7 +100,7 @@ disconnected(Worker) -> gen_statem:cast(Worker, disconnected).
 demand(Worker, Id) -> gen_statem:cast(Worker, {demand, Id}).
 
 %% Stops the worker gracefully, and kills it after `shutdown'. A worker in a cancelled call is killed at once.
--spec stop(pid(), stopped | replaced) -> ok.
+-spec stop(pid(), stopped | replaced | finished) -> ok.
 stop(Worker, Why) -> gen_statem:cast(Worker, {stop, Why}).
 
 -spec kill(pid(), why()) -> ok.
@@ -99,27 +114,21 @@ callback_mode() -> handle_event_function.
 -spec init(hermod_pool:context()) -> gen_statem:init_result(state(), #data{}).
 init(Context) ->
     process_flag(trap_exit, true),
-    {ok, starting, #data{context = Context}, {next_event, internal, launch}}.
+    Data = #data{context = Context},
+    {ok, pending, Data, [{next_event, cast, {launch, new}} || origin(Data) =/= pending]}.
 
 -spec handle_event(gen_statem:event_type(), term(), state(), #data{}) -> gen_statem:event_handler_result(state(), #data{}).
-handle_event(internal, launch, starting, Data = #data{context = #{options := Options, output := Output}}) ->
-    Cookie = hermod_system:new_secret() ++ hermod_system:new_secret(), % a half for each side of a call socket
-    Address = hermod_system:new_address(),
-    {Command, Variables} = hermod_command:of_options(Options),
-    Environment = Variables ++ [{"HERMOD_COOKIE", Cookie}],
-    Sandbox = hermod_sandbox_options:watchdog_options(option(sandbox, Data), option(load, Data), [Name || {Name, _} <- Environment]),
-    Changes = hermod_environment:of_worker(Options, Environment),
-    Arguments = memory_options(Data) ++ Sandbox ++ Command ++ ["--listen", "unix:" ++ Address],
-    case hermod_watchdog:open(Arguments, Changes, all, option(max_lines, Data), Output) of
-        {ok, Watchdog} ->
-            {keep_state, Data#data{watchdog = Watchdog, listener = hermod_call_socket:listener(Address, Cookie)},
-             {{timeout, start}, option(start_timeout, Data), start}};
-        {error, Reason} ->
-            hermod_output:event(Output, 0, error, "a worker cannot be started: ~p", [Reason]),
-            {stop, {shutdown, #{why => {cannot_start, Reason}, status => Data#data.status, last_lines => []}}}
-    end;
+handle_event(cast, {launch, Source}, pending, Data) ->
+    start(Source, Data);
+handle_event(cast, {Command, Why}, pending, Data) when Command =:= kill; Command =:= stop ->
+    never_started(Why, Data);
+handle_event(info, _, pending, _) ->
+    keep_state_and_data;
 
 %% Commands from the pool
+handle_event(cast, freeze, running, Data = #data{watchdog = Watchdog}) ->
+    hermod_watchdog:freeze(Watchdog),
+    {next_state, frozen, Data, {{timeout, freeze}, ?FREEZE_MS, freeze}};
 handle_event(cast, {cancel, Id, Function, Why}, running, Data) ->
     {keep_state, Data#data{cancelled = {Id, Function, Why}},
      [{next_event, {timeout, cancel}, again}, {{timeout, grace}, option(grace, Data), end_grace}]};
@@ -165,6 +174,8 @@ handle_event(info, {hermod_connection, {broken, Why}}, State, Data) ->
     kill(Why, State, Data);
 handle_event(info, {'EXIT', Connection, _}, draining, Data = #data{connection = Connection}) ->
     finish(Data);
+handle_event(info, {'EXIT', Connection, _}, frozen, Data = #data{connection = Connection}) ->
+    {keep_state, Data#data{connection = undefined}};
 handle_event(info, {'EXIT', Connection, _}, State, Data = #data{connection = Connection}) ->
     kill(disconnected, State, Data#data{connection = undefined});
 
@@ -180,6 +191,9 @@ handle_event({timeout, start}, _, starting, Data) ->
     kill(start_timeout, starting, Data);
 handle_event({timeout, start}, _, connecting, Data) ->
     kill(case missing_servers(Data) of [] -> start_timeout; Missing -> {no_server, Missing} end, connecting, Data);
+handle_event({timeout, freeze}, _, frozen, Data) ->
+    notify_pool({no_template, <<"native code kept running after the set-up">>}, Data),
+    kill(replaced, frozen, Data);
 handle_event({timeout, lost}, Why, State, Data) when State =:= connecting; State =:= running ->
     kill(Why, State, Data);
 handle_event({timeout, shutdown}, _, stopping, Data = #data{why = Why}) ->
@@ -200,6 +214,8 @@ handle_event(_, _, _, _) ->
 
 option(Key, #data{context = #{options := Options}}) -> map_get(Key, Options).
 
+origin(#data{context = Context}) -> maps:get(origin, Context, new).
+
 os_pid(#data{watchdog = Watchdog}) -> hermod_watchdog:os_pid(Watchdog).
 
 notify_pool(Event, #data{context = #{pool := Pool, worker_number := Number}}) -> Pool ! {?MODULE, Number, Event}.
@@ -210,6 +226,42 @@ warn(Format, Arguments, Data = #data{context = #{output := Output}}) ->
 warn_once(Text, #data{context = #{output := Output}}) -> hermod_output:write(Output, 0, {once, Text}).
 
 %% ---- starting
+
+start(Source, Data = #data{context = #{output := Output}}) ->
+    Cookie = hermod_system:new_secret() ++ hermod_system:new_secret(), % a half for each side of a call socket
+    Address = hermod_system:new_address(),
+    case open_watchdog(Source, "unix:" ++ Address, Cookie, Data) of
+        {ok, Watchdog} ->
+            Listener = hermod_call_socket:listener(Address, Cookie),
+            {next_state, starting, Data#data{watchdog = Watchdog, listener = Listener},
+             {{timeout, start}, option(start_timeout, Data), start}};
+        {error, _} when Source =/= new ->
+            start_without_template(Data);
+        {error, Reason} ->
+            hermod_output:event(Output, 0, error, "a worker cannot be started: ~p", [Reason]),
+            never_started({cannot_start, Reason}, Data)
+    end.
+
+start_without_template(Data) ->
+    notify_pool(not_forked, Data),
+    start(new, Data).
+
+never_started(Why, #data{status = Status}) ->
+    {stop, {shutdown, #{why => Why, status => Status, last_lines => []}}}.
+
+open_watchdog(new, Listen, Cookie, Data = #data{context = #{options := Options, output := Output}}) ->
+    {Command, Variables} = hermod_command:of_options(Options),
+    Environment = Variables ++ [{"HERMOD_COOKIE", Cookie}],
+    Arguments = watchdog_options([Name || {Name, _} <- Environment], Data) ++ Command ++ ["--listen", Listen],
+    Scope = case origin(Data) of template -> template; _ -> all end,
+    Changes = hermod_environment:of_worker(Options, Environment),
+    hermod_watchdog:open(Arguments, Changes, Scope, option(max_lines, Data), Output);
+open_watchdog(Template, Listen, Cookie, Data = #data{context = #{output := Output}}) ->
+    hermod_watchdog:fork(Template, watchdog_options([], Data) ++ [Listen, Cookie], option(max_lines, Data), Output).
+
+watchdog_options(Variables, Data) ->
+    Sandbox = hermod_sandbox_options:watchdog_options(option(sandbox, Data), option(load, Data), Variables),
+    memory_options(Data) ++ Sandbox.
 
 memory_options(Data) ->
     case hermod_memory_limit:watchdog_options(option(memory_limit, Data), "/proc/self") of
@@ -233,6 +285,13 @@ on_watchdog({cannot_enforce, Missing}, State, Data) ->
     kill({sandbox, <<"the sandbox cannot be enforced, because ", Missing/binary, "; sandbox: [optional: true] runs the workers without it">>}, State, Data);
 on_watchdog({bad_sandbox, Problem}, State, Data) ->
     kill({sandbox, <<"sandbox: ", Problem/binary>>}, State, Data);
+on_watchdog({Kind, _} = Event, frozen, Data) when Kind =:= template; Kind =:= no_template ->
+    notify_pool(Event, Data),
+    {keep_state, Data, {{timeout, freeze}, cancel}};
+on_watchdog(not_forked, starting, Data) ->
+    start_without_template(Data);
+on_watchdog(not_forked, _, Data = #data{status = Status}) ->
+    ended(Status, Data);
 on_watchdog(grown, running, Data = #data{set_up = {Route, _}}) ->
     hermod_connection:tell(Route, collect_holders),
     {keep_state, Data};
@@ -254,8 +313,12 @@ check_ready(Data = #data{set_up = SetUp, listener = Listener, servers = Servers}
     case {missing_servers(Data), SetUp} of
         {[], {Route, Loaded}} ->
             notify_pool({connected, Route, Listener, Servers, Loaded}, Data),
-            _ = is_booting(Data) orelse hermod_telemetry:worker_started(option(name, Data), os_pid(Data)),
-            Checks = [{{timeout, memory}, ?MEMORY_MS, memory} || option(max_memory, Data) =/= infinity]
+            case is_booting(Data) orelse origin(Data) =:= template of
+                true -> ok;
+                false -> hermod_telemetry:worker_started(option(name, Data), os_pid(Data))
+            end,
+            Checks = [{{timeout, memory}, ?MEMORY_MS, memory} || option(max_memory, Data) =/= infinity,
+                                                                origin(Data) =/= template]
                 ++ [{{timeout, ping}, ping_ms(Data), ping} || map_size(Servers) > 0],
             {next_state, running, Data#data{was_ready = true, fresh_bytes = fresh_bytes(Data)}, [{{timeout, start}, cancel} | Checks]};
         _ ->
@@ -318,14 +381,15 @@ ended(Status, Data = #data{watchdog = Watchdog, listener = Listener, connection 
         undefined ->
             finish(Data#data{status = Status});
         _ ->
-            hermod_connection:finish(Connection, if Why =:= stopped -> shutdown; true -> {shutdown, Status} end),
+            hermod_connection:finish(Connection, if Why =:= stopped; Why =:= finished -> shutdown; true -> {shutdown, Status} end),
             {next_state, draining, Data#data{status = Status}, {state_timeout, ?DRAIN_MS, drain}}
     end.
 
 finish(Data = #data{watchdog = Watchdog, why = Why, status = Status, was_ready = WasReady, context = Context}) ->
     Lines = hermod_watchdog:last_lines(Watchdog),
+    IsPlanned = Why =:= replaced orelse Why =:= finished,
     %% A worker that fails during the child's first start is not logged, because start_link returns the reason
-    ShouldReport = Why =/= stopped andalso (WasReady orelse (Why =/= replaced andalso not map_get(is_first_start, Context))),
+    ShouldReport = Why =/= stopped andalso (WasReady orelse not (IsPlanned orelse map_get(is_first_start, Context))),
     _ = ShouldReport andalso report_end(Data),
     Hint = hermod_sandbox_options:memory_hint(Lines, option(sandbox, Data)),
     {stop, {shutdown, #{why => with_memory_hint(Why, Data), status => Status, last_lines => Lines ++ Hint}}}.
@@ -339,15 +403,21 @@ report_end(Data = #data{watchdog = Watchdog, why = Why, status = Status}) ->
     case Why of
         undefined -> hermod_watchdog:log_crash(Watchdog, Status);
         replaced -> ok;
+        finished -> ok;
         out_of_memory ->
             warn("was ended: ~ts", [hermod_memory_limit:explain(option(memory_limit, Data), Data#data.last_bytes)], Data);
         _ when Why =:= timeout; Why =:= caller -> warn("was ended: ~ts (the function ~ts)", [explain(Why), element(2, Data#data.cancelled)], Data);
         _ -> warn("was ended: ~ts", [explain(Why)], Data)
     end,
-    hermod_telemetry:worker_stopped(option(name, Data), os_pid(Data), if Why =:= undefined -> Status; true -> Why end).
+    Reason = if Why =:= undefined -> Status; true -> Why end,
+    case origin(Data) of
+        template -> ok;
+        _ -> hermod_telemetry:worker_stopped(option(name, Data), os_pid(Data), Reason)
+    end.
 
 explain(timeout) -> "a call took longer than its timeout, and did not return when it was cancelled";
 explain(caller) -> "the caller of its call had exited, and the call did not return when it was cancelled";
+explain(block_timeout) -> "its block of isolate took longer than its timeout";
 explain(abandoned) -> "only calls of exited callers were left";
 explain({after_start, Text}) -> ["after_start or a call of replay has failed: ", Text];
 explain(silence) -> "a handler of its servers has blocked for longer than max_silence";

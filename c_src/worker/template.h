@@ -1,0 +1,34 @@
+/*
+ * worker/template: turns a worker that is set up into a template, and forks new workers from it.
+ *
+ * The order `f` freezes a worker. The VM's pid precedes it in decimal. The program then ends its own threads,
+ * closes its sockets, wipes its cookie, and calls template_serve on the main thread.
+ *
+ * Each connection of the VM to the template gets a fork, whose parent is a new watchdog (watchdog/adopt.h).
+ * The template reads nothing from these connections, so no fork inherits anything about another one.
+ */
+#ifndef HM_WORKER_TEMPLATE_H
+#define HM_WORKER_TEMPLATE_H
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+enum { ORDER_FREEZE = 'f' };
+
+/* The first bytes that a fork gets from its watchdog. */
+struct fork_identity {
+    char listen[128]; /* as the value of --listen */
+    char cookie[256];
+    bool has_sandbox;
+};
+
+/*
+ * Waits until the `obey` of child_life_begin has returned. Returns only in a fork, with a static identity. The
+ * fork is in its sandbox, and has its own output and crash report. It resets its state, calls child_life_resume,
+ * listens, and calls child_life_report_ready.
+ */
+struct fork_identity *template_serve(pid_t vm);
+/* Tells the VM why this worker can't be a template, and waits to be killed. The text follows "because". */
+_Noreturn void template_refuse(const char *reason);
+
+#endif
