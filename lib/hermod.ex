@@ -43,38 +43,14 @@ defmodule Hermod do
 
   ## Options
 
-  Pass these options to `use Hermod`, or to a child without a module of its own:
+  Pass options to `use Hermod`, or to a child without a module of its own:
   `{Hermod, name: MyApp.Native, otp_app: :my_app}`. You can also set them in the configuration, as in
-  `config :my_app, MyApp.Native, size: 4`. Times are in milliseconds.
+  `config :my_app, MyApp.Native, size: 4`. [Options](native.md#options) lists them all.
 
-    * `:name` - the child's name, as for a `GenServer`. Defaults to the module with `use Hermod`.
-    * `:otp_app` - the application whose compiled library the workers load. Required unless you give `:load`.
-    * `:load` - the path of another library to load, or a list of paths.
-    * `:module` - the module name that stack traces show for the C functions. Defaults to the value of `:name`.
-    * `:size` - the number of workers. Defaults to `1`, and must be `1` if you use `:servers`.
-    * `:timeout` - the timeout for calls that don't pass their own. Defaults to `5000`.
-    * `:setup` - a keyword list with the arguments of `HM_SETUP`.
-    * `:servers` - the names of [servers in C](native-servers.md). Each gets a proxy process that is registered
-      under its name.
-    * `:grace` - how long a cancelled call may keep running before its worker is killed. Defaults to `1000`.
-    * `:max_silence` - how long a server's callback may block before its worker is killed. Defaults to `10_000`.
-    * `:start_timeout` - how long a worker may take to start. Defaults to `5000`.
-    * `:shutdown` - how long a worker may take to stop gracefully. Defaults to `5000`.
-    * `:max_memory` - a worker that uses more resident bytes than this is replaced. Defaults to `:infinity`.
-    * `:max_result` - the bytes that one result or message may take in the VM. Defaults to 1 GiB in total, and
-      256 MiB without large binaries.
-    * `:max_unread` - a worker that sends has to wait while this many bytes of messages are unread. Defaults to
-      128 MiB.
-    * `:max_atoms` - how many new atoms the child's workers may create. Defaults to `100_000`.
-    * `:max_processes` - how many processes one worker may have in the VM. Defaults to `10_000`.
-    * `:max_lines` - how many lines of output are logged per second. Defaults to `250`.
-    * `:busy_wait` - whether callers and workers poll briefly before they sleep. Defaults to `true`.
-    * `:max_calls` - the number of calls after which a worker is replaced. Defaults to `:infinity`.
-    * `:sandbox` - `true`, or a keyword list with `:read`, `:write`, `:memory` and `:optional`. In a
-      [sandbox](sandbox.md), workers have no network, and only the files and environment variables that you name.
-      Defaults to `false`.
-    * `:env` - environment variables for the workers.
-    * `:args` - extra command line options for the workers. They take those of [`hermod start`](options.md).
+  ## NIF packages
+
+  `hermod: [nifs: [:vix]]` in `mix.exs` runs an unchanged [NIF package](nifs.md) in workers. `isolate/3`,
+  `info/1` and `restart/1` take its name.
 
   ## Telemetry
 
@@ -128,6 +104,26 @@ defmodule Hermod do
     do: Hermod.Call.call!(name, function, arguments, timeout, [])
 
   @doc """
+  Runs `fun` in the calling process, and returns its value. All its calls of one library go to a fresh worker,
+  which ends with `fun`. So a crash, hang, leak or takeover costs this request and no other.
+
+      Hermod.isolate(:vix, [read: [upload.path], timeout: 5_000], fn ->
+        upload.path |> Image.thumbnail!(200) |> Image.write!(:memory, suffix: ".jpg")
+      end)
+
+  `library` is a NIF package, a NIF module or a child. Raises `Hermod.Error` if `fun` gets no worker.
+  [A worker for one request](isolate.md) has the options.
+  """
+  @spec isolate(child(), [:hermod.isolate_option()], (() -> value)) :: value when value: term()
+  def isolate(library, options \\ [], fun) when is_list(options) and is_function(fun, 0) do
+    case :hermod_isolate.run(library, options, fun) do
+      {:ok, value} -> value
+      {:error, reason} -> raise Hermod.Error, name: library, function: :isolate, reason: reason
+      {:bad_option, text} -> raise ArgumentError, text
+    end
+  end
+
+  @doc """
   Returns a lazy stream of the items that an `HM_STREAM` function yields.
 
   Each enumeration calls the function again, and occupies one worker while it lasts. The timeout
@@ -155,13 +151,13 @@ defmodule Hermod do
   Returns the number of waiting calls, and a map for each worker under the key `:programs`.
 
       iex> Hermod.info(MyApp.Text)
-      %{waiting: 0, programs: [%{os_pid: 4711, calls: 3, ready: true, busy: false}]}
+      %{waiting: 0, programs: [%{os_pid: 4711, calls: 3, ready: true, busy: false}], draining: [], isolated: []}
   """
   @spec info(child()) :: :hermod.info()
   defdelegate info(name), to: :hermod
 
   @doc """
-  Replaces the workers of a child.
+  Replaces the workers of a child or of a NIF package.
 
   An old worker accepts calls until its replacement is ready. If the replacement fails to start, the old
   worker keeps running. Returns when the new workers are ready, or after 250 ms if they take longer.

@@ -12,10 +12,10 @@
 %% In Elixir, use the module `Hermod'.
 -module(hermod).
 
--export([child_spec/1, start_link/1, call/3, call/4]).
+-export([child_spec/1, start_link/1, call/3, call/4, isolate/2, isolate/3]).
 -export([stream/3, stream/4, next/1, close_stream/1, close/1, close/2, info/1, restart/1, reload/1]).
 -export([format_error/2]).
--export_type([name/0, child/0, handle/0, stream/0, option/0, reason/0, info/0]).
+-export_type([name/0, child/0, handle/0, stream/0, option/0, isolate_option/0, reason/0, info/0]).
 
 -define(RESTART_MS, 250).
 -define(IS_TIMEOUT(T), (T =:= default orelse T =:= infinity orelse (is_integer(T) andalso T >= 0))).
@@ -52,21 +52,31 @@
   | {max_processes, non_neg_integer()}
   | {max_lines, PerSecond :: pos_integer()}
   | {max_calls, pos_integer() | infinity}
-  | {sandbox, boolean() | [{read | write, [file:filename_all()]} | {memory, Bytes :: pos_integer() | infinity} | {optional, boolean()}]}
+  | {sandbox, boolean() | [{read | write, [file:filename_all() | fonts]} | {memory, Bytes :: pos_integer() | infinity} | {optional, boolean()}]}
   | {memory_limit, Bytes :: pos_integer() | container | infinity}
   | {replay | ignore_stale, [atom() | {atom(), arity()}]}
   | {after_start, {module(), atom(), [term()]}}
   | {dependents, [name()]}
   | {drain, Ms :: non_neg_integer()}
+  | {fork, boolean()}
+  | {max_isolated, pos_integer()}
   | {busy_wait, boolean()}
   | {transport, socket | shared_memory}
   | {env, [{string(), string() | false}]}
   | {args, [string()]}.
 %% An option of a child. <a href="native.md#options">Options</a> gives the meaning and the default of each.
 
+-type isolate_option() ::
+    {read, [file:filename_all() | fonts]}
+  | {write, [file:filename_all()]}
+  | {timeout, timeout()}
+  | {memory_limit, Bytes :: pos_integer() | container | infinity}.
+%% An <a href="isolate.md#options">option</a> of {@link isolate/3}.
+
 -type reason() ::
     {signal, atom() | pos_integer()} | {exit_status, non_neg_integer()} | disconnected | protocol_error | forbidden | timeout | busy
-  | closed | stale_handle | different_workers | out_of_memory | restarting | load_failed | stopped | not_started | unsupported.
+  | closed | stale_handle | different_workers | out_of_memory | restarting | load_failed | stopped | not_started | unsupported
+  | {sandbox, Text :: binary()}.
 %% Why a call returned no value.
 %% <ul>
 %% <li>`{signal, Signal}', `{exit_status, Status}': the worker crashed or exited during the call.</li>
@@ -82,12 +92,14 @@
 %% <li>`restarting': the worker was lost, and its `dependents' are being stopped. The call never started.</li>
 %% <li>`load_failed': a new worker could not load its NIF library, or its set-up has failed.</li>
 %% <li>`stopped': the child was stopped, and the call did not finish within `shutdown'.</li>
+%% <li>`{sandbox, Text}': the worker of {@link isolate/3} could not get its sandbox, for example because a path is missing.</li>
 %% <li>`not_started': no child has this name.</li>
 %% <li>`unsupported': Hermod has no executable for this operating system.</li>
 %% </ul>
 
--type info() :: #{waiting := non_neg_integer(), programs := [worker_info()], draining := [worker_info()]}.
+-type info() :: #{waiting := non_neg_integer(), programs := [worker_info()], draining := [worker_info()], isolated := [worker_info()]}.
 %% The number of waiting calls, and a map for each worker. Workers under `draining' have been replaced, and finish their work.
+%% Those under `isolated' belong to {@link isolate/3}.
 
 -type worker_info() :: #{os_pid := non_neg_integer() | undefined, calls := non_neg_integer(), ready := boolean(), busy := boolean()}.
 %% `os_pid' is `undefined' while a worker is about to start.
@@ -139,9 +151,9 @@ call(Name, Function, Arguments) ->
 call(Name, Function, Arguments, Timeout) when is_atom(Function), is_list(Arguments), ?IS_TIMEOUT(Timeout) ->
     case hermod_children:find(Name) of
         Child = #{telemetry := false} ->
-            element(1, run(Child, Function, Arguments, timeout(Timeout, Child)));
+            element(1, run(Child, Function, Arguments, Timeout));
         Child = #{name := Registered} ->
-            hermod_telemetry:call(Registered, Function, length(Arguments), fun() -> run(Child, Function, Arguments, timeout(Timeout, Child)) end);
+            hermod_telemetry:call(Registered, Function, length(Arguments), fun() -> run(Child, Function, Arguments, Timeout) end);
         undefined ->
             no_child()
     end.
@@ -164,6 +176,23 @@ timeout(Timeout, _) -> Timeout.
 
 no_child() -> {error, case hermod_system:is_supported() of true -> not_started; false -> unsupported end}.
 
+%% @doc Like {@link isolate/3}, without options.
+-spec isolate(child(), fun(() -> Value)) -> Value.
+isolate(Name, Fun) ->
+    isolate(Name, [], Fun).
+
+%% @doc Runs the fun in the calling process, and returns its value. All its calls of this child, NIF module or NIF
+%% package go to <a href="isolate.md">one fresh worker</a>, which ends with the fun.
+%%
+%% Raises `{hermod, Reason}' if the fun gets no worker, and `badarg' for invalid options.
+-spec isolate(child(), [isolate_option()], fun(() -> Value)) -> Value.
+isolate(Name, Options, Fun) when length(Options) >= 0, is_function(Fun, 0) ->
+    case hermod_isolate:run(Name, Options, Fun) of
+        {ok, Value} -> Value;
+        {error, Reason} -> erlang:error({hermod, Reason});
+        {bad_option, Text} -> erlang:error(badarg, [Name, Options, Fun], [{error_info, #{cause => #{2 => Text}}}])
+    end.
+
 %% @doc Like {@link stream/4}, with the child's default timeout.
 -spec stream(child(), atom(), [term()]) -> {ok, stream()} | {error, reason()}.
 stream(Name, Function, Arguments) ->
@@ -176,7 +205,7 @@ stream(Name, Function, Arguments) ->
 stream(Name, Function, Arguments, Timeout) when is_atom(Function), is_list(Arguments), ?IS_TIMEOUT(Timeout) ->
     case hermod_children:find(Name) of
         undefined -> no_child();
-        Child -> hermod_stream:open(Child, Function, Arguments, timeout(Timeout, Child))
+        Child -> hermod_stream:open(Child, Function, Arguments, Timeout)
     end.
 
 %% @doc Returns the next item of a stream, or `done' at its end. Raises any exception of the C function. Call it from the process that started the stream.
@@ -216,16 +245,8 @@ close(Handle, Timeout) when ?IS_TIMEOUT(Timeout) ->
 %% @doc Returns the number of waiting calls, and a map for each worker. It also takes the name of a NIF package.
 -spec info(child()) -> info().
 info(Name) ->
-    Infos = lists:map(fun hermod_pool:info/1, children(Name)),
+    Infos = lists:map(fun hermod_pool:info/1, hermod_nif:children_of(Name)),
     lists:foldl(fun(Info, Sum) -> maps:merge_with(fun(waiting, A, B) -> A + B; (_, A, B) -> A ++ B end, Sum, Info) end, #{}, Infos).
-
-%% The name of a package stands for its listed NIF modules.
-children(Name) ->
-    _ = hermod_nif_on_load:status(Name), % waits for the pool of a module that was just reloaded
-    case is_atom(Name) andalso hermod_children:find(Name) =:= undefined andalso hermod_nif:children(Name) of
-        [_ | _] = Modules -> Modules;
-        _ -> [Name]
-    end.
 
 %% @doc Replaces the workers of a child or of a NIF package.
 %%
@@ -233,7 +254,7 @@ children(Name) ->
 %% workers are ready, or after 250 ms if they take longer.
 -spec restart(child()) -> ok.
 restart(Name) ->
-    lists:foreach(fun(Child) -> hermod_pool:restart(Child, ?RESTART_MS) end, children(Name)).
+    lists:foreach(fun(Child) -> hermod_pool:restart(Child, ?RESTART_MS) end, hermod_nif:children_of(Name)).
 
 %% @doc Replaces all workers that have loaded this file. Build tools call it after compiling. Returns when the new workers are ready or have failed to start.
 -spec reload(file:filename_all()) -> ok.

@@ -1,6 +1,6 @@
 defmodule Hermod.Error do
   @moduledoc """
-  Raised by typed functions, streams and `Hermod.call!/4` when a call gets no result from a worker.
+  Raised by typed functions, streams, NIF packages, `Hermod.isolate/3` and `Hermod.call!/4` when a call gets no result from a worker.
 
   The field `reason` holds what `Hermod.call/4` would return in `{:error, reason}`.
   """
@@ -9,11 +9,17 @@ defmodule Hermod.Error do
   @type t :: %__MODULE__{
           name: :hermod.child(),
           function: atom(),
-          arity: arity(),
+          arity: arity() | nil,
           reason: :hermod.reason()
         }
 
   @impl true
+  def message(%{name: name, arity: nil, reason: :not_started}),
+    do: "Hermod.isolate: #{inspect(name)} is neither a running child nor listed under nifs: in mix.exs"
+
+  def message(%{name: name, arity: nil, reason: reason}),
+    do: "Hermod.isolate(#{inspect(name)}): #{explain(reason)}"
+
   def message(%{name: name, function: function, arity: arity, reason: reason}) do
     "#{inspect(name)}.#{function}/#{arity}: #{explain(reason)}"
   end
@@ -37,11 +43,15 @@ defmodule Hermod.Error do
   defp explain(:different_workers),
     do:
       "these handles belong to different workers; make one of them in a call that takes the other, " <>
-        "or run this child with size: 1 (after a crash, one of them may be stale)"
+        "or make all of them inside one Hermod.isolate, or use one worker (after a crash, one of them may be stale)"
 
   defp explain(:out_of_memory), do: "the worker exceeded its memory_limit, and was killed"
-  defp explain(:restarting), do: "the worker was lost and its dependents are stopping, so the call did not start"
+
+  defp explain(:restarting),
+    do: "the worker was lost and its dependents are stopping, so the call did not start"
+
   defp explain(:load_failed), do: "a new worker could not load or set up the library; the log says why"
+  defp explain({:sandbox, text}), do: text
   defp explain(:stopped), do: "the child was stopped during the call"
   defp explain(:not_started), do: "the child is not started: is it among the children of a supervisor?"
   defp explain(:unsupported), do: "Hermod has no executable for this operating system"

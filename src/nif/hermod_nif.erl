@@ -4,7 +4,7 @@
 %% A library is unsettled while on_load runs, and while its configuration may still change. Calls then take a
 %% slow path. Afterwards, a call only looks up its pool.
 -module(hermod_nif).
--export([load_nif/3, call/2, key/3, children/1]).
+-export([load_nif/3, call/2, key/3, children/1, children_of/1, find_ready/1]).
 -export_type([place/0, listing/0, own/0]).
 
 %% The value under a NIF's key in persistent_term. The pool of a settled library is stored under its name.
@@ -28,6 +28,35 @@ children(Name) when is_atom(Name) ->
                code:ensure_loaded(Module) =:= {module, Module}];
 children(_) ->
     [].
+
+%% Returns the children that a name stands for. A package's modules are looked up once, because that reads files.
+-spec children_of(hermod:child()) -> [hermod:child(), ...].
+children_of(Name) when is_atom(Name) ->
+    _ = hermod_nif_on_load:status(Name), % waits for the pool of a module that was just reloaded
+    case hermod_children:find(Name) =:= undefined andalso persistent_term:get({?MODULE, package, Name}, unknown) of
+        false -> [Name];
+        unknown -> remember(Name, children(Name));
+        Modules -> Modules
+    end;
+children_of(Name) ->
+    [Name].
+
+remember(Name, []) -> [Name];
+remember(Name, Modules) -> persistent_term:put({?MODULE, package, Name}, Modules), Modules.
+
+%% Finds a child. A NIF module is loaded and configured first.
+-spec find_ready(hermod:child()) -> {ok, hermod_children:child()} | {error, hermod:reason()}.
+find_ready(Name) ->
+    _ = [code:ensure_loaded(Name) || is_atom(Name), hermod_children:find(Name) =:= undefined],
+    _ = hermod_nif_on_load:status(Name),
+    PoolName = hermod_children:process(Name),
+    IsSettled = PoolName =:= Name orelse persistent_term:get(PoolName, unsettled) =:= whereis(PoolName),
+    Activated = IsSettled orelse hermod_nif_libraries:activate(Name),
+    case {Activated, hermod_children:find(Name)} of
+        {{error, _}, _} -> {error, load_failed};
+        {_, undefined} -> {error, case hermod_system:is_supported() of true -> not_started; false -> unsupported end};
+        {_, Child} -> {ok, Child}
+    end.
 
 %% ---- loading
 

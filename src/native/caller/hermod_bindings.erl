@@ -2,7 +2,7 @@
 %% Chooses the worker for a call without handles. A process can combine objects only if they are in one worker.
 %%
 %% A process is bound to a worker while handles that it has got from that worker are alive. A process is pinned
-%% to a worker while it sets that worker up. Both also apply to the processes that it starts.
+%% to a worker while it sets that worker up, or runs a block in it. Both also apply to the processes that it starts.
 -module(hermod_bindings).
 -export([new/1, find_pin/1, find_worker/1, is_running/2]).
 -export([set_worker/3, pin/3, unpin/2, count/4, forget/2]).
@@ -12,15 +12,15 @@
 
 -record(bindings, {
     applies :: never | while_draining | always,
-    pins :: ets:table(),    % {pid(), pin()}
+    pins :: ets:table(),    % {pid(), [{pin(), Older :: [pid()]}]}, the innermost first
     holders :: ets:table(), % {{pid(), Worker}, the number of its live handles}
-    workers :: ets:table()  % {Worker, serving | {draining, #route{}}}, and {draining} if any worker is
+    workers :: ets:table()  % {Worker, serving | isolated | {draining, #route{}}}, and {draining} if any worker is
 }).
 -opaque bindings() :: #bindings{}.
 
--type pin() :: {setup, Worker :: pos_integer()}.
+-type pin() :: {setup | block, Worker :: pos_integer()}.
 
--define(MAX_ANCESTORS, 8).
+-define(MAX_ANCESTORS, 16).
 -define(SWEEP_MS, 1000).
 
 %% Called by the pool. Typed functions take turns at creating handles, so they are bound only to a draining worker.
@@ -37,8 +37,9 @@ new(Options) ->
 %% Returns the pin of the calling process.
 -spec find_pin(bindings()) -> pin() | none.
 find_pin(#bindings{pins = Pins}) ->
-    try ets:info(Pins, size) > 0 andalso first(fun(Pid) -> ets:lookup(Pins, Pid) end) of
-        [{_, Pin}] -> Pin;
+    Find = fun(Pid, Tried) -> [Pin || {Pin, Older} <- pins(Pid, Pins), Tried -- Older =:= Tried] end,
+    try ets:info(Pins, size) > 0 andalso first(Find) of
+        [Pin | _] -> Pin;
         _ -> none
     catch
         error:badarg -> none % the pool has exited
@@ -48,7 +49,7 @@ find_pin(#bindings{pins = Pins}) ->
 find_worker(#bindings{applies = never}) ->
     any;
 find_worker(Bindings = #bindings{applies = Applies, workers = Workers}) ->
-    try (Applies =:= always orelse ets:member(Workers, draining)) andalso first(fun(Pid) -> bound(Pid, last, Bindings) end) of
+    try (Applies =:= always orelse ets:member(Workers, draining)) andalso first(fun(Pid, _) -> bound(Pid, last, Bindings) end) of
         [Worker] -> Worker;
         _ -> any
     catch
@@ -69,7 +70,7 @@ bound(Pid, Before, Bindings = #bindings{applies = Applies, holders = Holders, wo
                     garbage_collect(Pid),
                     _ = hermod_connection:ask(Route, {sweep_holder, Pid}, hermod_exchange:deadline(?SWEEP_MS)),
                     case ets:member(Holders, Key) of true -> [Worker]; false -> bound(Pid, Worker, Bindings) end;
-                [] ->
+                _ ->
                     bound(Pid, Worker, Bindings)
             end;
         _ ->
@@ -77,20 +78,19 @@ bound(Pid, Before, Bindings = #bindings{applies = Applies, holders = Holders, wo
     end.
 
 %% Returns the first result that is not empty: for this process, for the callers of its task, or for its ancestors.
+%% Find also gets the processes that were tried before.
 first(Find) ->
-    case Find(self()) of
-        [] -> first(Find, case get('$callers') of Callers when length(Callers) > 0 -> Callers; _ -> [] end, self(), ?MAX_ANCESTORS);
-        Found -> Found
-    end.
+    Callers = case get('$callers') of List when length(List) > 0 -> List; _ -> [] end,
+    first(Find, [self() | Callers], [], self()).
 
-first(Find, [Pid | Others], Child, Left) ->
-    case Find(Pid) of
-        [] -> first(Find, Others, Child, Left);
+first(Find, [Pid | Others], Tried, Child) ->
+    case Find(Pid, Tried) of
+        [] -> first(Find, Others, [Pid | Tried], Child);
         Found -> Found
     end;
-first(Find, [], Child, Left) ->
-    case Left > 0 andalso process_info(Child, parent) of
-        {parent, Parent} when is_pid(Parent), node(Parent) =:= node() -> first(Find, [Parent], Parent, Left - 1);
+first(Find, [], Tried, Child) ->
+    case length(Tried) < ?MAX_ANCESTORS andalso process_info(Child, parent) of
+        {parent, Parent} when is_pid(Parent), node(Parent) =:= node() -> first(Find, [Parent], Tried, Parent);
         _ -> []
     end.
 
@@ -101,7 +101,7 @@ is_running(Worker, #bindings{workers = Workers}) ->
 
 %% ---- changes
 
--spec set_worker(pos_integer(), serving | {draining, #route{}} | gone, bindings()) -> true.
+-spec set_worker(pos_integer(), serving | isolated | {draining, #route{}} | gone, bindings()) -> true.
 set_worker(Worker, Status, #bindings{holders = Holders, workers = Workers}) ->
     case Status of
         gone -> ets:take(Workers, Worker) =:= [] orelse ets:match_delete(Holders, {{'_', Worker}, '_'});
@@ -112,11 +112,27 @@ set_worker(Worker, Status, #bindings{holders = Holders, workers = Workers}) ->
         _ -> ets:insert(Workers, {draining})
     end.
 
+%% The VM does not tell when a process was started. The links and monitors of the pinned process show which of
+%% its children are older than the pin, and so keep their own workers.
 -spec pin(pid(), pin(), bindings()) -> true.
-pin(Pid, Pin, #bindings{pins = Pins}) -> ets:insert(Pins, {Pid, Pin}).
+pin(Pid, Pin, #bindings{pins = Pins}) ->
+    [{links, Links}, {monitors, Monitors}] = process_info(Pid, [links, monitors]),
+    Older = Links ++ [Other || {process, Other} <- Monitors],
+    try ets:insert(Pins, {Pid, [{Pin, Older} | pins(Pid, Pins)]}) catch error:badarg -> true end.
 
+%% Removes the innermost pin.
 -spec unpin(pid(), bindings()) -> true.
-unpin(Pid, #bindings{pins = Pins}) -> ets:delete(Pins, Pid).
+unpin(Pid, #bindings{pins = Pins}) ->
+    try
+        case pins(Pid, Pins) of
+            [_, _ | _] = Nested -> ets:insert(Pins, {Pid, tl(Nested)});
+            _ -> ets:delete(Pins, Pid)
+        end
+    catch
+        error:badarg -> true
+    end.
+
+pins(Pid, Pins) -> lists:append([Nested || {_, Nested} <- ets:lookup(Pins, Pid)]).
 
 %% A caller adds the handles that it gets, so its next call is bound at once. The connection subtracts dead ones.
 -spec count(pid(), Worker :: pos_integer(), Change :: integer(), bindings()) -> true.

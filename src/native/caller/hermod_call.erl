@@ -5,7 +5,7 @@
 %% The caller keeps its own timeout, so that holds whatever the pool does. Only the caller sends the request, so
 %% `busy' always means that the function did not run.
 -module(hermod_call).
--export([run/4, run_uncancelled/4, prepare/5, perform/2]).
+-export([run/4, run_uncancelled/4, prepare/5, timeout/1, perform/2]).
 -export_type([request/0, event/0]).
 
 -include("../hermod_call.hrl").
@@ -14,7 +14,7 @@
 -record(request, {
     child :: hermod_children:child(),
     call :: #call{},
-    chosen_by :: handles | binding | setup, % why the call goes to its worker
+    chosen_by :: handles | binding | setup | block, % why the call goes to its worker
     owner = self() :: pid(),          % the process on whose behalf the call is made
     arguments :: [term()],
     term :: [term()],                 % what the worker gets
@@ -36,7 +36,7 @@
 -define(MAY_YIELD, 2).
 
 %% Returns the result, and the time at which the call got its worker, in native units. Raises any exception of the function.
--spec run(hermod_children:child(), atom(), [term()], timeout()) -> {hermod_result:result(), integer() | undefined}.
+-spec run(hermod_children:child(), atom(), [term()], timeout() | default) -> {hermod_result:result(), integer() | undefined}.
 run(Child = #{module := Module}, Function, Arguments, Timeout) ->
     case prepare(Child, Function, Arguments, Timeout, call) of
         {ok, Request} ->
@@ -62,14 +62,17 @@ run_uncancelled(Child = #{module := Module, pool := Pool}, Function, Arguments, 
 
 %% ---- the request
 
--spec prepare(hermod_children:child(), atom(), [term()], timeout(), call | stream) -> {ok, request()} | {error, hermod:reason()}.
+-spec prepare(hermod_children:child(), atom(), [term()], timeout() | default, call | stream) ->
+          {ok, request()} | {error, hermod:reason()}.
 prepare(_, _, _, 0, _) ->
     {error, busy};
-prepare(Child = #{module := Module, number := Number, classes := Classes}, Function, Arguments, Timeout, Kind) ->
+prepare(Child = #{module := Module, number := Number, classes := Classes}, Function, Arguments, Given, Kind) ->
+    Pin = case Module of hermod_typed -> none; _ -> hermod_bindings:find_pin(map_get(bindings, Child)) end, % any handle can be closed
+    Timeout = timeout(Given, Pin, Child),
     Deadline = hermod_exchange:deadline(Timeout),
     HasIds = hermod_terms:has_ids(Arguments),
     {Wire, Owners} = if HasIds -> hermod_handles:to_wire(Arguments, Number); true -> {Arguments, []} end,
-    case choose_worker(Owners, hermod_bindings:find_pin(map_get(bindings, Child)), Child) of
+    case choose_worker(Owners, Pin, Child) of
         {error, _} = Error ->
             Error;
         {Why, Worker} ->
@@ -82,8 +85,18 @@ prepare(Child = #{module := Module, number := Number, classes := Classes}, Funct
                           has_ids = HasIds}}
     end.
 
+-spec timeout(request()) -> timeout().
+timeout(#request{call = #call{timeout = Timeout}}) -> Timeout.
+
+%% A block and a set-up have a timeout as a whole.
+timeout(default, none, #{timeout := Timeout}) -> Timeout;
+timeout(default, _, _) -> infinity;
+timeout(Timeout, _, _) -> Timeout.
+
 choose_worker([], none, #{bindings := Bindings}) -> {binding, hermod_bindings:find_worker(Bindings)};
-choose_worker(Owners, {setup, Worker} = Pin, _) when Owners =:= []; Owners =:= [Worker] -> Pin;
+choose_worker(Owners, {_, Worker} = Pin, _) when Owners =:= []; Owners =:= [Worker] -> Pin;
+choose_worker([Other], {block, _}, #{bindings := Bindings}) -> % a block's data must not reach another worker
+    {error, case hermod_bindings:is_running(Other, Bindings) of true -> different_workers; false -> stale_handle end};
 choose_worker([Worker], _, _) -> {handles, Worker};
 choose_worker(Owners, _, #{is_nif := IsNif, bindings := Bindings}) ->
     case IsNif andalso not lists:all(fun(Worker) -> hermod_bindings:is_running(Worker, Bindings) end, Owners) of
@@ -126,6 +139,8 @@ wait(Message, Request = #request{call = Call, started_at = StartedAt}) ->
         {ok, Loan} -> use(Loan, Request);
         {error, stale_handle} when Request#request.chosen_by =:= binding, Call#call.kind =/= resumed ->
             borrow(Request#request{call = Call#call{worker = any}});
+        {error, stale_handle} when Request#request.chosen_by =:= block ->
+            {hermod_isolate:why_ended(map_get(pool, Request#request.child), Call#call.worker), StartedAt};
         {error, _} = Error -> {Error, StartedAt};
         timeout -> tell_pool({withdraw, Call}, Request), {{error, timeout_reason(Call)}, StartedAt}
     end.

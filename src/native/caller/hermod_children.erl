@@ -10,7 +10,7 @@
     telemetry := boolean(), protocol := module(), claims := hermod_claims:claims(), max_pollers := non_neg_integer(),
     is_concurrent := boolean(), is_nif := boolean(), bindings := hermod_bindings:bindings(),
     replay := [atom() | {atom(), arity()}], ignore_stale := [atom() | {atom(), arity()}],
-    classes := #{{atom(), arity()} => hermod_claims:class()}
+    options := hermod_options:options(), classes := #{{atom(), arity()} => hermod_claims:class()}
 }.
 
 -spec find(hermod:child()) -> child() | undefined.
@@ -45,7 +45,7 @@ running() ->
 -spec publish(hermod_pool:context(), hermod_protocol:loaded()) -> ok.
 publish(#{options := Options, child_number := Number, claims := Claims, bindings := Bindings}, Loaded) ->
     Child = (maps:with([name, module, load, timeout, grace, max_unread, servers, is_concurrent, replay, ignore_stale], Options))#{
-        pool => self(), number => Number, claims => Claims, telemetry => hermod_telemetry:is_wanted(),
+        pool => self(), options => Options, number => Number, claims => Claims, telemetry => hermod_telemetry:is_wanted(),
         protocol => hermod_protocol:of_options(Options), is_nif => Loaded =/= none, bindings => Bindings,
         max_pollers => case Options of #{busy_wait := true} -> hermod_exchange:max_pollers(); _ -> 0 end,
         classes => case Loaded of {_, Classes} -> Classes; none -> #{} end

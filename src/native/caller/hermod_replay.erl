@@ -11,8 +11,6 @@ is_listed(Function, Arguments, List) -> lists:member(Function, List) orelse list
 
 %% The calls of a pinned process concern only its own worker.
 -spec call(hermod_children:child(), atom(), [term()], timeout() | default) -> hermod_result:result().
-call(Child = #{timeout := Timeout}, Function, Arguments, default) ->
-    call(Child, Function, Arguments, Timeout);
 call(Child = #{number := Number, bindings := Bindings, module := Module}, Function, Arguments, Timeout) ->
     case {hermod_bindings:find_pin(Bindings), hermod_handles:to_wire(Arguments, Number)} of
         {none, {_, []}} ->

@@ -38,12 +38,13 @@
 
 -type reply() :: {noreply, #state{}, timeout()} | {stop, normal, #state{}}.
 
--spec open(hermod_children:child(), atom(), [term()], timeout()) -> {ok, stream()} | {error, hermod:reason()}.
+-spec open(hermod_children:child(), atom(), [term()], timeout() | default) -> {ok, stream()} | {error, hermod:reason()}.
 open(Child = #{module := Module, max_unread := MaxBytes}, Function, Arguments, Timeout) ->
     case hermod_call:prepare(Child, exported_name(Function), Arguments, Timeout, stream) of
         {ok, Request} ->
             {ok, Server} = gen_server:start(?MODULE, {self(), Request, MaxBytes}, [{spawn_opt, [{fullsweep_after, 0}]}]),
-            {ok, #stream{server = Server, module = Module, function = Function, arguments = Arguments, timeout = Timeout}};
+            {ok, #stream{server = Server, module = Module, function = Function, arguments = Arguments,
+                         timeout = hermod_call:timeout(Request)}};
         Error ->
             Error
     end.

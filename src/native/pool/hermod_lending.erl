@@ -6,12 +6,13 @@
 %%
 %%   starting   those of its set-up
 %%   serving    all
+%%   isolated   those of its block, and those with its handles
 %%   draining   those with its handles, and those of processes that are bound to it
 %%   retired    the next steps of NIFs that have yielded; it is stopped when it is idle
 %%
 %% The pool receives {hermod_lending, Worker, event()}.
 -module(hermod_lending).
--export([new/1, add/3, set_updating/3, serve/2, drain/2, retire/2, ended/3, refuse/2, finish/1, cancel_all/1, close/1]).
+-export([new/1, add/3, set_updating/3, serve/2, isolate/2, drain/2, retire/2, ended/3, refuse/2, finish/1, cancel_all/1, close/1]).
 -export([status/2, workers/1, describe/2, waiting/1, handle/2]).
 -export_type([lending/0, capacity/0, message/0, event/0]).
 
@@ -21,7 +22,7 @@
 %% How many calls of each class a worker runs at a time.
 -type capacity() :: #{hermod_claims:class() => pos_integer()}.
 
--type status() :: starting | serving | draining | retired | stopping | {ended, hermod:reason()}.
+-type status() :: starting | serving | isolated | draining | retired | stopping | {ended, hermod:reason()}.
 -type event() :: opened | last_call | idle | cancelled | stuck | recovered | hung | {drain_is_over, Handles :: pos_integer()}.
 
 -type message() ::
@@ -46,6 +47,7 @@
     is_updating = false :: boolean(),     % if true, it gets only the calls of its set-up for now
     is_concurrent :: boolean(),
     calls_left :: non_neg_integer() | infinity,
+    why_stop = replaced :: replaced | finished,
     drain :: hermod_drain:drain() | undefined
 }).
 
@@ -91,11 +93,15 @@ set_updating(Number, IsUpdating, Lending) -> settle(store((worker(Number, Lendin
 -spec serve(pos_integer(), lending()) -> lending().
 serve(Number, Lending) -> change(Number, [starting], serving, Lending).
 
+-spec isolate(pos_integer(), lending()) -> lending().
+isolate(Number, Lending) ->
+    change(Number, [starting], isolated, store((worker(Number, Lending))#worker{calls_left = infinity, why_stop = finished}, Lending)).
+
 -spec drain(pos_integer(), lending()) -> lending().
 drain(Number, Lending) -> change(Number, [serving], draining, Lending).
 
 -spec retire(pos_integer(), lending()) -> lending().
-retire(Number, Lending) -> change(Number, [starting, serving, draining], retired, Lending).
+retire(Number, Lending) -> change(Number, [starting, serving, isolated, draining], retired, Lending).
 
 change(Number, From, To, Lending) ->
     case lists:member(status(Number, Lending), From) of
@@ -107,7 +113,7 @@ change(Number, From, To, Lending) ->
 -spec ended(pos_integer(), hermod:reason(), lending()) -> lending().
 ended(Number, Reason, Lending) ->
     _ = [socket:shutdown(Socket, read_write) || #socket{loan = #loan{socket = Socket}} <- sockets(Number, Lending)],
-    change(Number, [starting, serving, draining, retired, stopping], {ended, Reason}, Lending).
+    change(Number, [starting, serving, isolated, draining, retired, stopping], {ended, Reason}, Lending).
 
 %% Fails the calls that wait for any worker, now and from now on. `keep' ends that.
 -spec refuse(hermod:reason() | keep, lending()) -> lending().
@@ -150,7 +156,7 @@ describe(Number, Lending = #lending{workers = Workers}) ->
             IsBusy = claimed(Number, Lending) =/= [],
             Running = if IsBusy, not IsConcurrent -> 1; true -> 0 end,
             #{calls => max(0, atomics:get(Shared, ?CALLS) - Running), busy => IsBusy,
-              ready => lists:member(Status, [serving, draining, retired])};
+              ready => lists:member(Status, [serving, isolated, draining, retired])};
         #{} ->
             #{calls => 0, ready => false, busy => false}
     end.
@@ -174,7 +180,7 @@ set_socket(Socket, Status, Lending = #lending{sockets = Sockets}) ->
 
 set_status(Number, Status, Lending = #lending{options = Options, bindings = Bindings}) ->
     Worker = #worker{route = Route} = worker(Number, Lending),
-    hermod_bindings:set_worker(Number, case Status of serving -> serving; draining -> {draining, Route}; _ -> gone end, Bindings),
+    hermod_bindings:set_worker(Number, maps:get(Status, #{serving => serving, isolated => isolated, draining => {draining, Route}}, gone), Bindings),
     Drain = case Status of draining -> hermod_drain:new(Options, now_ms()); _ -> undefined end,
     review_queue(Number, store(Worker#worker{status = Status, drain = Drain}, Lending)).
 
@@ -189,7 +195,7 @@ refusal(#call{worker = Number, kind = resumed}, Lending) ->
 refusal(_, #lending{is_finishing = true}) ->
     busy;
 refusal(#call{worker = Number}, Lending) ->
-    case lists:member(status(Number, Lending), [starting, serving, draining]) of true -> keep; false -> stale_handle end.
+    case lists:member(status(Number, Lending), [starting, serving, isolated, draining]) of true -> keep; false -> stale_handle end.
 
 notify(Event, Number) ->
     self() ! {?MODULE, Number, Event},
@@ -424,7 +430,7 @@ takes(#worker{status = Status, is_updating = IsUpdating, route = #route{shared =
         1 -> nothing;
         0 when IsUpdating -> setup;
         0 when Status =:= serving -> all;
-        0 when Status =:= draining -> own;
+        0 when Status =:= draining; Status =:= isolated -> own;
         0 -> nothing
     end.
 
@@ -484,7 +490,7 @@ settle_worker(Worker = #worker{status = Status, route = Route = #route{number = 
     First = [{Class, 1} || Status =:= starting, Class <- maps:keys(Capacity)], % later the worker may have run out of threads
     case Status =:= retired andalso Awaited =:= [] andalso is_idle(Number, Lending) of
         true ->
-            hermod_worker:stop(Route#route.worker, if Lending#lending.is_finishing -> stopped; true -> replaced end),
+            hermod_worker:stop(Route#route.worker, if Lending#lending.is_finishing -> stopped; true -> Worker#worker.why_stop end),
             notify(idle, Number),
             set_status(Number, stopping, Lending);
         false ->

@@ -1,7 +1,7 @@
 %% @private
 %% Reads and checks the options of a child. A new option needs a row in table/0 and a key in options().
 -module(hermod_options).
--export([read/1, read_nif/2, configured/2, warn_of_config/1, misspelt/2, foreign_keys/2, default/1, is_nif_option/1, nif_option_names/0]).
+-export([read/1, read_nif/2, read_block/2, configured/2, warn_of_config/1, misspelt/2, foreign_keys/2, default/1, is_nif_option/1, nif_option_names/0]).
 -export([library/1, explain/1]).
 -export_type([options/0]).
 
@@ -15,6 +15,7 @@
     env := [{string(), string() | false}], args := [string()], busy_wait := boolean(),
     replay := [atom() | {atom(), arity()}], ignore_stale := [atom() | {atom(), arity()}], recorded => [hermod_setup:call()],
     after_start := {module(), atom(), [term()]} | undefined, dependents := [hermod:name()],
+    otp_app := atom(), fork := boolean(), max_isolated := pos_integer() | undefined,
     drain := non_neg_integer() | undefined, memory_limit := pos_integer() | container | infinity
 }.
 
@@ -56,6 +57,8 @@ table() ->
      {dependents,    [],         all,   list_of(fun is_name/1, "a list of names of supervised processes and of applications")},
      {drain,         undefined,  all,   also(undefined, {fun is_timer/1, "a number of milliseconds"})},
      {memory_limit,  infinity,   all,   also(container, limit("bytes, container"))},
+     {fork,          false,      all,   one_of([true, false])},
+     {max_isolated,  undefined,  all,   also(undefined, at_least(1, "a whole number, at least 1"))},
      {transport,     socket,     all,   one_of([socket, shared_memory])},
      {busy_wait,     true,       all,   one_of([true, false])}].
 
@@ -92,6 +95,27 @@ read_nif(Given, App) ->
     catch
         throw:Problem -> {error, Problem}
     end.
+
+%% Returns the options for the worker of a block, from the block's options and its child's.
+-spec read_block([hermod:isolate_option()], options()) -> {ok, options()} | {error, term()}.
+read_block(Given, Options) ->
+    try
+        {ok, lists:foldl(fun block_option/2, Options#{servers := [], max_memory := infinity}, Given)}
+    catch
+        throw:Problem -> {error, Problem}
+    end.
+
+block_option({Key, _}, #{sandbox := false}) when Key =:= read; Key =:= write ->
+    throw({needs_sandbox, Key});
+block_option({Key, _} = Paths, Options = #{sandbox := Sandbox, otp_app := App}) when Key =:= read; Key =:= write ->
+    Options#{sandbox := Sandbox#{Key := map_get(Key, Sandbox) ++ map_get(Key, hermod_sandbox_options:read([Paths], App))}};
+block_option({Key, Value}, Options) when Key =:= timeout; Key =:= memory_limit ->
+    case is_valid(Key, Value) of
+        true -> Options#{Key := Value};
+        false -> throw({wrong, Key, Value})
+    end;
+block_option(Other, _) ->
+    throw({not_for_blocks, case Other of {Key, _} -> Key; _ -> Other end}).
 
 %% Returns the options in the application's configuration under this key. Other keys are skipped, because applications may keep their own values there.
 -spec configured(App :: term(), Key :: term()) -> [{atom(), term()}].
@@ -203,12 +227,14 @@ finish(#{servers := [_ | _], sandbox := Sandbox}) when Sandbox =/= false ->
     throw(servers_and_sandbox);
 finish(#{servers := [_ | _], max_calls := Calls}) when Calls =/= infinity ->
     throw(servers_and_max_calls);
+finish(#{servers := [_ | _], fork := true}) ->
+    throw(servers_and_fork);
 finish(All = #{sandbox := Sandbox, name := Name, module := Module, load := Load, otp_app := App, env := Env, args := Args, setup := Setup}) ->
     Files = case Load of
         undefined -> [library(App)];
         _ -> [hermod_library:resolve(hermod_system:os_text(File)) || File <- files(Load)]
     end,
-    (maps:remove(otp_app, All))#{
+    All#{
         module := if Module =/= undefined -> Module; is_atom(Name) -> Name; true -> native end,
         setup := if is_map(Setup) -> maps:to_list(Setup); true -> Setup end,
         sandbox := hermod_sandbox_options:read(Sandbox, App),
@@ -244,6 +270,11 @@ explain({wrong, name, undefined}) -> "the option name is missing";
 explain({wrong, Key, Value}) -> io_lib:format("~ts cannot be ~ts: it must be ~ts", [Key, show(Value), allowed(Key)]);
 explain({no_options, Given}) -> io_lib:format("not a list of options: ~tp", [Given]);
 explain(nothing_to_load) -> "otp_app is missing: name the application whose c_src/ was compiled, or give a file in the option load";
+explain(servers_and_fork) -> "a child with servers cannot have fork: true, because its servers would start in the template";
+explain({not_for_blocks, Option}) ->
+    io_lib:format("~tp is not an option of isolate; the options are read, write, timeout and memory_limit", [Option]);
+explain({needs_sandbox, Key}) ->
+    io_lib:format("~ts adds paths to the sandbox, but the library has none; give it the option sandbox: true", [Key]);
 explain(servers_and_size) -> "with servers, size has to be 1: a name belongs to one process";
 explain(servers_and_sandbox) -> "a child with servers cannot have a sandbox, which allows a worker no names and no processes";
 explain(servers_and_max_calls) -> "a child with servers cannot have max_calls, which would reset their state";

@@ -3,6 +3,7 @@
 %% handles bytes from a worker, and a call that finds a free socket does not involve it.
 %%
 %% hermod_slot decides about replacements, hermod_lending about call sockets, and hermod_setup about set-ups.
+%% hermod_blocks decides about the workers of hermod:isolate/3, and hermod_origin about forks.
 -module(hermod_pool).
 -behaviour(gen_server).
 
@@ -13,13 +14,15 @@
 %% What the processes of a child share.
 -type context() :: #{pool := pid(), options := hermod_options:options(), guard := hermod_guard:guard(), credit := pid(),
                      output := hermod_output:output(), claims := hermod_claims:claims(), is_first_start := boolean(),
-                     bindings := hermod_bindings:bindings(), child_number := pos_integer(), worker_number => pos_integer()}.
+                     bindings := hermod_bindings:bindings(), child_number := pos_integer(), worker_number => pos_integer(),
+                     origin => new | pending | template}.
 
 -record(worker, {
     pid :: pid(),
-    slot :: pos_integer(),
+    slot :: pos_integer() | block | template,
+    progress = none :: hermod_setup:progress(), % what it has inherited from the template
     os_pid :: pos_integer() | undefined,
-    status = starting :: starting | connected | setting_up | ready | serving | retired,
+    status = starting :: starting | connected | setting_up | ready | serving | retired | killed,
     servers = #{} :: #{atom() => pid()}
 }).
 
@@ -30,6 +33,8 @@
     workers = #{} :: #{pos_integer() => #worker{}},
     lending :: hermod_lending:lending(),
     setup :: hermod_setup:setup(),
+    blocks :: hermod_blocks:blocks(),
+    origin :: hermod_origin:origin(),
     dependents_pid :: pid() | undefined,
     dependents = running :: running | {stopping, Deferred :: [{hermod_slot:effect(), Slot :: pos_integer()}]} | stopped,
     loaded = none :: hermod_protocol:loaded(),
@@ -40,6 +45,7 @@
 -define(HEAP_WORDS, 4000). % with less, every few waiting calls would cost a garbage collection
 -define(SPAWN, [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
 -define(PAUSE_MS, 1000).
+-define(LEAVE_MS, 100).    % how long other processes' calls, such as a janitor's, may run after their block
 -define(WAITING_PER_MS, 50).
 
 -spec start_link(hermod_options:options()) -> {ok, pid()} | {error, term()}.
@@ -100,6 +106,7 @@ init(Options = #{name := Name, size := Size, load := Files, max_lines := MaxLine
     end,
     Empty = #state{context = Context, output_pid = OutputPid, lending = hermod_lending:new(Context),
                    setup = hermod_setup:new(Options, Bindings), dependents_pid = Dependents,
+                   blocks = hermod_blocks:new(Options, Bindings), origin = hermod_origin:new(Options),
                    slots = maps:from_keys(lists:seq(1, Size), hermod_slot:new(Overlap))},
     case await_workers(tell_slots(fill, Empty)) of
         {ok, State} ->
@@ -117,9 +124,10 @@ await_workers(State = #state{workers = Workers, slots = Slots}) ->
                     case {number_of(Pid, State), process_info(self(), parent)} of
                         {undefined, {parent, Pid}} -> {failed, Reason, State};
                         {undefined, _} -> await_workers(handle(Message, State));
+                        {Number, _} when not is_integer((map_get(Number, Workers))#worker.slot) -> await_workers(handle(Message, State));
                         {Number, _} -> {failed, start_error(Reason), forget(Number, note_exit(Number, Reason, State))}
                     end;
-                Message when element(1, Message) =:= hermod_worker, not is_atom(element(3, Message));
+                Message when element(1, Message) =:= hermod_worker, element(3, Message) =/= outdated, element(3, Message) =/= renamed;
                              element(1, Message) =:= hermod_slot; element(1, Message) =:= hermod_setup;
                              element(1, Message) =:= hermod_lending, tuple_size(Message) =:= 2 orelse element(3, Message) =:= opened ->
                     await_workers(handle(Message, State))
@@ -138,10 +146,14 @@ start_error(Reason) -> Reason.
 handle_call(info, _, State = #state{slots = Slots, workers = Workers, lending = Lending}) ->
     Current = [hermod_slot:worker(Slot) || {_, Slot} <- lists:keysort(1, maps:to_list(Slots))],
     Replaced = lists:sort([Number || {Number, #worker{status = retired}} <- maps:to_list(Workers)]) -- Current,
-    [Programs, Draining] = [[describe(Number, State) || Number <- Numbers] || Numbers <- [Current, Replaced]],
-    {reply, #{waiting => hermod_lending:waiting(Lending), programs => Programs, draining => Draining}, State};
+    Lists = #{programs => Current, draining => Replaced, isolated => hermod_blocks:workers(State#state.blocks)},
+    Info = maps:map(fun(_, Numbers) -> [describe(Number, State) || Number <- Numbers] end, Lists),
+    {reply, Info#{waiting => hermod_lending:waiting(Lending) + hermod_blocks:waiting(State#state.blocks)}, State};
 handle_call(activate, _, State = #state{setup = Setup}) ->
-    {reply, ok, set_up_all(hermod_setup:activate(Setup), State)};
+    case hermod_setup:activate(Setup) of
+        Setup -> {reply, ok, State};
+        Active -> {reply, ok, activated(State#state{setup = Active})}
+    end;
 handle_call(recorded, _, State = #state{setup = Setup}) ->
     {reply, hermod_setup:recorded(Setup), State};
 handle_call({hermod_replay, {may_record, Call}}, _, State = #state{setup = Setup}) ->
@@ -156,7 +168,7 @@ handle_call(loaded, _, State = #state{loaded = Loaded}) ->
 handle_call(restart, From, State = #state{restarting = Restarting, workers = Workers, lending = Lending}) ->
     Draining = [Number || {Number, #worker{status = retired}} <- maps:to_list(Workers)],
     Retired = lists:foldl(fun hermod_lending:retire/2, Lending, Draining),
-    {noreply, tell_slots(restart, State#state{restarting = [From | Restarting], lending = Retired})};
+    {noreply, tell_slots(restart, tell_origin(outdated, State#state{restarting = [From | Restarting], lending = Retired}))};
 handle_call(_, _, State) -> % users easily mistake the child for one of its servers
     {reply, {error, unknown_call}, State}.
 
@@ -182,6 +194,10 @@ handle({?MODULE, collect}, State) ->
 handle({Source, Number, Event}, State = #state{workers = Workers})
         when Source =:= hermod_worker orelse Source =:= hermod_lending, is_map_key(Number, Workers) ->
     on_worker(Event, Number, map_get(Number, Workers), State);
+handle({hermod_blocks, Event}, State) ->
+    tell_blocks(Event, State);
+handle({{hermod_blocks, Id}, _, process, _, Reason}, State) ->
+    tell_blocks({caller_exited, Id}, collect_soon(Reason, State));
 handle({hermod_setup, Pid, timeout}, State) ->
     end_setup(Pid, timeout, State);
 handle({hermod_dependents, stopped}, State = #state{dependents = {stopping, Deferred}, workers = Workers}) ->
@@ -226,7 +242,8 @@ terminate(_, State = #state{context = #{output := Output, credit := Credit, opti
     _ = [exit(Pid, shutdown) || Pid <- [State#state.dependents_pid], is_pid(Pid)],
     erlang:send_after(Ms * 4 div 5, self(), {?MODULE, cancel_calls}),
     _ = [hermod_worker:stop(Pid, stopped) || #worker{status = starting, pid = Pid} <- maps:values(State#state.workers)],
-    await_exits(lending(fun hermod_lending:finish/1, State), Ms div 5),
+    _ = [hermod_worker:kill(Pid, stopped) || #worker{slot = template, pid = Pid} <- maps:values(State#state.workers)],
+    await_exits(lending(fun hermod_lending:finish/1, tell_blocks(stop, State)), Ms div 5),
     exit(Credit, shutdown),
     hermod_output:stop(Output).
 
@@ -246,7 +263,7 @@ while_stopping({?MODULE, kill}, State = #state{workers = Workers}, LastMs) ->
     await_exits(State, LastMs);
 while_stopping({'EXIT', Pid, Reason}, State, LastMs) ->
     await_exits(case number_of(Pid, State) of undefined -> State; Number -> forget(Number, note_exit(Number, Reason, State)) end, LastMs);
-while_stopping({hermod_lending, _} = Message, State, LastMs) ->
+while_stopping({Source, _} = Message, State, LastMs) when Source =:= hermod_lending; Source =:= hermod_blocks ->
     await_exits(handle(Message, State), LastMs);
 while_stopping({caller_exited, _, _, _, _} = Message, State, LastMs) ->
     await_exits(handle(Message, State), LastMs);
@@ -272,7 +289,19 @@ on_worker({connected, Route, Listener, Servers, Loaded}, Number, Worker = #worke
     Added = lending(fun(L) -> hermod_lending:add(Route, Listener, L) end, State#state{loaded = Loaded}),
     store(Number, Worker#worker{status = connected, servers = Servers}, Added);
 on_worker(opened, Number, Worker = #worker{status = connected}, State = #state{setup = Setup}) ->
-    set_up(Number, store(Number, Worker#worker{status = setting_up}, State#state{setup = hermod_setup:add(Number, Setup)}));
+    set_up(Number, store(Number, Worker#worker{status = setting_up}, State#state{setup = hermod_setup:add(Number, Worker#worker.progress, Setup)}));
+on_worker(left, Number, _, State = #state{lending = Lending}) ->
+    case hermod_lending:status(Number, Lending) of
+        retired -> kill(Number, finished, stale_handle, State);
+        _ -> State
+    end;
+on_worker(not_forked, Number, Worker, State) ->
+    store(Number, Worker#worker{progress = none}, State);
+on_worker({template, Template}, Number, #worker{progress = Progress}, State) ->
+    tell_origin({frozen, Number, Template, Progress}, State);
+on_worker({no_template, Text}, Number, _, State = #state{context = #{output := Output}}) ->
+    hermod_output:write(Output, 0, {once, unicode:characters_to_binary(["workers start as new processes, and not as forks: ", Text])}),
+    tell_origin({cannot_fork, Number}, State);
 on_worker({server, Name, Proxy}, Number, Worker = #worker{status = Status, servers = Servers}, State) ->
     hermod_server_names:unregister(maps:with([Name], Servers)),
     _ = register_servers(if Status =:= serving -> #{Name => Proxy}; true -> #{} end, Worker),
@@ -281,7 +310,8 @@ on_worker(hung, Number, Worker = #worker{slot = Slot}, State) ->
     log(warning, "a worker is replaced, because calls of exited processes hold all its threads of one kind", [], Worker, State),
     tell_slot(Slot, {unfit, Number}, lose(Worker, State));
 on_worker(renamed, Number, Worker = #worker{slot = Slot}, State) ->
-    tell_slot(Slot, {unfit, Number}, lending(fun(L) -> hermod_lending:retire(Number, L) end, lose(Worker, State)));
+    Retired = lending(fun(L) -> hermod_lending:retire(Number, L) end, lose(Worker, State)),
+    tell_slot(Slot, {unfit, Number}, tell_origin(outdated, Retired));
 on_worker(last_call, Number, Worker = #worker{slot = Slot}, State) ->
     tell_slot(Slot, {last_call, Number}, lose(Worker, State));
 on_worker({drain_is_over, Handles}, _, Worker, State) ->
@@ -302,16 +332,21 @@ register_servers(Servers, #worker{pid = Pid}) ->
 %% Only a worker that never got a call counts as a bad start. A call that crashes its worker does not delay the next one.
 on_exit(Number, Reason, State = #state{workers = Workers, lending = Lending}) ->
     Worker = #worker{slot = Slot} = map_get(Number, Workers),
-    {Why, _} = ending(Reason),
+    {Why, Status} = ending(Reason),
     #{calls := Calls, busy := IsBusy} = hermod_lending:describe(Number, Lending),
     IsBadStart = Calls =:= 0 andalso not IsBusy andalso Why =/= replaced andalso Why =/= silence,
     Ended = note_exit(Number, Reason, lose(Worker, State)),
-    forget(Number, tell_slot(Slot, {exited, Number, IsBadStart, erlang:monotonic_time(millisecond)}, Ended)).
+    forget(Number, case Slot of
+        block when Worker#worker.status =:= ready -> tell_blocks({exited, Number, error_reason(Why, Status)}, Ended);
+        block -> tell_blocks({exited, Number, case Why of {sandbox, _} -> Why; out_of_memory -> Why; _ -> load_failed end}, Ended);
+        template -> tell_origin({exited, Number}, Ended);
+        _ -> tell_slot(Slot, {exited, Number, IsBadStart, erlang:monotonic_time(millisecond)}, Ended)
+    end).
 
-note_exit(Number, Reason, State = #state{workers = Workers, setup = Setup}) ->
+note_exit(Number, Reason, State = #state{workers = Workers}) ->
     {Why, Status} = ending(Reason),
     hermod_server_names:unregister((map_get(Number, Workers))#worker.servers),
-    lending(fun(L) -> hermod_lending:ended(Number, error_reason(Why, Status), L) end, State#state{setup = hermod_setup:remove(Number, Setup)}).
+    end_calls(Number, error_reason(Why, Status), State).
 
 forget(Number, State = #state{workers = Workers}) -> State#state{workers = maps:remove(Number, Workers)}.
 
@@ -324,6 +359,19 @@ error_reason({forbidden, _}, _) -> forbidden;
 error_reason(_, Status) -> Status.
 
 %% ---- the set-up
+
+%% The template of a NIF library was made before its after_start could run. All workers are forked again, so that they
+%% share what after_start loads.
+activated(State = #state{context = #{options := Options}, setup = Setup, slots = Slots}) ->
+    case {Options, hermod_setup:recorded(Setup)} of
+        {#{fork := true, after_start := {_, _, _}, dependents := []}, _} ->
+            Unfit = fun(Index, Slot, S) -> tell_slot(Index, {unfit, hermod_slot:worker(Slot)}, S) end,
+            maps:fold(Unfit, tell_origin(outdated, State), maps:filter(fun(_, Slot) -> hermod_slot:worker(Slot) =/= undefined end, Slots));
+        {#{after_start := undefined}, []} ->
+            State;
+        _ ->
+            set_up_all(Setup, tell_origin(outdated, State))
+    end.
 
 set_up_all(Setup, State) -> lists:foldl(fun set_up/2, State#state{setup = Setup}, hermod_setup:workers(Setup)).
 
@@ -373,11 +421,84 @@ start_dependents(State = #state{dependents = stopped, dependents_pid = Pid}) ->
 start_dependents(State) ->
     State.
 
+%% ---- new workers, and the template
+
+start_worker(Number, Slot, Options, State = #state{context = Context}) ->
+    Origin = case Options of _ when Slot =:= template -> template; #{fork := true} -> pending; _ -> new end,
+    try hermod_worker:start_link(Context#{worker_number => Number, options := Options, origin => Origin}) of
+        {ok, Pid} when Origin =:= pending -> {ok, tell_origin({wanted, Number}, store(Number, #worker{pid = Pid, slot = Slot}, State))};
+        {ok, Pid} -> {ok, store(Number, #worker{pid = Pid, slot = Slot}, State)}
+    catch
+        error:system_limit -> error % the process table is full
+    end.
+
+tell_origin(Event, State = #state{origin = Origin}) ->
+    {Changed, Effects} = hermod_origin:handle(Event, Origin),
+    lists:foldl(fun for_origin/2, State#state{origin = Changed}, Effects).
+
+for_origin(start_template, State = #state{context = #{options := Options}}) ->
+    Number = erlang:unique_integer([positive, monotonic]),
+    Told = tell_origin({started, Number}, State),
+    case start_worker(Number, template, Options#{max_memory := infinity}, Told) of
+        {ok, Started} -> Started;
+        error -> tell_origin({exited, Number}, Told)
+    end;
+for_origin({kill, Number}, State) ->
+    kill(Number, replaced, stale_handle, State);
+for_origin({launch, Number, From}, State = #state{workers = Workers}) ->
+    case {Workers, From} of
+        {#{Number := #worker{pid = Pid}}, new} ->
+            hermod_worker:launch(Pid, new),
+            State;
+        {#{Number := Worker = #worker{pid = Pid}}, {Template, Progress}} ->
+            hermod_worker:launch(Pid, Template),
+            store(Number, Worker#worker{progress = Progress}, State);
+        _ ->
+            State
+    end.
+
+%% The worker's calls fail with Reason at once.
+kill(Number, Why, Reason, State = #state{workers = Workers}) when is_map_key(Number, Workers) ->
+    Worker = #worker{pid = Pid} = map_get(Number, Workers),
+    hermod_worker:kill(Pid, Why),
+    end_calls(Number, Reason, store(Number, Worker#worker{status = killed}, State));
+kill(_, _, _, State) ->
+    State.
+
+end_calls(Number, Reason, State = #state{setup = Setup}) ->
+    lending(fun(L) -> hermod_lending:ended(Number, Reason, L) end, State#state{setup = hermod_setup:remove(Number, Setup)}).
+
+%% ---- blocks
+
+tell_blocks(Event, State = #state{blocks = Blocks}) ->
+    {Changed, Effects} = hermod_blocks:handle(Event, Blocks),
+    lists:foldl(fun for_block/2, State#state{blocks = Changed}, Effects).
+
+for_block({start, Number, Options}, State) ->
+    case start_worker(Number, block, Options, State) of
+        {ok, Started} -> Started;
+        error -> tell_blocks({exited, Number, busy}, State)
+    end;
+for_block({stop, Number}, State) ->
+    erlang:send_after(?LEAVE_MS, self(), {hermod_worker, Number, left}),
+    lending(fun(L) -> hermod_lending:retire(Number, L) end, State);
+for_block({kill, Number, Why, Reason}, State) ->
+    kill(Number, Why, Reason, State).
+
 %% ---- slots
 
 tell_slots(Event, State = #state{slots = Slots}) ->
     lists:foldl(fun(Slot, S) -> tell_slot(Slot, Event, S) end, State, maps:keys(Slots)).
 
+tell_slot(block, {ready, Number}, State) ->
+    tell_blocks({ready, Number}, lending(fun(L) -> hermod_lending:isolate(Number, L) end, State));
+tell_slot(template, {ready, Number}, State = #state{workers = Workers, setup = Setup}) ->
+    Worker = map_get(Number, Workers),
+    Closed = end_calls(Number, stale_handle, store(Number, Worker#worker{progress = hermod_setup:progress(Number, Setup)}, State)),
+    hermod_worker:freeze(Worker#worker.pid),
+    Closed;
+tell_slot(Other, _, State) when is_atom(Other) ->
+    State;
 tell_slot(Slot, Event, State = #state{slots = Slots}) ->
     {Changed, Effects} = hermod_slot:handle(Event, map_get(Slot, Slots)),
     lists:foldl(fun(Effect, S) -> carry_out(Effect, Slot, S) end, State#state{slots = Slots#{Slot := Changed}}, Effects).
@@ -390,12 +511,11 @@ carry_out({Change, _} = Effect, Slot, State = #state{dependents = {stopping, Def
     State#state{dependents = {stopping, [{Effect, Slot} | Deferred]}};
 carry_out({drain, Number}, _, State = #state{workers = Workers}) ->
     store(Number, (map_get(Number, Workers))#worker{status = retired}, lending(fun(L) -> hermod_lending:drain(Number, L) end, State));
-carry_out({start, Role}, Slot, State = #state{context = Context}) ->
+carry_out({start, Role}, Slot, State = #state{context = #{options := Options}}) ->
     Number = erlang:unique_integer([positive, monotonic]),
-    try hermod_worker:start_link(Context#{worker_number => Number}) of
-        {ok, Pid} -> tell_slot(Slot, {started, Role, Number}, store(Number, #worker{pid = Pid, slot = Slot}, State))
-    catch
-        error:system_limit -> carry_out(pause, Slot, State) % the process table is full
+    case start_worker(Number, Slot, Options, State) of
+        {ok, Started} -> tell_slot(Slot, {started, Role, Number}, Started);
+        error -> carry_out(pause, Slot, State)
     end;
 carry_out(pause, Slot, State) ->
     erlang:send_after(?PAUSE_MS, self(), {hermod_slot, Slot, fill}),

@@ -4,10 +4,12 @@
 %%
 %% Each set-up runs in a process of its own, which is linked to the pool and pinned to its worker.
 -module(hermod_setup).
--export([new/2, recorded/1, may_record/2, record/4, activate/1, add/2, remove/2, workers/1, start/2, finished/3]).
--export_type([setup/0, call/0]).
+-export([new/2, recorded/1, may_record/2, record/4, activate/1, add/3, progress/2, remove/2, workers/1, start/2, finished/3]).
+-export_type([setup/0, call/0, progress/0]).
 
 -type call() :: {Function :: atom(), Arguments :: [term()]}.
+%% How far a template has been set up.
+-type progress() :: {Replayed :: non_neg_integer(), HasRunAfterStart :: boolean()} | none.
 
 -record(worker, {
     replayed = 0 :: non_neg_integer(), % the serial of the last recorded call that it has got
@@ -76,8 +78,14 @@ append(Call, Setup = #setup{recorded = Recorded, bytes = Bytes}) ->
 
 %% ---- workers
 
--spec add(pos_integer(), setup()) -> setup().
-add(Number, Setup) -> store(Number, #worker{}, Setup).
+-spec add(pos_integer(), progress(), setup()) -> setup().
+add(Number, none, Setup) -> store(Number, #worker{}, Setup);
+add(Number, {Replayed, HasRun}, Setup) -> store(Number, #worker{replayed = Replayed, has_run_after_start = HasRun}, Setup).
+
+-spec progress(pos_integer(), setup()) -> progress().
+progress(Number, #setup{workers = Workers}) ->
+    #worker{replayed = Replayed, has_run_after_start = HasRun} = map_get(Number, Workers),
+    {Replayed, HasRun}.
 
 %% Also ends the worker's set-up.
 -spec remove(pos_integer(), setup()) -> setup().
