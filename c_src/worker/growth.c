@@ -7,7 +7,7 @@
 #include "worker/child_life.h"
 
 enum {
-    MIN_GROWTH_BYTES = 24 << 20,
+    MIN_GROWTH_BYTES = 16 << 20,
     PAUSE_FACTOR = 100 /* measuring takes one part in this many of the time; a fragmented heap makes it slow */
 };
 

@@ -1,6 +1,7 @@
 /* Handles for worker_typed_SUITE. The worker records how many boxes exist, and which were freed last. */
 #include <math.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "box.h"
@@ -41,6 +42,13 @@ HM_DEF(int, alive) { return alive; }
 HM_DEF(values, freed) { return (struct values){freed, freed_count}; }
 
 HM_DEF(box, new, (int, value)) { return box_new(value, NULL); }
+HM_DEF(box, large, (size, bytes)) {
+    struct box *box = realloc(box_new(0, NULL), sizeof *box + bytes);
+    if (!box)
+        abort();
+    memset(box + 1, 1, bytes);
+    return box;
+}
 HM_DEF(box, child, (box, parent), (int, value)) { return box_new(value, parent); }
 HM_DEF(box, parent, (box, box)) { return box->parent; }
 HM_DEF(label, label, (box, box)) { return &box->value; }

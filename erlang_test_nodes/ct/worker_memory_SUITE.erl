@@ -1,0 +1,171 @@
+%% How a worker's memory is limited and freed, and what a stop frees. The native code is c_src/memory.
+-module(worker_memory_SUITE).
+-include("conformance.hrl").
+-compile([export_all, nowarn_export_all]).
+-import(unruly, [logged/1]).
+
+-define(MIB, (1 bsl 20)).
+
+all() ->
+    case target:kind() of
+        hermod -> [sigterm_ends_no_worker, a_stop_runs_destructors, a_halt_runs_destructors,
+                   memory_limit_interrupts_a_call, limited_cgroups_are_found, a_full_cgroup_ends_only_a_growing_worker,
+                   dropped_handles_do_not_pile_up, an_idle_worker_shrinks, max_memory_spares_a_fresh_worker];
+        beam -> []
+    end.
+
+init_per_suite(Config) ->
+    unruly:load_application(),
+    Config.
+end_per_suite(_) -> ok.
+
+end_per_testcase(_, _) ->
+    try stop() catch _:_ -> ok end,
+    unruly:stop().
+
+load(Options) ->
+    _ = logger:add_handler(unruly, unruly, #{config => self()}),
+    {memory_nif, Original, File} = code:get_object_code(memory_nif),
+    {ok, Beam} = hermod_nif_patch:patch(Original, memory, [{start_timeout, 30000} | Options]),
+    _ = code:purge(memory_nif),
+    {module, memory_nif} = code:load_binary(memory_nif, File, Beam),
+    ok = memory_nif:load(filename:join(filename:dirname(unruly:library()), "memory_nif")).
+
+stop() -> gen_server:stop(hermod_children:process(memory_nif)).
+
+path(Name) -> filename:join(target:log_dir(), Name).
+
+write(Folder, Name, Text) ->
+    File = filename:join(Folder, Name),
+    ok = filelib:ensure_dir(File),
+    ok = file:write_file(File ++ ".new", Text),
+    ok = file:rename(File ++ ".new", File).
+
+status(OsPid, Key) ->
+    {ok, Status} = file:read_file(["/proc/", integer_to_list(OsPid), "/status"]),
+    {match, [Value]} = re:run(Status, ["\n", Key, ":\\s+(\\w+)"], [{capture, all_but_first, list}]),
+    Value.
+
+%% ---- stopping
+
+sigterm_ends_no_worker(_) ->
+    unruly:start([]),
+    load([]),
+    Workers = [unruly:os_pid(), memory_nif:os_pid()],
+    [begin
+         "" = os:cmd("kill -TERM " ++ integer_to_list(OsPid)),
+         target:wait(fun() -> {status(OsPid, "ShdPnd"), status(OsPid, "State")} =:= {"0000000000000000", "S"} end)
+     end || OsPid <- [list_to_integer(status(Worker, "PPid")) || Worker <- Workers] ++ Workers],
+    ?assertEqual(Workers, [unruly:os_pid(), memory_nif:os_pid()]).
+
+a_stop_runs_destructors(_) ->
+    load([]),
+    put(journal, memory_nif:journal(path("stopped"))),
+    stop(),
+    ?assertEqual({ok, <<"begin end">>}, file:read_file(path("stopped"))).
+
+a_halt_runs_destructors(_) ->
+    _ = file:delete(path("halted")),
+    ?assertMatch({0, _}, unruly:in_own_vm(?MODULE, hold_journal, [])),
+    target:wait(fun() -> file:read_file(path("halted")) =:= {ok, <<"begin end">>} end).
+
+hold_journal() ->
+    load([]),
+    put(journal, memory_nif:journal(path("halted"))).
+
+%% ---- memory_limit
+
+memory_limit_interrupts_a_call(_) ->
+    load([{memory_limit, 100 * ?MIB}]),
+    Reason = try memory_nif:leak_and_hang() catch error:{hermod, Why} -> Why; error:#{reason := Why} -> Why end,
+    ?assertEqual(out_of_memory, Reason),
+    logged("was ended: it had \\d+ bytes of memory, more than its memory_limit of 104857600"),
+    ?assertEqual(0, memory_nif:alive()).
+
+limited_cgroups_are_found(_) ->
+    Proc = path(target:unique("proc")),
+    Find = fun() -> hermod_memory_limit:watchdog_options(container, Proc) end,
+    ?assertMatch({error, _}, hermod_memory_limit:watchdog_options(1000, Proc)),
+    write(Proc, "cgroup", "4:memory:/docker/a\n1:cpu:/\n0::/pod/a:b\n"),
+    write(Proc, "mountinfo", ["1 0 0:1 /docker/a ", Proc, "/v\\0401 rw - cgroup cgroup rw,memory\n",
+                              "2 0 0:2 / ", Proc, "/v2 rw shared:4 - cgroup2 cgroup2 rw\n"]),
+    write(Proc, "v 1/memory.limit_in_bytes", "9223372036854771712\n"),
+    write(Proc, "v2/pod/a:b/memory.max", "max\n"),
+    ?assertMatch({error, _}, Find()),
+    write(Proc, "v 1/memory.limit_in_bytes", "1000\n"),
+    write(Proc, "v2/pod/memory.max", "1000\n"),
+    ?assertEqual({ok, ["--cgroup", list_to_binary([Proc, "/v 1"]), "--cgroup", list_to_binary([Proc, "/v2/pod"])]},
+                 Find()).
+
+a_full_cgroup_ends_only_a_growing_worker(_) ->
+    fill_cgroup("memory.max", "memory.current", "inactive_file "),
+    fill_cgroup("memory.limit_in_bytes", "memory.usage_in_bytes", "total_active_file ").
+
+%% The cgroup is a folder of plain files. At first most of its memory is page cache.
+fill_cgroup(Limit, Usage, Cache) ->
+    Folder = path(target:unique("cgroup")),
+    [write(Folder, Name, integer_to_list(200 * ?MIB)) || Name <- [Limit, Usage]],
+    write(Folder, "memory.stat", [Cache, integer_to_list(100 * ?MIB)]),
+    [Steady, Growing] = [shell_in(Folder), shell_in(Folder)],
+    Grow = "x=$(printf %4000000s .)\n",
+    port_command(Steady, Grow),
+    survives_samples(Steady),
+    write(Folder, "memory.stat", [Cache, "0"]),
+    port_command(Growing, Grow),
+    ?EXPECT({Growing, {data, {eol, <<1, $K, _/binary>>}}}, ok),
+    ?EXPECT({Growing, {data, {eol, <<1, "Ssigkill">>}}}, ok),
+    survives_samples(Steady),
+    [port_close(Port) || Port <- [Steady, Growing], port_command(Port, "k")].
+
+shell_in(Cgroup) ->
+    open_port({spawn_executable, hermod_system:watchdog()},
+              [binary, {line, 100}, {args, ["100", "all", "--cgroup", Cgroup, "/bin/sh"]}]).
+
+survives_samples(Shell) ->
+    Ping = fun() -> port_command(Shell, "echo here\n"), ?EXPECT({Shell, {data, {eol, <<1, "Ohere">>}}}, ok) end,
+    {os_pid, Watchdog} = erlang:port_info(Shell, os_pid),
+    Sleeps = fun() -> list_to_integer(status(Watchdog, "voluntary_ctxt_switches")) end,
+    Ping(),
+    Before = Sleeps(),
+    target:wait(fun() -> Sleeps() > Before + 3 end),
+    Ping().
+
+%% ---- freeing
+
+dropped_handles_do_not_pile_up(_) ->
+    unruly:start([{load, filename:join(filename:dirname(unruly:library()), "typed.so")}]),
+    few_stay_alive(fun() -> {ok, _} = unruly:call(large, [4 * ?MIB]), element(2, unruly:call(alive, [])) end),
+    load([]),
+    few_stay_alive(fun() -> memory_nif:frame(), memory_nif:alive() end).
+
+%% This caller's heap is so large that it never collects by itself.
+few_stay_alive(MakeAndCount) ->
+    process_flag(min_heap_size, 1000000),
+    garbage_collect(),
+    Most = lists:max([begin timer:sleep(2), MakeAndCount() end || _ <- lists:seq(1, 100)]),
+    ?assert(Most < 60, Most).
+
+%% AddressSanitizer keeps freed memory, and the portable code can't ask malloc to return it.
+an_idle_worker_shrinks(_) ->
+    case lists:member(os:getenv("HERMOD_VARIANT"), ["gcc", "clang"]) of
+        true -> shrink();
+        false -> ok
+    end.
+
+shrink() ->
+    load([]),
+    OsPid = memory_nif:os_pid(),
+    Bound = hermod_system:resident_bytes(OsPid) + 8 * ?MIB,
+    put(frames, [memory_nif:frame() || _ <- lists:seq(1, 5)]),
+    ?assert(hermod_system:resident_bytes(OsPid) > Bound),
+    erase(frames),
+    garbage_collect(),
+    target:wait(fun() -> hermod_system:resident_bytes(OsPid) < Bound end),
+    ?assertEqual(OsPid, memory_nif:os_pid()).
+
+max_memory_spares_a_fresh_worker(_) ->
+    unruly:start([{max_memory, 1}]),
+    #{programs := [#{os_pid := OsPid}]} = hermod:info(unruly),
+    logged("max_memory is below the size of a fresh worker"),
+    ?assertEqual(OsPid, unruly:os_pid()),
+    logged("more than max_memory, and is replaced").
