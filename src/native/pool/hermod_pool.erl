@@ -300,7 +300,7 @@ on_worker(not_forked, Number, Worker, State) ->
 on_worker({template, Template}, Number, #worker{progress = Progress}, State) ->
     tell_origin({frozen, Number, Template, Progress}, State);
 on_worker({no_template, Text}, Number, _, State = #state{context = #{output := Output}}) ->
-    hermod_output:write(Output, 0, {once, unicode:characters_to_binary(["workers start as new processes, and not as forks: ", Text])}),
+    hermod_output:write(Output, 0, {once, unicode:characters_to_binary(["workers start as new processes, and not as forks, because ", Text])}),
     tell_origin({cannot_fork, Number}, State);
 on_worker({server, Name, Proxy}, Number, Worker = #worker{status = Status, servers = Servers}, State) ->
     hermod_server_names:unregister(maps:with([Name], Servers)),
