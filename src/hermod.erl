@@ -238,7 +238,7 @@ close(Handle, Timeout) when ?IS_TIMEOUT(Timeout) ->
         Child -> hermod_call:run_uncancelled(Child#{module := hermod_typed}, close, [Handle], timeout(Timeout, Child))
     end,
     case Result of
-        {error, Reason} when Reason =/= stale_handle, Reason =/= not_started, Reason =/= stopped -> Result;
+        {error, Reason} when Reason =/= stale_handle, Reason =/= not_started, Reason =/= stopped, Reason =/= busy -> Result;
         _ -> ok
     end.
 

@@ -177,7 +177,7 @@ has_collected({garbage_collection, Info}) -> proplists:get_value(minor_gcs, Info
 %% ---- weak references
 
 %% The weak form omits the node, which changes with Node.start/2.
--spec weak(reference()) -> weak().
+-spec weak(reference() | atomics:atomics_ref()) -> weak().
 weak(Reference) ->
     Bytes = term_to_binary(Reference),
     binary_part(Bytes, byte_size(Bytes), -?WEAK_BYTES).
