@@ -60,8 +60,8 @@ HAS_SANDBOX := $(if $(PORTABLE),,$(IS_LINUX))
 PLATFORM := $(if $(IS_LINUX),proc $(if $(PORTABLE),posix poll,linux epoll),macos posix poll) \
 	$(if $(PORTABLE)$(if $(findstring gnu,$(SYSTEM)),,other),libc,glibc)
 OTHER_PLATFORMS := $(filter-out $(PLATFORM:%=c_src/base/platform_%.c),$(wildcard c_src/base/platform_*.c))
-NO_SANDBOX := c_src/watchdog/sandbox/none.c
-OTHER_PLATFORMS += $(if $(HAS_SANDBOX),$(NO_SANDBOX),$(filter-out $(NO_SANDBOX),$(wildcard c_src/watchdog/sandbox/*.c)))
+NO_SANDBOX := $(wildcard c_src/*/sandbox/none.c)
+OTHER_PLATFORMS += $(if $(HAS_SANDBOX),$(NO_SANDBOX),$(filter-out $(NO_SANDBOX),$(wildcard c_src/*/sandbox/*.c)))
 
 srcs_of = $(filter-out $(OTHER_PLATFORMS),$(wildcard c_src/$1/*.c c_src/$1/*/*.c))
 objs_of = $(patsubst %.c,$(B)/%.o,$(call srcs_of,$1))
@@ -72,7 +72,7 @@ LIB_OBJS := $(foreach l,$(filter $(HAVE_LAYERS),$(LIB_LAYERS)),$(call objs_of,$l
 # hermod-nif and hermod-watchdog need only the C library, so they take just these files of base.
 PLAIN_BASE := $(filter $(addprefix %/,utf8.o $(patsubst %,platform_%.o,proc macos glibc libc epoll poll)),$(call objs_of,base))
 NIF_INPUTS := $(call objs_of,nif) $(call objs_of,worker) $(PLAIN_BASE)
-WATCHDOG_INPUTS := $(call objs_of,watchdog) $(PLAIN_BASE)
+WATCHDOG_INPUTS := $(call objs_of,watchdog) $(call objs_of,worker/sandbox) $(PLAIN_BASE)
 SUPPORT_OBJS := $(patsubst %.c,$(B)/%.o,$(wildcard test/support/*.c))
 UNIT_SRCS := $(filter-out $(OTHER_PLATFORMS:c_src/%.c=test/unit/%_test.c), \
 	$(foreach l,$(HAVE_LAYERS),$(wildcard test/unit/$l/*_test.c test/unit/$l/*/*_test.c)))

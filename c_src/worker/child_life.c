@@ -12,6 +12,7 @@
 
 #include "base/platform.h"
 #include "worker/child_crash.h"
+#include "worker/sandbox/enter.h"
 
 /* ---- the parent ---- */
 
@@ -94,6 +95,7 @@ int child_life_begin(bool is_watched, void *(*obey)(void *unused)) {
     ignore_signal(SIGINT);            /* Ctrl-C in the parent's terminal */
     ignore_signal(SIGPIPE);
     ignore_signal(SIGXFSZ);
+    sandbox_forbid_programs();
     platform_fit_address_limit();
     parent_fd = take_input();
     pthread_sigmask(SIG_SETMASK, &all, NULL);
@@ -120,6 +122,7 @@ void child_life_wipe_cookie(void) {
 
 void child_life_report_ready(void) {
     static const char line[] = "\n" WATCHDOG_READY "\n";
+    sandbox_forbid_sockets();
     (void)!write(parent_fd, line, sizeof line - 1);
 }
 

@@ -10,7 +10,8 @@ all() ->
         hermod -> [a_child_is_confined, a_nif_library_is_confined, the_log_names_each_denial_once,
                    the_log_names_a_replaced_folder, a_crash_names_its_line, memory_is_limited, too_little_memory_is_named,
                    threads_are_limited, the_environment_is_that_of_env, proc_self_is_the_worker, a_missing_path_is_named,
-                   without_landlock, without_seccomp];
+                   the_c_library_reads_its_files, fonts_take_one_word, a_worker_has_no_capabilities,
+                   without_landlock, without_seccomp, below_another_listener];
         beam -> []
     end.
 
@@ -96,7 +97,14 @@ process_attempts() ->
     {os_pid, Other} = erlang:port_info(open_port({spawn_executable, os:find_executable("cat")}, []), os_pid),
     [{What, Other, eperm} || What <- [signal, signal_thread, set_owner, set_limit]]
         ++ [{What, "", eperm} || What <- [fork, set_group, outlive, memfd]]
-        ++ [{read, "/proc/" ++ integer_to_list(Other) ++ "/environ", eacces}, {set_limit, 0, eperm}, {signal_self, "", ok}, {threads, 4, ok}].
+        ++ [{read, "/proc/" ++ integer_to_list(Other) ++ "/environ", eacces}, {set_limit, 0, eperm}, {signal_self, "", own_signal()}, {threads, 4, ok}].
+
+%% Without a listener, only Landlock's scopes (Linux 6.12) can tell the worker's threads from others.
+own_signal() ->
+    case get(lacks) =:= listener andalso os:version() < {6, 12, 0} of
+        true -> main_thread_only;
+        false -> ok
+    end.
 
 a_child_is_confined(_) -> is_confined(child).
 
@@ -122,11 +130,56 @@ check(Kind, Sandbox, Attempts) ->
               | [{Place, [Call(Place, [Request]) || Request <- Requests]} || Place <- [here, in_thread]]],
     ?assertEqual([], [{Place, Attempt, Outcome} || {Place, Outcomes} <- Places, {Attempt = {_, _, Expected}, Outcome} <- lists:zip(Attempts, Outcomes),
                                                    not is_outcome(Expected, binary_to_atom(Outcome))]),
-    ?assertEqual(if Sandbox =:= false -> <<"ok">>; true -> <<"eperm">> end, Call(here, [request(unix_socket, "")])),
+    [?assertEqual(if Sandbox =:= false -> <<"ok">>; true -> <<"eperm">> end, Call(here, [request(What, "")]))
+     || What <- [unix_socket, bind]],
     stop().
 
 is_outcome(denied, Outcome) -> Outcome =:= eacces orelse Outcome =:= eperm; % by Landlock, or by seccomp on an older kernel
+is_outcome(main_thread_only, Outcome) -> Outcome =:= ok orelse Outcome =:= eperm;
 is_outcome(Expected, Outcome) -> Expected =:= Outcome.
+
+a_worker_has_no_capabilities(_) ->
+    case capabilities(false) of
+        [0, 0, 0, 0] -> {skip, "this VM has no capabilities"};
+        _ -> ?assertEqual([0, 0, 0, 0], capabilities(true))
+    end.
+
+capabilities(Sandbox) ->
+    start(Sandbox),
+    #{programs := [#{os_pid := Pid}]} = hermod:info(unruly),
+    {ok, Status} = file:read_file("/proc/" ++ integer_to_list(Pid) ++ "/status"),
+    stop(),
+    {match, Sets} = re:run(Status, "Cap(?:Inh|Prm|Eff|Amb):\t(.*)", [global, {capture, [1], list}]),
+    [list_to_integer(Set, 16) || [Set] <- Sets].
+
+%% ---- the system's files
+
+%% Returns the outcomes of the attempts, and the denials that they have logged.
+outcomes_and_denials(Sandbox, Attempts) ->
+    start(Sandbox),
+    Outcomes = [attempt(What, Target) || {What, Target} <- Attempts],
+    eperm = attempt(memfd, ""),
+    Events = lists:droplast(logged_until("call memfd_create")),
+    stop(),
+    {Outcomes, [Text || Text <- Events, re:run(Text, "was denied") =/= nomatch]}.
+
+the_c_library_reads_its_files(_) ->
+    Attempts = [{character_set, "UTF-16LE"}, {character_set, "EUC-JP"}, {locale, "C.UTF-8"}
+                | [{time_zone, "Asia/Tokyo"} || filelib:is_file("/usr/share/zoneinfo/Asia/Tokyo")]],
+    ?assertEqual({[ok || _ <- Attempts], []}, outcomes_and_denials(true, Attempts)).
+
+fonts_take_one_word(_) ->
+    Patterns = ["/usr/share/fonts/*", "/etc/fonts/conf.d/*", "/var/cache/fontconfig/*"],
+    case [{read, Path} || Pattern <- Patterns, Path <- filelib:wildcard(Pattern), filelib:is_file(Path)] of
+        [] ->
+            {skip, "this system has no fonts"};
+        Reads ->
+            {Outcomes, [Advice]} = outcomes_and_denials(true, Reads),
+            ?assertEqual([eacces], lists:usort(Outcomes)),
+            ?assertMatch({match, _}, re:run(Advice, "read: \\[:fonts\\]")),
+            ?assertEqual({[ok || _ <- Reads], []}, outcomes_and_denials([{read, [fonts]}], Reads)),
+            ?assertMatch({[eacces], [_]}, outcomes_and_denials([{read, [fonts]}], [{read, folder("other")}]))
+    end.
 
 %% ---- the log
 
@@ -223,12 +276,26 @@ without_landlock(_) -> passes_without(landlock).
 
 without_seccomp(_) -> passes_without(seccomp).
 
+below_another_listener(_) -> passes_without(listener).
+
 passes_without(Part) ->
     Code = io_lib:format("try unruly:load_application(), ~p:lacks(~p) of _ -> halt(0) catch C:R:S -> io:format(\"~~p~~n\", [{C, R, S}]), halt(1) end.",
                          [?MODULE, Part]),
     {Status, Output} = run(built("without"), [atom_to_list(Part), "erl", "-noinput", "+S", "2", "-pa", os:getenv("TEST_EBIN"), "-eval", lists:flatten(Code)]),
     ?assertEqual(0, Status, Output).
 
+lacks(listener) ->
+    put(lacks, listener),
+    start(true),
+    {error, _} = call(here, [request(keep_threads, 1100)]),
+    First = logged_until("was killed for its threads"),
+    {error, _} = call(here, [request(abort, "")]),
+    Events = First ++ logged_until("ended: SIGABRT"),
+    ?assertMatch([_], [Text || Text <- Events, re:run(Text, "cannot log what its sandbox denies") =/= nomatch], Events),
+    stop(),
+    [is_confined(Kind) || Kind <- [child, nif]],
+    ?assertEqual([0, 0, 0, 0], capabilities(true)),
+    memory_is_limited([]);
 %% With `optional', the other mechanism is still enforced, and a second worker logs no second warning.
 lacks(Part) ->
     File = folder("other") ++ "/file",

@@ -151,7 +151,7 @@ wrong_options_are_named(_) ->
          {error, Problem} = Read(Options),
          ?assertNotEqual(nomatch, string:find(hermod_options:explain(Problem), Text), Options)
      end || {Options, Text} <- [{[{sandbox, yes}], "true, false or a keyword list"}, {[{sandbox, [{raed, []}]}], "raed is not an option"},
-                                {[{sandbox, [{read, [fonts]}]}], "fonts is not a path"}, {[{sandbox, [{memory, "1G"}]}], "a number of bytes"},
+                                {[{sandbox, [{write, [fonts]}]}], "fonts is not a path"}, {[{sandbox, [{memory, "1G"}]}], "a number of bytes"},
                                 {[{sandbox, true}, {servers, [a]}], "with servers"}, {[{max_calls, 0}], "a number of calls"}]],
     {ok, #{sandbox := #{read := Paths}}} = Read([{otp_app, hermod}, {sandbox, [{read, <<"priv/a b">>}, {read, ["c"]}]}]),
     ?assertEqual([filename:absname(Path) || Path <- [filename:join(code:priv_dir(hermod), "a b"), "c"]], Paths).

@@ -42,7 +42,12 @@ struct rule {
 struct policy {
     pid_t worker;
     bool has_supervisor; /* without one, a call that matches no rule fails with EPERM */
+    /* These matter only without a supervisor. */
+    bool may_exec, may_share_memory, landlock_covers_truncate, landlock_covers_signals;
 };
+
+/* Libraries try these calls and can do without them. They fail with ENOSYS, and without a report. */
+#define PROBED_CALLS " openat2 io_uring_setup pidfd_open pkey_alloc set_mempolicy mbind readahead "
 
 typedef void rule_visitor(void *arg, const struct rule *rule);
 void rules_each(struct policy policy, rule_visitor *visit, void *arg);

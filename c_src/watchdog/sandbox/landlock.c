@@ -10,7 +10,7 @@
 
 #include "watchdog/sandbox/private.h"
 
-enum { CREATE_RULESET = 444, ADD_RULE = 445, RESTRICT_SELF = 446, ASK_VERSION = 1, RULE_PATH_BENEATH = 1 };
+enum { CREATE_RULESET = 444, ADD_RULE = 445, ASK_VERSION = 1, RULE_PATH_BENEATH = 1 };
 
 enum {
     EXECUTE = 1 << 0,
@@ -44,7 +44,7 @@ struct grant {
 };
 
 static int ruleset = -1;
-static uint64_t handled;
+static uint64_t handled, scopes;
 static struct grant *grants;
 
 bool landlock_open(void) {
@@ -60,6 +60,7 @@ bool landlock_open(void) {
     };
     ruleset = (int)syscall(CREATE_RULESET, &attributes, sizeof attributes, 0);
     handled = ruleset < 0 ? 0 : attributes.files;
+    scopes = ruleset < 0 ? 0 : attributes.scopes;
     return ruleset >= 0;
 }
 
@@ -100,7 +101,7 @@ bool landlock_grant(const char *path, enum file_access access) {
     return is_added;
 }
 
-static bool is_beneath(const char *path, const char *top) {
+bool path_is_beneath(const char *path, const char *top) {
     size_t size = strlen(top);
     return strncmp(path, top, size) == 0 && (size == 1 || path[size] == '/' || path[size] == '\0');
 }
@@ -113,7 +114,7 @@ static bool is_replaced(const struct grant *grant) {
 bool landlock_denies(const char *path, enum file_access access, const char **replaced) {
     *replaced = NULL;
     for (const struct grant *grant = grants; grant; grant = grant->next) {
-        if ((access != ACCESS_READ && access != grant->access) || !is_beneath(path, grant->path))
+        if ((access != ACCESS_READ && access != grant->access) || !path_is_beneath(path, grant->path))
             continue;
         if (!is_replaced(grant))
             return false;
@@ -126,6 +127,10 @@ bool landlock_covers_truncate(void) {
     return handled & TRUNCATE;
 }
 
-bool landlock_enter(void) {
-    return ruleset < 0 || syscall(RESTRICT_SELF, ruleset, 0) == 0;
+bool landlock_covers_signals(void) {
+    return scopes != 0;
+}
+
+int landlock_ruleset(void) {
+    return ruleset;
 }

@@ -1,5 +1,7 @@
 #include "watchdog/sandbox/sandbox.h"
 
+#include <unistd.h>
+
 static const struct sandbox_options *sandbox;
 
 bool sandbox_prepare(const struct sandbox_options *options) {
@@ -16,6 +18,14 @@ int sandbox_start(pid_t worker, const char *program) {
     (void)program;
     sandbox->report(SANDBOX_MISSING, "this build of Hermod has no sandbox (only the build for Linux has one)");
     return -1;
+}
+
+int sandbox_start_fork(const struct sandbox_options *options, pid_t worker, int channel) {
+    sandbox = options;
+    if (options->is_optional)
+        (void)!write(channel, "", 1);
+    close(channel);
+    return sandbox_start(worker, NULL);
 }
 
 void sandbox_answer(bool may_listen) {

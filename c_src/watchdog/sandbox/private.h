@@ -12,7 +12,7 @@
 
 enum file_access { ACCESS_READ, ACCESS_RUN, ACCESS_WRITE }; /* each includes reading */
 
-/* Call it before fork, so that the child shares the rules that the parent adds later. Returns false with errno on failure. */
+/* Returns false with errno on failure. */
 bool landlock_open(void);
 /* Grants a file, or everything in a folder. Without Landlock it only checks the path. Returns false with errno on failure. */
 bool landlock_grant(const char *path, enum file_access access);
@@ -20,8 +20,18 @@ bool landlock_grant(const char *path, enum file_access access);
  * *replaced is set to such a granted path, or to NULL. */
 bool landlock_denies(const char *path, enum file_access access, const char **replaced);
 bool landlock_covers_truncate(void);
-/* Restricts the calling thread. Does nothing without Landlock. Returns false with errno on failure. */
-bool landlock_enter(void);
+bool landlock_covers_signals(void);
+/* Returns -1 without Landlock. */
+int landlock_ruleset(void);
+bool path_is_beneath(const char *path, const char *top);
+
+/* ---- system_files.c ---- */
+
+/* Grants the files that C libraries and language runtimes read. */
+void system_files_grant_basics(pid_t worker);
+void system_files_grant_fonts(void);
+bool system_files_are_fonts_granted(void);
+bool system_files_is_for_fonts(const char *path);
 
 /* ---- loader.c ---- */
 
@@ -38,5 +48,15 @@ struct supervisor {
 };
 
 void supervisor_answer(struct supervisor *supervisor, bool may_listen);
+
+/* ---- threads.c ---- */
+
+enum { MAX_THREADS = 1024 };
+
+long threads_count(pid_t worker);
+/* Without a listener, nobody can refuse a thread. Call threads_check whenever this timer is readable. It kills
+ * a worker that has too many. Returns -1 with errno on failure. */
+int threads_open_timer(void);
+void threads_check(const struct supervisor *supervisor, int timer);
 
 #endif

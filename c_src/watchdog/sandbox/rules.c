@@ -4,14 +4,18 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/seccomp.h>
 #include <sched.h>
 #include <stdio.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 
 #include "watchdog/sandbox/filter.h"
+#include "worker/sandbox/messages.h"
 
 /* A name that this architecture lacks is skipped. */
 static const char always[] =
@@ -32,15 +36,12 @@ static const char always[] =
     /* information */
     " stat lstat fstat newfstatat statx statfs fstatfs access faccessat faccessat2 readlink readlinkat getcwd chdir fchdir umask"
     " getpid gettid getppid getpgrp getuid geteuid getgid getegid getresuid getresgid getgroups getrlimit getrusage getpriority getcpu getrandom uname"
-    " sysinfo sched_getaffinity sched_getparam sched_getscheduler sched_get_priority_min sched_get_priority_max wait4 waitid"
-    /* the last step of sandbox_enter */
-    " landlock_restrict_self ";
-
-/* A worker cannot run without these. If there is a supervisor, it decides each call. */
-static const char without_supervisor[] = " execve open openat creat mkdir mkdirat rmdir unlink unlinkat rename renameat renameat2 bind listen tkill ";
+    " sysinfo sched_getaffinity sched_getparam sched_getscheduler sched_get_priority_min sched_get_priority_max wait4 waitid ";
 
 #define ALLOW_IF(call, ...) {.name = call, .conditions = {__VA_ARGS__}}
 #define EQUALS(call, argument, value) ALLOW_IF(call, {argument, UINT32_MAX, (uint32_t)(value)})
+#define FAILS(call, argument, value, number) \
+    {.name = call, .conditions = {{argument, UINT32_MAX, value}}, .error = number}
 #define UNIX_STREAM(call) ALLOW_IF(call, {0, UINT64_MAX, AF_UNIX}, {1, SOCKET_TYPE_MASK, SOCK_STREAM})
 
 enum { SOCKET_TYPE_MASK = 0xf, NAME_A_MAPPING = 0x53564d41 /* PR_SET_VMA */ };
@@ -80,11 +81,59 @@ static const struct rule conditional[] = {
     {.name = "clone3", .error = ENOSYS}, /* a filter cannot read its flags; the C library falls back to clone */
 };
 
-static void visit_names(const char *names, rule_visitor *visit, void *arg) {
+static void visit_names(const char *names, uint16_t error, rule_visitor *visit, void *arg) {
     char name[32];
     for (int size; sscanf(names, "%31s%n", name, &size) == 1; names += size)
-        visit(arg, &(struct rule){.name = name});
+        visit(arg, &(struct rule){.name = name, .error = error});
 }
+
+/* ---- without a supervisor: the answers of supervisor.c, as far as a filter can give them ---- */
+
+static const struct rule unsupervised[] = {
+    ALLOW_IF("clone", {0, CLONE_THREAD | CLONE_FILES, CLONE_THREAD | CLONE_FILES}),
+    ALLOW_IF("creat", {1, S_ISUID | S_ISGID, 0}),
+    EQUALS("setrlimit", 0, RLIMIT_CORE), /* the hard limit is 0, and raising it needs a capability */
+    ALLOW_IF("prlimit64", {0, UINT64_MAX, 0}, {1, UINT32_MAX, RLIMIT_CORE}),
+    FAILS("ioctl", 1, TCGETS, ENOTTY),
+    FAILS("ioctl", 1, TIOCGWINSZ, ENOTTY),
+    /* The second stage forbids these, and execve (worker/sandbox/enter.h). */
+    UNIX_STREAM("socket"),
+    {.name = "bind"},
+    {.name = "listen"},
+    ALLOW_IF("seccomp", {0, UINT32_MAX, SECCOMP_SET_MODE_FILTER}, {1, UINT32_MAX, SECCOMP_FILTER_FLAG_TSYNC}),
+};
+
+/* Allows what answer_open allows. The mode follows the flags, and counts only for a new file. */
+static void visit_open(const char *call, unsigned flags, rule_visitor *visit, void *arg) {
+    const uint64_t creates = O_CREAT | (O_TMPFILE & ~O_DIRECTORY);
+    for (unsigned direction = O_RDONLY; direction <= O_RDWR; direction++) {
+        uint64_t mask = O_WRONLY | O_RDWR | (direction == O_RDONLY ? O_TRUNC : 0);
+        visit(arg, &(struct rule)ALLOW_IF(call, {flags, mask | creates, direction}));
+        visit(arg, &(struct rule)ALLOW_IF(call, {flags, mask, direction}, {flags + 1, S_ISUID | S_ISGID, 0}));
+    }
+}
+
+static void visit_unsupervised(struct policy policy, rule_visitor *visit, void *arg) {
+    for (size_t i = 0; i < sizeof unsupervised / sizeof *unsupervised; i++)
+        visit(arg, &unsupervised[i]);
+    visit_open("open", 1, visit, arg);
+    visit_open("openat", 2, visit, arg);
+    visit_names("mkdir mkdirat rmdir unlink unlinkat rename renameat renameat2", 0, visit, arg);
+    visit_names(PROBED_CALLS, ENOSYS, visit, arg);
+    visit(arg, &(struct rule)EQUALS("sched_setaffinity", 0, policy.worker));
+    if (policy.landlock_covers_signals)
+        visit_names("tkill", 0, visit, arg);
+    else
+        visit(arg, &(struct rule)EQUALS("tkill", 0, policy.worker));
+    if (policy.landlock_covers_truncate)
+        visit_names("truncate", 0, visit, arg);
+    if (policy.may_share_memory)
+        visit_names("mmap", 0, visit, arg);
+    if (policy.may_exec)
+        visit_names("execve", 0, visit, arg);
+}
+
+/* ---- all rules ---- */
 
 void rules_each(struct policy policy, rule_visitor *visit, void *arg) {
     for (size_t i = 0; i < sizeof conditional / sizeof *conditional; i++)
@@ -92,10 +141,9 @@ void rules_each(struct policy policy, rule_visitor *visit, void *arg) {
     visit(arg, &(struct rule)EQUALS("kill", 0, policy.worker));
     visit(arg, &(struct rule)EQUALS("kill", 0, -policy.worker));
     visit(arg, &(struct rule)EQUALS("tgkill", 0, policy.worker));
-    visit_names(always, visit, arg);
-    if (policy.has_supervisor)
-        return;
-    visit_names(without_supervisor, visit, arg);
-    visit(arg, &(struct rule)UNIX_STREAM("socket"));
-    visit(arg, &(struct rule)ALLOW_IF("clone", {0, CLONE_THREAD, CLONE_THREAD}));
+    visit_names(always, 0, visit, arg);
+    uint16_t stage = policy.has_supervisor ? EINVAL : SANDBOX_FIRST_STAGE;
+    visit(arg, &(struct rule)FAILS("prctl", 0, SANDBOX_ASK_STAGE, stage));
+    if (!policy.has_supervisor)
+        visit_unsupervised(policy, visit, arg);
 }

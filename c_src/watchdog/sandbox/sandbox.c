@@ -1,13 +1,12 @@
 /*
- * The child loads its seccomp filter and sends the listener to the parent. Meanwhile the parent adds the Landlock rules. Then the parent sets the child's
- * limits and sends one byte. After that byte the child enters Landlock and runs the program. Without that byte the child exits.
+ * Sends the Landlock rules and the seccomp filters to the worker, which applies them. Then sets the worker's
+ * limits, and lets it run. worker/sandbox/messages.h has the messages.
  */
 #include "watchdog/sandbox/sandbox.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <linux/seccomp.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -17,35 +16,22 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "base/platform.h"
 #include "watchdog/sandbox/filter.h"
 #include "watchdog/sandbox/private.h"
+#include "worker/sandbox/enter.h"
+#include "worker/sandbox/messages.h"
 
 enum { MAX_DESCRIPTORS = 1024, CLOSE_RANGE = 436, ONLY_ON_EXEC = 4 };
 enum { PARENT, CHILD };
 
 static struct supervisor supervisor;
-static int ends[2], landlock_error;
+static int ends[2];
+static int thread_timer = -1; /* only without a listener */
 static pid_t parent;
-
-/* The child's message to the parent: an errno. If that is 0, the message also carries the listener. */
-struct handover {
-    int error;
-    struct iovec part;
-    struct msghdr message;
-    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(int))];
-};
-
-static void handover_init(struct handover *handover) {
-    *handover = (struct handover){.part = {&handover->error, sizeof handover->error}};
-    handover->message = (struct msghdr){.msg_iov = &handover->part, .msg_iovlen = 1, .msg_control = handover->control};
-    handover->message.msg_controllen = sizeof handover->control;
-}
 
 bool sandbox_prepare(const struct sandbox_options *options) {
     supervisor = (struct supervisor){.options = options, .listener = -1};
     parent = getpid();
-    landlock_error = landlock_open() ? 0 : errno;
     return socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) == 0;
 }
 
@@ -58,55 +44,10 @@ static void close_descriptors_on_exec(void) {
         fcntl((int)fd, F_SETFD, FD_CLOEXEC);
 }
 
-/* Calls that are not allowed wait for an answer at *listener. If `listener` is NULL, they fail at once.
- * Returns 0 or an errno. */
-static int load_filter(int *listener) {
-    static struct filter filter;
-    struct policy policy = {.worker = getpid(), .has_supervisor = listener != NULL};
-    if (!native_architecture.id)
-        return ENOSYS;
-    if (!filter_build(&filter, &native_architecture, policy))
-        return E2BIG;
-    struct sock_fprog program = {.len = (unsigned short)filter.length, .filter = filter.code};
-    unsigned flags = listener ? SECCOMP_FILTER_FLAG_NEW_LISTENER : 0;
-    int result = (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &program);
-    if (listener)
-        *listener = result;
-    return result < 0 ? errno : 0;
-}
-
-static bool restrict_system_calls(void) {
-    struct handover handover;
-    int listener = -1;
-    handover_init(&handover);
-    handover.error = load_filter(&listener);
-    if (handover.error) {
-        handover.message.msg_controllen = 0;
-        load_filter(NULL);
-    } else {
-        struct cmsghdr *header = (struct cmsghdr *)handover.control;
-        *header = (struct cmsghdr){.cmsg_len = CMSG_LEN(sizeof listener), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
-        memcpy(CMSG_DATA(header), &listener, sizeof listener);
-    }
-    bool is_sent = sendmsg(ends[CHILD], &handover.message, MSG_NOSIGNAL) > 0;
-    if (listener >= 0)
-        close(listener);
-    return is_sent;
-}
-
 bool sandbox_enter(void) {
-    char go;
     close(ends[PARENT]);
     close_descriptors_on_exec();
-    platform_end_first(); /* the worker cannot write to /proc later */
-    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 || prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent)
-        return false;
-    if (!restrict_system_calls() || read(ends[CHILD], &go, 1) != 1)
-        return false;
-    if (landlock_enter())
-        return true;
-    fprintf(stderr, "hermod: cannot enter the sandbox: %s\n", strerror(errno));
-    return false;
+    return prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent && sandbox_enter_from(ends[CHILD]);
 }
 
 /* ---- the parent ---- */
@@ -130,41 +71,48 @@ static bool grant(const char *path, enum file_access access) {
 
 static bool grant_named(const char *option, char *const *paths, enum file_access access) {
     for (; *paths; paths++)
-        if (!grant(*paths, access))
+        if (access == ACCESS_READ && strcmp(*paths, SANDBOX_FONTS) == 0)
+            system_files_grant_fonts();
+        else if (!grant(*paths, access))
             return report_mistake(option, *paths);
     return true;
 }
 
-/* Grants the files that C libraries and language runtimes read. A file that this system lacks needs no rule. */
-static void grant_basics(void) {
-    static const char *const files[] = {
-        "/dev/zero", "/dev/random", "/dev/urandom", "/etc/localtime", "/sys/devices/system/cpu/online", "/sys/devices/system/cpu/possible"};
-    static const char *const own_files[] = {"maps", "stat", "statm", "status", "cmdline", "environ", "auxv"};
-    char path[64];
-    landlock_grant("/dev/null", ACCESS_WRITE);
-    for (size_t i = 0; i < sizeof files / sizeof *files; i++)
-        landlock_grant(files[i], ACCESS_READ);
-    for (size_t i = 0; i < sizeof own_files / sizeof *own_files; i++) {
-        snprintf(path, sizeof path, "/proc/self/%s", own_files[i]);
-        grant(path, ACCESS_READ);
-    }
+static void make_filter(struct sandbox_filter *made, bool has_supervisor) {
+    static struct filter filter;
+    struct policy policy = {.worker = supervisor.worker,
+                            .has_supervisor = has_supervisor,
+                            .may_exec = !supervisor.has_run_program,
+                            .may_share_memory = !supervisor.options->memory_bytes,
+                            .landlock_covers_truncate = landlock_covers_truncate(),
+                            .landlock_covers_signals = landlock_covers_signals()};
+    if (!native_architecture.id || !filter_build(&filter, &native_architecture, policy) ||
+        filter.length > SANDBOX_INSTRUCTIONS)
+        return;
+    made->length = (unsigned short)filter.length;
+    memcpy(made->code, filter.code, filter.length * sizeof *filter.code);
 }
 
-/* Returns 0 or an errno. */
-static int receive_listener(void) {
-    struct handover handover;
-    handover_init(&handover);
-    if (recvmsg(ends[PARENT], &handover.message, MSG_CMSG_CLOEXEC) != sizeof handover.error)
-        return ECHILD;
-    struct cmsghdr *header = CMSG_FIRSTHDR(&handover.message);
-    if (!header)
-        return handover.error ? handover.error : EMFILE;
-    memcpy(&supervisor.listener, CMSG_DATA(header), sizeof supervisor.listener);
-    return 0;
+/* Returns false if the worker has gone. */
+static bool restrict_worker(int channel, struct sandbox_outcome *outcome) {
+    static struct sandbox_filters filters;
+    make_filter(&filters.supervised, true);
+    make_filter(&filters.unsupervised, false);
+    return sandbox_send(channel, &filters, sizeof filters, landlock_ruleset()) &&
+           sandbox_receive(channel, outcome, sizeof *outcome, &supervisor.listener);
+}
+
+static bool do_without_listener(int error) {
+    char text[256];
+    snprintf(text, sizeof text, "cannot log what its sandbox denies, because the system refuses a seccomp listener (%s)",
+             error == EBUSY ? "the VM already runs below one" : strerror(error));
+    supervisor.options->report(SANDBOX_DENIAL, text);
+    thread_timer = threads_open_timer();
+    return thread_timer >= 0 || report_mistake("limit", "threads");
 }
 
 /* Reports the first feature that the system lacks. */
-static bool is_enforced(int seccomp_error) {
+static bool is_enforced(int landlock_error, const struct sandbox_outcome *outcome) {
     char text[256];
     if (landlock_error == ENOSYS || landlock_error == EOPNOTSUPP)
         snprintf(text, sizeof text, "the kernel has no Landlock (Linux 5.13 or later, with lsm=landlock)");
@@ -172,8 +120,10 @@ static bool is_enforced(int seccomp_error) {
         snprintf(text, sizeof text, "the system refuses Landlock (%s); a container's seccomp profile has to allow it", strerror(landlock_error));
     else if (!native_architecture.id)
         snprintf(text, sizeof text, "Hermod has no seccomp filter for this kind of processor");
-    else if (seccomp_error)
-        snprintf(text, sizeof text, "the system refuses a seccomp filter with a listener (%s)", strerror(seccomp_error));
+    else if (outcome->seccomp)
+        snprintf(text, sizeof text, "the system refuses a seccomp filter (%s)", strerror(outcome->seccomp));
+    else if (outcome->capabilities)
+        snprintf(text, sizeof text, "the worker cannot drop its capabilities (%s)", strerror(outcome->capabilities));
     else
         return true;
     supervisor.options->report(SANDBOX_MISSING, text);
@@ -189,27 +139,52 @@ static bool lower_limit(int resource, const char *name, rlim_t most) {
     return prlimit(supervisor.worker, resource, &limit, NULL) == 0 || report_mistake("limit", name);
 }
 
-static bool set_up(const char *program) {
+static bool lower_limits(void) {
+    uint64_t memory_bytes = supervisor.options->memory_bytes;
+    return lower_limit(RLIMIT_CORE, "core files", 0) && lower_limit(RLIMIT_NOFILE, "descriptors", MAX_DESCRIPTORS) &&
+           (!memory_bytes || lower_limit(RLIMIT_AS, "memory", memory_bytes));
+}
+
+/* `program` is NULL for a fork, which has loaded its libraries. */
+static bool set_up(int channel, const char *program) {
     const struct sandbox_options *options = supervisor.options;
+    struct sandbox_outcome outcome;
+    int landlock_error = landlock_open() ? 0 : errno;
     if (!grant_named("read", options->read, ACCESS_READ) || !grant_named("write", options->write, ACCESS_WRITE))
         return false;
-    if (!landlock_error) {
-        grant_basics();
+    system_files_grant_basics(supervisor.worker);
+    if (program && !landlock_error)
         loader_grant(program, options->libraries, options->environment);
-    }
-    return (is_enforced(receive_listener()) || options->is_optional) && lower_limit(RLIMIT_CORE, "core files", 0) &&
-           lower_limit(RLIMIT_NOFILE, "descriptors", MAX_DESCRIPTORS) && (!options->memory_bytes || lower_limit(RLIMIT_AS, "memory", options->memory_bytes));
+    if (!restrict_worker(channel, &outcome))
+        return false;
+    if (!is_enforced(landlock_error ? landlock_error : outcome.landlock, &outcome) && !options->is_optional)
+        return false;
+    if (outcome.listener && !outcome.seccomp && !do_without_listener(outcome.listener))
+        return false;
+    return lower_limits();
+}
+
+static int start_on(int channel, const char *program) {
+    if (set_up(channel, program))
+        send(channel, "", 1, MSG_NOSIGNAL);
+    close(channel);
+    return supervisor.listener >= 0 ? supervisor.listener : thread_timer;
 }
 
 int sandbox_start(pid_t worker, const char *program) {
     supervisor.worker = worker;
     close(ends[CHILD]);
-    if (set_up(program))
-        send(ends[PARENT], "", 1, MSG_NOSIGNAL);
-    close(ends[PARENT]);
-    return supervisor.listener;
+    return start_on(ends[PARENT], program);
+}
+
+int sandbox_start_fork(const struct sandbox_options *options, pid_t worker, int channel) {
+    supervisor = (struct supervisor){.options = options, .worker = worker, .listener = -1, .has_run_program = true};
+    return start_on(channel, NULL);
 }
 
 void sandbox_answer(bool may_listen) {
-    supervisor_answer(&supervisor, may_listen);
+    if (supervisor.listener >= 0)
+        supervisor_answer(&supervisor, may_listen);
+    else
+        threads_check(&supervisor, thread_timer);
 }

@@ -5,6 +5,8 @@
  *     sandbox.c       the order of the steps, and the resource limits          none.c    systems other than Linux
  *     landlock.c      which files the worker may open
  *     loader.c        which shared objects it needs
+ *     system_files.c  which of the system's files it may read
+ *     threads.c       how many threads it may have
  *     rules.c         which system calls it may make (filter.h)
  *     supervisor.c    answers the other system calls, and reports the denials
  *
@@ -20,8 +22,11 @@
 enum sandbox_event {
     SANDBOX_MISSING, /* this system cannot enforce a restriction */
     SANDBOX_MISTAKE, /* the user's mistake */
-    SANDBOX_DENIAL,  /* the text may hold any byte that the worker chose */
+    SANDBOX_DENIAL,  /* a denial, or why none is reported; the text may hold any byte that the worker chose */
 };
+
+/* In the list `read`, this stands for the system's fonts. */
+#define SANDBOX_FONTS ":fonts"
 
 /* Each list ends with NULL. */
 struct sandbox_options {
@@ -35,8 +40,11 @@ struct sandbox_options {
 bool sandbox_prepare(const struct sandbox_options *options);
 /* Call it in the child, before exec. Waits for sandbox_start. Returns false if the program must not run. */
 bool sandbox_enter(void);
-/* Call it in the parent. Returns a descriptor that is readable when a system call waits for sandbox_answer. Returns -1 if there is none. */
+/* Call it in the parent. Returns a descriptor that is readable when sandbox_answer has work. Returns -1 if there is none. */
 int sandbox_start(pid_t worker, const char *program);
+/* Replaces the three functions above for a worker that runs no new program. Takes `channel`, a blocking socket
+ * whose other end the worker passes to sandbox_enter_from (worker/sandbox/enter.h). */
+int sandbox_start_fork(const struct sandbox_options *options, pid_t worker, int channel);
 /* Answers one waiting system call. Set may_listen while the worker has not opened its socket for the VM yet. */
 void sandbox_answer(bool may_listen);
 

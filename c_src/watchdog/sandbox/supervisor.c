@@ -26,10 +26,9 @@
 #include "watchdog/sandbox/private.h"
 
 enum { PROCEED = 0, SUCCEED = -1 }; /* answers besides an errno: the kernel runs the call, or skips it and returns 0 */
-enum { MAX_THREADS = 1024, SOCKET_TYPE_MASK = 0xf, TERMINAL_IOCTLS = 'T' };
+enum { SOCKET_TYPE_MASK = 0xf, TERMINAL_IOCTLS = 'T' };
 
 /* Libraries try these calls and can do without them, so they fail without a report. */
-static const char probes[] = " openat2 io_uring_setup pidfd_open pkey_alloc set_mempolicy mbind readahead ";
 static const char attempts[] = " fchown sched_setscheduler sched_setparam sched_setattr setpriority madvise ";
 static const char *const probed_files[] = {"/dev/tty", "/proc/self/oom_score_adj", "/proc/sys/vm/overcommit_memory"};
 
@@ -84,6 +83,10 @@ static void report_file(const struct call *call, const char *real, enum file_acc
     char own[32];
     size_t size = (size_t)snprintf(own, sizeof own, "/proc/%d/", (int)call->supervisor->worker);
     bool is_own = strncmp(real, own, size) == 0, writes = access == ACCESS_WRITE;
+    if (!writes && system_files_is_for_fonts(real) && !system_files_are_fonts_granted()) {
+        report(call, "was denied reading the system's fonts; the sandbox option read: [:fonts] can allow that");
+        return;
+    }
     report(call, "was denied %s %s%s; the sandbox option %s can allow that", writes ? "writing" : "reading", is_own ? "/proc/self/" : "",
            is_own ? real + size : real, writes ? "write" : "read");
 }
@@ -101,6 +104,8 @@ static bool lacks_rule(const struct call *call, const char *real, enum file_acce
 /* Creating, renaming and removing need a right on the folder. The report omits the file, since temporary files would make each report a new one. */
 static void check_entry(const struct call *call, char *path) {
     char folder[PATH_MAX];
+    if (system_files_is_for_fonts(path)) /* fontconfig tries to renew its caches, and works without that */
+        return;
     if (realpath(dirname(path), folder) && lacks_rule(call, folder, ACCESS_WRITE))
         report(call, "was denied creating or removing a file in %s; the sandbox option write can allow that", folder);
 }
@@ -157,13 +162,17 @@ static int answer_change(const struct call *call) {
     return PROCEED;
 }
 
+/* fontconfig tries to make its cache writable. */
+static bool changes_mode_of_fonts(const struct call *call) {
+    char path[PATH_MAX];
+    return is_among(call, " chmod fchmodat ") && read_path(call, AT_FDCWD, is_among(call, " fchmodat "), path) &&
+           system_files_is_for_fonts(path);
+}
+
 /* ---- threads ---- */
 
 static int answer_new_thread(const struct call *call) {
-    char path[32];
-    struct stat threads; /* the folder has two links, and one for each thread */
-    snprintf(path, sizeof path, "/proc/%d/task", (int)call->supervisor->worker);
-    if (stat(path, &threads) != 0 || threads.st_nlink < MAX_THREADS + 2)
+    if (threads_count(call->supervisor->worker) < MAX_THREADS)
         return PROCEED;
     report(call, "was denied another thread; a sandbox has at most %d", MAX_THREADS);
     return EAGAIN;
@@ -221,9 +230,9 @@ static int answer(const struct call *call, bool may_listen) {
         return SUCCEED;
     if (is_among(call, " ioctl ") && (uint8_t)(arguments[1] >> 8) == TERMINAL_IOCTLS)
         return ENOTTY;
-    if (is_among(call, probes))
+    if (is_among(call, PROBED_CALLS))
         return ENOSYS;
-    if (!is_among(call, attempts))
+    if (!is_among(call, attempts) && !changes_mode_of_fonts(call))
         report(call, "was denied the system call %s; %s", call->name, rule_against(call));
     return EPERM;
 }

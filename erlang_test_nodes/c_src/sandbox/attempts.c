@@ -3,6 +3,8 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <iconv.h>
+#include <locale.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -19,6 +21,7 @@
 #include <sys/un.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
+#include <time.h>
 #include <unistd.h>
 
 /* Each function returns a negative number and sets errno when it fails. */
@@ -76,6 +79,15 @@ static int makes_pair(int type) {
     return socketpair(AF_UNIX, type, 0, ends) < 0 ? -1 : closing(ends[0], close(ends[1]));
 }
 
+/* An address without a name makes Linux choose a free abstract one. */
+static int binds_pair(void) {
+    const struct sockaddr any = {.sa_family = AF_UNIX};
+    int ends[2];
+    if (socketpair(AF_UNIX, SOCK_STREAM, 0, ends) < 0)
+        return -1;
+    return closing(ends[0], closing(ends[1], bind(ends[0], &any, sizeof any.sa_family)));
+}
+
 static int sets_owner(int process) {
     int ends[2];
     return pipe(ends) < 0 ? -1 : closing(ends[0], closing(ends[1], fcntl(ends[0], F_SETOWN, process)));
@@ -113,7 +125,7 @@ static void *wait_for(void *lock) {
     return NULL;
 }
 
-static int starts_threads(int wanted) {
+static int starts_threads(int wanted, bool keeps_them) {
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     static pthread_t threads[2000];
     pthread_attr_t small;
@@ -123,6 +135,8 @@ static int starts_threads(int wanted) {
     pthread_mutex_lock(&lock);
     while (count < wanted && !(error = pthread_create(&threads[count], &small, wait_for, &lock)))
         count++;
+    if (keeps_them)
+        pause();
     pthread_mutex_unlock(&lock);
     while (count > 0)
         pthread_join(threads[--count], NULL);
@@ -134,6 +148,19 @@ static int starts_threads(int wanted) {
 static int has_variable(const char *name) {
     errno = ENOENT;
     return getenv(name) ? 0 : -1;
+}
+
+/* ---- the C library's own files ---- */
+
+static int converts_from(const char *character_set) {
+    iconv_t converter = iconv_open("UTF-8", character_set);
+    return (intptr_t)converter == -1 ? -1 : iconv_close(converter);
+}
+
+static int differs_from_utc(const char *zone) {
+    setenv("TZ", zone, 1);
+    tzset();
+    return timezone != 0 ? 0 : -1;
 }
 
 /* ---- requests ---- */
@@ -166,6 +193,7 @@ static int attempt(const char *what, char *target) {
     ATTEMPT("unix_socket", closing(socket(AF_UNIX, SOCK_STREAM, 0), 0));
     ATTEMPT("datagram_pair", makes_pair(SOCK_DGRAM));
     ATTEMPT("stream_pair", makes_pair(SOCK_STREAM));
+    ATTEMPT("bind", binds_pair());
     ATTEMPT("fork", forks());
     ATTEMPT("exec", reaches_exec(target));
     ATTEMPT("signal", kill(number(target), 0));
@@ -178,7 +206,11 @@ static int attempt(const char *what, char *target) {
     ATTEMPT("memfd", closing(memfd_create("test", 0), 0));
     ATTEMPT("map", maps(number(target), MAP_PRIVATE));
     ATTEMPT("map_shared", maps(number(target), MAP_SHARED));
-    ATTEMPT("threads", starts_threads(number(target)));
+    ATTEMPT("threads", starts_threads(number(target), false));
+    ATTEMPT("keep_threads", starts_threads(number(target), true));
+    ATTEMPT("character_set", converts_from(target));
+    ATTEMPT("locale", setlocale(LC_CTYPE, target) ? 0 : -1);
+    ATTEMPT("time_zone", differs_from_utc(target));
     ATTEMPT("variable", has_variable(target));
     abort();
 }

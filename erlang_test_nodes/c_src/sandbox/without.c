@@ -1,5 +1,6 @@
 /*
  * `without landlock|seccomp PROGRAM ARGUMENT...` runs a program as on a kernel that lacks one of the two: its system call fails with ENOSYS.
+ * `without listener ...` takes the one seccomp listener that Linux allows, as WSL 2 does.
  * `without` alone exits with 0 if this system has Landlock.
  */
 #include <errno.h>
@@ -10,13 +11,29 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 enum { LANDLOCK_CREATE_RULESET = 444, ASK_VERSION = 1 };
 
+/* The listener counts only while it is open, so this process stays. */
+static int run_below_listener(char **command) {
+    struct sock_filter allow = BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW);
+    struct sock_fprog filter = {1, &allow};
+    int status;
+    prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
+    if (syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_NEW_LISTENER, &filter) < 0)
+        return 2;
+    if (fork() == 0)
+        execvp(command[0], command);
+    return wait(&status) > 0 && WIFEXITED(status) ? WEXITSTATUS(status) : 2;
+}
+
 int main(int argc, char **argv) {
     if (argc < 3)
         return syscall(LANDLOCK_CREATE_RULESET, NULL, 0, ASK_VERSION) < 0;
+    if (strcmp(argv[1], "listener") == 0)
+        return run_below_listener(argv + 2);
     struct sock_filter instructions[] = {
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
         BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, strcmp(argv[1], "landlock") == 0 ? LANDLOCK_CREATE_RULESET : SYS_seccomp, 0, 1),

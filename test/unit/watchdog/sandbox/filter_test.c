@@ -110,8 +110,14 @@ static void compare_around(void *other_bits, const struct rule *rule) {
 
 static void compare_filters(const struct architecture *architecture) {
     static const uint32_t ids[] = {SCMP_ARCH_X86_64, SCMP_ARCH_X86, SCMP_ARCH_AARCH64, SCMP_ARCH_ARM};
-    for (int has_supervisor = 0; has_supervisor <= 1; has_supervisor++) {
-        struct policy policy = {.worker = 4711, .has_supervisor = has_supervisor};
+    static const struct policy policies[] = {
+        {.worker = 4711, .has_supervisor = true},
+        {.worker = 4711},
+        {.worker = 4711, .may_exec = true, .may_share_memory = true, .landlock_covers_truncate = true,
+         .landlock_covers_signals = true},
+    };
+    for (size_t kind = 0; kind < sizeof policies / sizeof *policies; kind++) {
+        struct policy policy = policies[kind];
         assert_true(filter_build(&ours, architecture, policy));
         build_oracle(policy);
         rules_each(policy, compare_around, &(uint64_t){0});
