@@ -93,6 +93,8 @@ settings_are_corrected(_) ->
     cluster([Peer, Peer], fun(A, B) ->
         {1, [connect_all, epmd, name_kind, ticktime], Report} = check(A, own() ++ ["--no-epmd"]),
         has(Report, "--net-ticktime 300"),
+        {1, _, Unnamed} = check(A, []),
+        ?assertNotEqual(nomatch, string:find(column(problems, text, Unnamed), "default name is short")),
         joins(Report, visible, [A, B])
     end).
 

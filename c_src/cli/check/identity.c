@@ -11,6 +11,9 @@ void check_name_kind(struct check *check) {
     const char *name = plan_name(plan), *host = settings->listen;
     int alive = (int)strcspn(name, "@");
     char address[HOST_BYTES], why[WHY_BYTES];
+    const char *problem = settings->name || settings->sname
+                              ? "Nodes with long and short names cannot connect"
+                              : "This cluster has long names, and Hermod's default name is short";
     if (check->target.long_names == (settings->name != NULL))
         return;
     if (check->target.long_names) {
@@ -23,7 +26,7 @@ void check_name_kind(struct check *check) {
         plan_unset(plan, "name");
     }
     settings_check(&plan->settings, why, sizeof why); /* drops the other name if it came from a weaker source */
-    check_find(check, FINDING_PROBLEM, "name_kind", "Nodes with long and short names cannot connect. For %s, use --%s %s.", check->target.text,
+    check_find(check, FINDING_PROBLEM, "name_kind", "%s. For %s, use --%s %s.", problem, check->target.text,
                check->target.long_names ? "name" : "sname", plan_name(plan));
 }
 
