@@ -32,6 +32,7 @@ static unsigned hash_address(const void *address) {
 }
 
 enum { BACKOFF_FIRST_MS = 500, BACKOFF_NAMED_MS = 2000, BACKOFF_LAST_MS = 30000, BACKOFF_REFUSED_MS = 600000, AGAIN_MS = 50 };
+enum { POST_PAUSE_MS = 250 };
 
 /* A control message that waits for the connection. */
 struct pending {
@@ -65,6 +66,7 @@ struct peer {
     bool is_refused; /* the last time */
     bool is_away;    /* the last attempt found no node */
     bool is_named;   /* a candidate that the user has named */
+    bool holds_posts; /* an attempt for hm_post has failed: further posts wait for the timer */
     enum down_reason logged_reason;
     struct mono up_since, logged_at; /* logged: a failed attempt */
     uint32_t yields; /* in a row, of a node that does not listen */
@@ -204,6 +206,19 @@ static bool is_signal(const struct control *control) {
     return control->kind != CONTROL_SEND && control->kind != CONTROL_SEND_NAME && control->kind != CONTROL_SEND_ALIAS;
 }
 
+/* No process has the id 0. */
+static bool is_posted(const struct control *control) {
+    return !is_signal(control) && control->from.node && control->from.id == 0;
+}
+
+static bool has_pending_post(const struct peer *peer) {
+    const struct pending *pending;
+    STAILQ_FOREACH(pending, &peer->pending, link)
+        if (is_posted(&pending->control))
+            return true;
+    return false;
+}
+
 static void send_pending(struct peer *peer) {
     struct pending *pending;
     STAILQ_FOREACH(pending, &peer->pending, link) {
@@ -293,6 +308,7 @@ static int dial(struct peer *peer) {
     if (peer->node->stopping)
         return HM_ENOCONNECTION;
     event_del(peer->timer);
+    peer->holds_posts = false;
     peer->dialing = channel_dial(&peer->node->dist, peer->name);
     if (!peer->dialing)
         return HM_ENOMEM;
@@ -300,10 +316,24 @@ static int dial(struct peer *peer) {
     return HM_OK;
 }
 
+/* A thread gets no nodedown, so it keeps posting to a node that has gone. */
+static void hold_posts(struct peer *peer) {
+    struct timeval pause = timeval_of_ms(POST_PAUSE_MS);
+    peer->holds_posts = event_add(peer->timer, &pause) == 0;
+}
+
+static void release_posts(struct peer *peer) {
+    peer->holds_posts = false;
+    if (!STAILQ_EMPTY(&peer->pending) && dial(peer) != HM_OK)
+        drop_pending(peer);
+}
+
 static void on_timer(evutil_socket_t fd, short what, void *arg) {
     (void)fd;
     (void)what;
     struct peer *peer = arg;
+    if (peer->holds_posts)
+        release_posts(peer);
     if (peer->yielded) {
         peer->yielded = false;
         if (peer->node->no_listen && ++peer->yields < peer->node->dist.setup_ms / AGAIN_MS && dial(peer) == HM_OK)
@@ -312,6 +342,7 @@ static void on_timer(evutil_socket_t fd, short what, void *arg) {
     }
     if (is_kept(peer) && dial(peer) != HM_OK)
         dial_later(peer);
+    peers_drop_if_idle(peer);
 }
 
 int peers_connect(struct peer *peer, hm_connect_done *done, void *arg) {
@@ -350,7 +381,7 @@ int peers_send(struct peer *peer, const struct control *control, hm_term payload
     }
     if (!peer_takes_signals(peer) && old_mail_is_left(peer, control->from))
         return HM_ENOCONNECTION;
-    int error = dial(peer);
+    int error = peer->holds_posts && is_posted(control) ? HM_OK : dial(peer);
     if (error != HM_OK)
         return error == HM_ENOMEM ? error : HM_ENOCONNECTION;
     return keep_pending(peer, control, payload, shared);
@@ -482,7 +513,7 @@ static bool on_up(void *arg, struct channel *channel) {
         channel_close(peer->dialing);
     peer->dialing = NULL;
     event_del(peer->timer);
-    peer->yielded = peer->is_refused = false;
+    peer->yielded = peer->is_refused = peer->holds_posts = false;
     /* A candidate that :global throws out as soon as it is there, since another node cannot reach it, would come and go twice a second. */
     if (peer->keep || !peer->candidate)
         peer->backoff_ms = BACKOFF_FIRST_MS;
@@ -535,7 +566,7 @@ static void on_traffic(void *arg, struct channel *channel, enum traffic_news new
 }
 
 void peers_drop_if_idle(struct peer *peer) {
-    if (peer->up || peer->dialing || peer->accepting || is_kept(peer) || peer->yielded ||
+    if (peer->up || peer->dialing || peer->accepting || is_kept(peer) || peer->yielded || peer->holds_posts ||
         !STAILQ_EMPTY(&peer->pending) || !STAILQ_EMPTY(&peer->waiters) || !LIST_EMPTY(&peer->relations.links) ||
         !LIST_EMPTY(&peer->relations.monitors) || !LIST_EMPTY(&peer->relations.spawns) || !LIST_EMPTY(&peer->relations.marks))
         return;
@@ -572,7 +603,7 @@ bool peers_is_candidate(const struct peer *peer) {
 
 void peers_forget_candidate(struct peer *peer) {
     peer->candidate = false;
-    if (!peer->keep && !peer->yielded)
+    if (!peer->keep && !peer->yielded && !peer->holds_posts)
         event_del(peer->timer);
     bool is_wanted = peer->keep || !STAILQ_EMPTY(&peer->pending) || !STAILQ_EMPTY(&peer->waiters);
     if (peer->dialing && !is_wanted) {
@@ -585,7 +616,7 @@ void peers_forget_candidate(struct peer *peer) {
 /* Attempts that repeat by themselves and fail in the same way are news only twice a minute. */
 static void log_dial_failure(struct peer *peer, enum down_reason reason, const char *why) {
     struct mono now = mono_now();
-    bool repeats = (peer->keep || peer->is_named) && peer->logged_at.ns && reason == peer->logged_reason &&
+    bool repeats = (peer->keep || peer->is_named || has_pending_post(peer)) && peer->logged_at.ns && reason == peer->logged_reason &&
                    mono_ms_between(peer->logged_at, now) < BACKOFF_LAST_MS;
     log_write(&peer->node->log, repeats ? LOG_DEBUG : LOG_INFO, "peer.dial_failed", "node=%s %s", node_name_bytes(peer->name).at, why);
     peer->logged_reason = reason;
@@ -629,6 +660,7 @@ static void on_down(void *arg, struct channel *channel, enum down_reason reason,
             return;
         }
         log_dial_failure(peer, reason, why);
+        bool was_for_post = has_pending_post(peer);
         peer->is_away = reason == DOWN_NO_HOST || reason == DOWN_NO_EPMD || reason == DOWN_NO_NODE || reason == DOWN_REFUSED ||
                         reason == DOWN_SETUP_TIMEOUT;
         if (!peer->up && !peer->accepting)
@@ -639,6 +671,8 @@ static void on_down(void *arg, struct channel *channel, enum down_reason reason,
             peer->backoff_ms = BACKOFF_LAST_MS;
         if (is_kept(peer) && !node->stopping && !peer->up)
             dial_later(peer);
+        if (was_for_post && !peer_takes_signals(peer))
+            hold_posts(peer);
     }
     peers_drop_if_idle(peer);
 }

@@ -12,7 +12,7 @@ enum { THREADS = 4, EACH = 2000 };
 static hm_node *node;
 static hm_process *receiver;
 static int64_t next_of[THREADS];
-static unsigned received, out_of_order;
+static unsigned received, out_of_order, failed_dials;
 static hm_pid last_sender;
 static char logged[256];
 static atomic_uint finished, surprises;
@@ -61,6 +61,7 @@ static enum hm_verdict on_message(hm_process *self, hm_term message) {
 
 static void on_log(void *arg, enum log_level level, const char *id, const char *text) {
     snprintf(logged, sizeof logged, "%s %s", id, text);
+    failed_dials += strcmp(id, "peer.dial_failed") == 0;
 }
 
 static int setup(void **state) {
@@ -143,6 +144,31 @@ static void an_empty_queue_takes_any_size_and_stopping_sends_it(void **state) {
     assert_int_equal(receiver->mailbox.count, 1);
 }
 
+static uint64_t attempts(void) {
+    uint64_t sum = 0;
+    for (int reason = 0; reason < DOWN_REASONS; reason++)
+        sum += node->dist.counters.failed[reason];
+    return sum;
+}
+
+static void posts_to_an_absent_node_pause_and_log_once(void **state) {
+    static const char name[] = "gone@127.0.0.1";
+    hm_address to = hm_to_name("receiver", names_intern(node->names, name, strlen(name)));
+    struct mono start = mono_now();
+    node->dist.no_epmd = true; /* so no port is known, and each attempt fails at once */
+    node->log.level = LOG_INFO;
+    for (uint64_t count = 1; count <= 3; count++) {
+        assert_int_equal(hm_post(node, to, ATOM_TERM("x")), HM_OK);
+        while (attempts() < count)
+            event_base_loop(fixture_base, EVLOOP_ONCE);
+    }
+    assert_true(mono_ms_between(start, mono_now()) >= 400);
+    assert_int_equal(failed_dials, 1);
+    while (peers_find(node, to.node))
+        event_base_loop(fixture_base, EVLOOP_ONCE);
+    assert_int_equal(attempts(), 3);
+}
+
 static void bad_arguments_are_refused(void **state) {
     assert_int_equal(hm_post(node, hm_to_pid(HM_NO_PID), ATOM_TERM("x")), HM_EINVAL);
     assert_int_equal(hm_post(node, hm_to_name("", NULL), ATOM_TERM("x")), HM_EINVAL);
@@ -214,6 +240,7 @@ int main(void) {
         TEST(threads_keep_their_order_until_the_node_stops),
         TEST(a_slow_receiver_fills_the_queue_and_loses_nothing),
         TEST(an_empty_queue_takes_any_size_and_stopping_sends_it),
+        TEST(posts_to_an_absent_node_pause_and_log_once),
         TEST(bad_arguments_are_refused),
         TEST(only_messages_of_processes_have_a_sender),
         TEST(sending_fails_while_the_loop_runs_elsewhere),
