@@ -65,6 +65,14 @@ struct alarms *alarms_new(struct event_base *base) {
     return NULL;
 }
 
+bool alarms_reopen(struct alarms *alarms, struct event_base *base) {
+    platform_timer_close(&alarms->timer);
+    if (!platform_timer_open(&alarms->timer, base, on_due, alarms))
+        return false;
+    wake_at(alarms, alarms->wakes);
+    return true;
+}
+
 void alarms_free(struct alarms *alarms) {
     if (!alarms)
         return;

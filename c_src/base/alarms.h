@@ -38,6 +38,8 @@ struct alarm {
 
 /* NULL without memory or descriptors (errno). base is lent. */
 struct alarms *alarms_new(struct event_base *base);
+/* Gives a forked process a timer of its own, after event_reinit. Returns false like alarms_new. */
+bool alarms_reopen(struct alarms *alarms, struct event_base *base);
 /* Those that are set do not fire any more. NULL does nothing. Not from an alarm. */
 void alarms_free(struct alarms *alarms);
 /* One that is set is moved. What is due already fires when the loop comes round. */

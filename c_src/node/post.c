@@ -1,6 +1,7 @@
 #include "node/post.h"
 
 #include <errno.h>
+#include <event2/event.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,6 +32,7 @@ struct post {
     struct hm_node *node;
     struct platform_wake wake;
     _Atomic uint64_t refusals;
+    _Atomic bool breaks_loop;
     pthread_mutex_t lock;
     /* Under the lock: */
     struct posted_list incoming;
@@ -89,6 +91,11 @@ int hm_post(hm_node *node, hm_address to, hm_term message) {
 void post_wake(const struct hm_node *node) {
     if (node->post)
         platform_wake(&node->post->wake);
+}
+
+void post_break_loop(const struct hm_node *node) {
+    atomic_store(&node->post->breaks_loop, true);
+    post_wake(node);
 }
 
 /* ---- the node's thread ---- */
@@ -174,6 +181,8 @@ static void post_on_wake(int fd, short what, void *arg) {
     thread_on_wake(post->node);
     alarm_clear(post->node->alarms, &post->retry);
     post_send_batch(post);
+    if (atomic_exchange(&post->breaks_loop, false))
+        event_base_loopbreak(post->node->base);
 }
 
 int post_open(struct hm_node *node) {
@@ -193,6 +202,14 @@ int post_open(struct hm_node *node) {
     node->post = post;
     post_wake(node); /* the first round of the loop shows which thread runs it */
     return HM_OK;
+}
+
+bool post_reopen(struct hm_node *node) {
+    post_close(node);
+    if (!platform_wake_open(&node->post->wake, node->base, post_on_wake, node->post))
+        return false;
+    post_wake(node); /* the queue may hold messages */
+    return true;
 }
 
 void post_stop(struct hm_node *node) {

@@ -11,6 +11,8 @@
 
 /* HM_ENOMEM, or HM_ESYSTEM without a free descriptor. */
 int post_open(struct hm_node *node);
+/* Gives a forked process a wake-up descriptor of its own, after event_reinit. */
+bool post_reopen(struct hm_node *node);
 /* Refuses further messages, and sends those that are queued. This and the following functions accept a node without a queue. */
 void post_stop(struct hm_node *node);
 /* Leaves the loop, after post_stop. hm_post may be called until post_free. */
@@ -18,6 +20,8 @@ void post_close(struct hm_node *node);
 void post_free(struct hm_node *node);
 /* Makes the loop call thread_on_wake and look at the queue. Any thread. */
 void post_wake(const struct hm_node *node);
+/* Makes the running or next event_base_loop return. Any thread. */
+void post_break_loop(const struct hm_node *node);
 /* How often hm_post found the queue full. */
 uint64_t post_refusals(const struct hm_node *node);
 

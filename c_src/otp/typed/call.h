@@ -22,7 +22,7 @@ struct typed {
     const struct hm_definition *setup;
     struct scratch setup_memory;
     enum hm_syntax syntax; /* of the values in error messages */
-    bool is_worker;
+    bool is_worker, is_set_up;
 };
 
 enum failure { FAILURE_NONE, FAILURE_TEXT, FAILURE_ARGUMENT, FAILURE_CLOSED, FAILURE_MEMORY, FAILURE_ITEM };

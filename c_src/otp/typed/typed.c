@@ -110,15 +110,19 @@ int hm_export_definitions(hm_node *node, const char *module) {
 
 /* ---- functions that a worker's VM calls ---- */
 
-/* setup(Options, elixir | erlang) -> ok | {error, Text} */
+/* setup(Options, elixir | erlang) -> ok | {error, Text}. A fork keeps its template's set-up. */
 static enum hm_outcome setup(struct hm_function_call *call) {
     struct typed *typed = typed_in(call);
+    exports_reset(&typed->exports, 0); /* a template's last call may have had the id of this fork's first */
+    if (typed->is_set_up)
+        return HM_VALUE;
     bool has_failed = hm_list_length(call->arguments[0]) != 0;
     typed->syntax = hm_is_atom(call->arguments[1], "elixir") ? HM_SYNTAX_ELIXIR : HM_SYNTAX_ERLANG;
     char *text = typed->setup ? setup_run(typed, call, call->arguments[0], &has_failed) : strdup("the native code has no HM_SETUP");
     if (has_failed)
         hm_put_format(call->result, "{error, ~s}", text ? text : hm_strerror(HM_ENOMEM));
     free(text);
+    typed->is_set_up = !has_failed;
     return HM_VALUE;
 }
 
