@@ -106,7 +106,7 @@ file_bytes(Name) ->
 %% Loads the code that handles a worker's exit in advance. Loading takes a file descriptor, and the VM may have none left at that time.
 -spec load_modules() -> ok.
 load_modules() ->
-    _ = code:ensure_modules_loaded([hermod_backtrace, hermod_call, hermod_failure, hermod_order, hermod_proxies, hermod_proxy,
+    _ = code:ensure_modules_loaded([hermod_backtrace, hermod_call, hermod_drain, hermod_ending, hermod_failure, hermod_order, hermod_proxies, hermod_proxy,
                                     hermod_queue, hermod_result, hermod_sandbox, hermod_terms, hermod_text,
                                     gb_trees, io_lib, io_lib_format, io_lib_pretty, queue, re, sys, timer]),
     ok.

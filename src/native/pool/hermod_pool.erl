@@ -125,7 +125,7 @@ await_workers(State = #state{workers = Workers, slots = Slots}) ->
                         {undefined, {parent, Pid}} -> {failed, Reason, State};
                         {undefined, _} -> await_workers(handle(Message, State));
                         {Number, _} when not is_integer((map_get(Number, Workers))#worker.slot) -> await_workers(handle(Message, State));
-                        {Number, _} -> {failed, start_error(Reason), forget(Number, note_exit(Number, Reason, State))}
+                        {Number, _} -> {failed, hermod_ending:start_error(Reason), forget(Number, note_exit(Number, Reason, State))}
                     end;
                 Message when element(1, Message) =:= hermod_worker, element(3, Message) =/= outdated, element(3, Message) =/= renamed;
                              element(1, Message) =:= hermod_slot; element(1, Message) =:= hermod_setup;
@@ -135,12 +135,6 @@ await_workers(State = #state{workers = Workers, slots = Slots}) ->
         false ->
             {ok, State}
     end.
-
-start_error({shutdown, #{why := {after_start, _} = Why}}) -> Why;
-start_error({shutdown, #{why := Why}}) when element(1, Why) =:= setup; element(1, Why) =:= load_nif; element(1, Why) =:= sandbox -> Why;
-start_error({shutdown, #{why := undefined, status := Status, last_lines := Lines}}) -> {program, Status, Lines};
-start_error({shutdown, #{why := Why, last_lines := Lines}}) -> {program, Why, Lines};
-start_error(Reason) -> Reason.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}} | {noreply, #state{}}.
 handle_call(info, _, State = #state{slots = Slots, workers = Workers, lending = Lending}) ->
@@ -332,31 +326,21 @@ register_servers(Servers, #worker{pid = Pid}) ->
 %% Only a worker that never got a call counts as a bad start. A call that crashes its worker does not delay the next one.
 on_exit(Number, Reason, State = #state{workers = Workers, lending = Lending}) ->
     Worker = #worker{slot = Slot} = map_get(Number, Workers),
-    {Why, Status} = ending(Reason),
     #{calls := Calls, busy := IsBusy} = hermod_lending:describe(Number, Lending),
-    IsBadStart = Calls =:= 0 andalso not IsBusy andalso Why =/= replaced andalso Why =/= silence,
+    IsBadStart = Calls =:= 0 andalso not IsBusy andalso not hermod_ending:is_excused(Reason),
     Ended = note_exit(Number, Reason, lose(Worker, State)),
     forget(Number, case Slot of
-        block when Worker#worker.status =:= ready -> tell_blocks({exited, Number, error_reason(Why, Status)}, Ended);
-        block -> tell_blocks({exited, Number, case Why of {sandbox, _} -> Why; out_of_memory -> Why; _ -> load_failed end}, Ended);
+        block when Worker#worker.status =:= ready -> tell_blocks({exited, Number, hermod_ending:call_error(Reason)}, Ended);
+        block -> tell_blocks({exited, Number, hermod_ending:block_error(Reason)}, Ended);
         template -> tell_origin({exited, Number}, Ended);
         _ -> tell_slot(Slot, {exited, Number, IsBadStart, erlang:monotonic_time(millisecond)}, Ended)
     end).
 
 note_exit(Number, Reason, State = #state{workers = Workers}) ->
-    {Why, Status} = ending(Reason),
     hermod_server_names:unregister((map_get(Number, Workers))#worker.servers),
-    end_calls(Number, error_reason(Why, Status), State).
+    end_calls(Number, hermod_ending:call_error(Reason), State).
 
 forget(Number, State = #state{workers = Workers}) -> State#state{workers = maps:remove(Number, Workers)}.
-
-ending({shutdown, #{why := Why, status := Status}}) -> {Why, Status};
-ending(_) -> {disconnected, undefined}. % the hermod_worker process has crashed or was killed
-
-error_reason(Why, _) when Why =:= disconnected; Why =:= protocol_error; Why =:= out_of_memory -> Why;
-error_reason(not_reading, _) -> protocol_error;
-error_reason({forbidden, _}, _) -> forbidden;
-error_reason(_, Status) -> Status.
 
 %% ---- the set-up
 
