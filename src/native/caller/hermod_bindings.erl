@@ -1,11 +1,11 @@
 %% @private
 %% Chooses the worker for a call without handles. A process can combine objects only if they are in one worker.
 %%
-%% A process is bound to a worker while handles that it has got from that worker are alive. A process is pinned
+%% A process is bound to a worker while handles that it has got or used there are alive. A process is pinned
 %% to a worker while it sets that worker up, or runs a block in it. Both also apply to the processes that it starts.
 -module(hermod_bindings).
 -export([new/1, find_pin/1, find_worker/1, is_running/2]).
--export([set_worker/3, pin/3, unpin/2, count/4, forget/2]).
+-export([set_worker/3, pin/3, unpin/2, count/4, note_use/2, heir/2, forget/2]).
 -export_type([bindings/0, pin/0]).
 
 -include("../hermod_call.hrl").
@@ -13,7 +13,7 @@
 -record(bindings, {
     applies :: never | while_draining | always,
     pins :: ets:table(),    % {pid(), [{pin(), Older :: [pid()]}]}, the innermost first
-    holders :: ets:table(), % {{pid(), Worker}, the number of its live handles}
+    holders :: ets:table(), % {{pid(), Worker}, the number of its live handles}, and {{pid(), latest}, Worker}
     workers :: ets:table()  % {Worker, serving | isolated | {draining, #route{}}}, and {draining} if any worker is
 }).
 -opaque bindings() :: #bindings{}.
@@ -49,11 +49,18 @@ find_pin(#bindings{pins = Pins}) ->
 find_worker(#bindings{applies = never}) ->
     any;
 find_worker(Bindings = #bindings{applies = Applies, workers = Workers}) ->
-    try (Applies =:= always orelse ets:member(Workers, draining)) andalso first(fun(Pid, _) -> bound(Pid, last, Bindings) end) of
+    try (Applies =:= always orelse ets:member(Workers, draining)) andalso first(fun(Pid, _) -> bound(Pid, Bindings) end) of
         [Worker] -> Worker;
         _ -> any
     catch
         error:badarg -> any
+    end.
+
+%% A process with handles of several workers stays with the one whose handle it has used last.
+bound(Pid, Bindings = #bindings{holders = Holders}) ->
+    case [Worker || {_, Worker} <- ets:lookup(Holders, {Pid, latest}), ets:member(Holders, {Pid, Worker})] of
+        [Latest] -> case bound(Pid, Latest + 1, Bindings) of [] -> bound(Pid, last, Bindings); Found -> Found end;
+        [] -> bound(Pid, last, Bindings)
     end.
 
 %% Tries the workers of a process, the newest first. A looping process holds the handles that it has dropped until
@@ -144,6 +151,26 @@ count(Pid, Worker, Change, #bindings{holders = Holders}) ->
         Count -> Count > 0 orelse ets:delete_object(Holders, {Key, Count})
     catch
         error:badarg -> true
+    end.
+
+%% Notes that the calling process passes handles to this worker. Returns true if they have to be counted to bind it.
+-spec note_use(Worker :: pos_integer(), bindings()) -> boolean().
+note_use(_, #bindings{applies = never}) ->
+    false;
+note_use(Worker, #bindings{holders = Holders}) ->
+    ets:insert(Holders, {{self(), latest}, Worker}),
+    not ets:member(Holders, {self(), Worker}).
+
+%% Returns the process that inherits the calling process's handles. vix creates results in a short-lived server, for
+%% the process that has started it. A parent that is not bound to the worker only coordinates, and stays free.
+-spec heir(Worker :: pos_integer(), bindings()) -> pid() | none.
+heir(_, #bindings{applies = never}) ->
+    none;
+heir(Worker, #bindings{holders = Holders}) ->
+    {parent, Parent} = process_info(self(), parent),
+    case ets:member(Holders, {Parent, Worker}) of
+        true -> Parent;
+        false -> none
     end.
 
 %% Called when a process has exited.

@@ -213,6 +213,7 @@ start(Loan = #loan{route = Route = #route{home = Home, shared = Shared}}, Reques
             case arguments(Route, Request) of
                 {ok, Encoded} ->
                     give(Route, Request),
+                    bind(Route, Request),
                     atomics:add(Shared, ?CALLS, if Request#request.chosen_by =:= setup -> 0; true -> 1 end),
                     send(Protocol:request(Id, Owner, Encoded), Loan, Request);
                 timeout -> {complete, {error, busy}};
@@ -236,6 +237,18 @@ arguments(Route = #route{shared = Shared}, Request = #request{term = Term, has_i
         false when Home =:= node() -> {ok, Request#request.encoded};
         false -> {ok, erlang:term_to_iovec(Term)}
     end.
+
+bind(Route = #route{number = Worker}, #request{chosen_by = handles, child = #{bindings := Bindings}, arguments = Arguments}) ->
+    case hermod_bindings:note_use(Worker, Bindings) of
+        true ->
+            Numbers = hermod_handles:numbers(lists:filter(fun erlang:is_reference/1, hermod_terms:ids(Arguments)), Route#route.handles),
+            hermod_bindings:count(self(), Worker, length(Numbers), Bindings),
+            hermod_connection:tell(Route, {used, self(), Numbers});
+        false ->
+            ok
+    end;
+bind(_, _) ->
+    ok.
 
 give(#route{given = undefined}, _) -> ok;
 give(#route{given = Given}, #request{owner = Owner, has_ids = HasIds, arguments = Arguments}) ->
@@ -330,7 +343,8 @@ localize(Signal = #signal{has_handles = true, payload = {ok, Term}}, Loan = #loa
     atomics:put(Route#route.shared, ?HAD_HANDLES, 1),
     {Local, Exports} = hermod_handles:from_wire(Term, Route#route.handles),
     hermod_bindings:count(Owner, Route#route.number, length(Exports), Bindings),
-    hermod_connection:tell(Route, {imported, Key, {Call#call.id, Answers + 1}, Owner, Exports}),
+    Holder = {Owner, hermod_bindings:heir(Route#route.number, Bindings)},
+    hermod_connection:tell(Route, {imported, Key, {Call#call.id, Answers + 1}, Holder, Exports}),
     hermod_handles:note_holder(Owner, Route#route.handles),
     case Call of
         #call{worker = any} -> hermod_claims:pass_turn(Route#route.number, Claims);

@@ -28,7 +28,8 @@
   | {take_back | closed, key(), CallId :: pos_integer()}.
 -type note() ::
     {opened, key()}
-  | {imported, key(), {CallId :: pos_integer(), Answers :: pos_integer()}, Holder :: pid(), hermod_handles:exports()}
+  | {imported, key(), {CallId :: pos_integer(), Answers :: pos_integer()}, hermod_holders:holder(), hermod_handles:exports()}
+  | {used, pid(), Numbers :: [non_neg_integer()]}
   | {dropped, CallId :: pos_integer()}          % the caller of a yielding NIF is gone
   | {refused, Function :: atom(), hermod_guard:excess()}
   | collect_holders
@@ -159,6 +160,9 @@ handle_cast({imported, Key, Progress, Holder, Exports}, State = #state{imported 
                      holders = hermod_holders:add(Holder, Exports, State#state.holders)});
 handle_cast({imported, _, _, _, _}, State = #state{sweeps = Sweeps}) -> % the worker has taken these exports back
     next(State#state{sweeps = hermod_sweeps:keep_sweeping(Sweeps)});
+handle_cast({used, Pid, Numbers}, State = #state{holders = Holders, sweeps = Sweeps}) ->
+    Exports = [{Number, 0} || Number <- Numbers],
+    next(State#state{holders = hermod_holders:add({Pid, none}, Exports, Holders), sweeps = hermod_sweeps:add(Exports, Sweeps)});
 handle_cast({dropped, Id}, State = #state{protocol = Protocol}) ->
     next(send(Protocol:take_back_frame(Id, 0), State));
 handle_cast({refused, Function, Excess}, State) ->

@@ -3,14 +3,16 @@
 %% to hermod_bindings. When a holder exits, the connection receives {hermod_holders, _, process, Pid, _}.
 -module(hermod_holders).
 -export([new/2, add/3, add_receiver/3, release/2, exited/2, numbers/2, collect/1]).
--export_type([holders/0]).
+-export_type([holders/0, holder/0]).
+
+-type holder() :: {pid(), Heir :: pid() | none}.
 
 -record(holders, {
     worker :: pos_integer(),
     bindings :: hermod_bindings:bindings(),
     by_pid :: ets:table(),            % {{pid(), Number}, how often hermod_bindings has counted it}
     by_number :: ets:table(),         % {{Number, pid()}}
-    monitored = #{} :: #{pid() => []}
+    monitored = #{} :: #{pid() => Heir :: pid() | none}
 }).
 -opaque holders() :: #holders{}.
 
@@ -19,9 +21,13 @@ new(Worker, Bindings) ->
     #holders{worker = Worker, bindings = Bindings, by_pid = ets:new(?MODULE, [ordered_set, private]),
              by_number = ets:new(?MODULE, [ordered_set, private])}.
 
-%% Notes the handles in the result of a call. Its caller has counted them.
--spec add(pid(), hermod_handles:exports(), holders()) -> holders().
-add(Pid, Exports, Holders) -> add(Pid, Exports, 1, Holders).
+%% Notes the handles in the arguments or the result of a call. Its caller has counted them.
+-spec add(holder(), hermod_handles:exports(), holders()) -> holders().
+add({Pid, Heir}, Exports, Holders) when Heir =:= none; Heir =:= Pid ->
+    add(Pid, Exports, 1, Holders);
+add({Pid, Heir}, Exports, Holders) ->
+    Added = #holders{monitored = Monitored} = add(Pid, Exports, 1, Holders),
+    Added#holders{monitored = Monitored#{Pid := Heir}}.
 
 %% Notes the handles in a message. They don't bind their receiver.
 -spec add_receiver(pid(), hermod_handles:exports(), holders()) -> holders().
@@ -34,7 +40,7 @@ add(Pid, Exports, Count, Holders = #holders{by_pid = ByPid, by_number = ByNumber
     end, Exports),
     case Monitored of
         #{Pid := _} -> Holders;
-        #{} -> erlang:monitor(process, Pid, [{tag, ?MODULE}]), Holders#holders{monitored = Monitored#{Pid => []}}
+        #{} -> erlang:monitor(process, Pid, [{tag, ?MODULE}]), Holders#holders{monitored = Monitored#{Pid => none}}
     end.
 
 %% Forgets dead handles.
@@ -47,7 +53,13 @@ release(Dead, Holders = #holders{by_number = ByNumber}) ->
 exited(Pid, Holders = #holders{monitored = Monitored}) ->
     Numbers = numbers(Pid, Holders),
     lists:foreach(fun(Number) -> remove(Pid, Number, Holders) end, Numbers),
-    {Numbers, Holders#holders{monitored = maps:remove(Pid, Monitored)}}.
+    case maps:take(Pid, Monitored) of
+        {none, Others} ->
+            {Numbers, Holders#holders{monitored = Others}};
+        {Heir, Others} ->
+            hermod_bindings:count(Heir, Holders#holders.worker, length(Numbers), Holders#holders.bindings),
+            {Numbers, add(Heir, [{Number, 0} || Number <- Numbers], 1, Holders#holders{monitored = Others})}
+    end.
 
 -spec numbers(pid(), holders()) -> [non_neg_integer()].
 numbers(Pid, #holders{by_pid = ByPid}) -> related(Pid, ByPid).
