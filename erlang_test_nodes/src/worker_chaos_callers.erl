@@ -91,12 +91,8 @@ load_nif(Options) ->
 
 library(File) -> filename:join(filename:dirname(unruly:library()), File).
 
-%% A NIF library runs until it is loaded again.
-stop(Kind) ->
-    case child(Kind) of
-        probe_nif -> ok;
-        Name -> gen_server:stop(Name)
-    end.
+%% Loading a NIF library again would stop its old pool in the background, while the next counts are taken.
+stop(Kind) -> gen_server:stop(hermod_children:process(child(Kind))).
 
 child(Kind) when Kind =:= nif; Kind =:= nif_with_size -> probe_nif;
 child(_) -> ?MODULE.
