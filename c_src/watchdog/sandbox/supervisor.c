@@ -83,7 +83,9 @@ static void report_file(const struct call *call, const char *real, enum file_acc
     char own[32];
     size_t size = (size_t)snprintf(own, sizeof own, "/proc/%d/", (int)call->supervisor->worker);
     bool is_own = strncmp(real, own, size) == 0, writes = access == ACCESS_WRITE;
-    if (!writes && system_files_is_for_fonts(real) && !system_files_are_fonts_granted()) {
+    if (writes && system_files_is_for_fonts(real)) /* as in check_entry */
+        return;
+    if (system_files_is_for_fonts(real) && !system_files_are_fonts_granted()) {
         report(call, "was denied reading the system's fonts; the sandbox option read: [:fonts] can allow that");
         return;
     }
