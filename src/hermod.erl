@@ -162,14 +162,17 @@ run(Child = #{replay := Replay, ignore_stale := IgnoreStale}, Function, Argument
     case hermod_replay:is_listed(Function, Arguments, Replay) orelse hermod_call:run(Child, Function, Arguments, Timeout) of
         true ->
             {hermod_replay:call(Child, Function, Arguments, Timeout), undefined};
-        {{error, Reason}, StartedAt} = Failed when Reason =/= timeout, Reason =/= busy, Reason =/= different_workers ->
-            case hermod_replay:is_listed(Function, Arguments, IgnoreStale) of
+        {{error, Reason}, StartedAt} = Failed ->
+            case hermod_replay:is_listed(Function, Arguments, IgnoreStale) andalso is_gone(Reason, Child) of
                 true -> {{ok, ok}, StartedAt}; % the object has gone with its worker
                 false -> Failed
             end;
         Outcome ->
             Outcome
     end.
+
+is_gone(busy, #{pool := Pool}) -> hermod_children:find(Pool) =:= undefined; % the child is stopping
+is_gone(Reason, _) -> Reason =/= timeout andalso Reason =/= different_workers.
 
 timeout(default, #{timeout := Timeout}) -> Timeout;
 timeout(Timeout, _) -> Timeout.

@@ -4,7 +4,7 @@
 %% A process is bound to a worker while handles that it has got or used there are alive. A process is pinned
 %% to a worker while it sets that worker up, or runs a block in it. Both also apply to the processes that it starts.
 -module(hermod_bindings).
--export([new/1, find_pin/1, find_worker/1, is_running/2]).
+-export([new/1, find_pin/1, find_worker/1, is_draining/1, is_running/2]).
 -export([set_worker/3, pin/3, unpin/2, count/4, note_use/2, heir/2, forget/2]).
 -export_type([bindings/0, pin/0]).
 
@@ -48,8 +48,8 @@ find_pin(#bindings{pins = Pins}) ->
 -spec find_worker(bindings()) -> pos_integer() | any.
 find_worker(#bindings{applies = never}) ->
     any;
-find_worker(Bindings = #bindings{applies = Applies, workers = Workers}) ->
-    try (Applies =:= always orelse ets:member(Workers, draining)) andalso first(fun(Pid, _) -> bound(Pid, Bindings) end) of
+find_worker(Bindings = #bindings{applies = Applies}) ->
+    try (Applies =:= always orelse is_draining(Bindings)) andalso first(fun(Pid, _) -> bound(Pid, Bindings) end) of
         [Worker] -> Worker;
         _ -> any
     catch
@@ -100,6 +100,11 @@ first(Find, [], Tried, Child) ->
         {parent, Parent} when is_pid(Parent), node(Parent) =:= node() -> first(Find, [Parent], Tried, Parent);
         _ -> []
     end.
+
+%% Returns whether any worker drains.
+-spec is_draining(bindings()) -> boolean().
+is_draining(#bindings{applies = never}) -> false;
+is_draining(#bindings{workers = Workers}) -> try ets:member(Workers, draining) catch error:badarg -> false end.
 
 %% Returns whether the handles of this worker can still be used.
 -spec is_running(Worker :: pos_integer(), bindings()) -> boolean().

@@ -130,13 +130,13 @@ deadline(#request{call = #call{deadline = Deadline}}) -> Deadline.
 
 borrow(Request = #request{child = #{claims := Claims}, call = Call}) ->
     case hermod_claims:claim(Call, Claims) of
-        {ok, Loan} -> use(Loan, Request);
+        {ok, Loan} -> confirm(Loan, Request);
         none -> wait({wait, Call}, Request)
     end.
 
 wait(Message, Request = #request{call = Call, started_at = StartedAt}) ->
     case ask_pool(Message, Request) of
-        {ok, Loan} -> use(Loan, Request);
+        {ok, Loan} -> confirm(Loan, Request);
         {error, stale_handle} when Request#request.chosen_by =:= binding, Call#call.kind =/= resumed ->
             borrow(Request#request{call = Call#call{worker = any}});
         {error, stale_handle} when Request#request.chosen_by =:= block ->
@@ -164,6 +164,19 @@ ask_pool(Message, Request = #request{child = #{pool := Pool}}) ->
         erlang:demonitor(Alias, [flush]),
         receive {Alias, _} -> timeout after 0 -> timeout end
     end.
+
+%% The worker of the caller's handles may have begun to drain since the call was prepared.
+confirm(Loan = #loan{key = Key, route = #route{number = Number}}, Request = #request{call = Call = #call{worker = any}}) ->
+    #{bindings := Bindings, claims := Claims} = Request#request.child,
+    case hermod_bindings:is_draining(Bindings) andalso hermod_bindings:find_worker(Bindings) of
+        Bound when is_integer(Bound), Bound =/= Number ->
+            hermod_claims:release(Key, Claims),
+            borrow(Request#request{call = Call#call{worker = Bound}});
+        _ ->
+            use(Loan, Request)
+    end;
+confirm(Loan, Request) ->
+    use(Loan, Request).
 
 %% Each outcome ends the loan in its own way.
 use(Loan = #loan{key = Key, route = Route}, Request = #request{child = #{claims := Claims}, call = Call}) ->
