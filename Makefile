@@ -62,6 +62,7 @@ PLATFORM := $(if $(IS_LINUX),proc $(if $(PORTABLE),posix poll,linux epoll),macos
 OTHER_PLATFORMS := $(filter-out $(PLATFORM:%=c_src/base/platform_%.c),$(wildcard c_src/base/platform_*.c))
 NO_SANDBOX := $(wildcard c_src/*/sandbox/none.c)
 OTHER_PLATFORMS += $(if $(HAS_SANDBOX),$(NO_SANDBOX),$(filter-out $(NO_SANDBOX),$(wildcard c_src/*/sandbox/*.c)))
+OTHER_PLATFORMS += c_src/worker/template_$(if $(HAS_SANDBOX),none,linux).c
 
 srcs_of = $(filter-out $(OTHER_PLATFORMS),$(wildcard c_src/$1/*.c c_src/$1/*/*.c))
 objs_of = $(patsubst %.c,$(B)/%.o,$(call srcs_of,$1))

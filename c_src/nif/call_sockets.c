@@ -24,6 +24,7 @@ struct call_thread {
     pthread_mutex_t lock; /* for the fields of this group */
     pthread_cond_t has_socket;
     int next_fd;            /* or -1 */
+    bool is_ending;         /* no further socket will come */
     uint64_t id;            /* of the running call, or else of the last one */
     bool is_abandoned;      /* the VM won't read that call's answer */
     struct exports exports; /* of that call's result */
@@ -32,7 +33,7 @@ struct call_thread {
     struct frame_input input;
 };
 
-/* Only the main thread adds to this list, and nothing is removed. */
+/* Only the main thread adds to this list, and only a template empties it. */
 static struct call_thread *_Atomic call_threads;
 static atomic_bool is_stopping;
 
@@ -128,9 +129,10 @@ static unsigned request_serve(struct call_thread *thread, struct in_frame *frame
 
 /* ---- threads ---- */
 
+/* Returns -1 if the thread has to exit. */
 static int call_thread_await_socket(struct call_thread *thread) {
     pthread_mutex_lock(&thread->lock);
-    while (thread->next_fd < 0)
+    while (thread->next_fd < 0 && !thread->is_ending)
         pthread_cond_wait(&thread->has_socket, &thread->lock);
     int fd = thread->next_fd;
     thread->next_fd = -1;
@@ -147,15 +149,22 @@ static void socket_end(int fd) {
 static void *call_thread_run(void *argument) {
     struct call_thread *thread = argument;
     child_crash_watch_thread();
-    for (;;) {
+    for (int fd; (fd = call_thread_await_socket(thread)) >= 0;) {
         struct in_frame frame;
-        frame_input_init(&thread->input, call_thread_await_socket(thread));
+        frame_input_init(&thread->input, fd);
         while (in_frame_read(&frame, &thread->input, request_place))
             if (request_serve(thread, &frame) & MAY_POLL)
                 busy_wait(&thread->busy_wait, &thread->input);
         socket_end(thread->input.fd);
     }
     return NULL;
+}
+
+static void call_thread_free(struct call_thread *thread) {
+    exports_forget(&thread->exports);
+    pthread_cond_destroy(&thread->has_socket);
+    pthread_mutex_destroy(&thread->lock);
+    free(thread);
 }
 
 struct call_thread *call_sockets_thread(uint16_t index) {
@@ -173,9 +182,7 @@ struct call_thread *call_sockets_thread(uint16_t index) {
     pthread_mutex_init(&thread->lock, NULL);
     pthread_cond_init(&thread->has_socket, NULL);
     if (scheduler_start(call_thread_run, thread) != 0) {
-        pthread_cond_destroy(&thread->has_socket);
-        pthread_mutex_destroy(&thread->lock);
-        free(thread);
+        call_thread_free(thread);
         return NULL;
     }
     call_threads = thread;
@@ -193,6 +200,22 @@ void call_sockets_serve(struct call_thread *thread, int fd) {
 
 void call_sockets_stop(void) {
     is_stopping = true;
+}
+
+void call_sockets_end_threads(void) {
+    for (struct call_thread *thread = call_threads; thread; thread = thread->next) {
+        pthread_mutex_lock(&thread->lock);
+        thread->is_ending = true;
+        pthread_mutex_unlock(&thread->lock);
+        pthread_cond_signal(&thread->has_socket);
+    }
+}
+
+/* Calls that have yielded are not freed, because their destructors would start a thread. */
+void call_sockets_reset(void) {
+    while (call_threads)
+        call_thread_free(atomic_exchange(&call_threads, call_threads->next));
+    yielded.by_id = (struct table){0};
 }
 
 /* A call that has yielded may have been the last one of several threads. */

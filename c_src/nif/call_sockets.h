@@ -19,5 +19,9 @@ void call_sockets_serve(struct call_thread *thread, int fd);
 void call_sockets_take_back(uint64_t id, uint64_t kept);
 /* From now on no request starts, and no result with a resource is sent. Those callers see the worker exit. */
 void call_sockets_stop(void);
+/* Each thread exits when the VM has closed its socket. */
+void call_sockets_end_threads(void);
+/* Forgets the threads, which must have exited, and their calls. */
+void call_sockets_reset(void);
 
 #endif

@@ -79,3 +79,13 @@ void exports_release_all(void) {
     table_clear(&exported.by_number, exported_release);
     pthread_mutex_unlock(&exported.lock);
 }
+
+static void exported_keep(void *entry) {
+    ((struct resource *)((char *)entry - offsetof(struct resource, entry)))->exports = 0;
+}
+
+void exports_keep_for_good(void) {
+    pthread_mutex_lock(&exported.lock);
+    table_clear(&exported.by_number, exported_keep);
+    pthread_mutex_unlock(&exported.lock);
+}

@@ -26,5 +26,7 @@ void exports_take_back(struct exports *list);
 struct counted *exports_hold(uint64_t number);
 void exports_release(uint64_t number, uint64_t count);
 void exports_release_all(void);
+/* Forgets all exports, but keeps their resources alive. So no fork runs a destructor for its template. */
+void exports_keep_for_good(void);
 
 #endif

@@ -1,13 +1,13 @@
 #include "nif/idle.h"
 
-#include <poll.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "base/platform.h"
 #include "nif/schedulers.h"
 
-enum { IDLE_MS = 1000, BUSY_KEPT_BYTES = 32 << 20, IDLE_KEPT_BYTES = 128 << 10, TOKEN_BYTES = 64 << 10 };
+enum { IDLE_SECONDS = 1, BUSY_KEPT_BYTES = 32 << 20, IDLE_KEPT_BYTES = 128 << 10, TOKEN_BYTES = 64 << 10 };
 
 /* glibc shrinks a thread's arena only when a block of 64 KiB or more is freed there. So each thread that
  * works leaves such a block. */
@@ -20,7 +20,7 @@ static struct {
     pthread_cond_t has_tokens;
     struct token *tokens;
     _Atomic uint64_t period; /* counts the busy periods */
-    atomic_bool has_worked;
+    atomic_bool has_worked, is_ending;
 } idle = {.lock = PTHREAD_MUTEX_INITIALIZER, .has_tokens = PTHREAD_COND_INITIALIZER, .period = 1};
 
 void idle_note_work(void) {
@@ -38,15 +38,22 @@ void idle_note_work(void) {
     pthread_cond_signal(&idle.has_tokens);
 }
 
+/* The caller holds the lock. */
+static void idle_pause(void) {
+    struct timespec deadline = {0};
+    clock_gettime(CLOCK_REALTIME, &deadline);
+    deadline.tv_sec += IDLE_SECONDS;
+    while (!idle.is_ending && pthread_cond_timedwait(&idle.has_tokens, &idle.lock, &deadline) == 0)
+        continue;
+}
+
 /* Waits for a busy period and for its end. Returns its tokens. */
 static struct token *idle_await(void) {
     pthread_mutex_lock(&idle.lock);
-    while (!idle.tokens)
+    while (!idle.tokens && !idle.is_ending)
         pthread_cond_wait(&idle.has_tokens, &idle.lock);
-    pthread_mutex_unlock(&idle.lock);
     while (atomic_exchange(&idle.has_worked, false))
-        poll(NULL, 0, IDLE_MS);
-    pthread_mutex_lock(&idle.lock);
+        idle_pause();
     struct token *tokens = idle.tokens;
     idle.tokens = NULL;
     idle.period++;
@@ -55,7 +62,7 @@ static struct token *idle_await(void) {
 }
 
 static void *idle_run(void *unused) {
-    for (;;) {
+    while (!idle.is_ending) {
         struct token *token = idle_await();
         platform_keep_memory(IDLE_KEPT_BYTES);
         while (token) {
@@ -70,6 +77,14 @@ static void *idle_run(void *unused) {
 }
 
 int idle_start(void) {
+    idle.is_ending = false;
     platform_keep_memory(BUSY_KEPT_BYTES);
     return scheduler_start(idle_run, NULL);
+}
+
+void idle_end_thread(void) {
+    pthread_mutex_lock(&idle.lock);
+    idle.is_ending = true;
+    pthread_mutex_unlock(&idle.lock);
+    pthread_cond_signal(&idle.has_tokens);
 }

@@ -8,6 +8,8 @@
 
 /* Starts the thread that does this. Returns 0 or an errno. */
 int idle_start(void);
+/* The thread returns the memory at once, and exits. */
+void idle_end_thread(void);
 /* Call it after work that may have freed memory, on the thread that did the work. */
 void idle_note_work(void);
 

@@ -1,5 +1,7 @@
 #include "nif/jobs.h"
 
+#include <stdbool.h>
+
 #include "nif/idle.h"
 #include "nif/schedulers.h"
 #include "worker/child_crash.h"
@@ -17,6 +19,7 @@ static struct {
     pthread_cond_t has_work;
     struct job_queue queues[JOB_KINDS];
     size_t threads, idle_threads, max_threads;
+    bool is_ending;
 } pool = {.lock = PTHREAD_MUTEX_INITIALIZER, .has_work = PTHREAD_COND_INITIALIZER, .queues[JOB_CALLBACK].limit = 1};
 
 /* ---- the caller holds the lock ---- */
@@ -75,14 +78,20 @@ static void *pool_thread(void *unused) {
         struct job_queue *queue = pool_ready_queue();
         if (queue)
             pool_run_first(queue);
+        else if (pool.is_ending)
+            break;
         else
             pthread_cond_wait(&pool.has_work, &pool.lock);
     }
+    pool.threads--;
+    pool.idle_threads--;
+    pthread_mutex_unlock(&pool.lock);
     return unused;
 }
 
 int jobs_start(void) {
     pthread_mutex_lock(&pool.lock);
+    pool.is_ending = false;
     pool.max_threads = schedulers_that_fit() / ADDRESS_SPACE_PARTS;
     int error = pool_grow();
     pthread_mutex_unlock(&pool.lock);
@@ -106,4 +115,11 @@ void jobs_add(struct job *job) {
         queue->first = job;
     queue->last = job;
     pool_wake_and_unlock();
+}
+
+void jobs_end_threads(void) {
+    pthread_mutex_lock(&pool.lock);
+    pool.is_ending = true;
+    pthread_mutex_unlock(&pool.lock);
+    pthread_cond_broadcast(&pool.has_work);
 }

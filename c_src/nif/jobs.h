@@ -22,5 +22,7 @@ int jobs_start(void);
 void jobs_set_limit(unsigned limit);
 /* Borrows the job until it runs. */
 void jobs_add(struct job *job);
+/* Each thread exits when it finds no job. jobs_start undoes this. */
+void jobs_end_threads(void);
 
 #endif

@@ -81,18 +81,23 @@ static ERL_NIF_TERM entry_check(ErlNifEnv *env, const ErlNifEntry *entry) {
     return TERM_NONE;
 }
 
-/* Returns [{Function, Arity, Flags}]. */
-static ERL_NIF_TERM entry_index(ErlNifEnv *env, const ErlNifEntry *entry) {
-    ERL_NIF_TERM functions = TERM_NIL;
+static void entry_index(ErlNifEnv *env, const ErlNifEntry *entry) {
     library.entry = entry;
     library.module = enif_make_atom(env, entry->name);
     library.names = nif_allocate(((size_t)entry->num_of_funcs + 1) * sizeof *library.names);
-    for (int i = entry->num_of_funcs - 1; i >= 0; i--) {
+    for (int i = 0; i < entry->num_of_funcs; i++)
         library.names[i] = enif_make_atom(env, entry->funcs[i].name);
-        ERL_NIF_TERM arity = enif_make_uint(env, entry->funcs[i].arity), flags = enif_make_uint(env, entry->funcs[i].flags);
+}
+
+/* Returns {ok, Module, [{Function, Arity, Flags}]}. */
+static ERL_NIF_TERM library_describe(ErlNifEnv *env) {
+    ERL_NIF_TERM functions = TERM_NIL;
+    for (int i = library.entry->num_of_funcs - 1; i >= 0; i--) {
+        const ErlNifFunc *function = &library.entry->funcs[i];
+        ERL_NIF_TERM arity = enif_make_uint(env, function->arity), flags = enif_make_uint(env, function->flags);
         functions = enif_make_list_cell(env, enif_make_tuple(env, 3, library.names[i], arity, flags), functions);
     }
-    return functions;
+    return enif_make_tuple(env, 3, enif_make_atom(env, "ok"), library.module, functions);
 }
 
 static ERL_NIF_TERM library_load(ErlNifEnv *env, const char *path, ERL_NIF_TERM info) {
@@ -108,20 +113,21 @@ static ERL_NIF_TERM library_load(ErlNifEnv *env, const char *path, ERL_NIF_TERM 
         return error;
     if (platform_library_imports(path, "enif_dynamic_resource_call"))
         fprintf(stderr, "hermod-nif: %s uses enif_dynamic_resource_call, which fails for the resources of other libraries\n", path);
-    ERL_NIF_TERM functions = entry_index(env, entry);
+    entry_index(env, entry);
     library.load_env = env;
     int status = entry->load ? entry->load(env, &library.priv_data, info) : 0;
     library.load_env = NULL;
     if (status != 0)
         return load_error(env, "load", "Library load-call unsuccessful (%d).", status);
     library.is_loaded = true;
-    return enif_make_tuple(env, 3, enif_make_atom(env, "ok"), library.module, functions);
+    return library_describe(env);
 }
 
+/* In a fork, the library is loaded already. */
 static void load_run(struct job *job) {
     struct load_job *load = (struct load_job *)job;
     ErlNifEnv *env = &load->env;
-    ERL_NIF_TERM result = library_load(env, load->path, load->info);
+    ERL_NIF_TERM result = library.is_loaded ? library_describe(env) : library_load(env, load->path, load->info);
     struct out_frame frame;
     out_frame_init(&frame, enif_make_tuple(env, 3, enif_make_int(env, 0), enif_make_atom(env, "return"), result));
     link_write(LINK_RESULT, 0, &frame);

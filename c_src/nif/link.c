@@ -2,6 +2,7 @@
 
 #include <pthread.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 enum { PASS_THROUGH = 112 };
 
@@ -28,6 +29,15 @@ bool link_shut_down(void) {
     if (fd >= 0)
         shutdown(fd, SHUT_RDWR);
     return fd >= 0;
+}
+
+void link_reset(void) {
+    pthread_mutex_lock(&output.lock);
+    close(atomic_exchange(&link_fd, -1));
+    output.offset = 0;
+    output.ordered_offset = 0;
+    handled.offset = 0;
+    pthread_mutex_unlock(&output.lock);
 }
 
 /* ---- output ---- */

@@ -15,6 +15,8 @@ enum link_operation { LINK_RESULT = 100, LINK_QUESTION = 101 };
 void link_open(int fd);
 /* Makes the reader see the end of file. Returns false if there is no connection yet. */
 bool link_shut_down(void);
+/* Closes the socket and clears the offsets. The reader must have returned. */
+void link_reset(void);
 
 /* Takes the frame, and blocks until it is written or the VM is gone. */
 void link_write(enum link_operation operation, uint64_t id, struct out_frame *payload);

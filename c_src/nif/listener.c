@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/platform.h"
+#include "nif/fatal.h"
 
 enum { CANDIDATES = 64, LENGTH_BYTES = 2, INDEX_BYTES = 2, SEND_BUFFER_BYTES = 4 << 20, RETRY_MS = 10 };
 
@@ -122,7 +123,7 @@ static enum verdict candidate_read(struct candidate *candidate, struct greeting 
     return difference ? WRONG : RIGHT;
 }
 
-/* Returns the position of a candidate that has sent the greeting. */
+/* Returns the position of a candidate that has sent the greeting, or CANDIDATES if the listener was shut down. */
 static size_t candidates_await(struct greeting greeting) {
     for (;;) {
         struct pollfd polled[CANDIDATES + 1];
@@ -139,6 +140,8 @@ static size_t candidates_await(struct greeting greeting) {
             if (verdict == WRONG)
                 close(candidate_remove(i));
         }
+        if (polled[count].revents & POLLHUP)
+            return CANDIDATES;
         if (polled[count].revents)
             candidate_accept();
     }
@@ -159,11 +162,16 @@ static bool greeting_answer(int fd, const void *text, size_t size) {
     uint8_t answer[LENGTH_BYTES + NIF_COOKIE_MAX_BYTES];
     set_be16(answer, (uint16_t)size);
     memcpy(answer + LENGTH_BYTES, text, size);
-    return send(fd, answer, LENGTH_BYTES + size, MSG_NOSIGNAL) == (ssize_t)(LENGTH_BYTES + size);
+    bool is_sent = send(fd, answer, LENGTH_BYTES + size, MSG_NOSIGNAL) == (ssize_t)(LENGTH_BYTES + size);
+    platform_wipe(answer, sizeof answer);
+    return is_sent;
 }
 
 int nif_listener_accept_connection(void) {
-    int fd = candidate_admit(candidates_await((struct greeting){0, listener.cookie}));
+    size_t position = candidates_await((struct greeting){0, listener.cookie});
+    if (position == CANDIDATES)
+        nif_fatal("the listener was shut down");
+    int fd = candidate_admit(position);
     while (listener.count)
         close(candidate_remove(listener.count - 1));
     greeting_answer(fd, "ok", 2); /* if the VM is gone, the reader notices */
@@ -173,6 +181,8 @@ int nif_listener_accept_connection(void) {
 int nif_listener_accept_call_socket(uint16_t *index) {
     struct bytes first_half = bytes_of(listener.cookie.at, listener.cookie.size / 2);
     size_t position = candidates_await((struct greeting){INDEX_BYTES, first_half});
+    if (position == CANDIDATES)
+        return -1;
     *index = get_be16(listener.candidates[position].bytes + LENGTH_BYTES);
     return candidate_admit(position);
 }
@@ -180,4 +190,19 @@ int nif_listener_accept_call_socket(uint16_t *index) {
 bool nif_listener_confirm_call_socket(int fd) {
     size_t half = listener.cookie.size / 2;
     return greeting_answer(fd, listener.cookie.at + half, listener.cookie.size - half);
+}
+
+/* ---- the end ---- */
+
+bool nif_listener_interrupt(void) {
+    return shutdown(listener.fd, SHUT_RDWR) == 0;
+}
+
+void nif_listener_close(void) {
+    while (listener.count)
+        close(candidate_remove(listener.count - 1));
+    close(listener.fd);
+    if (listener.spare_fd >= 0)
+        close(listener.spare_fd);
+    platform_wipe(&listener, sizeof listener);
 }

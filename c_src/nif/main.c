@@ -6,10 +6,12 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/platform.h"
 #include "worker/child_crash.h"
 #include "worker/child_life.h"
 #include "nif/call_sockets.h"
 #include "nif/fatal.h"
+#include "nif/freeze.h"
 #include "nif/idle.h"
 #include "nif/library.h"
 #include "nif/link.h"
@@ -25,10 +27,17 @@ enum { EXIT_USAGE = 2 };
 
 /* The watchdog decides how long a graceful stop may take. */
 static void *obey(void *unused) {
+    unsigned number = 0;
     int order;
-    while ((order = child_life_next_order()) != CHILD_PARENT_GONE && order != 'k')
+    while ((order = child_life_next_order()) != CHILD_PARENT_GONE && order != 'k') {
         if (order == 'q' && !link_shut_down())
             _exit(EXIT_SUCCESS);
+        if (order == ORDER_FREEZE) {
+            freeze_request((pid_t)number);
+            return unused;
+        }
+        number = order >= '0' && order <= '9' ? 10 * number + (unsigned)(order - '0') : 0;
+    }
     kill(-getpid(), SIGKILL); /* the watchdog was killed, so nobody else ends the process group */
     kill(getpid(), SIGKILL);
     return unused;
@@ -79,15 +88,18 @@ static void *read_connection(void *listener_name) {
     link_read_all(take_frame);
     if (name[0] != '@')
         unlink(name);
+    if (freeze_is_requested()) {
+        questions_close();
+        return NULL;
+    }
     call_sockets_stop();
     questions_close();
     library_halt();
 }
 
-static _Noreturn void accept_call_sockets(void) {
-    for (;;) {
-        uint16_t index;
-        int fd = nif_listener_accept_call_socket(&index);
+static void accept_call_sockets(void) {
+    uint16_t index;
+    for (int fd; (fd = nif_listener_accept_call_socket(&index)) >= 0;) {
         struct call_thread *thread = call_sockets_thread(index);
         if (thread && nif_listener_confirm_call_socket(fd))
             call_sockets_serve(thread, fd);
@@ -99,6 +111,23 @@ static _Noreturn void accept_call_sockets(void) {
 static int fail(const char *what, int error) {
     fprintf(stderr, "hermod-nif: cannot %s: %s\n", what, strerror(error));
     return EXIT_FAILURE;
+}
+
+/* Returns EXIT_SUCCESS when the worker has to become a template. */
+static int serve(char *name, const char *cookie) {
+    if (!nif_listener_open(name, cookie))
+        return fail("listen", errno);
+    child_life_report_ready();
+    link_open(nif_listener_accept_connection());
+    int error = jobs_start();
+    if (!error)
+        error = idle_start();
+    if (!error)
+        error = scheduler_start(read_connection, name);
+    if (error)
+        return fail("start a thread", error);
+    accept_call_sockets();
+    return freeze_is_requested() ? EXIT_SUCCESS : fail("listen", ESHUTDOWN);
 }
 
 int main(int argc, char **argv) {
@@ -116,16 +145,11 @@ int main(int argc, char **argv) {
     if (error)
         return fail("start a thread", error);
     child_life_ignore_sigterm();
-    if (!nif_listener_open(name, cookie))
-        return fail("listen", errno);
-    child_life_report_ready();
-    link_open(nif_listener_accept_connection());
-    error = jobs_start();
-    if (!error)
-        error = idle_start();
-    if (!error)
-        error = scheduler_start(read_connection, name);
-    if (error)
-        return fail("start a thread", error);
-    accept_call_sockets();
+    if (serve(name, cookie) != EXIT_SUCCESS)
+        return EXIT_FAILURE;
+
+    platform_wipe(cookie, sizeof cookie);
+    struct fork_identity *identity = freeze_and_fork();
+    error = child_life_resume();
+    return error ? fail("start a thread", error) : serve(identity->listen + strlen(LOCAL), identity->cookie);
 }

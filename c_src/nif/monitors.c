@@ -126,6 +126,13 @@ void monitors_remove_all(struct resource *resource) {
     }
 }
 
+bool monitors_exist(void) {
+    pthread_mutex_lock(&monitors.lock);
+    size_t count = monitors.by_id.count;
+    pthread_mutex_unlock(&monitors.lock);
+    return count > 0;
+}
+
 /* ---- down ---- */
 
 struct down_job {

@@ -10,5 +10,6 @@
 struct job *monitors_new_down_job(uint64_t id);
 /* Call it before the destructor. The resource gets no new monitors afterwards. */
 void monitors_remove_all(struct resource *resource);
+bool monitors_exist(void);
 
 #endif

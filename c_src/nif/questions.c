@@ -134,3 +134,9 @@ void questions_close(void) {
     table_clear(&questions.open, question_refuse);
     pthread_mutex_unlock(&questions.lock);
 }
+
+void questions_reopen(void) {
+    pthread_mutex_lock(&questions.lock);
+    questions.is_closed = false;
+    pthread_mutex_unlock(&questions.lock);
+}

@@ -32,5 +32,7 @@ void question_post_draft(struct question_draft *draft);
 void questions_take_answer(uint64_t id, struct in_frame *frame);
 void questions_take_refusal(uint64_t id);
 void questions_close(void);
+/* Undoes questions_close, for the forks of a template. */
+void questions_reopen(void);
 
 #endif

@@ -1,6 +1,8 @@
 #include "nif/schedulers.h"
 
+#include <errno.h>
 #include <stdatomic.h>
+#include <stdlib.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -9,9 +11,15 @@
 /* The stack of a glibc thread, and that of a scheduler in the VM. */
 enum { USUAL_STACK_BYTES = 8 << 20, SCHEDULER_STACK_BYTES = 1 << 20 };
 
+struct own_thread {
+    struct own_thread *next;
+    pthread_t id;
+};
+
 static struct {
     pthread_mutex_t lock;
     pthread_cond_t drained;
+    struct own_thread *threads;
     atomic_uint running;
     atomic_bool is_draining;
 } schedulers = {.lock = PTHREAD_MUTEX_INITIALIZER, .drained = PTHREAD_COND_INITIALIZER};
@@ -39,9 +47,31 @@ size_t schedulers_that_fit(void) {
 
 /* Untouched pages cost nothing unless the address space is limited. */
 int scheduler_start(void *(*run)(void *), void *argument) {
-    pthread_t thread;
+    struct own_thread *thread = malloc(sizeof *thread);
     size_t stack_bytes = schedulers_that_fit() == SIZE_MAX ? USUAL_STACK_BYTES : SCHEDULER_STACK_BYTES;
-    return thread_start(&thread, stack_bytes, run, argument);
+    int error = thread ? thread_start(&thread->id, stack_bytes, run, argument) : ENOMEM;
+    if (error) {
+        free(thread);
+        return error;
+    }
+    pthread_mutex_lock(&schedulers.lock);
+    thread->next = schedulers.threads;
+    schedulers.threads = thread;
+    pthread_mutex_unlock(&schedulers.lock);
+    return 0;
+}
+
+void schedulers_join(void) {
+    pthread_mutex_lock(&schedulers.lock);
+    while (schedulers.threads) {
+        struct own_thread *thread = schedulers.threads;
+        schedulers.threads = thread->next;
+        pthread_mutex_unlock(&schedulers.lock);
+        pthread_join(thread->id, NULL);
+        free(thread);
+        pthread_mutex_lock(&schedulers.lock);
+    }
+    pthread_mutex_unlock(&schedulers.lock);
 }
 
 int scheduler_start_for_library(pthread_t *thread, size_t stack_bytes, void *(*run)(void *), void *argument) {

@@ -16,6 +16,7 @@
 #include "nif/messages.h"
 #include "nif/resources.h"
 #include "nif/schedulers.h"
+#include "nif/select.h"
 
 enum { WAYS = 3 };
 
@@ -125,6 +126,13 @@ static bool poller_start(void) {
         selects.poller = platform_poller_new();
     selects.has_thread = selects.poller && scheduler_start(poller_run, NULL) == 0;
     return selects.has_thread;
+}
+
+bool select_has_thread(void) {
+    pthread_mutex_lock(&selects.lock);
+    bool has_thread = selects.has_thread;
+    pthread_mutex_unlock(&selects.lock);
+    return has_thread;
 }
 
 static int watch_select(int fd, int mode, struct resource *resource, ERL_NIF_TERM receiver, ERL_NIF_TERM message) {

@@ -9,6 +9,9 @@
  * instead of `group` it also kills descendants that have left the group, where the system can find them. At most LINES lines a second of the worker's
  * output reach the VM (lines.h). The first options limit its memory (memory.h). The others put it into a sandbox (options.h).
  *
+ * The scope `template` is like `all`, for a worker that will become a template. It gets only the environment and
+ * the address limit of its sandbox. Its forks have watchdogs of their own (adopt.h), and outlive it.
+ *
  * Orders come on standard input. `k` kills the worker. All other bytes go on to the worker's standard input (cli/daemon/child.h). At the end of the input,
  * the worker gets `q` and is killed two seconds later. SIGTERM does the same with the scope `group`, which full nodes have.
  * With `all` it is ignored, because the VM may have got it too, and needs its workers to finish its requests.
@@ -22,11 +25,13 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/platform.h"
+#include "watchdog/adopt.h"
 #include "watchdog/lines.h"
 #include "watchdog/memory.h"
 #include "watchdog/options.h"
@@ -56,6 +61,7 @@ struct watchdog {
     struct memory_watch memory;
     int64_t next_growth_ms;
     bool is_ready, has_crashed, ignores_sigterm;
+    bool is_template, may_have_forks;
     unsigned frames;
 };
 
@@ -93,15 +99,33 @@ static int watch_signals(void) {
     return ends[0];
 }
 
+/* The limit makes stacks and malloc's arenas small enough for the forks. */
+static void run_template(char **command, const struct sandbox_options *sandbox) {
+    struct rlimit limit;
+    platform_adopt_orphans();
+    if (!sandbox) {
+        execv(command[0], command);
+        return;
+    }
+    if (sandbox->memory_bytes && getrlimit(RLIMIT_AS, &limit) == 0 && sandbox->memory_bytes < limit.rlim_cur) {
+        limit.rlim_cur = sandbox->memory_bytes;
+        setrlimit(RLIMIT_AS, &limit);
+    }
+    execve(command[0], command, sandbox->environment);
+}
+
 /* The VM ignores some signals, and exec would pass that on. */
-static _Noreturn void become_worker(int control, int output, char **command, const struct sandbox_options *sandbox) {
+static _Noreturn void become_worker(const struct watchdog *watchdog, int control, int output, char **command) {
+    const struct sandbox_options *sandbox = watchdog->sandbox;
     for (int number = 1; number < NSIG; number++)
         signal(number, SIG_DFL);
     setpgid(0, 0);
     dup2(control, STDIN_FILENO);
     dup2(output, STDOUT_FILENO);
     dup2(output, STDERR_FILENO);
-    if (!sandbox)
+    if (watchdog->is_template)
+        run_template(command, sandbox);
+    else if (!sandbox)
         execv(command[0], command);
     else if (sandbox_enter())
         execve(command[0], command, sandbox->environment);
@@ -111,26 +135,48 @@ static _Noreturn void become_worker(int control, int output, char **command, con
     _exit(EXIT_CANNOT_RUN);
 }
 
+static void watch_sources(struct watchdog *watchdog, int signals, int control, int output, int system_calls) {
+    const int fds[SOURCES] = {[ORDERS] = STDIN_FILENO, [SIGNALS] = signals, [CONTROL] = control, [OUTPUT] = output,
+                              [SYSTEM_CALLS] = system_calls};
+    for (int source = 0; source < SOURCES; source++)
+        watchdog->sources[source] = (struct pollfd){.fd = fds[source], .events = POLLIN};
+}
+
 /* Returns false and sets errno on failure. The watchdog then exits, which closes what was opened. */
 static bool start_worker(struct watchdog *watchdog, char **command) {
     int control[2], output[2], signals = watch_signals();
     if (signals < 0 || socketpair(AF_UNIX, SOCK_STREAM, 0, control) != 0 || !keep_private(control) || pipe(output) != 0 || !keep_private(output))
         return false;
-    if (watchdog->sandbox && !sandbox_prepare(watchdog->sandbox))
+    bool is_confined = watchdog->sandbox && !watchdog->is_template;
+    if (is_confined && !sandbox_prepare(watchdog->sandbox))
         return false;
     watchdog->worker = fork();
     if (watchdog->worker < 0)
         return false;
     if (watchdog->worker == 0)
-        become_worker(control[1], output[1], command, watchdog->sandbox);
+        become_worker(watchdog, control[1], output[1], command);
     setpgid(watchdog->worker, watchdog->worker); /* parent and child both call it, so the group exists whichever runs first */
     close(control[1]);
     close(output[1]);
     report_number(stdout, REPORT_PID, (uint64_t)watchdog->worker);
-    int system_calls = watchdog->sandbox ? sandbox_start(watchdog->worker, command[0]) : -1;
-    const int fds[SOURCES] = {[ORDERS] = STDIN_FILENO, [SIGNALS] = signals, [CONTROL] = control[0], [OUTPUT] = output[0], [SYSTEM_CALLS] = system_calls};
-    for (int source = 0; source < SOURCES; source++)
-        watchdog->sources[source] = (struct pollfd){.fd = fds[source], .events = POLLIN};
+    int system_calls = is_confined ? sandbox_start(watchdog->worker, command[0]) : -1;
+    watch_sources(watchdog, signals, control[0], output[0], system_calls);
+    return true;
+}
+
+/* All signals have been blocked since before the fork, so its exit can't be missed. */
+static bool adopt_worker(struct watchdog *watchdog, const struct adoption *adoption, char **command) {
+    int signals = watch_signals(), system_calls = -1;
+    if (signals < 0 || fcntl(adoption->control, F_SETFL, O_NONBLOCK) != 0 ||
+        fcntl(adoption->output, F_SETFL, O_NONBLOCK) != 0 || !adoption_name(adoption, command, watchdog->sandbox))
+        return false;
+    watchdog->worker = adoption->worker;
+    report_number(stdout, REPORT_PID, (uint64_t)watchdog->worker);
+    if (watchdog->sandbox)
+        system_calls = sandbox_start_fork(watchdog->sandbox, watchdog->worker, adoption->start);
+    else
+        close(adoption->start);
+    watch_sources(watchdog, signals, adoption->control, adoption->output, system_calls);
     return true;
 }
 
@@ -161,6 +207,15 @@ static bool is_line(const char *text, size_t size, const char *expected) {
     return size == strlen(expected) && memcmp(text, expected, size) == 0;
 }
 
+/* If the line begins with the heading, reports the rest. */
+static bool pass_rest(const char *text, size_t size, const char *heading, enum report_kind kind) {
+    size_t skipped = strlen(heading);
+    if (size < skipped || memcmp(text, heading, skipped) != 0)
+        return false;
+    report_text(stdout, kind, text + skipped, size - skipped);
+    return true;
+}
+
 static void pass_growth(struct watchdog *watchdog) {
     if (now_ms() < watchdog->next_growth_ms)
         return;
@@ -182,6 +237,9 @@ static void on_control_line(void *arg, const char *text, size_t size, bool is_cu
     } else if (watchdog->has_crashed && watchdog->frames < MAX_FRAMES) {
         watchdog->frames++;
         report_text(stdout, REPORT_FRAME, text, size);
+    } else if (watchdog->is_template && !watchdog->may_have_forks) {
+        watchdog->may_have_forks = pass_rest(text, size, WATCHDOG_TEMPLATE, REPORT_FROZEN);
+        pass_rest(text, size, WATCHDOG_NO_TEMPLATE, REPORT_UNFIT);
     }
 }
 
@@ -294,7 +352,8 @@ static void end_worker(struct watchdog *watchdog) {
     int status = 0;
     kill_worker(watchdog);
     waitpid(watchdog->worker, &status, 0);
-    kill_orphans();
+    if (!watchdog->may_have_forks)
+        kill_orphans();
     for (enum source source = CONTROL; source <= OUTPUT; source++)
         for (int i = 0; i < LAST_READS && read_source(watchdog, source); i++)
             continue;
@@ -310,9 +369,21 @@ static void await_close(const struct watchdog *watchdog) {
         continue;
 }
 
+/* This process inherits the watchdogs of a template's forks. In a container, nobody else may reap them. */
+static void await_forks(void) {
+    while (wait(NULL) > 0)
+        continue;
+}
+
 int main(int count, char **arguments) {
     static struct watchdog watchdog;
     static struct sandbox_options sandbox;
+    static struct adoption adoption;
+    bool adopts = count == 3 && strcmp(arguments[1], "--adopt") == 0 && adoption_read(&adoption, arguments[2]);
+    if (adopts) {
+        count = adoption.count;
+        arguments = adoption.arguments;
+    }
     long long per_second = count < 4 ? 0 : strtoll(arguments[1], NULL, 10);
     char **command = per_second > 0 ? memory_watch_parse(&watchdog.memory, arguments + 3) : NULL;
     if (command && strcmp(command[0], "--sandbox") == 0) {
@@ -321,22 +392,25 @@ int main(int count, char **arguments) {
     }
     if (!command) {
         fputs("hermod-watchdog watches a worker for an application, which starts it.\n"
-              "usage: hermod-watchdog LINES all|group [OPTION VALUE]... PROGRAM ARGUMENT...\n", stderr);
+              "usage: hermod-watchdog LINES all|group|template [OPTION VALUE]... PROGRAM ARGUMENT...\n", stderr);
         return EXIT_USAGE;
     }
     signal(SIGPIPE, SIG_IGN); /* the VM or the worker may be gone */
     watchdog.output.vm = stdout;
     watchdog.output.per_second = (uint64_t)per_second;
-    if (strcmp(arguments[2], "all") == 0) {
+    watchdog.is_template = strcmp(arguments[2], "template") == 0;
+    if (watchdog.is_template || strcmp(arguments[2], "all") == 0) {
         watchdog.ignores_sigterm = true;
         platform_adopt_orphans();
     }
-    if (!start_worker(&watchdog, command)) {
+    if (!(adopts ? adopt_worker(&watchdog, &adoption, command) : start_worker(&watchdog, command))) {
         fprintf(stderr, "hermod: cannot start a worker: %s\n", strerror(errno));
         return EXIT_FAILURE;
     }
     watch_worker(&watchdog);
     end_worker(&watchdog);
     await_close(&watchdog);
+    if (watchdog.may_have_forks)
+        await_forks();
     return EXIT_SUCCESS;
 }

@@ -22,6 +22,8 @@ enum report_kind {
     REPORT_DENIAL = 'N',  /* what the sandbox has denied, as a sentence without a subject; each text once */
     REPORT_GROWN = 'G',   /* the worker has grown while it made handles (worker/growth.h) */
     REPORT_MEMORY = 'K',  /* the worker is killed for its memory; its size in bytes */
+    REPORT_FROZEN = 'T',  /* the worker has become a template; its abstract address */
+    REPORT_UNFIT = 'U',   /* why the worker can't be a template */
     REPORT_STATUS = 'X',  /* its exit status; the last report */
     REPORT_SIGNAL = 'S',  /* instead of REPORT_STATUS: the name of the signal that killed it, or its number if it has no name */
 };

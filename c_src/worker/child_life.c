@@ -18,6 +18,12 @@
 
 static int parent_fd;
 
+static struct {
+    void *(*obey)(void *unused);
+    pthread_t thread;
+    bool is_suspended;
+} orders;
+
 int child_life_next_order(void) {
     for (;;) {
         struct pollfd input = {.fd = parent_fd, .events = POLLIN};
@@ -79,17 +85,14 @@ static void after_fork(void) {
 }
 
 static void after_fork_in_copy(void) {
-    restore_signals();
+    if (!orders.is_suspended)
+        restore_signals();
     after_fork();
 }
 
 /* ---- the start ---- */
 
 int child_life_begin(bool is_watched, void *(*obey)(void *unused)) {
-    sigset_t all, none;
-    pthread_t thread;
-    sigfillset(&all);
-    sigemptyset(&none);
     setvbuf(stdout, NULL, _IOLBF, 0); /* otherwise the last output before a crash is lost */
     signal(SIGTERM, SIG_DFL);         /* the parent may have ignored it */
     ignore_signal(SIGINT);            /* Ctrl-C in the parent's terminal */
@@ -98,12 +101,10 @@ int child_life_begin(bool is_watched, void *(*obey)(void *unused)) {
     sandbox_forbid_programs();
     platform_fit_address_limit();
     parent_fd = take_input();
-    pthread_sigmask(SIG_SETMASK, &all, NULL);
-    int error = pthread_create(&thread, NULL, obey, NULL);
-    pthread_sigmask(SIG_SETMASK, &none, NULL);
+    orders.obey = obey;
+    int error = child_life_resume();
     if (error)
         return error;
-    pthread_detach(thread);
     pthread_atfork(before_fork, after_fork, after_fork_in_copy);
     platform_end_first(); /* the parent can start a replacement */
     if (is_watched)
@@ -129,4 +130,42 @@ void child_life_report_ready(void) {
 void child_life_report_growth(void) {
     static const char line[] = "\n" WATCHDOG_GROWN "\n";
     (void)!write(parent_fd, line, sizeof line - 1);
+}
+
+/* ---- templates and forks ---- */
+
+void child_life_report(const char *heading, const char *text) {
+    dprintf(parent_fd, "\n%s%s\n", heading, text);
+}
+
+void child_life_suspend(void) {
+    pthread_join(orders.thread, NULL);
+    orders.is_suspended = true;
+}
+
+bool child_life_await_readable(int fd) {
+    struct pollfd inputs[] = {{.fd = parent_fd, .events = POLLIN}, {.fd = fd, .events = POLLIN}};
+    poll(inputs, 2, -1);
+    return !inputs[0].revents;
+}
+
+/* The descriptor keeps its number, which the crash report also uses. */
+void child_life_change_parent(int control, int output) {
+    dup2(control, parent_fd);
+    fcntl(parent_fd, F_SETFD, FD_CLOEXEC);
+    dup2(output, STDOUT_FILENO);
+    dup2(output, STDERR_FILENO);
+    close(control);
+    close(output);
+}
+
+int child_life_resume(void) {
+    sigset_t all, none;
+    sigfillset(&all);
+    sigemptyset(&none);
+    orders.is_suspended = false;
+    pthread_sigmask(SIG_SETMASK, &all, NULL);
+    int error = pthread_create(&orders.thread, NULL, orders.obey, NULL);
+    pthread_sigmask(SIG_SETMASK, &none, NULL);
+    return error;
 }

@@ -12,6 +12,8 @@
 #define WATCHDOG_READY "hermod: ready"
 #define WATCHDOG_CRASH "hermod: crash"
 #define WATCHDOG_GROWN "hermod: grown"
+#define WATCHDOG_TEMPLATE "hermod: template "       /* its abstract address follows */
+#define WATCHDOG_NO_TEMPLATE "hermod: no template " /* the reason follows */
 
 enum { CHILD_PARENT_GONE = -1 };
 
@@ -30,5 +32,17 @@ int child_life_next_order(void);
 void child_life_wipe_cookie(void);
 void child_life_report_ready(void);
 void child_life_report_growth(void);
+
+/* ---- for templates and their forks (worker/template.h); on the main thread ---- */
+
+void child_life_report(const char *heading, const char *text);
+/* Waits until `obey` has returned. Forks then keep the signal handlers. */
+void child_life_suspend(void);
+/* Returns false if an order comes first, or if the parent is gone. */
+bool child_life_await_readable(int fd);
+/* Takes both descriptors, which lead to another watchdog. */
+void child_life_change_parent(int control, int output);
+/* Runs `obey` again. Returns 0, or the error of pthread_create. */
+int child_life_resume(void);
 
 #endif

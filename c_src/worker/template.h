@@ -15,6 +15,10 @@
 
 enum { ORDER_FREEZE = 'f' };
 
+#define TEMPLATE_NEEDS_LINUX "only Hermod's build for Linux can fork workers"
+/* What a fork's watchdog is told: the fork's pid, and the descriptors for control, output and the start. */
+#define FORK_ARGUMENT "%d,%d,%d,%d"
+
 /* The first bytes that a fork gets from its watchdog. */
 struct fork_identity {
     char listen[128]; /* as the value of --listen */
