@@ -1,5 +1,6 @@
 #include "cli/daemon/child.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdint.h>
@@ -11,7 +12,10 @@
 
 #include "worker/child_life.h"
 #include "worker/growth.h"
+#include "worker/template.h"
 #include "cli/program/complain.h"
+#include "node/fork.h"
+#include "node/post.h"
 #include "node/worker.h"
 #include "otp/typed/typed.h"
 #include "services/services.h"
@@ -50,6 +54,8 @@ int child_settings(struct settings *settings, char *why, size_t capacity) {
 static struct {
     bool is_watchdog, is_worker;
     atomic_bool is_stopping;
+    hm_node *_Atomic node;    /* of a worker */
+    _Atomic pid_t frozen_for; /* the VM that wants this worker as a template, or 0 */
     struct worker_orders orders;
 } parent = {.orders = WORKER_ORDERS_INIT};
 
@@ -76,6 +82,11 @@ static void *obey(void *arg) {
             worker_cancel(&parent.orders, number);
         if (order == 'd')
             worker_demand(&parent.orders, number);
+        if (order == ORDER_FREEZE && number && parent.node && !parent.is_stopping) {
+            parent.frozen_for = (pid_t)number;
+            post_break_loop(parent.node);
+            return NULL;
+        }
         number = order >= '0' && order <= '9' ? 10 * number + (uint64_t)(order - '0') : 0;
     }
     if (parent.is_watchdog) /* the watchdog was killed, so nobody else will kill the process group */
@@ -109,9 +120,42 @@ int child_keep_cookie(const char *cookie) {
 int child_become_worker(hm_node *node) {
     parent.orders.on_handle = growth_check;
     worker_begin(node, &parent.orders);
+    parent.node = node;
     return typed_serve_vm(node) == HM_OK ? EXIT_FINE : give_up(EXIT_FAILED, "out of memory");
 }
 
 void child_report_ready(void) {
+    child_life_report_ready();
+}
+
+/* ---- a template and its forks ---- */
+
+static bool has_further_sockets(const struct settings *settings) {
+    return settings->metrics || settings->channels || settings->trace_port || settings->discover.count ||
+           !settings->no_epmd;
+}
+
+static _Noreturn void fail_fork(const char *reason) {
+    _exit(give_up(EXIT_FAILED, "a forked worker cannot start: %s", reason));
+}
+
+void child_fork_if_frozen(const struct settings *settings) {
+    pid_t vm = atomic_exchange(&parent.frozen_for, 0);
+    if (!vm)
+        return;
+    if (has_further_sockets(settings))
+        template_refuse("an option in args opens a socket, which forks would share");
+    node_prepare_fork(parent.node);
+
+    const struct fork_identity *identity = template_serve(vm);
+
+    parent.orders.cancelled_call = 0;
+    parent.orders.demand_call = 0;
+    int error = node_continue_in_fork(parent.node, identity->cookie, identity->listen);
+    if (error)
+        fail_fork(error == HM_ESYSTEM ? strerror(errno) : hm_strerror(error));
+    error = child_life_resume();
+    if (error)
+        fail_fork(strerror(error));
     child_life_report_ready();
 }

@@ -37,5 +37,8 @@ int child_keep_cookie(const char *cookie);
 int child_become_worker(hm_node *node);
 /* Tells the watchdog that the node can be reached (--watched). */
 void child_report_ready(void);
+/* Call it when the event loop has returned. If the VM has frozen this worker, it becomes a template
+ * (worker/template.h). The function then returns only in forks, which are ready to run the loop. */
+void child_fork_if_frozen(const struct settings *settings);
 
 #endif

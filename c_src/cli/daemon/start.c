@@ -478,9 +478,11 @@ static int run_daemon(struct daemon *daemon) {
     error = apply_start(daemon->node, settings, on_ready, daemon, why, sizeof why);
     if (error)
         return give_up(exit_code_of(error), "%s", why);
-    while (!daemon->over)
+    while (!daemon->over) {
+        child_fork_if_frozen(settings);
         if (event_base_loop(daemon->base, 0) < 0)
             return give_up(EXIT_FAILED, "the event loop failed: %s", strerror(errno));
+    }
     return daemon->code;
 }
 
