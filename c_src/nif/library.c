@@ -11,6 +11,7 @@
 #include "nif/clock.h"
 #include "nif/fatal.h"
 #include "nif/link.h"
+#include "nif/resources.h"
 #include "nif/schedulers.h"
 
 enum { DRIVER_MAJOR_VERSION = 3, DRIVER_MINOR_VERSION = 3, VERSION_BYTES = 32, TEXT_BYTES = 2048 };
@@ -194,6 +195,7 @@ ERL_NIF_TERM library_module(void) {
 
 void library_halt(void) {
     if (library.is_loaded) {
+        resources_halt();
         exports_release_all();
         fflush(NULL); /* a destructor may block until the watchdog kills the worker */
         cleanup_await_all();

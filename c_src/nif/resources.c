@@ -12,6 +12,7 @@ static struct {
     pthread_mutex_t lock;
     ErlNifResourceType *types;
     _Atomic uint64_t last_number;
+    _Atomic uint64_t first_after_halt; /* 0 while the worker runs */
 } resources = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 /* ---- types ---- */
@@ -84,9 +85,15 @@ static void resource_on_unused(struct counted *counted) {
         free(resource);
         return;
     }
+    if (resources.first_after_halt && resource->entry.key >= resources.first_after_halt)
+        return;
     resource->destruction = (struct job){.run = resource_destruct, .kind = JOB_DESTRUCTOR};
     resource->cleanup_round = cleanup_begin();
     jobs_add(&resource->destruction);
+}
+
+void resources_halt(void) {
+    resources.first_after_halt = resources.last_number + 1;
 }
 
 /* ---- for the library ---- */

@@ -35,4 +35,8 @@ static inline struct resource *resource_of(void *object) {
     return (struct resource *)((char *)object - offsetof(struct resource, object));
 }
 
+/* Resources that are created from now on are never destroyed. vix's destructor sends a new resource to the VM. When
+ * the VM no longer takes it, that one's destructor would do the same, without end. */
+void resources_halt(void);
+
 #endif
