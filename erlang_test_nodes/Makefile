@@ -69,6 +69,15 @@ $(OUT)/cxx.so: $(HERE)/c_src/cxx/cxx.cpp $(wildcard $(ROOT)/include/hermod/*.h*)
 	$(CXX) -std=c++17 -O0 -g1 -Wall -Wextra -pedantic -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $< \
 	    -ffunction-sections -fdata-sections -static-libstdc++ -static-libgcc -Wl,--exclude-libs,ALL -Wl,--gc-sections
 
+subject: $(OUT)/forked.so $(OUT)/forked_nif.so
+$(OUT)/forked.so: $(HERE)/c_src/fork/forked.c $(wildcard $(ROOT)/include/hermod/*.h)
+	@mkdir -p $(OUT)
+	$(CC) -std=gnu11 $(CFLAGS) -O0 -Wall -Wextra -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $<
+
+$(OUT)/forked_nif.so: $(HERE)/c_src/fork/forked.c
+	@mkdir -p $(OUT)
+	$(CC) $(NIF_CFLAGS) -DAS_NIF -O0 -Wno-unused-parameter -o $@ $<
+
 subject: $(OUT)/terms_nif.so
 $(OUT)/terms_nif.so: $(wildcard $(HERE)/c_src/nif_terms/*.[ch])
 	@mkdir -p $(OUT)
