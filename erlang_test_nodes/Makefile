@@ -3,6 +3,7 @@
 #   subject.so                      the subject in C, for `hermod start --load'
 #   native.so, unruly.so, typed.so  the native code of applications
 #   probe_nif.so                    an ordinary NIF library
+#   stateful.so, stateful_nif.so    one library with state, as typed functions and as NIFs
 #   refused_*.so                    NIF libraries that cannot be loaded
 #   cxx.so                          native code in C++; it takes longer, so it has a target of its own
 OUT ?= $(error say where to build: make OUT=dir)
@@ -59,6 +60,11 @@ $(OUT)/probe_nif.so: $(HERE)/c_src/nif/probe_nif.c
 	@mkdir -p $(OUT)
 	$(CC) $(NIF_CFLAGS) -o $@ $<
 
+subject: $(OUT)/memory_nif.so
+$(OUT)/memory_nif.so: $(HERE)/c_src/memory/memory_nif.c
+	@mkdir -p $(OUT)
+	$(CC) $(NIF_CFLAGS) -o $@ $<
+
 $(OUT)/refused_%.so: $(HERE)/c_src/nif/refused.c
 	@mkdir -p $(OUT)
 	$(CC) $(NIF_CFLAGS) -DREFUSED_$* -o $@ $<
@@ -82,6 +88,17 @@ subject: $(OUT)/terms_nif.so
 $(OUT)/terms_nif.so: $(wildcard $(HERE)/c_src/nif_terms/*.[ch])
 	@mkdir -p $(OUT)
 	$(CC) $(NIF_CFLAGS) -O0 -Wno-unused-parameter -Wno-enum-conversion -o $@ $(filter %.c,$^)
+
+subject: $(OUT)/stateful.so $(OUT)/stateful_nif.so
+STATEFUL := $(wildcard $(HERE)/c_src/stateful/stateful.[ch])
+
+$(OUT)/stateful.so: $(HERE)/c_src/stateful/as_typed.c $(STATEFUL) $(wildcard $(ROOT)/include/hermod/*.h)
+	@mkdir -p $(OUT)
+	$(CC) -std=gnu11 $(CFLAGS) -O0 -Wall -Wextra -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $(filter %.c,$^)
+
+$(OUT)/stateful_nif.so: $(HERE)/c_src/stateful/as_nif.c $(STATEFUL)
+	@mkdir -p $(OUT)
+	$(CC) $(NIF_CFLAGS) -O0 -Wno-unused-parameter -o $@ $(filter %.c,$^)
 
 ifeq ($(shell uname -s),Linux)
 subject: $(OUT)/attempts.so $(OUT)/attempts_nif.so $(OUT)/without

@@ -6,9 +6,8 @@
 
 all() ->
     case target:kind() of
-        hermod -> [with_size_a_crash_costs_one_call, with_size_a_resource_is_refused, with_size_a_caller_takes_its_worker_along,
-                   a_timeout_ends_the_worker, max_memory_replaces_the_worker, a_restart_lets_running_calls_finish, a_new_name_makes_resources_stale,
-                   busy_wait_is_a_boolean]
+        hermod -> [with_size_a_crash_costs_one_call, with_size_a_caller_takes_its_worker_along,
+                   a_timeout_ends_the_worker, a_new_name_makes_resources_stale, busy_wait_is_a_boolean]
                   ++ [workers_get_the_initial_environment || os:type() =:= {unix, linux}];
         beam -> []
     end.
@@ -52,10 +51,6 @@ with_size_a_crash_costs_one_call(_) ->
     ?assertNotEqual(Blocked, probe_nif:os_pid()),
     ?assert(is_process_alive(Caller) andalso unruly:runs(Blocked)).
 
-with_size_a_resource_is_refused(_) ->
-    load([{size, 1}]),
-    ?assertEqual(handle_with_size, outcome(fun() -> probe_nif:box(1) end)).
-
 with_size_a_caller_takes_its_worker_along(_) ->
     load([{size, 1}]),
     OsPid = probe_nif:os_pid(),
@@ -70,23 +65,10 @@ a_timeout_ends_the_worker(_) ->
     logged("took longer than its timeout.*wait_at_gate"),
     ?assertEqual(stale_handle, outcome(fun() -> probe_nif:number(Box) end)).
 
-max_memory_replaces_the_worker(_) ->
-    load([{max_memory, 1}]),
-    OsPid = probe_nif:os_pid(),
-    logged(["the worker \\(", integer_to_list(OsPid), "\\) has \\d+ bytes of memory, more than max_memory"]),
-    eventually(fun() -> probe_nif:os_pid() =/= OsPid end).
-
 eventually(Holds) -> eventually(Holds, ?PATIENCE div 10).
 
 eventually(Holds, Tries) ->
     Holds() orelse begin ?assert(Tries > 0), timer:sleep(10), eventually(Holds, Tries - 1) end.
-
-a_restart_lets_running_calls_finish(_) ->
-    load([]),
-    {OsPid, Caller} = {probe_nif:os_pid(), blocked_caller()},
-    ok = hermod:restart(probe_nif),
-    eventually(fun() -> probe_nif:os_pid() =/= OsPid end),
-    ?assert(is_process_alive(Caller) andalso unruly:runs(OsPid)).
 
 a_new_name_makes_resources_stale(_) ->
     load([]),

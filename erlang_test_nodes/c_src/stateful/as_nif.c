@@ -1,0 +1,88 @@
+/* stateful.h as a NIF library. Its module is src/stateful_nif.erl. */
+#include <erl_nif.h>
+#include <limits.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "stateful.h"
+
+#define NIF(name) static ERL_NIF_TERM nif_##name(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
+
+static ErlNifResourceType *document_type;
+
+static ERL_NIF_TERM with_number(ErlNifEnv *env, ERL_NIF_TERM term, void (*function)(int)) {
+    int number;
+    if (!enif_get_int(env, term, &number))
+        return enif_make_badarg(env);
+    function(number);
+    return enif_make_atom(env, "ok");
+}
+
+static ERL_NIF_TERM with_path(ErlNifEnv *env, ERL_NIF_TERM term, void (*function)(const char *)) {
+    char path[PATH_MAX] = "";
+    ErlNifBinary binary;
+    if (!enif_inspect_binary(env, term, &binary) || binary.size >= sizeof path)
+        return enif_make_badarg(env);
+    memcpy(path, binary.data, binary.size);
+    function(path);
+    return enif_make_atom(env, "ok");
+}
+
+static int is_document(ErlNifEnv *env, ERL_NIF_TERM term) {
+    void *document;
+    return enif_get_resource(env, term, document_type, &document);
+}
+
+NIF(set) { return with_number(env, argv[0], stateful_set); }
+NIF(wait) { return with_path(env, argv[0], stateful_wait); }
+NIF(leak) { return with_number(env, argv[0], stateful_leak); }
+NIF(journal) { return with_path(env, argv[0], stateful_journal); }
+NIF(quit) { return with_number(env, argv[0], _exit); }
+NIF(touch) { return is_document(env, argv[0]) ? enif_make_atom(env, "ok") : enif_make_badarg(env); }
+
+NIF(leak_and_wait) {
+    with_number(env, argv[0], stateful_leak);
+    return with_path(env, argv[1], stateful_wait);
+}
+
+NIF(open) {
+    struct document *document = enif_alloc_resource(document_type, sizeof *document);
+    stateful_open(document);
+    ERL_NIF_TERM term = enif_make_resource(env, document);
+    enif_release_resource(document);
+    return term;
+}
+
+NIF(state) {
+    for (ERL_NIF_TERM head, rest = argv[0]; enif_get_list_cell(env, rest, &head, &rest);)
+        if (!is_document(env, head))
+            return enif_make_badarg(env);
+    int state[STATEFUL_MAX_STATE];
+    ERL_NIF_TERM list = enif_make_list(env, 0);
+    for (unsigned left = stateful_state(state); left > 0; left--)
+        list = enif_make_list_cell(env, enif_make_int(env, state[left - 1]), list);
+    return list;
+}
+
+static void document_destroy(ErlNifEnv *env, void *document) {
+    stateful_close(document);
+}
+
+static int load(ErlNifEnv *env, void **data, ERL_NIF_TERM info) {
+    document_type = enif_open_resource_type(env, NULL, "document", document_destroy, ERL_NIF_RT_CREATE, NULL);
+    return !document_type;
+}
+
+static ErlNifFunc functions[] = {
+    {"set", 1, nif_set, 0},
+    {"wait", 1, nif_wait, ERL_NIF_DIRTY_JOB_IO_BOUND},
+    {"leak", 1, nif_leak, ERL_NIF_DIRTY_JOB_CPU_BOUND},
+    {"leak_and_wait", 2, nif_leak_and_wait, ERL_NIF_DIRTY_JOB_IO_BOUND},
+    {"journal", 1, nif_journal, ERL_NIF_DIRTY_JOB_IO_BOUND},
+    {"quit", 1, nif_quit, 0},
+    {"touch", 1, nif_touch, 0},
+    {"open", 0, nif_open, 0},
+    {"state", 1, nif_state, 0},
+};
+
+ERL_NIF_INIT(stateful_nif, functions, load, NULL, NULL, NULL)

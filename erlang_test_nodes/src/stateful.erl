@@ -1,0 +1,91 @@
+%% Runs c_src/stateful as a NIF library or as typed functions, behind one interface.
+-module(stateful).
+-export([start/2, stop/0, info/0, restart/0, call/2, value/2, os_pid/0, os_pid/1, settings/0]).
+-export([megabytes_of_limit/0, new_path/0]).
+-export_type([kind/0]).
+
+-define(PATIENCE, 30000).
+-define(NAME, stateful_nif).
+
+-type kind() :: nif | typed.
+
+-spec start(kind(), [{atom(), term()}]) -> ok | {error, term()}.
+start(Kind, Options) ->
+    persistent_term:put(?MODULE, Kind),
+    Defaults = #{start_timeout => ?PATIENCE, timeout => ?PATIENCE, busy_wait => false},
+    start_kind(Kind, maps:to_list(maps:merge(Defaults, maps:from_list(Options)))).
+
+start_kind(nif, Options) ->
+    persistent_term:erase({hermod_nif_libraries, ?NAME}),   % or this would count as a reload
+    ok = hermod_nif_libraries:activate_all(),
+    {?NAME, Original, File} = code:get_object_code(?NAME),
+    {ok, Beam} = hermod_nif_patch:patch(Original, probe, Options),
+    _ = code:purge(?NAME),
+    {module, ?NAME} = code:load_binary(?NAME, File, Beam),
+    stateful_nif:load(built("stateful_nif"));
+start_kind(typed, Options) ->
+    case hermod:start_link([{name, ?MODULE}, {load, built("stateful.so")} | Options]) of
+        {ok, Pool} -> unlink(Pool), ok;
+        Error -> Error
+    end.
+
+built(File) -> filename:join(filename:dirname(unruly:library()), File).
+
+name() ->
+    case persistent_term:get(?MODULE, typed) of
+        nif -> ?NAME;
+        typed -> ?MODULE
+    end.
+
+%% A NIF library is stopped as at the end of the VM. Otherwise the next call would start it again.
+-spec stop() -> ok.
+stop() ->
+    case name() of
+        ?NAME -> hermod_nif_libraries:stop_all();
+        Name -> try gen_server:stop(Name) catch exit:noproc -> ok end
+    end.
+
+-spec info() -> hermod:info().
+info() -> hermod:info(name()).
+
+-spec restart() -> ok.
+restart() -> hermod:restart(name()).
+
+-spec call(atom(), [term()]) -> {ok, term()} | {error, hermod:reason()}.
+call(Function, Arguments) -> call(persistent_term:get(?MODULE), Function, Arguments).
+
+call(typed, Function, Arguments) ->
+    hermod:call(?MODULE, Function, Arguments);
+call(nif, Function, Arguments) ->
+    try
+        {ok, apply(?NAME, Function, Arguments)}
+    catch
+        error:{hermod, Reason} -> {error, Reason};
+        error:#{reason := Reason} -> {error, Reason}
+    end.
+
+-spec value(atom(), [term()]) -> term().
+value(Function, Arguments) ->
+    {ok, Value} = call(Function, Arguments),
+    Value.
+
+%% Returns the OS pid of the worker that takes a call without handles.
+-spec os_pid() -> pos_integer().
+os_pid() -> hd(value(state, [[]])).
+
+-spec os_pid(Document :: reference()) -> pos_integer().
+os_pid(Document) -> hd(value(state, [[Document]])).
+
+-spec settings() -> [integer()].
+settings() -> tl(value(state, [[]])).
+
+%% Returns a limit for memory that a worker exceeds only by leak/1.
+-spec megabytes_of_limit() -> pos_integer().
+megabytes_of_limit() ->
+    case unruly:is_sanitized() of
+        true -> 160;
+        false -> 32
+    end.
+
+-spec new_path() -> binary().
+new_path() -> unicode:characters_to_binary(filename:join(target:log_dir(), target:unique("file"))).

@@ -1,0 +1,35 @@
+%% The module of c_src/stateful/as_nif.c. c_src/stateful/stateful.h says what the functions do.
+-module(stateful_nif).
+-export([load/1, set/1, wait/1, leak/1, leak_and_wait/2, journal/1, quit/1, touch/1, open/0, state/1]).
+
+-spec load(file:filename()) -> ok | {error, {atom(), string()}}.
+load(Path) -> erlang:load_nif(Path, 0).
+
+-spec set(integer()) -> ok.
+set(_) -> erlang:nif_error(not_loaded).
+
+-spec wait(Path :: binary()) -> ok.
+wait(_) -> erlang:nif_error(not_loaded).
+
+-spec leak(Megabytes :: pos_integer()) -> ok.
+leak(_) -> erlang:nif_error(not_loaded).
+
+-spec leak_and_wait(Megabytes :: pos_integer(), Path :: binary()) -> ok.
+leak_and_wait(_, _) -> erlang:nif_error(not_loaded).
+
+-spec journal(Path :: binary()) -> ok.
+journal(_) -> erlang:nif_error(not_loaded).
+
+-spec quit(ExitStatus :: byte()) -> ok.
+quit(_) -> erlang:nif_error(not_loaded).
+
+%% Only checks its argument.
+-spec touch(Document :: reference()) -> ok.
+touch(_) -> erlang:nif_error(not_loaded).
+
+-spec open() -> Document :: reference().
+open() -> erlang:nif_error(not_loaded).
+
+%% Returns the OS pid, followed by the settings. The documents only choose the worker.
+-spec state(Documents :: [reference()]) -> [integer(), ...].
+state(_) -> erlang:nif_error(not_loaded).
