@@ -23,7 +23,7 @@ end_per_suite(_) -> ok.
 
 built(Name) -> filename:join(filename:dirname(unruly:library()), Name).
 
-%% AddressSanitizer's runtime reads files that a sandbox denies.
+%% AddressSanitizer needs more addresses than a sandbox's `memory', and its leak check needs ptrace.
 sandboxes() ->
     [[{sandbox, true}] || not unruly:is_sanitized(), os:cmd("'" ++ built("without") ++ "'; echo $?") =:= "0\n"].
 
