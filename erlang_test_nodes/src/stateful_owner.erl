@@ -13,11 +13,14 @@ supervise(Observer) ->
     ok = application:load({application, stateful_app, [{mod, {?MODULE, Observer}}]}),
     ok = application:start(stateful_app).
 
--spec stop() -> ok.
+%% Hermod may just be starting the application, and application:stop/1 does not wait for that.
+-spec stop() -> true.
 stop() ->
-    _ = application:stop(stateful_app),
-    _ = application:unload(stateful_app),
-    ok.
+    target:wait(fun() ->
+        _ = application:stop(stateful_app),
+        _ = application:unload(stateful_app),
+        not lists:any(fun({_, Apps}) -> lists:keymember(stateful_app, 1, Apps) end, application:info())
+    end).
 
 -spec start_link(pid()) -> gen_server:start_ret().
 start_link(Observer) -> gen_server:start_link({local, ?MODULE}, ?MODULE, {owner, Observer}, []).
