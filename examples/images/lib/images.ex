@@ -20,6 +20,22 @@ defmodule Images do
   def thumbnail(jpeg, size, timeout \\ 5000), do: ask(:thumbnail, [jpeg, size], timeout)
 
   @doc """
+  Returns a thumbnail of an uploaded file, such as a `Plug.Upload`.
+
+  The upload gets a fresh worker, which can read no other upload.
+  """
+  @spec thumbnail_of_upload(%{:path => String.t(), any() => any()}, 1..2000, timeout()) ::
+          {:ok, binary()} | {:error, reason()}
+  def thumbnail_of_upload(%{path: path}, size, timeout \\ 5000) do
+    Hermod.isolate(Images, [read: [path], timeout: timeout, memory_limit: 150_000_000], fn ->
+      ask(:thumbnail_of_file, [path, size], timeout)
+    end)
+  rescue
+    # The upload got no worker, for example because too many others are waiting
+    error in Hermod.Error -> {:error, error.reason}
+  end
+
+  @doc """
   Returns the information in the file's header.
 
       iex> Images.info(File.read!("holiday.jpg"))

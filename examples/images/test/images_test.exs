@@ -48,6 +48,24 @@ defmodule ImagesTest do
     end
   end
 
+  describe "thumbnail_of_upload/3" do
+    test "reads the file", %{picture: picture} do
+      assert Images.thumbnail_of_upload(upload(picture), 8) == Images.thumbnail(picture, 8)
+      assert Images.thumbnail_of_upload(upload(""), 8) == {:error, "Empty input file"}
+    end
+
+    test "a bad upload fails no other", %{picture: picture, endless: endless} do
+      slow = upload(endless)
+      task = Task.async(fn -> Images.thumbnail_of_upload(slow, 8, 2000) end)
+      assert {:ok, _} = Images.thumbnail_of_upload(upload(picture), 8, 30_000)
+      assert Task.await(task, :infinity) == {:error, :timeout}
+
+      huge = upload(Jpeg.progressive(10_000, 10_000, 1000))
+      assert Images.thumbnail_of_upload(huge, 8, 30_000) == {:error, :out_of_memory}
+      assert {:ok, _} = Images.thumbnail_of_upload(upload(picture), 8, 30_000)
+    end
+  end
+
   test "info/1 reads the header", %{picture: picture, endless: endless} do
     assert Images.info(picture) ==
              {:ok, %{width: 32, height: 16, color: :grey, progressive: false}}
@@ -95,6 +113,13 @@ defmodule ImagesTest do
     assert {:ok, _} = Images.thumbnail(picture, 8, :infinity)
     Enum.each([fourth | others], &Task.shutdown(&1, :brutal_kill))
     wait_for_new(4, programs)
+  end
+
+  defp upload(content) do
+    path = Path.join(System.tmp_dir!(), "upload-#{System.pid()}#{System.unique_integer()}")
+    File.write!(path, content)
+    on_exit(fn -> File.rm(path) end)
+    %{path: path}
   end
 
   defp start_endless(picture), do: Task.async(fn -> Images.thumbnail(picture, 100, :infinity) end)
