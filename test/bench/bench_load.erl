@@ -153,6 +153,8 @@ figure(workers, _, {Beam, _}) ->
     bench_native:run(main, Beam) + bench_nifs:run(main);
 figure(typed, _, _) ->
     bench_typed:run();
+figure(blocks, _, _) ->
+    bench_blocks:run();
 figure(nifs, _, _) ->
     bench_nifs:run(all);
 figure(overload, _, _) ->
