@@ -27,6 +27,7 @@ groups() ->
     OnlyNifs = [a_holder_stays_with_the_old_worker, hung_calls_cost_the_worker,
                 an_abandoned_call_keeps_the_worker, a_retired_worker_ends_with_its_callers,
                 with_size_a_holder_stays, with_size_children_follow, with_size_a_binding_ends,
+                with_size_a_user_of_a_resource_stays, with_size_a_parent_inherits,
                 with_size_two_workers_do_not_mix, with_size_a_resource_makes_calls_concurrent],
     [{nif, Both ++ OnlyNifs}, {typed, Both ++ [a_waiting_call_stays_with_its_handles]}].
 
@@ -481,6 +482,27 @@ with_size_children_follow(Config) ->
     Test = self(),
     ?assertEqual(OsPid, await(spawn_link(fun() -> Test ! {result, self(), os_pid()} end))),
     ?assertEqual(OsPid, elsewhere(fun() -> put('$callers', [Test]), os_pid() end)),
+    finish(Call).
+
+with_size_a_user_of_a_resource_stays(Config) ->
+    start(Config, [{size, 2}]),
+    {Call, OsPid} = hold_in_busy_worker(),
+    {InBusy, InFree} = {get(document), elsewhere(fun() -> value(open, []) end)},
+    ?assertNotEqual(OsPid, os_pid(InFree)),
+    Documents = [InBusy, InFree, InBusy],
+    Followed = elsewhere(fun() -> [begin value(touch, [Document]), os_pid() end || Document <- Documents] end),
+    ?assertEqual([os_pid(Document) || Document <- Documents], Followed),
+    finish(Call).
+
+with_size_a_parent_inherits(Config) ->
+    start(Config, [{size, 2}]),
+    {Call, OsPid} = hold_in_busy_worker(),
+    {_, Ref} = spawn_monitor(fun() -> exit(value(open, [])) end),
+    Inherited = ?EXPECT({'DOWN', Ref, _, _, Document}, Document),
+    drop(document),
+    target:wait(fun() -> value(documents, []) =:= 1 end),
+    ?assertEqual(OsPid, os_pid()),
+    ?assertEqual(OsPid, os_pid(Inherited)),
     finish(Call).
 
 with_size_a_binding_ends(Config) ->

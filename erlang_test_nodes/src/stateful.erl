@@ -1,7 +1,7 @@
 %% Runs c_src/stateful as a NIF library or as typed functions, behind one interface.
 -module(stateful).
 -export([start/2, stop/0, info/0, restart/0, call/2, value/2, os_pid/0, os_pid/1, settings/0]).
--export([megabytes_of_limit/0, new_path/0]).
+-export([name/0, megabytes_of_limit/0, new_path/0]).
 -export_type([kind/0]).
 
 -define(PATIENCE, 30000).
@@ -31,6 +31,7 @@ start_kind(typed, Options) ->
 
 built(File) -> filename:join(filename:dirname(unruly:library()), File).
 
+-spec name() -> atom().
 name() ->
     case persistent_term:get(?MODULE, typed) of
         nif -> ?NAME;

@@ -1,6 +1,7 @@
 %% The module of c_src/stateful/as_nif.c. c_src/stateful/stateful.h says what the functions do.
 -module(stateful_nif).
 -export([load/1, set/1, wait/1, leak/1, leak_and_wait/2, journal/1, quit/1, touch/1, open/0, state/1]).
+-export([crash/0, access/1, relay/1, documents/0]).
 
 -spec load(file:filename()) -> ok | {error, {atom(), string()}}.
 load(Path) -> erlang:load_nif(Path, 0).
@@ -22,6 +23,20 @@ journal(_) -> erlang:nif_error(not_loaded).
 
 -spec quit(ExitStatus :: byte()) -> ok.
 quit(_) -> erlang:nif_error(not_loaded).
+
+-spec crash() -> ok.
+crash() -> erlang:nif_error(not_loaded).
+
+-spec access(Path :: binary()) -> write | read | none.
+access(_) -> erlang:nif_error(not_loaded).
+
+%% Returns a resource whose destructor sends a new one to the janitor, as vix's do.
+-spec relay(Janitor :: pid()) -> reference().
+relay(_) -> erlang:nif_error(not_loaded).
+
+%% Returns how many documents are alive.
+-spec documents() -> non_neg_integer().
+documents() -> erlang:nif_error(not_loaded).
 
 %% Only checks its argument.
 -spec touch(Document :: reference()) -> ok.

@@ -1,6 +1,7 @@
 /* stateful.h as a NIF library. Its module is src/stateful_nif.erl. */
 #include <erl_nif.h>
 #include <limits.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -8,7 +9,8 @@
 
 #define NIF(name) static ERL_NIF_TERM nif_##name(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 
-static ErlNifResourceType *document_type;
+static ErlNifResourceType *document_type, *relay_type;
+static _Atomic int document_count;
 
 static ERL_NIF_TERM with_number(ErlNifEnv *env, ERL_NIF_TERM term, void (*function)(int)) {
     int number;
@@ -18,12 +20,19 @@ static ERL_NIF_TERM with_number(ErlNifEnv *env, ERL_NIF_TERM term, void (*functi
     return enif_make_atom(env, "ok");
 }
 
-static ERL_NIF_TERM with_path(ErlNifEnv *env, ERL_NIF_TERM term, void (*function)(const char *)) {
-    char path[PATH_MAX] = "";
+static int get_path(ErlNifEnv *env, ERL_NIF_TERM term, char path[PATH_MAX]) {
     ErlNifBinary binary;
-    if (!enif_inspect_binary(env, term, &binary) || binary.size >= sizeof path)
-        return enif_make_badarg(env);
+    if (!enif_inspect_binary(env, term, &binary) || binary.size >= PATH_MAX)
+        return 0;
     memcpy(path, binary.data, binary.size);
+    path[binary.size] = 0;
+    return 1;
+}
+
+static ERL_NIF_TERM with_path(ErlNifEnv *env, ERL_NIF_TERM term, void (*function)(const char *)) {
+    char path[PATH_MAX];
+    if (!get_path(env, term, path))
+        return enif_make_badarg(env);
     function(path);
     return enif_make_atom(env, "ok");
 }
@@ -38,6 +47,8 @@ NIF(wait) { return with_path(env, argv[0], stateful_wait); }
 NIF(leak) { return with_number(env, argv[0], stateful_leak); }
 NIF(journal) { return with_path(env, argv[0], stateful_journal); }
 NIF(quit) { return with_number(env, argv[0], _exit); }
+NIF(crash) { abort(); }
+NIF(documents) { return enif_make_int(env, document_count); }
 NIF(touch) { return is_document(env, argv[0]) ? enif_make_atom(env, "ok") : enif_make_badarg(env); }
 
 NIF(leak_and_wait) {
@@ -45,9 +56,15 @@ NIF(leak_and_wait) {
     return with_path(env, argv[1], stateful_wait);
 }
 
+NIF(access) {
+    char path[PATH_MAX];
+    return get_path(env, argv[0], path) ? enif_make_atom(env, stateful_access(path)) : enif_make_badarg(env);
+}
+
 NIF(open) {
     struct document *document = enif_alloc_resource(document_type, sizeof *document);
     stateful_open(document);
+    document_count++;
     ERL_NIF_TERM term = enif_make_resource(env, document);
     enif_release_resource(document);
     return term;
@@ -66,11 +83,32 @@ NIF(state) {
 
 static void document_destroy(ErlNifEnv *env, void *document) {
     stateful_close(document);
+    document_count--;
+}
+
+static ERL_NIF_TERM make_relay(ErlNifEnv *env, const ErlNifPid *janitor) {
+    ErlNifPid *relay = enif_alloc_resource(relay_type, sizeof *relay);
+    *relay = *janitor;
+    ERL_NIF_TERM term = enif_make_resource(env, relay);
+    enif_release_resource(relay);
+    return term;
+}
+
+NIF(relay) {
+    ErlNifPid janitor;
+    return enif_get_local_pid(env, argv[0], &janitor) ? make_relay(env, &janitor) : enif_make_badarg(env);
+}
+
+static void relay_destroy(ErlNifEnv *env, void *janitor) {
+    ERL_NIF_TERM next = make_relay(env, janitor);
+    if (enif_is_process_alive(env, janitor))
+        enif_send(env, janitor, NULL, next);
 }
 
 static int load(ErlNifEnv *env, void **data, ERL_NIF_TERM info) {
     document_type = enif_open_resource_type(env, NULL, "document", document_destroy, ERL_NIF_RT_CREATE, NULL);
-    return !document_type;
+    relay_type = enif_open_resource_type(env, NULL, "relay", relay_destroy, ERL_NIF_RT_CREATE, NULL);
+    return !document_type || !relay_type;
 }
 
 static ErlNifFunc functions[] = {
@@ -80,6 +118,10 @@ static ErlNifFunc functions[] = {
     {"leak_and_wait", 2, nif_leak_and_wait, ERL_NIF_DIRTY_JOB_IO_BOUND},
     {"journal", 1, nif_journal, ERL_NIF_DIRTY_JOB_IO_BOUND},
     {"quit", 1, nif_quit, 0},
+    {"crash", 0, nif_crash, 0},
+    {"access", 1, nif_access, 0},
+    {"relay", 1, nif_relay, 0},
+    {"documents", 0, nif_documents, 0},
     {"touch", 1, nif_touch, 0},
     {"open", 0, nif_open, 0},
     {"state", 1, nif_state, 0},

@@ -13,12 +13,20 @@ static void document_free(struct document *document) {
 HM_HANDLE(document, struct document, document_free)
 HM_LIST(documents, document)
 HM_LIST(numbers, int)
+HM_OPTIONAL(optional_int, int)
+
+HM_SETUP((optional_int, setting)) {
+    if (setting.is_set)
+        stateful_set(setting.value);
+}
 
 HM_DEF(void, set, (int, value)) { stateful_set(value); }
 HM_DEF(void, wait, (string, path)) { stateful_wait(path); }
 HM_DEF(void, leak, (int, megabytes)) { stateful_leak(megabytes); }
 HM_DEF(void, journal, (string, path)) { stateful_journal(path); }
 HM_DEF(void, quit, (int, status)) { _exit(status); }
+HM_DEF(void, crash) { abort(); }
+HM_DEF(atom, access, (string, path)) { return stateful_access(path); }
 HM_DEF(void, touch, (document, document)) { (void)document; }
 
 HM_DEF(void, leak_and_wait, (int, megabytes), (string, path)) {

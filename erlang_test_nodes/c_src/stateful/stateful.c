@@ -52,6 +52,17 @@ void stateful_journal(const char *path) {
         abort();
 }
 
+static int can_open(const char *path, int mode) {
+    int file = open(path, mode | O_CLOEXEC);
+    return file >= 0 && close(file) == 0;
+}
+
+const char *stateful_access(const char *path) {
+    if (can_open(path, O_WRONLY))
+        return "write";
+    return can_open(path, O_RDONLY) ? "read" : "none";
+}
+
 void stateful_open(struct document *document) {
     document->is_journaled = journal != NULL;
 }

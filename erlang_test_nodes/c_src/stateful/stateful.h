@@ -17,6 +17,8 @@ void stateful_wait(const char *path);
 void stateful_leak(int megabytes);
 /* Opens a file that is never flushed. Documents that are opened later write a line to it when they close. */
 void stateful_journal(const char *path);
+/* Tries to open the file. Returns "write", "read" or "none". */
+const char *stateful_access(const char *path);
 void stateful_open(struct document *document);
 void stateful_close(const struct document *document);
 
