@@ -5,6 +5,8 @@
 -module(hermod_telemetry).
 -export([is_wanted/0, call/4, worker_started/2, worker_stopped/3]).
 
+-define(HANDLERS_MS, 100).
+
 -spec is_wanted() -> boolean().
 is_wanted() ->
     case code:ensure_loaded(telemetry) of
@@ -45,7 +47,17 @@ worker_stopped(Name, OsPid, Reason) ->
 
 emit(What, Name, Metadata) ->
     case erlang:function_exported(telemetry, execute, 3) of % it is loaded if a handler is attached; asking the code server might block
-        true -> telemetry:execute([hermod, program, What], #{monotonic_time => erlang:monotonic_time(), system_time => erlang:system_time()},
-                                  Metadata#{name => Name});
+        true -> run_handlers([hermod, program, What], Metadata#{name => Name});
         false -> ok
+    end.
+
+%% A handler may call the library, so it must not block the process that notices the worker's exit. The short
+%% wait keeps the events in order.
+run_handlers(Event, Metadata) ->
+    Times = #{monotonic_time => erlang:monotonic_time(), system_time => erlang:system_time()},
+    try spawn_monitor(telemetry, execute, [Event, Times, Metadata]) of
+        {_, Monitor} ->
+            receive {'DOWN', Monitor, _, _, _} -> ok after ?HANDLERS_MS -> demonitor(Monitor, [flush]), ok end
+    catch
+        error:system_limit -> ok % the process table is full
     end.
