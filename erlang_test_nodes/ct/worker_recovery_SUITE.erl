@@ -16,6 +16,7 @@ groups() ->
             a_handle_cannot_be_recorded,
             after_start_runs_between_replay_and_calls, after_start_runs_in_every_worker,
             a_failed_after_start_is_a_failed_start, a_hung_after_start_is_a_failed_start,
+            a_telemetry_handler_may_crash_the_worker,
             a_dependent_process_restarts, a_dependent_application_restarts, calls_fail_while_dependents_stop,
             with_dependents_the_old_worker_stops_first,
             an_old_worker_serves_its_handles, a_long_call_does_not_stall_a_replacement, drain_has_an_end,
@@ -29,7 +30,8 @@ groups() ->
                 with_size_a_holder_stays, with_size_children_follow, with_size_a_binding_ends,
                 with_size_a_user_of_a_resource_stays, with_size_a_parent_inherits,
                 with_size_two_workers_do_not_mix, with_size_a_resource_makes_calls_concurrent],
-    [{nif, Both ++ OnlyNifs}, {typed, Both ++ [a_waiting_call_stays_with_its_handles]}].
+    OnlyTyped = [a_waiting_call_stays_with_its_handles, after_start_can_close_a_handle],
+    [{nif, Both ++ OnlyNifs}, {typed, Both ++ OnlyTyped}].
 
 init_per_suite(Config) ->
     unruly:load_application(),
@@ -164,6 +166,16 @@ after_start_runs_in_every_worker(Config) ->
     start(Config, [{size, 2}, after_start([setter(1), setter(2)])]),
     ?assertEqual([[1], [2]], lists:sort(settings_of_both())).
 
+after_start_can_close_a_handle(Config) ->
+    Test = self(),
+    WarmUp = fun() ->
+        Document = value(open, []),
+        ok = hermod:close(Document, infinity),
+        Test ! {touched, call(touch, [Document])}
+    end,
+    start(Config, [after_start([WarmUp])]),
+    ?assertEqual({error, closed}, ?EXPECT({touched, Result}, Result)).
+
 a_failed_after_start_is_a_failed_start(Config) ->
     Raises = fun() -> value(set, [2]), error(no_model) end,
     Failures = [Raises, fun() -> {error, no_file} end, fun() -> value(quit, [4]) end],
@@ -182,6 +194,27 @@ a_hung_after_start_is_a_failed_start(Config) ->
     ?EXPECT({'DOWN', SetUp, _, _, _}),
     await_exit(Hung),
     ?assertEqual([2], first_settings()).
+
+%% Before after_start existed, the handler of a worker's start was the place to restore settings.
+a_telemetry_handler_may_crash_the_worker(Config) ->
+    Test = self(),
+    start(Config, []),
+    _ = after_start([fun() -> Test ! {handled, call(quit, [4])} end, fun() -> ok end]),
+    Source = filename:join(?config(priv_dir, Config), "telemetry.erl"),
+    ok = file:write_file(Source, [
+        "-module(telemetry). -export([execute/3]). ",
+        "execute([hermod, program, start], _, _) -> worker_recovery_SUITE:set_up();",
+        "execute(_, _, _) -> ok.\n"]),
+    {ok, telemetry, Beam} = compile:file(Source, [binary]),
+    {module, _} = code:load_binary(telemetry, Source, Beam),
+    try
+        crash(),
+        ?assertEqual({error, {exit_status, 4}}, ?EXPECT({handled, Result}, Result)),
+        ?assertEqual([], settings())
+    after
+        code:delete(telemetry),
+        code:purge(telemetry)
+    end.
 
 %% A failed start of a NIF library fails the waiting calls.
 first_settings() ->

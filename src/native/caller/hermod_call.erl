@@ -67,7 +67,10 @@ run_uncancelled(Child = #{module := Module, pool := Pool}, Function, Arguments, 
 prepare(_, _, _, 0, _) ->
     {error, busy};
 prepare(Child = #{module := Module, number := Number, classes := Classes}, Function, Arguments, Given, Kind) ->
-    Pin = case Module of hermod_typed -> none; _ -> hermod_bindings:find_pin(map_get(bindings, Child)) end, % any handle can be closed
+    Pin = case hermod_bindings:find_pin(map_get(bindings, Child)) of
+        {block, _} when Module =:= hermod_typed -> none; % a block can close any handle
+        Found -> Found
+    end,
     Timeout = timeout(Given, Pin, Child),
     Deadline = hermod_exchange:deadline(Timeout),
     HasIds = hermod_terms:has_ids(Arguments),
