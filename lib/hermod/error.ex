@@ -35,15 +35,18 @@ defmodule Hermod.Error do
   defp explain(:forbidden),
     do: "the worker did something that its sandbox forbids, and was killed; see the log"
 
-  defp explain(:timeout), do: "no answer in time, so the call was cancelled"
+  defp explain(:timeout),
+    do: "no answer in time, so the call was cancelled (in Hermod.isolate, the whole block has a timeout)"
+
   defp explain(:busy), do: "no worker was free in time, so the call did not start"
   defp explain(:closed), do: "this handle is closed"
   defp explain(:stale_handle), do: "this handle belongs to a worker that has ended"
 
   defp explain(:different_workers),
     do:
-      "these handles belong to different workers; make one of them in a call that takes the other, " <>
-        "or make all of them inside one Hermod.isolate, or use one worker (after a crash, one of them may be stale)"
+      "these handles belong to different workers. In Hermod.isolate, make all of them inside the block. " <>
+        "Otherwise make one of them in a call that takes the other, or use one worker " <>
+        "(after a crash, one of them may be stale)"
 
   defp explain(:out_of_memory), do: "the worker exceeded its memory_limit, and was killed"
 

@@ -196,6 +196,9 @@ handle_event({timeout, freeze}, _, frozen, Data) ->
     kill(replaced, frozen, Data);
 handle_event({timeout, lost}, Why, State, Data) when State =:= connecting; State =:= running ->
     kill(Why, State, Data);
+handle_event({timeout, shutdown}, _, stopping, Data = #data{why = finished}) ->
+    warn("is killed: after its block, its destructors took longer than the option shutdown", [], Data),
+    kill(finished, stopping, Data);
 handle_event({timeout, shutdown}, _, stopping, Data = #data{why = Why}) ->
     kill(Why, stopping, Data);
 handle_event({timeout, killed}, _, stopping, Data) -> % a process that hangs in a system call cannot be killed

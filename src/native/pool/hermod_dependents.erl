@@ -102,8 +102,15 @@ find_or_log(Name, State = #state{pool = Pool, found = Found}) ->
     case {try find(Name, Pool) catch _:_ -> missing end, lists:keyfind(Name, 1, Found)} of
         {{ok, Target}, _} -> [{Name, Target}];
         {{error, Why}, _} -> log(Name, "cannot be restarted, because ~s", [Why], State), [];
-        {missing, false} -> log(Name, "is neither a running process nor an application", [], State), [];
+        {missing, false} -> log_missing(Name, State), [];
         {missing, Known} -> [Known]
+    end.
+
+%% The pool and its dependents may have stopped together during the search.
+log_missing(Name, State = #state{pool = Pool}) ->
+    case is_process_alive(Pool) of
+        true -> log(Name, "is neither a running process nor an application", [], State);
+        false -> ok
     end.
 
 find(Name, Pool) ->
