@@ -116,7 +116,8 @@ defmodule Hermod.MixProject do
     "Start here": ~w(README tour install CHANGELOG SECURITY),
     "A node in a cluster":
       ~w(running chat cluster check discovery tls users pg pubsub presence global channels),
-    "Native code": ~w(typed native native-servers building workers recovery isolate fork sandbox nifs nif-packages),
+    "Native code":
+      ~w(typed native native-servers building workers recovery isolate fork sandbox nifs nif-packages),
     "Inside a node": ~w(adding-a-service erl-interface calls eval tracing metrics),
     Reference: ~w(c-api options limits log protocol call-sockets interop performance decisions)
   ]

@@ -67,8 +67,16 @@ defmodule Hermod.Call do
 
   @spec stream(:hermod.child(), atom(), [term()], wait(), [atom()]) :: Enumerable.t()
   def stream(name, function, arguments, timeout, parameters) do
+    block = :hermod_isolate.block(name)
+
     Stream.resource(
-      fn -> name |> :hermod.stream(function, arguments, timeout) |> value!(name, function, arguments) end,
+      fn ->
+        if block != :none and block != :hermod_isolate.block(name) do
+          raise ArgumentError, "this stream was made inside Hermod.isolate, so it can only run in that block"
+        end
+
+        name |> :hermod.stream(function, arguments, timeout) |> value!(name, function, arguments)
+      end,
       fn stream ->
         case next(stream, parameters) do
           :done -> {:halt, stream}

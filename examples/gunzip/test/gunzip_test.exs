@@ -18,6 +18,12 @@ defmodule GunzipTest do
     assert path |> Gunzip.gunzip() |> Enum.join() == text
   end
 
+  test "a stream runs only in the block that has made it", %{path: path} do
+    assert Hermod.isolate(Gunzip, fn -> path |> Gunzip.gunzip() |> Enum.count() end) == 128
+    stream = Hermod.isolate(Gunzip, fn -> Gunzip.gunzip(path) end)
+    assert_raise ArgumentError, ~r/only run in that block/, fn -> Enum.count(stream) end
+  end
+
   test "stopping early keeps the worker", %{path: path} do
     assert [_, _, _] = path |> Gunzip.gunzip() |> Enum.take(3)
     os_pid = os_pid()

@@ -1,7 +1,7 @@
 %% @private
 %% The caller's side of a block: a function whose calls all go to one fresh worker. hermod_blocks is the pool's side.
 -module(hermod_isolate).
--export([run/3, why_ended/2]).
+-export([run/3, block/1, why_ended/2]).
 
 -include("../hermod_call.hrl").
 
@@ -40,6 +40,14 @@ enter(#{pool := Pool, bindings := Bindings}, Options = #{timeout := Timeout}, Fu
         Error ->
             Pool ! {hermod_blocks, {withdraw, Id}},
             Error
+    end.
+
+%% Returns the block of this child to which the calling process belongs.
+-spec block(hermod:child()) -> pos_integer() | none.
+block(Name) ->
+    case [hermod_bindings:find_pin(Bindings) || #{bindings := Bindings} <- [hermod_children:find(Name)]] of
+        [{block, Worker}] -> Worker;
+        _ -> none
     end.
 
 %% Returns why the worker of a block takes no more calls.

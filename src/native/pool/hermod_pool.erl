@@ -524,8 +524,11 @@ carry_out(start_failed, _, State = #state{context = #{options := #{nif := undefi
     State;
 carry_out(start_failed, _, State = #state{dependents = {stopping, _}}) ->
     State;
-carry_out(start_failed, _, State = #state{lending = Lending}) -> % calls of NIFs have no timeout by default
-    State#state{lending = hermod_lending:refuse(keep, hermod_lending:refuse(load_failed, Lending))};
+carry_out(start_failed, _, State = #state{lending = Lending, workers = Workers}) -> % calls of NIFs have no timeout by default
+    case lists:keymember(serving, #worker.status, maps:values(Workers)) of
+        true -> State;
+        false -> State#state{lending = hermod_lending:refuse(keep, hermod_lending:refuse(load_failed, Lending))}
+    end;
 carry_out({restart_failed, Number}, _, State = #state{workers = Workers}) ->
     log(error, "the restart has failed, so the old worker stays", [], map_get(Number, Workers), State),
     State.
