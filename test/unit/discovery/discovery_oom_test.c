@@ -9,11 +9,12 @@
 #include "discovery/broadcast_wire.h"
 #include "support/alloc.h"
 
-static const char hosts_file[] = "/tmp/hermod_oom_hosts";
+static char hosts_spec[] = "hosts:/tmp/hermod_oom_hosts.XXXXXX";
+static char *const hosts_file = hosts_spec + sizeof "hosts:" - 1;
 
 static const char *const specs[] = {
     "static:a,b@h,mandatory=c@h,timeout=1",
-    "hosts:/tmp/hermod_oom_hosts",
+    hosts_spec,
     "local-epmd",
     "broadcast:port=47991,if=lo,address=127.255.255.255",
     "gossip:port=47992,if=lo,group=127.255.255.255,broadcast-only,secret=s3cret",
@@ -60,7 +61,6 @@ static void each_strategy(void **state) {
         if (n < 2)
             fail_msg("%s: only %ld allocations were seen", specs[i], n);
     }
-    unlink(hosts_file);
     kube_server_fini(&server);
     event_base_free(base);
 }
@@ -76,17 +76,30 @@ static void send_name(uint16_t port, const char *name) {
     close(fd);
 }
 
+static uint16_t unused_udp_port(void) {
+    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    socklen_t size = sizeof at;
+    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    assert_int_equal(bind(fd, (struct sockaddr *)&at, sizeof at), 0);
+    assert_int_equal(getsockname(fd, (struct sockaddr *)&at, &size), 0);
+    close(fd);
+    return ntohs(at.sin_port);
+}
+
 /* The table of names: a node for which there is no memory is heard again, and found then. */
 static void names(void **state) {
     struct fixture fixture;
     (void)state;
     fixture_init(&fixture, 9);
-    fixture_must_open(&fixture, "broadcast:port=47994,if=lo,address=127.255.255.255,interval=3600", 0, true);
+    uint16_t port = unused_udp_port();
+    char spec[96];
+    snprintf(spec, sizeof spec, "broadcast:port=%u,if=lo,address=127.255.255.255,interval=3600", port);
+    fixture_must_open(&fixture, spec, 0, true);
     turn(&fixture);
     for (long n = 0;; n++) {
         char name[32];
         snprintf(name, sizeof name, "n%ld@h", n);
-        send_name(47994, name);
+        send_name(port, name);
         alloc_fail_at(n);
         unsigned before = fixture.found;
         for (uint64_t refused = discovery_counters(fixture.discovery)->refused;
@@ -96,7 +109,7 @@ static void names(void **state) {
         alloc_fail_never();
         if (!failed)
             break;
-        send_name(47994, name);
+        send_name(port, name);
         RUN_UNTIL(&fixture, fixture.found == before + 1);
     }
     fixture_fini(&fixture);
@@ -157,10 +170,13 @@ static void asked_once(void **state) {
         evconnlistener_free(listener);
         fixture_fini(&fixture);
     }
-    unlink(hosts_file);
 }
 
 int main(void) {
     const struct CMUnitTest tests[] = {cmocka_unit_test(each_strategy), cmocka_unit_test(names), cmocka_unit_test(asked_once)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    if (close(mkstemp(hosts_file)) != 0)
+        return 1;
+    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    unlink(hosts_file);
+    return failed;
 }
