@@ -338,7 +338,7 @@ crash_without_descriptors() ->
     Takers = [spawn(Take) || _ <- lists:seq(1, 4)],
     Self = self(),
     Crasher = spawn(fun Crash() -> Self ! {result, call(fail, [abort], 200)}, Crash() end),
-    logged("a worker cannot be started: emfile"),
+    logged("(a worker cannot be started|a socket to the worker cannot be opened): emfile"),
     ?EXPECT({result, {error, busy}}),
     [exit(Pid, kill) || Pid <- [Crasher | Takers]],
     target:wait(fun() -> call(echo, [1]) =:= {ok, 1} end),

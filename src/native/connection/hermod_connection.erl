@@ -32,6 +32,7 @@
   | {used, pid(), Numbers :: [non_neg_integer()]}
   | {dropped, CallId :: pos_integer()}          % the caller of a yielding NIF is gone
   | {refused, Function :: atom(), hermod_guard:excess()}
+  | {no_descriptor, Reason :: term()}
   | collect_holders
   | renamed.
 
@@ -170,6 +171,8 @@ handle_cast({refused, Function, Excess}, State) ->
 handle_cast(collect_holders, State = #state{holders = Holders}) ->
     hermod_holders:collect(Holders),
     next(State);
+handle_cast({no_descriptor, Reason}, State) ->
+    next(command({warn, "calls wait, because a socket to the worker cannot be opened: ~p", [Reason]}, State));
 handle_cast(renamed, State) ->
     next(command(renamed, State));
 handle_cast(ping, State = #state{held = Held, was_held = true}) ->

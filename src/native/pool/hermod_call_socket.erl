@@ -25,6 +25,7 @@
 }).
 
 -define(RETRY_MS, 100).
+-define(NO_DESCRIPTOR_MS, 500).
 -define(READ_BYTES, 4096).
 -define(SEND_BUFFER_BYTES, (4 bsl 20)). % the system may grant less
 
@@ -104,8 +105,9 @@ open(Deadline, State = #state{pool = Pool, route = Route}) ->
         {_, infinity} ->
             timer:sleep(?RETRY_MS),
             {stop, normal, State};
-        {no_descriptor, _} -> % not the worker's fault
-            timer:sleep(?RETRY_MS),
+        {{no_descriptor, _} = Problem, _} -> % not the worker's fault
+            hermod_connection:tell(Route, Problem),
+            timer:sleep(?NO_DESCRIPTOR_MS),
             handle_continue(open, State);
         {{error, Reason}, 0} ->
             hermod_worker:kill(Route#route.worker, {no_connection, Reason}),
@@ -126,8 +128,8 @@ connect(Deadline, State) ->
                     close(Socket),
                     {error, case Failure of {error, Reason} when is_atom(Reason) -> Reason; _ -> handshake end}
             end;
-        {error, _} ->
-            no_descriptor
+        {error, Why} ->
+            {no_descriptor, Why}
     end.
 
 shake_hands(Socket, Deadline, #state{listener = Listener, index = Index}) ->
