@@ -455,7 +455,7 @@ top_on_a_terminal(C) ->
     T ! {type, "\e[B\e[B\e[A\e[6~\e[5~\e[F\e[H"},
     forget(T),
     shows(T, "PROCESS "),
-    T ! {type, "q"},
+    T ! {type, "\e[99~q"}, % a key counts also if it arrives together with an unknown one
     is_restored(T, ?FINE).
 
 %% Finds top by its arguments, which differ from those of the shell and the terminal around it.

@@ -122,6 +122,15 @@ void screen_draw(struct screen *screen, const char *lines, size_t size) {
 
 /* ---- keys ---- */
 
+/* The length of an escape sequence (ECMA-48, 5.4). The Linux console's function keys have a second bracket. */
+static size_t sequence_size(const char *bytes, size_t size) {
+    size_t last = 1;
+    if (size > 1 && (bytes[1] == '[' || bytes[1] == 'O'))
+        for (last = 2; last < size && ((bytes[last] >= ' ' && bytes[last] < '@') || bytes[last] == '['); last++)
+            continue;
+    return last < size ? last + 1 : size;
+}
+
 static int key_of(const char *bytes, size_t size, size_t *taken) {
     static const struct {
         const char *bytes;
@@ -135,7 +144,7 @@ static int key_of(const char *bytes, size_t size, size_t *taken) {
             return KEYS[i].key;
     }
     /* Another key that is a sequence does nothing: its letters are none of ours. */
-    *taken = *bytes == '\033' ? size : 1;
+    *taken = *bytes == '\033' ? sequence_size(bytes, size) : 1;
     return *bytes == '\033' ? -1 : (unsigned char)*bytes;
 }
 
