@@ -27,7 +27,7 @@
   | {server, atom(), Proxy :: pid()}     % a server was restarted
   | {template, hermod_template:template()}
   | {no_template, Reason :: binary()}    % the text follows "because"
-  | not_forked                           % the template has gone, so the worker starts anew
+  | not_forked                           % the template has gone, so the worker starts as a new process
   | renamed                              % the worker knows the VM by an old name
   | outdated.                            % the worker uses more memory than max_memory
 
