@@ -401,9 +401,9 @@ page-test: $(PROGRAM) ## test the status page of --metrics in a headless Chromiu
 	@scripts/bootstrap page
 	@$(RUN_ENV) test/page/run
 
-page-picture: $(PROGRAM) ## update the screenshot docs/status-page.png
+page-picture: $(PROGRAM) ## update the screenshot docs/node/status-page.png
 	@scripts/bootstrap page
-	@$(RUN_ENV) test/page/run --picture docs/status-page.png
+	@$(RUN_ENV) test/page/run --picture docs/node/status-page.png
 
 bench: all priv ## benchmark Hermod against a BEAM in the same role
 	@scripts/bootstrap test

@@ -5,7 +5,7 @@
  * writes to standard error, a library user gets lines through hm_options). What controls a terminal or cannot be seen is escaped, in
  * each line; cookies are never logged. Any layer may call it; no locks: node thread only.
  *
- * ids are words with dots, "peer.up", "hs.cookie": tests and operators match them, docs/log.md lists them.
+ * ids are words with dots, "peer.up", "hs.cookie": tests and operators match them, docs/node/log.md lists them.
  */
 #ifndef HM_BASE_LOG_H
 #define HM_BASE_LOG_H

@@ -145,14 +145,14 @@ format(C) ->
         {_, _, Wrong} -> error(Wrong)
     end.
 
-%% A node with all features enabled reports exactly the metrics of docs/metrics.md.
+%% A node with all features enabled reports exactly the metrics of docs/node/metrics.md.
 documented(_) ->
     Port = target:free_port(),
     node_with(["--metrics", "0", "--trace-port", integer_to_list(Port), "--discover", "local-epmd", "--bus", "hermes",
                "--phoenix-pubsub", "MyApp.PubSub", "--phoenix-presence", "MyAppWeb.Presence", "--channels", "0", "--channel", "news:*"], fun(_, Http) ->
         {200, _, Body} = request(Http, "GET /metrics"),
         Told = names(Body, "^# HELP ([a-z_]+) "),
-        {ok, Text} = file:read_file(filename:join(os:getenv("TEST_ROOT"), "docs/metrics.md")),
+        {ok, Text} = file:read_file(filename:join(os:getenv("TEST_ROOT"), "docs/node/metrics.md")),
         [_, From] = string:split(Text, "\n| metric | what"),
         [Table | _] = string:split(From, "\n\n"),
         Rows = [hd(string:split(Row, " | ")) || Row <- string:split(Table, "\n", all)],

@@ -1,7 +1,7 @@
 # Copies the manual to build/reference/pages, with links that work outside the repository.
 # A link to a public header leads to the C reference. A link to another file of the repository becomes its text and the path.
-pages = Path.wildcard("{README,CHANGELOG,SECURITY}.md") ++ Path.wildcard("docs/*.md")
-pictures = Path.wildcard("docs/*.png")
+pages = Path.wildcard("{README,CHANGELOG,SECURITY}.md") ++ Path.wildcard("docs/**/*.md")
+pictures = Path.wildcard("docs/**/*.png")
 headers = Path.wildcard("include/hermod/*.{h,hpp}")
 
 c_page = fn header ->

@@ -1,5 +1,5 @@
 %% @private
-%% The data about particular NIF packages, which hermod_known reads. docs/nif-packages.md describes each entry.
+%% The data about particular NIF packages, which hermod_known reads. docs/native/nif-packages.md describes each entry.
 %% It is a module because a booting release needs it before it can read files.
 -module(hermod_packages).
 -export([all/0]).

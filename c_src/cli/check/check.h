@@ -74,7 +74,7 @@ void check_coverage(struct check *check);
 /* dial_back.c: makes the node hidden, because a visible one would do harm. */
 void check_hide(struct check *check);
 
-/* The libraries of docs/cluster.md. An application of NULL ends them. */
+/* The libraries of docs/node/cluster.md. An application of NULL ends them. */
 struct known_library {
     const char *application, *name;
     bool needs_hidden;

@@ -66,7 +66,7 @@ static void put_iex(FILE *out, const struct settings *settings, const struct hin
     }
     fputc('\n', out);
     if (tls)
-        fputs("     (dist.conf names the certificates for a BEAM: docs/tls.md)\n", out);
+        fputs("     (dist.conf names the certificates for a BEAM: docs/node/tls.md)\n", out);
 }
 
 void start_hints(FILE *out, const struct settings *settings, const struct hint_facts *facts) {

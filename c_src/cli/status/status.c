@@ -458,7 +458,7 @@ const struct command command_status = {
     .summary = "print what a node does, and what went wrong on it",
     .about = "Asks NODE for its metrics and prints a summary: connected nodes, registered processes, services, and "
              "what was refused, dropped or lost since the start. With --all every metric follows, one on each line, and with --json there is one "
-             "object with all of them under metrics. docs/metrics.md lists them.\n\n"
+             "object with all of them under metrics. docs/node/metrics.md lists them.\n\n"
              "A BEAM node reports less: uptime, memory, processes and connected nodes.",
     .examples = examples,
     .run = run,

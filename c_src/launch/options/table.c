@@ -27,7 +27,8 @@ const struct option option_table[] = {
              "users of this machine can see command lines, so prefer the file or $HERMOD_COOKIE."},
     {"hidden", NULL, KIND_FLAG, GROUP_NAME, IN_DAEMON | IN_MAIN, FIELD(hidden),
      .help = "Stay out of Node.list() and of :global on the other nodes. Most libraries then give this node none of the application's work, "
-             "but some need a setting, too (docs/cluster.md). A hidden node is connected only to nodes that ask, and to those of --connect and --discover."},
+             "but some need a setting, too (docs/node/cluster.md). "
+             "A hidden node is connected only to nodes that ask, and to those of --connect and --discover."},
     {"connect-all", "true|false", KIND_BOOL, GROUP_NAME, IN_DAEMON | IN_MAIN, FIELD(connect_all), .fallback = "true",
      .help = "Connect to every node that a connected node knows, and take part in :global. Must be the same on all "
              "nodes of a cluster."},

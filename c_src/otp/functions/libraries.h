@@ -1,5 +1,5 @@
 /*
- * otp/functions/libraries: notices a peer whose library mistakes this node for a node of its application (docs/cluster.md).
+ * otp/functions/libraries: notices a peer whose library mistakes this node for a node of its application (docs/node/cluster.md).
  *
  * Such a library asks for a name or a module that only its own nodes have. The peer gets the usual answer for a missing name or module. The node logs one
  * warning per library, which names the setting that excludes this node. Called by node/signals (node_hooks), otp/functions/mfa and otp/bifs. Owns
