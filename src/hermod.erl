@@ -14,8 +14,8 @@
 
 -export([child_spec/1, start_link/1, call/3, call/4, isolate/2, isolate/3]).
 -export([stream/3, stream/4, next/1, close_stream/1, close/1, close/2, info/1, restart/1, reload/1]).
--export([format_error/2]).
--export_type([name/0, child/0, handle/0, stream/0, option/0, isolate_option/0, reason/0, info/0]).
+-export([callback/1, source/1, format_error/2]).
+-export_type([name/0, child/0, handle/0, stream/0, source/1, step/1, option/0, isolate_option/0, reason/0, info/0]).
 
 -define(RESTART_MS, 250).
 -define(IS_TIMEOUT(T), (T =:= default orelse T =:= infinity orelse (is_integer(T) andalso T >= 0))).
@@ -31,6 +31,12 @@
 
 -type stream() :: hermod_stream:stream().
 %% A running stream. Read it with {@link next/1}.
+
+-type source(Item) :: [Item] | step(Item).
+%% Items that a C function pulls.
+
+-type step(Item) :: fun((next | close) -> {Item, step(Item)} | done | ok).
+%% For `next', it returns an item and the next step, or `done'. It gets `close' if the call ends before the source does.
 
 -type option() ::
     {name, name()}
@@ -76,7 +82,7 @@
 -type reason() ::
     {signal, atom() | pos_integer()} | {exit_status, non_neg_integer()} | disconnected | protocol_error | forbidden | timeout | busy
   | closed | stale_handle | different_workers | out_of_memory | restarting | load_failed | stopped | not_started | unsupported
-  | {sandbox, Text :: binary()}.
+  | reentrant | {sandbox, Text :: binary()}.
 %% Why a call returned no value.
 %% <ul>
 %% <li>`{signal, Signal}', `{exit_status, Status}': the worker crashed or exited during the call.</li>
@@ -90,6 +96,7 @@
 %% <li>`different_workers': the handles in the arguments belong to more than one worker.</li>
 %% <li>`out_of_memory': the worker was killed, because it had exceeded `memory_limit'.</li>
 %% <li>`restarting': the worker was lost, and its `dependents' are being stopped. The call never started.</li>
+%% <li>`reentrant': a callback waits for this call, and no worker can become free before that callback returns.</li>
 %% <li>`load_failed': a new worker could not load its NIF library, or its set-up has failed.</li>
 %% <li>`stopped': the child was stopped, and the call did not finish within `shutdown'.</li>
 %% <li>`{sandbox, Text}': the worker of {@link isolate/3} could not get its sandbox, for example because a path is missing.</li>
@@ -101,8 +108,10 @@
 %% The number of waiting calls, and a map for each worker. Workers under `draining' have been replaced, and finish their work.
 %% Those under `isolated' belong to {@link isolate/3}.
 
--type worker_info() :: #{os_pid := non_neg_integer() | undefined, calls := non_neg_integer(), ready := boolean(), busy := boolean()}.
-%% `os_pid' is `undefined' while a worker is about to start.
+-type worker_info() :: #{os_pid := non_neg_integer() | undefined, calls := non_neg_integer(), ready := boolean(), busy := boolean(),
+                         memory := Bytes :: non_neg_integer(), handles := non_neg_integer()}.
+%% `os_pid' is `undefined' while a worker is about to start. `memory' is its resident memory, which `max_memory' limits.
+%% `handles' counts its handles or NIF resources in the VM.
 
 %% @doc Returns a child specification for a supervisor. Raises `badarg', with an explanation, for invalid options.
 %%
@@ -172,12 +181,23 @@ run(Child = #{replay := Replay, ignore_stale := IgnoreStale}, Function, Argument
     end.
 
 is_gone(busy, #{pool := Pool}) -> hermod_children:find(Pool) =:= undefined; % the child is stopping
-is_gone(Reason, _) -> Reason =/= timeout andalso Reason =/= different_workers.
+is_gone(Reason, _) -> not lists:member(Reason, [timeout, different_workers, reentrant]).
 
 timeout(default, #{timeout := Timeout}) -> Timeout;
 timeout(Timeout, _) -> Timeout.
 
 no_child() -> {error, case hermod_system:is_supported() of true -> not_started; false -> unsupported end}.
+
+%% @doc Wraps a fun as an argument of {@link call/4} or {@link stream/4}. It runs in the calling process whenever C
+%% <a href="callbacks.md">calls it</a>. Generated functions wrap their arguments by themselves.
+-spec callback(function() | term()) -> term().
+callback(Fun) ->
+    hermod_callbacks:callback(Fun).
+
+%% @doc Like {@link callback/1}, for items that C pulls.
+-spec source(source(term()) | term()) -> term().
+source(Source) ->
+    hermod_callbacks:source(Source).
 
 %% @doc Like {@link isolate/3}, without options.
 -spec isolate(child(), fun(() -> Value)) -> Value.

@@ -3,6 +3,8 @@
     position :: integer(),                  % its place in the order of arrival; calls compare by this first field
     id :: pos_integer(),
     caller :: pid(),
+    owner :: pid() | undefined,             % the process that waits for the result, or reads the stream
+    is_nested = false :: boolean(),         % a callback makes this call
     function :: atom(),
     kind = call :: call | stream | resumed, % `resumed' is a NIF that has yielded
     worker = any :: pos_integer() | any,    % the number of the worker that owns the call's handles
@@ -32,7 +34,8 @@
 -define(CALLS, 5).       % how many calls have started
 -define(POLL_DEBT, 6).   % grows while polling does not pay (hermod_exchange)
 -define(HAD_HANDLES, 7). % 1 once the worker has sent a handle
--define(SHARED_SIZE, 7).
+-define(IN_CALLBACK, 8). % the id of the call whose callback the worker waits for, or 0
+-define(SHARED_SIZE, 8).
 
 %% A call socket, as its borrower sees it. No key is ever used for a second socket.
 -record(loan, {key :: hermod_claims:key(), socket :: socket:socket(), route :: #route{}}).

@@ -17,17 +17,18 @@
     chosen_by :: handles | binding | setup | block, % why the call goes to its worker
     owner = self() :: pid(),          % the process on whose behalf the call is made
     arguments :: [term()],
-    term :: [term()],                 % what the worker gets
+    term :: term(),                   % what the worker gets
     encoded :: iodata(),
     home = node() :: node(),          % the VM's name in `encoded'
     has_ids :: boolean(),
     observer :: fun((event()) -> term()) | undefined,
-    answers = 0 :: non_neg_integer(), % how many items have been read
+    answers = 0 :: non_neg_integer(), % how many items and callbacks have been read
     started_at :: integer() | undefined
 }).
 -opaque request() :: #request{}.
 
--type event() :: queued | {started, Worker :: pid(), CallId :: pos_integer()} | {item, term(), Bytes :: non_neg_integer()}.
+-type event() :: queued | {started, Worker :: pid(), CallId :: pos_integer()} | {item, term(), Bytes :: non_neg_integer()}
+               | {callback, hermod_callbacks:question()}. % the observer returns the reply
 
 -define(MAX_REQUEST_BYTES, 16#7fff0000).
 
@@ -37,25 +38,38 @@
 
 %% Returns the result, and the time at which the call got its worker, in native units. Raises any exception of the function.
 -spec run(hermod_children:child(), atom(), [term()], timeout() | default) -> {hermod_result:result(), integer() | undefined}.
-run(Child = #{module := Module}, Function, Arguments, Timeout) ->
+run(Child = #{is_nif := true}, Function, Arguments, Timeout) ->
+    run(Child, Function, Arguments, Timeout, undefined);
+run(Child, Function, Arguments, Timeout) ->
+    case hermod_callbacks:open(Arguments) of
+        {_, none} ->
+            run(Child, Function, Arguments, Timeout, undefined);
+        {Sent, Callbacks} ->
+            Observer = fun({callback, Question}) -> hermod_callbacks:run(Question, Callbacks); (_) -> ok end,
+            try run(Child, Function, Sent, Timeout, Observer) after hermod_callbacks:close(Callbacks) end
+    end.
+
+run(Child = #{module := Module}, Function, Arguments, Timeout, Observer) ->
     case prepare(Child, Function, Arguments, Timeout, call) of
         {ok, Request} ->
-            {Answer, StartedAt} = borrow(Request),
+            {Answer, StartedAt} = borrow(Request#request{observer = Observer}),
             {hermod_result:of_answer(Answer, Module, Function, Arguments), StartedAt}; % keeps the handles alive until now
         Error ->
             {Error, undefined}
     end.
 
 %% Makes a call that is never cancelled. After the timeout it returns `later', and the call keeps its place in the queue.
+%% A callback does not wait, because it may itself keep the worker busy.
 -spec run_uncancelled(hermod_children:child(), atom(), [term()], timeout()) -> hermod_result:result() | later.
 run_uncancelled(Child = #{module := Module, pool := Pool}, Function, Arguments, Timeout) ->
-    {ok, Request} = prepare(Child, Function, Arguments, infinity, call),
+    {ok, Prepared = #request{call = Call}} = prepare(Child, Function, Arguments, infinity, call),
+    Request = Prepared#request{call = Call#call{owner = undefined}},
     Alias = alias([reply]),
     {_, Monitor} = spawn_monitor(fun() -> exit({answer, perform(Request, fun(_) -> Alias ! {Alias, has_place} end)}) end),
     receive {Alias, has_place} -> ok end,
     receive
         {'DOWN', Monitor, _, _, {answer, Answer}} -> hermod_result:of_answer(Answer, Module, Function, Arguments)
-    after hermod_exchange:time_left(hermod_exchange:deadline(Timeout)) ->
+    after hermod_exchange:time_left(hermod_exchange:deadline(if Call#call.is_nested -> 0; true -> Timeout end)) ->
         erlang:demonitor(Monitor, [flush]),
         try gen_server:call(Pool, info, 100) of _ -> later catch exit:_ -> later end % the pool has seen the call by then
     end.
@@ -82,7 +96,7 @@ prepare(Child = #{module := Module, number := Number, classes := Classes}, Funct
             Id = erlang:unique_integer([positive, monotonic]),
             Call = #call{position = position(Why =:= setup, Id), id = Id, caller = self(), function = Function, kind = Kind,
                          worker = Worker, is_setup = Why =:= setup, class = maps:get({Function, length(Arguments)}, Classes, 0),
-                         timeout = Timeout, deadline = Deadline},
+                         owner = self(), is_nested = hermod_callbacks:is_running(), timeout = Timeout, deadline = Deadline},
             Term = [0, Module, Function, Wire],
             {ok, #request{child = Child, call = Call, chosen_by = Why, arguments = Arguments, term = Term, encoded = encode(Term),
                           has_ids = HasIds}}
@@ -98,14 +112,16 @@ timeout(Timeout, _, _) -> Timeout.
 
 choose_worker([], none, #{bindings := Bindings}) -> {binding, hermod_bindings:find_worker(Bindings)};
 choose_worker(Owners, {_, Worker} = Pin, _) when Owners =:= []; Owners =:= [Worker] -> Pin;
-choose_worker([Other], {block, _}, #{bindings := Bindings}) -> % a block's data must not reach another worker
-    {error, case hermod_bindings:is_running(Other, Bindings) of true -> different_workers; false -> stale_handle end};
+choose_worker([Other], {block, _}, Child) -> foreign_handle(Other, Child); % a block's data must not reach another worker
 choose_worker([Worker], _, _) -> {handles, Worker};
 choose_worker(Owners, _, #{is_nif := IsNif, bindings := Bindings}) ->
     case IsNif andalso not lists:all(fun(Worker) -> hermod_bindings:is_running(Worker, Bindings) end, Owners) of
         true -> {error, stale_handle};
         false -> {error, different_workers}
     end.
+
+foreign_handle(Worker, #{bindings := Bindings}) ->
+    {error, case hermod_bindings:is_running(Worker, Bindings) of true -> different_workers; false -> stale_handle end}.
 
 position(_IsSetup = true, Serial) -> Serial - (1 bsl 58);
 position(false, Serial) -> Serial.
@@ -123,7 +139,7 @@ perform(Request = #request{call = Call}, Observer) ->
     element(1, borrow(Request#request{call = Call#call{caller = self()}, observer = Observer})).
 
 report(_, #request{observer = undefined}) -> ok;
-report(Event, #request{observer = Observer}) -> _ = Observer(Event), ok.
+report(Event, #request{observer = Observer}) -> Observer(Event).
 
 %% The consumer of a stream has a timeout for each item.
 deadline(#request{call = #call{kind = stream}}) -> infinity;
@@ -278,8 +294,9 @@ send(Body, Loan = #loan{socket = Socket, route = #route{shared = Shared}}, Reque
     case hermod_exchange:send(Socket, Flags, atomics:get(Shared, ?SENT), Body, deadline(Request)) of
         ok when MayPoll -> read(hermod_exchange:poll(Loan), Loan, Request);
         ok -> read(<<>>, Loan, Request);
+        timeout when Request#request.answers > 0 -> timeout;
         timeout -> {incomplete, {error, timeout_reason(Call)}};
-        unsent when Call#call.kind =/= resumed -> unsent;
+        unsent when Call#call.kind =/= resumed, Request#request.answers =:= 0 -> unsent;
         _ -> closed
     end.
 
@@ -331,6 +348,12 @@ take(Signal = #signal{control = item, size = Size}, Rest, Loan, Request = #reque
         Failure ->
             Failure
     end;
+take(Signal = #signal{control = callback}, <<>>, Loan, Request = #request{child = #{is_nif := false}, answers = Answers}) ->
+    case localize(Signal, Loan, Request) of
+        {ok, {ok, Question}} -> call_back(Question, Loan, Request#request{answers = Answers + 1});
+        {ok, {refused, Excess, _}} -> {incomplete, too_much(Excess, Loan, Request)};
+        Failure -> Failure
+    end;
 take(#signal{control = refusal, payload = {ok, Reason}}, <<>>, _, _) when is_atom(Reason) ->
     {complete, {refused, Reason}};
 take(#signal{control = yield, payload = {ok, Class}}, <<>>, _, Request = #request{child = #{is_nif := true}})
@@ -341,6 +364,32 @@ take(#signal{control = yield, payload = {ok, Class}}, <<>>, _, Request = #reques
     end;
 take(_, _, #loan{route = Route}, _) ->
     break(protocol_error, Route).
+
+call_back(Question, Loan = #loan{route = Route = #route{shared = Shared}}, Request = #request{call = #call{id = Id}}) ->
+    case hermod_callbacks:is_offered(Question, Request#request.arguments) of
+        true ->
+            atomics:put(Shared, ?IN_CALLBACK, Id),
+            Reply = case report({callback, Question}, Request) of ok -> error; Given -> Given end,
+            _ = atomics:compare_exchange(Shared, ?IN_CALLBACK, Id, 0), % after a timeout, the worker may run another call
+            case hermod_exchange:time_left(deadline(Request)) of
+                0 -> timeout;
+                _ -> reply(Reply, Loan, Request)
+            end;
+        false ->
+            break(protocol_error, Route)
+    end.
+
+%% A callback's result is converted like the arguments of a call.
+reply(Reply, Loan = #loan{route = Route = #route{number = Worker}}, Request = #request{child = Child}) ->
+    HasIds = hermod_terms:has_ids(Reply),
+    {Wire, Owners} = if HasIds -> hermod_handles:to_wire(Reply, map_get(number, Child)); true -> {Reply, []} end,
+    Sent = Request#request{arguments = [Reply], term = Wire, encoded = erlang:term_to_iovec(Wire), has_ids = HasIds},
+    case {Owners -- [Worker], iolist_size(Sent#request.encoded) =< ?MAX_REQUEST_BYTES andalso arguments(Route, Sent)} of
+        {[], {ok, Encoded}} -> give(Route, Sent), send([<<$A>>, Encoded], Loan, Request);
+        {[], false} -> {incomplete, {refused, system_limit}};
+        {[], Failure} -> Failure;
+        {[Other | _], _} -> {incomplete, foreign_handle(Other, Child)}
+    end.
 
 too_much(Excess, #loan{route = Route}, #request{call = #call{function = Function}}) ->
     hermod_connection:tell(Route, {refused, Function, Excess}),

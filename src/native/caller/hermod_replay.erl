@@ -12,7 +12,7 @@ is_listed(Function, Arguments, List) -> lists:member(Function, List) orelse list
 %% The calls of a pinned process concern only its own worker.
 -spec call(hermod_children:child(), atom(), [term()], timeout() | default) -> hermod_result:result().
 call(Child = #{number := Number, bindings := Bindings, module := Module}, Function, Arguments, Timeout) ->
-    case {hermod_bindings:find_pin(Bindings), hermod_handles:to_wire(Arguments, Number)} of
+    case {hermod_bindings:find_pin(Bindings), hermod_callbacks:are_among(Arguments) orelse hermod_handles:to_wire(Arguments, Number)} of
         {none, {_, []}} ->
             case {ask_pool(Child, {may_record, {Function, Arguments}}), hermod_call:prepare(Child, Function, Arguments, Timeout, call)} of
                 {{full, Text}, _} -> hermod_failure:blame_limit(Text, Module, Function, Arguments);

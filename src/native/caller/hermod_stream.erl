@@ -1,52 +1,34 @@
 %% @private
 %% A stream is a call of a function that yields items. Only the process that opened it, its consumer, can read it.
-%%
-%% The function runs while the consumer does other things. So a reader process makes the call, and this server
-%% keeps the items that the worker is ahead. Stopping the server cancels the call, like the exit of any caller.
-%% Requests for more items go through the watchdog, because the function blocks the worker's event loop.
+%% This module runs in the consumer, and so do the stream's callbacks and telemetry handlers.
 -module(hermod_stream).
--behaviour(gen_server).
-
 -export([open/4, next/1, close/1]).
--export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export_type([stream/0]).
 
 -record(stream, {
-    server :: pid(),
+    buffer :: pid() | undefined,
     consumer = self() :: pid(),
+    key = {?MODULE, make_ref()} :: {?MODULE, reference()}, % of {Span, Items, StartedAt} in the process dictionary
     module :: module(),
     function :: atom(),
     arguments :: [term()],
-    timeout :: timeout()
+    callbacks :: hermod_callbacks:callbacks(),
+    timeout = infinity :: timeout()
 }).
 -opaque stream() :: #stream{}.
 
--record(state, {
-    reader :: pid(),
-    max_bytes :: pos_integer(),
-    call :: {Worker :: pid(), Id :: pos_integer()} | undefined, % set once the function may have started
-    answers = queue:new() :: queue:queue({{item, term()} | hermod_result:answer(), Bytes :: non_neg_integer()}),
-    bytes = 0 :: non_neg_integer(),
-    taken = 0 :: non_neg_integer(),
-    consumer :: {gen_server:from(), hermod_exchange:deadline()} | undefined, % the consumer, while it waits
-    paused :: gen_server:from() | undefined                                  % the reader, while it waits
-}).
-
-%% A worker may be WINDOW items ahead, and is asked for DEMAND at a time (c_src/node/worker.h).
--define(WINDOW, 16).
--define(DEMAND, 8).
-
--type reply() :: {noreply, #state{}, timeout()} | {stop, normal, #state{}}.
-
 -spec open(hermod_children:child(), atom(), [term()], timeout() | default) -> {ok, stream()} | {error, hermod:reason()}.
 open(Child = #{module := Module, max_unread := MaxBytes}, Function, Arguments, Timeout) ->
-    case hermod_call:prepare(Child, exported_name(Function), Arguments, Timeout, stream) of
+    {Sent, Callbacks} = hermod_callbacks:open(Arguments),
+    Stream = #stream{module = Module, function = Function, arguments = Sent, callbacks = Callbacks},
+    start_span(Child, Stream),
+    try hermod_call:prepare(Child, exported_name(Function), Sent, Timeout, stream) of
         {ok, Request} ->
-            {ok, Server} = gen_server:start(?MODULE, {self(), Request, MaxBytes}, [{spawn_opt, [{fullsweep_after, 0}]}]),
-            {ok, #stream{server = Server, module = Module, function = Function, arguments = Arguments,
-                         timeout = hermod_call:timeout(Request)}};
+            {ok, Stream#stream{buffer = hermod_stream_buffer:start(Request, MaxBytes), timeout = hermod_call:timeout(Request)}};
         Error ->
-            Error
+            finish(fun() -> Error end, Stream)
+    catch
+        Class:Reason:Stack -> finish(fun() -> erlang:raise(Class, Reason, Stack) end, Stream)
     end.
 
 %% The name under which c_src/otp/typed/typed.c exports a stream function
@@ -57,84 +39,69 @@ exported_name(Function) -> binary_to_atom(<<"stream ", (atom_to_binary(Function)
 next(#stream{consumer = Consumer} = Stream) when Consumer =/= self() ->
     Cause = #{1 => "another process has opened this stream"},
     erlang:error(badarg, [Stream], [{error_info, #{module => hermod_failure, cause => Cause}}]);
-next(#stream{server = Server, module = Module, function = Function, arguments = Arguments, timeout = Timeout}) ->
-    try gen_server:call(Server, {next, hermod_exchange:deadline(Timeout)}, infinity) of
-        {item, Item} ->
-            {ok, Item};
-        Answer ->
-            case hermod_result:of_answer(Answer, Module, Function, Arguments) of
-                {ok, _} -> done;
-                Error -> Error
-            end
-    catch
-        exit:{Reason, _} when Reason =:= noproc; Reason =:= normal -> done
+next(Stream = #stream{timeout = Timeout}) ->
+    next(hermod_exchange:deadline(Timeout), Stream).
+
+next(Deadline, Stream = #stream{buffer = Buffer}) ->
+    case hermod_stream_buffer:next(Buffer, Deadline) of
+        {Entry, StartedAt} -> update_span(Entry, StartedAt, Stream), take(Entry, Deadline, Stream);
+        closed -> done
     end.
 
-%% Cancels the function if it still runs, and drops the items that were not taken.
+take({item, Item}, _, Stream = #stream{callbacks = Callbacks}) ->
+    case hermod_callbacks:has_failed(Callbacks) of
+        true -> cancel(done, Stream); % raises the callback's exception
+        false -> {ok, Item}
+    end;
+take({callback, Question, From}, Deadline, Stream = #stream{callbacks = Callbacks}) ->
+    IsSource = hermod_callbacks:is_source(Question, Callbacks),
+    gen_server:reply(From, hermod_callbacks:run(Question, Callbacks)),
+    case hermod_exchange:time_left(Deadline) of
+        _ when IsSource -> next(Stream); % reading input is progress, so the timeout starts again
+        0 -> cancel({error, timeout}, Stream);
+        _ -> next(Deadline, Stream)
+    end;
+take(Answer, _, Stream = #stream{module = Module, function = Function, arguments = Arguments}) ->
+    case finish(fun() -> hermod_result:of_answer(Answer, Module, Function, Arguments) end, Stream) of
+        {ok, _} -> done;
+        Error -> Error
+    end.
+
 -spec close(stream()) -> ok.
-close(#stream{server = Server}) ->
-    try gen_server:stop(Server) catch exit:_ -> ok end.
+close(Stream) -> cancel(ok, Stream).
 
-%% ---- the server
+cancel(Result, Stream = #stream{buffer = Buffer}) ->
+    hermod_stream_buffer:stop(Buffer),
+    finish(fun() -> Result end, Stream).
 
-%% Returns when the call has its place, so that the consumer's later calls don't overtake it.
--spec init({pid(), hermod_call:request(), pos_integer()}) -> {ok, #state{}}.
-init({Consumer, Request, MaxBytes}) ->
-    process_flag(trap_exit, true),
-    erlang:monitor(process, Consumer),
-    Server = self(),
-    Observer = fun(Event) -> gen_server:call(Server, Event, infinity) end,
-    Reader = spawn_link(fun() -> exit({answer, hermod_call:perform(Request, Observer)}) end),
-    receive First -> self() ! First end,
-    {ok, #state{reader = Reader, max_bytes = MaxBytes}}.
-
--spec handle_call(hermod_call:event() | {next, hermod_exchange:deadline()}, gen_server:from(), #state{}) -> reply().
-handle_call({next, Deadline}, From, State) -> pass_on(State#state{consumer = {From, Deadline}});
-handle_call({item, Item, Bytes}, From, State) -> pass_on(add({item, Item}, Bytes, State#state{paused = From}));
-handle_call({started, Worker, Id}, From, State) -> pass_on(State#state{call = {Worker, Id}, paused = From});
-handle_call(queued, From, State) -> pass_on(State#state{paused = From}).
-
--spec handle_cast(term(), #state{}) -> reply().
-handle_cast(_, State) -> pass_on(State).
-
--spec handle_info(term(), #state{}) -> reply().
-handle_info({'EXIT', _, {answer, Answer}}, State) -> pass_on(add(Answer, 0, State));
-handle_info({'EXIT', _, _}, State) -> pass_on(add({error, disconnected}, 0, State));
-handle_info(timeout, State = #state{call = undefined}) -> pass_on(add({error, busy}, 0, State));
-handle_info(timeout, State) -> pass_on(add({error, timeout}, 0, State));
-handle_info({'DOWN', _, process, _, _}, State = #state{reader = Reader}) -> exit(Reader, kill), {stop, normal, State};
-handle_info(_, State) -> pass_on(State).
-
-%% The reason tells the pool that the consumer has not exited, but has given up.
--spec terminate(term(), #state{}) -> true.
-terminate(_, #state{reader = Reader}) -> exit(Reader, {?MODULE, timeout}).
-
-add(Answer, Bytes, State = #state{answers = Answers, bytes = Before}) ->
-    State#state{answers = queue:in({Answer, Bytes}, Answers), bytes = Before + Bytes}.
-
-pass_on(State = #state{consumer = undefined}) ->
-    {noreply, resume_reader(State), infinity};
-pass_on(State = #state{consumer = {From, Deadline}, answers = Answers, bytes = Before, taken = Taken}) ->
-    case queue:out(Answers) of
-        {{value, {{item, _} = Item, Bytes}}, Left} ->
-            gen_server:reply(From, Item),
-            pass_on(demand(State#state{consumer = undefined, answers = Left, bytes = Before - Bytes, taken = Taken + 1}));
-        {{value, {Last, _}}, _} ->
-            gen_server:reply(From, Last),
-            {stop, normal, State};
-        {empty, _} ->
-            {noreply, resume_reader(State), hermod_exchange:time_left(Deadline)}
+%% Closes the sources, ends the span, and returns what the fun returns.
+finish(Outcome, Stream = #stream{callbacks = Callbacks}) ->
+    try hermod_callbacks:close(Callbacks), Outcome() of
+        Result ->
+            end_span(stop, #{result => case Result of {error, _} -> Result; _ -> ok end}, Stream),
+            Result
+    catch
+        Class:Reason:Stack ->
+            end_span(exception, #{kind => Class, reason => Reason, stacktrace => Stack}, Stream),
+            erlang:raise(Class, Reason, Stack)
     end.
 
-demand(State = #state{taken = Taken, call = {Worker, Id}}) when Taken rem ?DEMAND =:= 0 ->
-    hermod_worker:demand(Worker, Id),
-    State;
-demand(State) ->
-    State.
+%% ---- telemetry
 
-%% A worker that ignores the window finds its socket full.
-resume_reader(State = #state{paused = From, answers = Answers, bytes = Bytes, max_bytes = Max}) ->
-    case From =/= undefined andalso Bytes < Max andalso queue:len(Answers) =< ?WINDOW of
-        true -> gen_server:reply(From, ok), State#state{paused = undefined};
-        false -> State
+start_span(#{telemetry := true, name := Name}, #stream{key = Key, function = Function, arguments = Arguments}) ->
+    put(Key, {hermod_telemetry:start(stream, Name, Function, length(Arguments)), 0, undefined});
+start_span(_, _) ->
+    ok.
+
+update_span(Entry, StartedAt, #stream{key = Key}) ->
+    case {get(Key), Entry} of
+        {{Span, Items, _}, {item, _}} -> put(Key, {Span, Items + 1, StartedAt});
+        {{Span, Items, _}, _} -> put(Key, {Span, Items, StartedAt});
+        {undefined, _} -> ok
+    end.
+
+end_span(Event, Metadata, #stream{key = Key}) ->
+    case erase(Key) of
+        {Span, Items, StartedAt} -> hermod_telemetry:finish(Span, Event, StartedAt, #{items => Items}, Metadata);
+        undefined -> ok
     end.

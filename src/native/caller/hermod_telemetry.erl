@@ -1,9 +1,13 @@
 %% @private
 %% Emits :telemetry events if the application has that library. Hermod does not depend on it.
 %%
-%% The events are [hermod, call, start | stop | exception], with duration and queue_time, and [hermod, program, start | stop]. Times are in native units.
+%% The events are [hermod, call | stream, start | stop | exception] and [hermod, program, start | stop].
+%% Times are in native units.
 -module(hermod_telemetry).
--export([is_wanted/0, call/4, worker_started/2, worker_stopped/3]).
+-export([is_wanted/0, call/4, start/4, finish/5, worker_started/2, worker_stopped/3]).
+-export_type([span/0]).
+
+-type span() :: {call | stream, Start :: integer(), Metadata :: map()}.
 
 -define(HANDLERS_MS, 100).
 
@@ -17,25 +21,37 @@ is_wanted() ->
 %% Runs a call and reports it. Run returns the result, and the time at which a worker started the call.
 -spec call(hermod:name(), atom(), arity(), fun(() -> {Result, StartedAt :: integer() | undefined})) -> Result.
 call(Name, Function, Arity, Run) ->
-    Metadata = #{name => Name, function => Function, arity => Arity},
-    Start = erlang:monotonic_time(),
-    telemetry:execute([hermod, call, start], #{monotonic_time => Start, system_time => erlang:system_time()}, Metadata),
+    Span = start(call, Name, Function, Arity),
     try Run() of
         {Result, StartedAt} ->
-            telemetry:execute([hermod, call, stop], times(Start, StartedAt), Metadata#{result => kind(Result)}),
+            finish(Span, stop, StartedAt, #{}, #{result => kind(Result), returned_error => is_error_value(Result)}),
             Result
     catch
         Class:Reason:Stack ->
-            telemetry:execute([hermod, call, exception], times(Start, undefined), Metadata#{kind => Class, reason => Reason, stacktrace => Stack}),
+            finish(Span, exception, undefined, #{}, #{kind => Class, reason => Reason, stacktrace => Stack}),
             erlang:raise(Class, Reason, Stack)
     end.
 
-times(Start, StartedAt) ->
-    Now = erlang:monotonic_time(),
-    #{monotonic_time => Now, duration => Now - Start, queue_time => case StartedAt of undefined -> 0; _ -> max(0, StartedAt - Start) end}.
-
 kind({ok, _}) -> ok;
 kind(Error) -> Error.
+
+is_error_value({ok, {error, _}}) -> true;
+is_error_value(_) -> false.
+
+-spec start(call | stream, hermod:name(), atom(), arity()) -> span().
+start(Kind, Name, Function, Arity) ->
+    Metadata = #{name => Name, function => Function, arity => Arity, telemetry_span_context => make_ref()},
+    Start = erlang:monotonic_time(),
+    telemetry:execute([hermod, Kind, start], #{monotonic_time => Start, system_time => erlang:system_time()}, Metadata),
+    {Kind, Start, Metadata}.
+
+-spec finish(span(), stop | exception, StartedAt :: integer() | undefined, Measurements :: map(), Metadata :: map()) -> ok.
+finish({Kind, Start, Metadata}, Event, StartedAt, Measurements, More) ->
+    Now = erlang:monotonic_time(),
+    Queued = case StartedAt of undefined -> 0; _ -> max(0, StartedAt - Start) end,
+    Times = Measurements#{monotonic_time => Now, duration => Now - Start, queue_time => Queued},
+    telemetry:execute([hermod, Kind, Event], Times, maps:merge(Metadata, More)),
+    ok.
 
 -spec worker_started(hermod:name(), OsPid :: non_neg_integer()) -> ok.
 worker_started(Name, OsPid) ->

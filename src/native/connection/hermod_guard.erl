@@ -26,7 +26,7 @@
 
 -type control() ::
     {result, CallId :: non_neg_integer()}
-  | item | refusal | yield               % only on a call socket
+  | item | callback | refusal | yield    % only on a call socket
   | {call_refused, CallId :: non_neg_integer(), Reason :: atom()}
   | {question, Id :: non_neg_integer()}
   | {send, To :: pid() | atom() | reference()}
@@ -117,6 +117,7 @@ answer_head(<<Length:32, Type, Id:64, After:64, Rest/binary>>, Id, #guard{max_by
     case Type of
         $R -> {size_verdict(Length, Max), {result, Id}, After, Length - ?HEAD_BYTES, Rest};
         $I -> {size_verdict(Length, Max), item, After, Length - ?HEAD_BYTES, Rest};
+        $C -> {size_verdict(Length, Max), callback, After, Length - ?HEAD_BYTES, Rest};
         $N -> {size_verdict(Length, Max), refusal, After, Length - ?HEAD_BYTES, Rest};
         $Y -> {size_verdict(Length, Max), yield, After, Length - ?HEAD_BYTES, Rest};
         _ -> malformed

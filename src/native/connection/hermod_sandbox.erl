@@ -35,7 +35,7 @@ judge({result, _}, {ok, Failure}, _, _) -> forbid_if(has_error_info(Failure), "r
 judge({result, _}, _, _, _) -> ok;
 judge({call_refused, _, _}, _, _, _) -> ok;
 judge(ignored, _, _, _) -> ok;
-judge(Answer, _, _, _) when Answer =:= item; Answer =:= refusal; Answer =:= yield -> ok;
+judge(Answer, _, _, _) when Answer =:= item; Answer =:= callback; Answer =:= refusal; Answer =:= yield -> ok;
 judge({send, Pid}, Payload, _, Given) when is_pid(Pid) ->
     case hermod_given:has(Pid, Given) of
         true -> judge_message(case Payload of {ok, Message} -> Message; _ -> refused end);

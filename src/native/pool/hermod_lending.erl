@@ -149,16 +149,17 @@ status(Number, #lending{workers = Workers}) ->
 workers(#lending{workers = Workers}) -> maps:keys(Workers).
 
 %% `calls' does not count the running call of a worker with one socket.
--spec describe(pos_integer() | undefined, lending()) -> #{calls := non_neg_integer(), ready := boolean(), busy := boolean()}.
+-spec describe(pos_integer() | undefined, lending()) ->
+          #{calls := non_neg_integer(), handles := non_neg_integer(), ready := boolean(), busy := boolean()}.
 describe(Number, Lending = #lending{workers = Workers}) ->
     case Workers of
         #{Number := #worker{route = #route{shared = Shared}, status = Status, is_concurrent = IsConcurrent}} when Status =/= starting ->
             IsBusy = claimed(Number, Lending) =/= [],
             Running = if IsBusy, not IsConcurrent -> 1; true -> 0 end,
-            #{calls => max(0, atomics:get(Shared, ?CALLS) - Running), busy => IsBusy,
+            #{calls => max(0, atomics:get(Shared, ?CALLS) - Running), busy => IsBusy, handles => handles(Number, Lending),
               ready => lists:member(Status, [serving, isolated, draining, retired])};
         #{} ->
-            #{calls => 0, ready => false, busy => false}
+            #{calls => 0, handles => 0, ready => false, busy => false}
     end.
 
 -spec waiting(lending()) -> non_neg_integer().
@@ -206,6 +207,7 @@ notify(Event, Number) ->
 -spec handle(message(), lending()) -> lending().
 handle({{wait, Call = #call{worker = Number, class = Class}}, Alias}, Lending = #lending{waiting = Waiting}) ->
     case {refusal(Call, Lending), Call#call.is_setup orelse hermod_waiting:count({Number, Class}, Waiting) =:= 0} of
+        {keep, _} when Call#call.is_nested -> end_deadlock(settle(Lending#lending{waiting = hermod_waiting:add(Call, Alias, Waiting)}));
         {keep, true} -> settle(Lending#lending{waiting = hermod_waiting:add(Call, Alias, Waiting)});
         {keep, false} -> Lending#lending{waiting = hermod_waiting:add(Call, Alias, Waiting)};
         {Reason, _} -> Alias ! {Alias, {error, Reason}}, Lending
@@ -293,7 +295,7 @@ handle({stuck, Key}, Lending) ->
     end;
 handle(check, Lending = #lending{claims = Claims}) ->
     Checked = lists:foldl(fun check_claim/2, Lending#lending{is_checking = false}, hermod_claims:all(Claims)),
-    settle(lists:foldl(fun check_hung_calls/2, Checked, workers(Checked))).
+    end_deadlock(settle(lists:foldl(fun check_hung_calls/2, Checked, workers(Checked)))).
 
 note_duration(#claim{worker = Number, call = Call, since_us = Since}, Lending = #lending{workers = Workers, waiting = Waiting})
         when is_map_key(Number, Workers) ->
@@ -356,12 +358,15 @@ cancel(#claim{key = Key, worker = Number, call = Call, since_us = Since}, Why, #
     erlang:send_after(?STUCK_MS + min(WaitedMs, Grace div 4), self(), {?MODULE, {stuck, Key}}),
     notify(cancelled, Number).
 
-%% A suspended caller keeps neither its timeout nor its worker's replacement from happening.
+%% A suspended caller keeps neither its timeout nor its worker's replacement from happening. Nor does a
+%% callback keep its worker beyond the timeout.
 check_claim(Claim = #claim{key = Key, worker = Number, call = Call}, Lending = #lending{claims = Claims}) ->
     #call{caller = Caller, kind = Kind, deadline = Deadline} = Call,
     IsLate = Kind =/= stream andalso Deadline < now_ms() - ?CHECK_MS,
     IsInTheWay = (IsLate orelse status(Number, Lending) =:= retired) andalso not hermod_claims:is_offered(Key, Claims),
+    IsInLateCallback = IsLate andalso is_in_callback(Claim, Lending),
     case IsInTheWay andalso process_info(Caller, status) of
+        _ when IsInLateCallback -> abandon(Claim, timeout, Lending);
         {status, suspended} -> abandon(Claim, caller, Lending);
         _ -> Lending
     end.
@@ -378,6 +383,28 @@ check_hung_calls(Number, Lending = #lending{capacity = Capacity}) ->
         {retired, _} when Hung =/= [], length(Hung) =:= length(Claimed) -> hermod_worker:kill(Pid, abandoned), Lending;
         {_, true} when Status =/= retired -> notify(hung, Number), set_status(Number, retired, Lending);
         _ -> Lending
+    end.
+
+%% ---- callbacks
+
+is_in_callback(#claim{key = Key, call = #call{id = Id}}, Lending) ->
+    case socket(Key, Lending) of
+        #socket{status = open, loan = #loan{route = #route{shared = Shared}}} -> atomics:get(Shared, ?IN_CALLBACK) =:= Id;
+        _ -> false
+    end.
+
+end_deadlock(Lending = #lending{workers = Workers, waiting = Waiting, options = #{size := Size}}) ->
+    Running = [Claim || Claim <- hermod_claims:all(Lending#lending.claims), #socket{status = open} <- [socket(Claim#claim.key, Lending)]],
+    InCallback = [Claim#claim.worker || Claim <- Running, is_in_callback(Claim, Lending)],
+    Roles = #{starting => open, serving => open, isolated => isolated, draining => replaced, retired => replaced},
+    Described = maps:from_list([{Number, {Role, lists:member(Number, InCallback)}}
+                                || {Number, #worker{status = Status}} <- maps:to_list(Workers), #{Status := Role} <- [Roles]]),
+    case InCallback =/= [] andalso hermod_deadlock:find(hermod_waiting:calls(Waiting), Running, Described, Size) of
+        Call = #call{worker = Target} ->
+            Judge = fun(Other) when Other =:= Call -> reentrant; (_) -> keep end,
+            settle(Lending#lending{waiting = hermod_waiting:refuse(Target, Judge, Waiting)});
+        _ ->
+            Lending
     end.
 
 %% ---- lending

@@ -76,7 +76,11 @@ info(Name) ->
         undefined when is_atom(Name) -> code:ensure_loaded(Name); % a NIF module starts its child when it is loaded
         _ -> ok
     end,
-    gen_server:call(hermod_children:process(Name), info).
+    Info = gen_server:call(hermod_children:process(Name), info),
+    maps:map(fun(waiting, Count) -> Count; (_, Workers) -> lists:map(fun with_memory/1, Workers) end, Info).
+
+with_memory(Worker = #{os_pid := undefined}) -> Worker#{memory => 0};
+with_memory(Worker = #{os_pid := OsPid}) -> Worker#{memory => hermod_system:resident_bytes(OsPid)}.
 
 %% Replaces all workers. Waits at most Timeout for the new ones.
 -spec restart(hermod:child(), timeout()) -> ok.
@@ -155,7 +159,8 @@ handle_call({hermod_replay, {may_record, Call}}, _, State = #state{setup = Setup
 handle_call({hermod_replay, {record, Call, {Pid, Id}}}, _, State = #state{setup = Setup}) ->
     {reply, ok, set_up_all(hermod_setup:record(Call, number_of(Pid, State), Id, Setup), State)};
 handle_call({hermod_replay, {cannot_record, Function, Arity}}, _, State = #state{context = #{output := Output}}) ->
-    Text = io_lib:format("a call of ~tp/~b has a resource in its arguments, so replay cannot repeat it in other workers", [Function, Arity]),
+    Text = io_lib:format("a call of ~tp/~b has a resource or a callback in its arguments, so replay cannot repeat it in other workers",
+                         [Function, Arity]),
     {reply, hermod_output:write(Output, 0, {once, unicode:characters_to_binary(Text)}), State};
 handle_call(loaded, _, State = #state{loaded = Loaded}) ->
     {reply, Loaded, State};

@@ -4,7 +4,7 @@
 %% Each class of calls has a queue for the calls that any worker can run, and one for each worker's handles.
 %% hermod_queue decides which calls get `busy', and this module tells their callers.
 -module(hermod_waiting).
--export([new/2, count/1, count/2, oldest/2, add/3, remove/2, take/2, note_duration/3, refuse/3, forget_worker/2]).
+-export([new/2, count/1, count/2, calls/1, oldest/2, add/3, remove/2, take/2, note_duration/3, refuse/3, forget_worker/2]).
 -export_type([waiting/0, target/0]).
 
 -include("../hermod_call.hrl").
@@ -31,6 +31,9 @@ count(Target, #waiting{queues = Queues}) ->
         #{Target := Queue} -> hermod_queue:size(Queue);
         #{} -> 0
     end.
+
+-spec calls(waiting()) -> [#call{}].
+calls(#waiting{callers = Callers}) -> maps:values(Callers).
 
 %% Returns the oldest call in these queues.
 -spec oldest([target()], waiting()) -> #call{} | none.

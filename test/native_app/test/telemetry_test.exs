@@ -8,11 +8,11 @@ defmodule MyApp.TelemetryTest do
 
   test "a call is told with its time and its wait" do
     assert Hermod.call(MyApp.Text, :vowels, ["hello"]) == {:ok, 2}
-    about = %{name: MyApp.Text, function: :vowels, arity: 1}
-    assert_received {[:hermod, :call, :start], %{system_time: _}, ^about}
+    assert_received {[:hermod, :call, :start], %{system_time: _}, %{telemetry_span_context: span} = about}
+    assert about == %{name: MyApp.Text, function: :vowels, arity: 1, telemetry_span_context: span}
 
     assert_received {[:hermod, :call, :stop], %{duration: duration, queue_time: waited},
-                     %{result: :ok, arity: 1}}
+                     %{result: :ok, returned_error: false, arity: 1, telemetry_span_context: ^span}}
 
     assert duration > waited and waited >= 0
 
