@@ -16,6 +16,7 @@
     replay := [atom() | {atom(), arity()}], ignore_stale := [atom() | {atom(), arity()}], recorded => [hermod_setup:call()],
     after_start := {module(), atom(), [term()]} | undefined, dependents := [hermod:name()],
     otp_app := atom(), fork := boolean(), max_isolated := pos_integer() | undefined,
+    save_crashes := file:filename() | false,
     drain := non_neg_integer() | undefined, memory_limit := pos_integer() | container | infinity
 }.
 
@@ -57,6 +58,7 @@ table() ->
      {dependents,    [],         all,   list_of(fun is_name/1, "a list of names of supervised processes and of applications")},
      {drain,         undefined,  all,   also(undefined, {fun is_timer/1, "a number of milliseconds"})},
      {memory_limit,  infinity,   all,   also(container, limit("bytes, container"))},
+     {save_crashes,  false,      all,   also(false, also(nil, {fun is_text/1, "the path of a folder, or false"}))},
      {fork,          false,      all,   one_of([true, false])},
      {max_isolated,  undefined,  all,   also(undefined, at_least(1, "a whole number, at least 1"))},
      {transport,     socket,     all,   one_of([socket, shared_memory])},
@@ -238,12 +240,16 @@ finish(All = #{sandbox := Sandbox, name := Name, module := Module, load := Load,
         module := if Module =/= undefined -> Module; is_atom(Name) -> Name; true -> native end,
         setup := if is_map(Setup) -> maps:to_list(Setup); true -> Setup end,
         sandbox := hermod_sandbox_options:read(Sandbox, App),
+        save_crashes := folder(map_get(save_crashes, All)),
         nif => undefined,
         is_concurrent => false,
         load := Files,
         env := [{hermod_system:os_text(N), case V of false -> false; _ -> hermod_system:os_text(V) end} || {N, V} <- Env],
         args := [hermod_system:os_text(Arg) || Arg <- Args]
     }.
+
+folder(Off) when is_atom(Off) -> false;
+folder(Path) -> filename:absname(hermod_system:os_text(Path)).
 
 %% Returns the path of the library that was built from an application's c_src/. This also works while Mix compiles the application's Elixir code.
 -spec library(App :: atom()) -> file:filename().
