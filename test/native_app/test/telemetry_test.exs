@@ -22,6 +22,35 @@ defmodule MyApp.TelemetryTest do
                      %{kind: :error, reason: :badarg, stacktrace: [_ | _]}}
   end
 
+  test "an error that the function returns is marked" do
+    assert {:error, _} = MyApp.Typed.try_half(3)
+    assert_received {[:hermod, :call, :stop], _, %{result: :ok, returned_error: true}}
+  end
+
+  test "a stream has one span, however it ends" do
+    assert Enum.to_list(MyApp.Typed.halves([2, 4])) == [1, 2]
+    assert_received {[:hermod, :stream, :start], _, %{function: :halves, telemetry_span_context: span}}
+    assert_received {[:hermod, :stream, :stop], %{items: 2}, %{result: :ok, telemetry_span_context: ^span}}
+
+    assert Enum.take(MyApp.Typed.count_from(1), 3) == [1, 2, 3]
+    assert_received {[:hermod, :stream, :stop], %{items: 3}, %{result: :ok, telemetry_span_context: other}}
+    assert other != span
+
+    assert_raise RuntimeError, fn -> Enum.to_list(MyApp.Typed.halves([2, 3])) end
+    assert_received {[:hermod, :stream, :exception], %{items: 1}, %{kind: :error}}
+    refute_received {[:hermod, :stream, :stop], _, _}
+  end
+
+  test "info has the memory and the handles of each worker" do
+    start_supervised!({MyApp.Typed, name: :measured, module: MyApp.Typed, size: 1})
+    assert [%{memory: bytes, handles: 0}] = Hermod.info(:measured).programs
+    assert bytes in 100_000..1_000_000_000
+
+    cells = for n <- 1..3, do: MyApp.Typed.new_cell(n, name: :measured)
+    assert [%{handles: 3}] = Hermod.info(:measured).programs
+    assert Enum.map(cells, &MyApp.Typed.read_cell(&1, name: :measured)) == [1, 2, 3]
+  end
+
   test "so are the beginning and the end of a program" do
     assert {:error, error} = Hermod.call(MyApp.Text, :quit, [3])
     assert_received {[:hermod, :call, :stop], _, %{result: {:error, ^error}}}
