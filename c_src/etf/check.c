@@ -252,9 +252,9 @@ static inline __attribute__((always_inline)) int walk(struct bytes range, struct
                 return HM_EBADTERM;
             children = (uint64_t)get_be32(p) + 1;
             at += 5;
-            if (children == 1 && (room < 5 || *at != ETF_NIL))
-                return HM_EBADTERM; /* no elements: [] to the BEAM only by courtesy, and with another tail no
-                                       list at all */
+            /* An empty piece stands for its tail, which has to be a list. A VM pads arguments with such pieces. */
+            if (children == 1 && (room < 5 || (*at != ETF_NIL && *at != ETF_LIST)))
+                return HM_EBADTERM;
             goto container;
         case ETF_MAP:
             if (room < 4)

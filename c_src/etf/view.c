@@ -96,7 +96,10 @@ enum hm_type view_type(const uint8_t *at) {
     case ETF_MAP: return HM_TYPE_MAP;
     case ETF_RECORD: return HM_TYPE_RECORD;
     case ETF_STRING: return get_be16(at + 1) ? HM_TYPE_LIST : HM_TYPE_NIL;
-    case ETF_LIST: return get_be32(at + 1) ? HM_TYPE_LIST : HM_TYPE_NIL; /* check: then its tail is [] */
+    case ETF_LIST:
+        while (at[0] == ETF_LIST && get_be32(at + 1) == 0) /* check: another piece or [] follows */
+            at += 5;
+        return at[0] == ETF_LIST ? HM_TYPE_LIST : HM_TYPE_NIL;
     default: return HM_TYPE_NIL;
     }
 }

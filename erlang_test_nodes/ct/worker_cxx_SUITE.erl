@@ -90,7 +90,11 @@ binaries_are_aligned(_) ->
 aligned_binaries_are_not_copied(_) ->
     start(),
     Placements = [value(placement, [<<0:Size/unit:8>>, <<"text">>]) || Size <- lists:seq(0, 63)],
-    ?assertEqual([{false, false}, {true, true}], lists:usort(Placements)).
+    ?assertEqual([{false, false}, {true, true}], lists:usort(Placements)),
+    Larger = [<<1:Size/unit:8>> || Size <- lists:seq(200000, 200016)],
+    [?assertEqual({true, true}, value(placement, [First, <<2:100000/unit:8>>])) || Bytes <- Larger, First <- [Bytes, {a, Bytes, b}]],
+    [?assertEqual(0, value(aligned_in_c, [Bytes, Bytes])) || Bytes <- Larger],
+    ?assertError(badarg, call(aligned_in_c, [hd(Larger), {hd(Larger)}])).
 
 exceptions_keep_the_worker(_) ->
     start(),

@@ -98,7 +98,7 @@ prepare(Child = #{module := Module, number := Number, classes := Classes}, Funct
                          worker = Worker, is_setup = Why =:= setup, class = maps:get({Function, length(Arguments)}, Classes, 0),
                          owner = self(), is_nested = hermod_callbacks:is_running(), timeout = Timeout, deadline = Deadline},
             Term = [0, Module, Function, Wire],
-            {ok, #request{child = Child, call = Call, chosen_by = Why, arguments = Arguments, term = Term, encoded = encode(Term),
+            {ok, #request{child = Child, call = Call, chosen_by = Why, arguments = Arguments, term = Term, encoded = encode(Term, Child),
                           has_ids = HasIds}}
     end.
 
@@ -126,11 +126,12 @@ foreign_handle(Worker, #{bindings := Bindings}) ->
 position(_IsSetup = true, Serial) -> Serial - (1 bsl 58);
 position(false, Serial) -> Serial.
 
-encode(Term) ->
+encode(Term, #{is_nif := IsNif}) ->
     Encoded = erlang:term_to_iovec(Term),
     case iolist_size(Encoded) > ?MAX_REQUEST_BYTES of
         true -> erlang:error(system_limit);
-        false -> Encoded
+        false when IsNif -> Encoded;
+        false -> hermod_alignment:pad(Term, Encoded)
     end.
 
 %% Makes a call that another process has prepared. The fun gets its events.

@@ -53,14 +53,9 @@ send(Socket, Flags, After, Body, Deadline) ->
             [iolist_to_binary([<<Size:32, Flags, After:64>>, Body])];
         Size ->
             Binaries = lists:flatten(Body),
-            merge_small([<<Size:32, (shift(Binaries)):4, Flags:4, After:64>> | Binaries], [], 0)
+            merge_small([<<Size:32, (hermod_alignment:shift(Binaries)):4, Flags:4, After:64>> | Binaries], [], 0)
     end,
     send_parts(Socket, Parts, Deadline, unsent).
-
-%% Returns the address modulo 16 at which the worker has to store the body, so that its largest binary is aligned.
-shift(Binaries) ->
-    {Placed, _} = lists:mapfoldl(fun(Part, At) -> {{byte_size(Part), At}, At + byte_size(Part)} end, 0, Binaries),
-    -element(2, lists:max(Placed)) band 15.
 
 %% socket:send copies a list, so each large binary is a part of its own. The small ones between them are merged.
 merge_small([Small | Rest], Merged, Bytes) when Bytes + byte_size(Small) =< ?MERGED_BYTES ->

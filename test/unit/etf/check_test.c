@@ -52,6 +52,8 @@ static void checks_leaves(void **state) {
     assert_int_equal(CHECK("qw\1mw\1fb\0\0\0\2"), HM_EBADTERM);
     assert_int_equal(CHECK("l\0\0\0\0j"), 0);
     assert_int_equal(CHECK("l\0\0\0\0a\1"), HM_EBADTERM);
+    assert_int_equal(CHECK("l\0\0\0\0l\0\0\0\1a\1j"), 0);
+    assert_int_equal(CHECK("l\0\0\0\0l\0\0\0\0a\1"), HM_EBADTERM);
 }
 
 static void limits_atoms(void **state) {

@@ -116,6 +116,10 @@ static void walks_lists(void **state) {
     assert_true(hm_is_atom(tail, "b"));
     assert_int_equal(hm_list_length(improper), 1);
     drop(improper);
+    hm_term padded = BYTES("l\0\0\0\0l\0\0\0\1a\1l\0\0\0\0l\0\0\0\0l\0\0\0\1a\2j");
+    assert_int_equal(hm_list_length(padded), 2);
+    assert_int_equal(hm_term_compare(padded, BYTES("k\0\2\1\2")), 0);
+    assert_int_equal(hm_term_type(BYTES("l\0\0\0\0l\0\0\0\0j")), HM_TYPE_NIL);
     for (int i = 0; i < 3; i++) {
         assert_int_equal(hm_term_type(empty[i]), HM_TYPE_NIL);
         assert_int_equal(hm_list_length(empty[i]), 0);
