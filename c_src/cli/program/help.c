@@ -62,7 +62,8 @@ void help_words(FILE *out, const struct option *option) {
         fputc('.', out);
 }
 
-static void put_option(FILE *out, const struct option *option) {
+/* Ends at the column TEXT_INDENT. */
+static void put_option_name(FILE *out, const struct option *option) {
     int width = fprintf(out, "%*s--%s%s%s", OPTION_INDENT, "", option->name, option->value ? " " : "",
                         option->value ? option->value : "");
     if (width + 2 > TEXT_INDENT) {
@@ -70,6 +71,10 @@ static void put_option(FILE *out, const struct option *option) {
         width = 0;
     }
     fprintf(out, "%*s", TEXT_INDENT - width, "");
+}
+
+static void put_option(FILE *out, const struct option *option) {
+    put_option_name(out, option);
     char *text = NULL;
     size_t size;
     FILE *whole = open_memstream(&text, &size);
@@ -170,6 +175,11 @@ static void put_sentence(FILE *out, const char *text) {
     free(sentence);
 }
 
+static void put_option_briefly(FILE *out, const struct option *option) {
+    put_option_name(out, option);
+    put_sentence(out, option->help);
+}
+
 static void put_own_options(FILE *out, const struct command *command) {
     bool titled = false;
     for (size_t i = 0; i < option_count; i++) {
@@ -178,31 +188,17 @@ static void put_own_options(FILE *out, const struct command *command) {
             continue;
         fputs(titled ? "" : "\nOptions:\n", out);
         titled = true;
-        int width = fprintf(out, "%*s--%s%s%s", OPTION_INDENT, "", option->name, option->value ? " " : "", option->value ? option->value : "");
-        fprintf(out, "%*s", width + 2 > TEXT_INDENT ? 2 : TEXT_INDENT - width, "");
-        put_sentence(out, option->help);
+        put_option_briefly(out, option);
     }
 }
 
-/* Of a daemon all are its own, and too many for a screen: the names of those that one looks for. */
-static void put_names(FILE *out, const struct command *command) {
-    fputc('\n', out);
-    for (int group = 0; group < GROUP_COUNT; group++) {
-        char *names = NULL;
-        size_t size;
-        FILE *list = open_memstream(&names, &size);
-        if (!list)
-            return;
-        for (size_t i = 0; i < option_count; i++)
-            if ((option_table[i].commands & command->bit) && option_table[i].group == (enum option_group)group && group != GROUP_LIMITS)
-                fprintf(list, " %s", option_table[i].name);
-        fclose(list);
-        if (size) {
-            fprintf(out, "%s:\n  ", option_group_titles[group]);
-            put_wrapped(out, names + 1, 2, 2);
-        }
-        free(names);
-    }
+/* The daemon has too many options for one screen. */
+static void put_common_options(FILE *out) {
+    static const char *const names[] = {"sname",  "name", "cookie",  "connect", "discover",
+                                        "hidden", "port", "metrics", "load",    "config"};
+    fputs("\nCommon options:\n", out);
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        put_option_briefly(out, option_find(names[i], strlen(names[i])));
 }
 
 void help_command(FILE *out, const struct command *command) {
@@ -219,7 +215,7 @@ void help_command(FILE *out, const struct command *command) {
     for (const struct example *e = command->examples; e->line && e < command->examples + examples; e++)
         put_example(out, e);
     if (command->bit == IN_START)
-        put_names(out, command);
+        put_common_options(out);
     else
         put_own_options(out, command);
     fprintf(out, "\nAll options, defaults, limits and exit codes: hermod %s --help --all\n", command->name);

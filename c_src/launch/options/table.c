@@ -26,8 +26,8 @@ const struct option option_table[] = {
      .help = "The secret that all nodes of a cluster share. Defaults to the cookie in ~/.erlang.cookie, which is created if it is missing. Other "
              "users of this machine can see command lines, so prefer the file or $HERMOD_COOKIE."},
     {"hidden", NULL, KIND_FLAG, GROUP_NAME, IN_DAEMON | IN_MAIN, FIELD(hidden),
-     .help = "Stay out of Node.list() and of :global on the other nodes. Most libraries then give this node none of the application's work, "
-             "but some need a setting, too (docs/node/cluster.md). "
+     .help = "Stay out of Node.list() and of :global on the other nodes. Quantum and Horde then give this node no work. "
+             "libring, Cachex and Swarm still need a setting (docs/node/cluster.md). "
              "A hidden node is connected only to nodes that ask, and to those of --connect and --discover."},
     {"connect-all", "true|false", KIND_BOOL, GROUP_NAME, IN_DAEMON | IN_MAIN, FIELD(connect_all), .fallback = "true",
      .help = "Connect to every node that a connected node knows, and take part in :global. Must be the same on all "
@@ -39,7 +39,7 @@ const struct option option_table[] = {
     {"connect", "NODE", KIND_LIST, GROUP_NAME, IN_DAEMON | IN_MAIN, FIELD(connect),
      .help = "Connect to this node, and again whenever the connection is lost. May be repeated; this node's own name is skipped."},
     {"discover", "KIND[:OPTIONS]", KIND_LIST, GROUP_NAME, IN_DAEMON | IN_MAIN, FIELD(discover),
-     .help = "Find other nodes and connect to them: static:NODE,... hosts:FILE local-epmd broadcast gossip nodefinder dns:NAME "
+     .help = "Find other nodes and connect to them. The kinds are static:NODE,... hosts:FILE local-epmd broadcast gossip nodefinder dns:NAME "
              "kubernetes:selector=LABELS; `hermod discover' lists their options, and shows what they find. May be repeated."},
     {"config", "FILE", KIND_FILE, GROUP_NAME, IN_DAEMON | IN_MAIN, FIELD(config),
      .help = "Read options from FILE: lines such as `net-ticktime = 8`, comments begin with #. The command "
@@ -327,9 +327,9 @@ const struct option option_table[] = {
      .help = "Milliseconds to wait for the connection and the answer together. Without this option there is no limit on how long rpc and spawn wait "
              "for the answer, sub for messages, presence --watch and watch for changes, and discover for nodes."},
     {"erlang", NULL, KIND_FLAG, GROUP_TERMS, IN_TERMS | IN_SUB | IN_PUB | IN_PRESENCE | IN_WATCH | IN_TRACE, FIELD(erlang),
-     .help = "TERM is written in Erlang, and the answer is printed in Erlang."},
+     .help = "Read and print terms in Erlang syntax."},
     {"elixir", NULL, KIND_FLAG, GROUP_TERMS, IN_TERMS | IN_SUB | IN_PUB | IN_PRESENCE | IN_WATCH | IN_TRACE, FIELD(elixir),
-     .help = "TERM is written in Elixir, and the answer is printed in Elixir. Without either, TERM is "
+     .help = "Read and print terms in Elixir syntax. Without --erlang or --elixir, a term is "
              "parsed as Erlang if possible, else as Elixir; so \"john\" is a charlist."},
     {"json", NULL, KIND_FLAG, GROUP_TERMS,
      IN_PING | IN_CALL | IN_NAMES | IN_RPC | IN_SPAWN | IN_SUB | IN_PRESENCE | IN_DISCOVER | IN_WATCH | IN_STATUS | IN_LOG | IN_TRACE |
