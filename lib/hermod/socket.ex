@@ -2,7 +2,7 @@ defmodule Hermod.Socket do
   @moduledoc """
   Lets browsers connect to Hermod nodes while your application runs their `Phoenix.Socket` and channels.
 
-  Hermod holds the WebSockets of phoenix.js in about a third of the memory that they take on a Phoenix node.
+  Hermod holds the WebSockets of phoenix.js and delivers broadcasts to them.
   Your socket's `connect/3` and `id/1` and your channels run unchanged. Add this child after the endpoint:
 
       children = [
@@ -15,15 +15,10 @@ defmodule Hermod.Socket do
       $ hermod start --connect web@host --channels 0.0.0.0:4000 \\
           --channels-socket '{MyAppWeb.UserSocket, :"web@host"}'
 
-  Browsers then use `new Socket("wss://that-machine/socket")`. The endpoint must mount the socket, as in
-  `socket "/socket", MyAppWeb.UserSocket`. Hermod respects the options `path`, `connect_info`, `auth_token`,
-  `check_origin`, `check_csrf` and `serializer` of that line. Requests for other paths get a 404.
+  Browsers then use `new Socket("ws://that-machine:4000/socket")`. The endpoint must mount the socket, as in
+  `socket "/socket", MyAppWeb.UserSocket`. If a channel raises, only that channel of that browser closes.
 
-  Channels work as usual. That includes `handle_in/3`, `handle_out/3`, `intercept/1`, assigns, timers,
-  `terminate/2`, presences, and `MyAppWeb.Endpoint.broadcast(id, "disconnect", %{})`. If a channel raises,
-  only that channel of that browser closes.
-
-  [Channels](channels.md) is the guide.
+  [Channels](channels.md) is the guide. It covers `wss://`, several nodes, and the options of `socket`.
 
   ## Options
 
