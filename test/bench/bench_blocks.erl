@@ -4,28 +4,29 @@
 
 -define(MODEL_MEGABYTES, 200).
 
-%% Returns how many targets are missed. Runs in a new VM with an application's usual flags.
--spec run() -> non_neg_integer().
+%% Runs in a new VM with an application's usual flags.
+-spec run() -> [bench_goals:miss()].
 run() ->
     Arguments = ["-pa", built("."), built("lib/hermod/ebin"), "-kernel", "logger_level", "error"],
     {ok, Peer, _} = peer:start_link(#{connection => standard_io, args => Arguments}),
     try peer:call(Peer, ?MODULE, measure, [], infinity) after peer:stop(Peer) end.
 
--spec measure() -> non_neg_integer().
+-spec measure() -> [bench_goals:miss()].
 measure() ->
     io:format("~nblocks, with a sandbox~n"),
-    lists:sum([Row() || Row <- [fun empty_block/0, fun thumbnail/0, fun memory/0]]).
+    lists:append([Row() || Row <- [fun empty_block/0, fun thumbnail/0, fun memory/0]]).
 
--spec empty_block() -> 0 | 1.
+-spec empty_block() -> [bench_goals:miss()].
 empty_block() ->
     [New, Forked] = [
         with_child("bench_blocks.so", [{fork, Fork}, {setup, [{delay_ms, 200}, {megabytes, 0}]}], fun() ->
             median([ms(fun() -> hermod:isolate(?MODULE, fun() -> call(empty, []) end) end) || _ <- turns(Count)])
         end) || {Fork, Count} <- [{false, 3}, {true, 50}]],
     io:format("  one empty call, set-up of 200 ms, ms p50: ~.1f forked, ~.1f in a new worker~n", [Forked, New]),
-    bench_native:target("forked to new, percent", 100 * Forked / New, 5.0).
+    bench_goals:row("an empty block: forked to new, percent", 100 * Forked / New,
+                    [{limit, at_most, 7.0}, {target, at_most, 5.0}]).
 
--spec thumbnail() -> 0 | 1.
+-spec thumbnail() -> [bench_goals:miss()].
 thumbnail() ->
     case filelib:is_regular(built("bench_vips.so")) of
         true ->
@@ -35,10 +36,10 @@ thumbnail() ->
             with_child("bench_vips.so", Options, fun() -> thumbnail(Photo) end);
         false ->
             io:format("  a thumbnail: not measured, because libvips-dev is not installed~n"),
-            0
+            []
     end.
 
--spec thumbnail(binary()) -> 0 | 1.
+-spec thumbnail(binary()) -> [bench_goals:miss()].
 thumbnail(Photo) ->
     ok = call(photo, [Photo]),
     Work = fun() -> true = is_integer(call(thumbnail, [Photo])) end,
@@ -46,9 +47,10 @@ thumbnail(Photo) ->
     {Shared, Forked} = lists:unzip([{ms(Work), ms(Block)} || _ <- turns(15)]),
     io:format("  a libvips thumbnail of 2 megapixels, ms p50: ~.1f forked, ~.1f in a shared worker~n",
               [median(Forked), median(Shared)]),
-    bench_native:target("forked to shared", median(Forked) / median(Shared), 2.0).
+    bench_goals:row("a thumbnail: forked to shared", median(Forked) / median(Shared),
+                    [{limit, at_most, 3.0}, {target, at_most, 2.0}]).
 
--spec memory() -> 0 | 1.
+-spec memory() -> [bench_goals:miss()].
 memory() ->
     Setup = {setup, [{delay_ms, 0}, {megabytes, ?MODEL_MEGABYTES}]},
     [One, Four] = [
@@ -60,7 +62,8 @@ memory() ->
     true = min(One, Four) >= ?MODEL_MEGABYTES, % otherwise a process was not counted
     io:format("  a model of ~b MB, MB of PSS: ~.1f in four forks and their template, ~.1f in one worker~n",
               [?MODEL_MEGABYTES, Four, One]),
-    bench_native:target("four to one", Four / One, 1.3).
+    bench_goals:row("memory: four forks to one worker", Four / One,
+                    [{limit, at_most, 1.4}, {target, at_most, 1.3}]).
 
 %% Includes the template and the watchdogs.
 -spec megabytes_of_descendants() -> float().

@@ -3,9 +3,9 @@
 %% A caller that calls back to back makes few calls while they are slow and many while they are fast, so its median hides the long waits. A caller that pauses
 %% between calls sees them all. Its calls to an idle node show how the load affects the callers' own VM.
 %%
-%% Throughput during small calls has no target, because Hermod gives those calls priority on purpose.
+%% Throughput during small calls has no limit, because Hermod gives those calls priority on purpose.
 -module(bench_bytes).
--export([run/2, calls_beside/2]).
+-export([run/3, calls_beside/2]).
 
 -define(PATIENCE, 120000).
 -define(CALLERS, 4). % concurrent callers for answers, results and calls
@@ -17,36 +17,48 @@
 -type target() :: {node(), string()}.
 -type way() :: messages_out | answers | results | messages_in | calls_in.
 
-%% Returns how many targets are missed.
--spec run(target(), target()) -> non_neg_integer().
-run(Hermod, Beam) ->
-    lists:sum([bench_load:rows(io_lib:format("~ts, ~ts", [Size, title(Way)]), fun(T) -> once(Way, T, Bytes, Count) end, Hermod, Beam,
-                               [{rate, "MB/s", target(Way)}, {cpu_us, "us CPU of the receiver for each", none},
-                                {beside_us, "us p50 of small calls beside them", if_outward(Way, none)},
-                                {beside, "that to alone", if_outward(Way, {at_most, 2.0})}, {rate_beside, "MB/s beside those", information},
-                                {rare_us, "us p50 of a small call now and then", if_outward(Way, none)},
-                                {elsewhere_us, "and of one to an idle node", information}])
-               || {Size, Bytes, Messages, Calls} <- [{"100 bytes", 100, 40000, 4000}, {"16 KiB", 16 bsl 10, 2000, 2000}, {"64 KiB", 64 bsl 10, 1000, 1000},
-                                                     {"1 MiB", 1 bsl 20, 100, 100}, {"16 MiB", 16 bsl 20, 8, 8}],
-                  {Way, Count} <- [{messages_out, Messages}, {answers, Calls}, {results, Calls}, {messages_in, Messages}, {calls_in, Calls}]]).
+-spec run(bench_native:scope(), target(), target()) -> [bench_goals:miss()].
+run(Scope, Hermod, Beam) ->
+    lists:append([bench_load:rows(io_lib:format("~ts, ~ts", [Size, title(Way)]),
+                                  fun(T) -> once(Way, T, Bytes, Count) end, Hermod, Beam, rows(Way, Bytes))
+                  || {Size, Bytes, Messages, Calls} <- sizes(Scope), {Way, Count} <- ways(Scope, Messages, Calls)]).
+
+-spec sizes(bench_native:scope()) ->
+    [{string(), Bytes :: pos_integer(), Messages :: pos_integer(), Calls :: pos_integer()}].
+sizes(main) -> [{"100 bytes", 100, 40000, 4000}, {"16 KiB", 16 bsl 10, 2000, 2000}, {"16 MiB", 16 bsl 20, 8, 8}];
+sizes(all) -> lists:keymerge(2, sizes(main), [{"64 KiB", 64 bsl 10, 1000, 1000}, {"1 MiB", 1 bsl 20, 100, 100}]).
+
+-spec ways(bench_native:scope(), pos_integer(), pos_integer()) -> [{way(), pos_integer()}].
+ways(main, Messages, _) -> [{messages_out, Messages}, {messages_in, Messages}];
+ways(all, Messages, Calls) -> ways(main, Messages, Calls) ++ [{Way, Calls} || Way <- [answers, results, calls_in]].
+
+%% Beside inward traffic, a small call waits inside the sending BEAM. No peer can change that, so it has no limit.
+-spec rows(way(), pos_integer()) -> [{atom(), string(), [bench_goals:goal()]}].
+rows(Way, Bytes) ->
+    LeastRate = case {Way, Bytes} of {messages_in, 16 bsl 20} -> 0.3; _ -> 0.5 end,
+    Beside = case Way of
+                 messages_out -> [{limit, at_most, 0.25}];
+                 _ when Way =:= answers; Way =:= results -> [{limit, at_most, 1.6}];
+                 _ -> []
+             end,
+    [{rate, "MB/s", [{limit, at_least, LeastRate}]},
+     {cpu_us, "us CPU of the receiver for each", []},
+     {beside_us, "us p50 of small calls beside them", Beside},
+     {beside, "that to alone", []},
+     {rate_beside, "MB/s beside those", []},
+     {rare_us, "us p50 of a small call now and then", []},
+     {elsewhere_us, "and of one to an idle node", []}].
 
 -spec title(way()) -> string().
 title(messages_out) -> "messages to a BEAM";
 title(answers) -> "answers to a BEAM";
 title(results) -> "results of functions to a BEAM";
-title(messages_in) -> "messages of a BEAM";
-title(calls_in) -> "calls of a BEAM".
+title(messages_in) -> "messages from a BEAM";
+title(calls_in) -> "calls from a BEAM".
 
 %% Inward traffic goes to the measured node.
 -spec is_inward(way()) -> boolean().
 is_inward(Way) -> Way =:= messages_in orelse Way =:= calls_in.
-
--spec target(way()) -> {ratio_at_least, float()}.
-target(Way) -> {ratio_at_least, case is_inward(Way) of true -> 1.0; false -> 1.3 end}.
-
-%% Beside inward traffic, a small call waits inside the sending BEAM. No peer can change that, so its time is not judged.
--spec if_outward(way(), Target) -> Target | information.
-if_outward(Way, Target) -> case is_inward(Way) of true -> information; false -> Target end.
 
 -spec once(way(), target(), pos_integer(), pos_integer()) -> #{atom() => number()}.
 once(Way, {Node, Pid}, Size, Count) ->

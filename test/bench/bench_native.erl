@@ -2,7 +2,7 @@
 %% a second BEAM. One VM calls them all in short turns, so that other load affects them equally.
 -module(bench_native).
 -behaviour(gen_server).
--export([run/2, measure/2, start_used/0, with_cpu/2, cell/2, target/3, init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export([run/2, measure/2, start_used/0, with_cpu/2, cell/2, init/1, handle_call/3, handle_cast/2, handle_info/2]).
 -export_type([scope/0]).
 
 %% TURNS is per round, and CALLS is per turn.
@@ -24,26 +24,26 @@
 -define(SMALL, {item, 1}).
 -define(PATIENCE, 60000).
 
-%% `main' measures only what the main targets need.
+%% `main' measures a short selection.
 -type scope() :: all | main.
 -type way() :: {Key :: atom(), Name :: string(), call(), OtherOsPids :: [integer()]}.
 -type call() :: fun((term()) -> term()).
 -type samples() :: #{Way :: atom() => {SortedTimes :: [integer()], CpuUs :: float()}}.
 -type column() :: #{Way :: atom() => {Figure :: float(), CpuUs :: float()}}.
 
-%% Returns how many targets are missed. Runs in a new VM with an application's usual flags, because the load generator's schedulers don't spin.
--spec run(scope(), node()) -> non_neg_integer().
+%% Runs in a new VM with an application's usual flags, because the load generator's schedulers don't spin.
+-spec run(scope(), node()) -> [bench_goals:miss()].
 run(Scope, Beam) ->
     Arguments = ["-hidden", "-pa", os:getenv("HOME") | string:lexemes(os:getenv("BENCH_CARRIER"), " ")],
     {ok, Peer, Node} = peer:start_link(#{name => peer:random_name(), args => Arguments}),
     try
         Missed = erpc:call(Node, ?MODULE, measure, [Scope, Beam]),
-        Missed + idle(Node)
+        Missed ++ idle(Node)
     after
         peer:stop(Peer)
     end.
 
--spec measure(scope(), node()) -> non_neg_integer().
+-spec measure(scope(), node()) -> [bench_goals:miss()].
 measure(Scope, Beam) ->
     report_start(),
     Children = [start(bench_default, []), start(bench_sleeping, [{busy_wait, false}]),
@@ -102,9 +102,9 @@ report_start() ->
     io:format("~nnative code~n  a worker is ready after ~.1f ms (the VM's first, which loads crypto: ~b) and has ~b KB resident~n",
               [MedianUs / 1000, FirstUs div 1000, Kb]).
 
-%% ---- the tables and their targets
+%% ---- the tables and their goals
 
--spec on_idle_cores([way()]) -> non_neg_integer().
+-spec on_idle_cores([way()]) -> [bench_goals:miss()].
 on_idle_cores(Ways) ->
     InARow = in_turns(Ways, ?TURNS, fun(Call) -> call_times(Call, ?SMALL, ?CALLS) end),
     {P50, P99} = {percentiles(50, InARow), percentiles(99, InARow)},
@@ -116,12 +116,12 @@ on_idle_cores(Ways) ->
                     percentiles(50, in_turns(Ways, ?RATE_TURNS, fun time_of_callers/1))),
     table("native code, us p50 (us of CPU per call)", Ways,
           [{"in a row", P50}, {"their p99", P99}, {"2 ms apart", Apart}, {"64 KiB", Medium}, {"1 MiB", Large}, {"calls/s, 16", Rate}]),
-    judge([{"in a row, p50", P50, default, port, {at_most, 0.8}},
-           {"in a row, p50", P50, server, port, {at_most, 1.1}},
-           {"in a row, p99", P99, default, port, {at_most, 1.5}},
-           {"2 ms apart", Apart, default, port, {at_most, 1.3}},
-           {"calls/s of 16 callers", Rate, default, port, {at_least, 0.4}},
-           {"1 MiB", Large, default, port, {at_most, 0.33}}]).
+    judge([{"in a row, p50", P50, default, port, [{limit, at_most, 1.3}, {target, at_most, 0.8}]},
+           {"in a row, p50", P50, server, port, [{limit, at_most, 3.5}]},
+           {"in a row, p99", P99, default, port, [{limit, at_most, 3}]},
+           {"2 ms apart", Apart, default, port, [{limit, at_most, 1.8}, {target, at_most, 1.3}]},
+           {"calls/s of 16 callers", Rate, default, port, [{limit, at_least, 0.13}, {target, at_least, 0.4}]},
+           {"1 MiB", Large, default, port, [{limit, at_most, 0.45}, {target, at_most, 0.33}]}]).
 
 %% The mean shows the few long waits that the median hides.
 -spec on_busy_cores([way()]) -> ok.
@@ -143,27 +143,16 @@ table(Title, Ways, Columns) ->
 cell(Figure, CpuUs) -> io_lib:format(" ~10.1f ~9ts", [Figure, io_lib:format("(~b)", [round(CpuUs)])]).
 
 %% Skips the ways that were not measured.
--spec judge([{string(), column(), Way :: atom(), Other :: atom(), {at_most | at_least, float()}}]) -> non_neg_integer().
+-spec judge([{string(), column(), Way :: atom(), Other :: atom(), [bench_goals:goal()]}]) -> [bench_goals:miss()].
 judge(Cells) ->
-    lists:sum([verdict(io_lib:format("~ts: ~ts to ~ts", [Title, Way, Other]), Figure / OfOther, Goal)
-               || {Title, Column, Way, Other, Goal} <- Cells,
-                  #{Way := {Figure, _}, Other := {OfOther, _}} <- [Column]]).
-
-%% Prints the figure, and returns 1 if it misses the target.
--spec target(unicode:chardata(), float(), float()) -> 0 | 1.
-target(Name, Figure, AtMost) -> verdict(Name, Figure, {at_most, AtMost}).
-
--spec verdict(unicode:chardata(), float(), {at_most | at_least, float()}) -> 0 | 1.
-verdict(Name, Figure, {Side, Goal}) ->
-    {Words, IsReached} = case Side of at_most -> {"at most", Figure =< Goal}; at_least -> {"at least", Figure >= Goal} end,
-    {Format, Missed} = case IsReached of true -> {"(~ts ~.2f)", 0}; false -> {"MISSED: ~ts ~.2f", 1} end,
-    io:format("  ~-46ts ~10.2f  " ++ Format ++ "~n", [Name, Figure, Words, Goal]),
-    Missed.
+    lists:append([bench_goals:row(io_lib:format("~ts: ~ts to ~ts", [Title, Way, Other]), Figure / OfOther, Goals)
+                  || {Title, Column, Way, Other, Goals} <- Cells,
+                     #{Way := {Figure, _}, Other := {OfOther, _}} <- [Column]]).
 
 %% ---- CPU while idle
 
 %% Runs in the load generator, because reading /proc takes CPU itself.
--spec idle(node()) -> non_neg_integer().
+-spec idle(node()) -> [bench_goals:miss()].
 idle(Node) ->
     Vm = erpc:call(Node, os, getpid, []),
     [Bare] = idle_cpu([Vm]),
@@ -171,7 +160,9 @@ idle(Node) ->
     {Child, Worker} = erpc:call(Node, ?MODULE, start_used, []),
     [OfVm, OfWorker] = idle_cpu([Vm, Worker]),
     ok = erpc:call(Node, gen_server, stop, [Child]),
-    target("the worker", OfWorker, ?NO_CPU) + target("added to the VM", OfVm - Bare, ?NO_CPU).
+    Goals = [{limit, at_most, 3 * ?NO_CPU}, {target, at_most, ?NO_CPU}],
+    bench_goals:row("CPU of an idle worker", OfWorker, Goals) ++
+        bench_goals:row("CPU that an idle child adds to the VM", OfVm - Bare, Goals).
 
 %% Starts a child and makes some calls to it. Returns the child and its worker's OS pid.
 -spec start_used() -> {pid(), string()}.

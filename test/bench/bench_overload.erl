@@ -1,7 +1,7 @@
 %% Measures how a pool behaves when it gets more calls than it can run. It is compared with the same number of ports behind a gen_server with a plain queue.
 %%
 %% Calls arrive at a fixed rate, whatever happens to earlier ones. Each sleeps 10 ms in C and has a timeout of 500 ms. The capacity is the rate that the same
-%% workers reach when callers wait for each answer.
+%% workers reach when callers wait for each answer, and a call is always queued.
 -module(bench_overload).
 -behaviour(gen_server).
 -export([run/0, init/1, handle_call/3, handle_cast/2, handle_info/2]).
@@ -11,17 +11,15 @@
 -define(TIMEOUT_MS, 500).
 -define(SECONDS, 4).
 -define(LOADS, [1, 1.3, 2, 5, 10]).
--define(AT_LEAST, 0.85).
 
-%% Returns how many targets are missed.
--spec run() -> non_neg_integer().
+-spec run() -> [bench_goals:miss()].
 run() ->
     {ok, Pool} = hermod:start_link([{name, bench_overload}, {load, os:getenv("HOME") ++ "/bench_native.so"}, {size, ?WORKERS}]),
     Call = fun() -> hermod:call(bench_overload, nap, [?WORK_MS], ?TIMEOUT_MS) end,
     Capacity = capacity(Call),
     io:format("~noverload: ~b workers, calls of ~b ms with a timeout of ~b ms, capacity ~b calls/s~n", [?WORKERS, ?WORK_MS, ?TIMEOUT_MS, round(Capacity)]),
     io:format("  ~6ts ~12ts ~8ts ~14ts ~9ts ~9ts ~18ts~n", ["load", "answered, %", "busy/s", "busy, ms p50", "timeouts", "replaced", "ports answered, %"]),
-    Missed = lists:sum([row(Load, Capacity, Call) || Load <- ?LOADS]),
+    Missed = lists:append([row(Load, Capacity, Call) || Load <- ?LOADS]),
     gen_server:stop(Pool),
     Missed.
 
@@ -31,12 +29,14 @@ row(Load, Capacity, Call) ->
     Replaced = length(os_pids() -- Before),
     Busy = lists:sort([Us || {{error, busy}, Us} <- Outcomes]),
     Answered = answered(Outcomes) / Capacity,
-    IsMet = Answered >= ?AT_LEAST andalso Replaced =:= 0,
-    io:format("  ~6.1f ~12b ~8b ~14.2f ~9b ~9b ~18b~ts~n",
+    Name = io_lib:format("overload of ~w: ", [Load]),
+    {OfAnswered, TooFew} = bench_goals:judge([Name, "answered, %"], 100 * Answered, [{limit, at_least, 85}]),
+    {OfReplaced, TooMany} = bench_goals:judge([Name, "workers replaced"], Replaced, [{limit, at_most, 0}]),
+    io:format("  ~6.1f ~12b ~8b ~14.2f ~9b ~9b ~18b  ~ts  ~ts~n",
               [float(Load), round(100 * Answered), length(Busy) div (?SECONDS - 1), median(Busy) / 1000, length([x || {{error, timeout}, _} <- Outcomes]),
                Replaced, round(100 * answered(offer_to_ports(Load * Capacity)) / Capacity),
-               if IsMet -> ""; true -> "  MISSED: at least 85 %, and none replaced" end]),
-    if IsMet -> 0; true -> 1 end.
+               OfAnswered, OfReplaced]),
+    TooFew ++ TooMany.
 
 os_pids() -> [OsPid || #{os_pid := OsPid} <- maps:get(programs, hermod:info(bench_overload))].
 
@@ -46,12 +46,12 @@ median([]) -> 0;
 median(Sorted) -> lists:nth(length(Sorted) div 2 + 1, Sorted).
 
 capacity(Call) ->
-    Each = 1000 div ?WORK_MS,
+    {Count, Each} = {2 * ?WORKERS, 1000 div ?WORK_MS},
     {Us, _} = timer:tc(fun() ->
-        Callers = [spawn_monitor(fun() -> [{ok, _} = Call() || _ <- lists:seq(1, Each)] end) || _ <- lists:seq(1, ?WORKERS)],
+        Callers = [spawn_monitor(fun() -> [{ok, _} = Call() || _ <- lists:seq(1, Each)] end) || _ <- lists:seq(1, Count)],
         [receive {'DOWN', Monitor, _, _, normal} -> ok end || {_, Monitor} <- Callers]
     end),
-    ?WORKERS * Each * 1.0e6 / Us.
+    Count * Each * 1.0e6 / Us.
 
 %% The result and the time of each call after the first second, in which the queue fills.
 offer(PerSecond, Call) ->

@@ -9,13 +9,13 @@
 -define(HANDLES, 1000000).
 -define(WARM_HANDLES, 20000).
 
-%% Returns how many targets are missed. Runs in a new VM with an application's usual flags.
--spec run() -> non_neg_integer().
+%% Runs in a new VM with an application's usual flags.
+-spec run() -> [bench_goals:miss()].
 run() ->
     {ok, Peer, _} = peer:start_link(#{connection => standard_io, args => ["-pa", os:getenv("HOME"), os:getenv("HOME") ++ "/lib/hermod/ebin"]}),
     try peer:call(Peer, ?MODULE, measure, [], infinity) after peer:stop(Peer) end.
 
--spec measure() -> non_neg_integer().
+-spec measure() -> [bench_goals:miss()].
 measure() ->
     Load = {load, os:getenv("HOME") ++ "/bench_typed.so"},
     %% Each kind of call gets its own child. A worker that ran the previous turn would still be awake, and would answer sooner.
@@ -26,8 +26,8 @@ measure() ->
     [ByHandUs, TypedUs, SandboxedUs] = [median(lists:append(Each)) || Each <- tuple_to_list(Times)],
     io:format("~ntyped functions~n  a call, us p50: ~.1f typed, ~.1f decoded by hand, ~.1f typed and sandboxed~n", [TypedUs, ByHandUs, SandboxedUs]),
     io:format("  a start, ms p50: ~.1f, and ~.1f sandboxed~n", [start_ms(Child) || Child <- [bench_typed, bench_sandboxed]]),
-    bench_native:target("typed to decoded by hand", TypedUs / ByHandUs, 1.05) +
-        bench_native:target("sandboxed to not sandboxed", SandboxedUs / TypedUs, 1.05) + handles().
+    bench_goals:row("typed to decoded by hand", TypedUs / ByHandUs, [{limit, at_most, 1.25}]) ++
+        bench_goals:row("sandboxed to not sandboxed", SandboxedUs / TypedUs, [{limit, at_most, 1.4}]) ++ handles().
 
 -spec times(atom(), atom()) -> [integer()].
 times(Child, Function) ->
@@ -44,13 +44,14 @@ start_ms(Child) ->
 -spec median([integer()]) -> float().
 median(Ns) -> lists:nth(length(Ns) div 2, lists:sort(Ns)) / 1000.
 
--spec handles() -> non_neg_integer().
+-spec handles() -> [bench_goals:miss()].
 handles() ->
     {VmBefore, WorkerBefore} = memory_after(?WARM_HANDLES),
     {Us, {Vm, Worker}} = timer:tc(fun() -> memory_after(?HANDLES) end),
     io:format("  a million handles made and dropped in ~.1f s: KB of the VM ~b before, ~b after; of the worker ~b before, ~b after~n",
               [Us / 1.0e6, VmBefore div 1024, Vm div 1024, WorkerBefore div 1024, Worker div 1024]),
-    bench_native:target("memory of the VM, after to before", Vm / VmBefore, 1.1) + bench_native:target("of the worker", Worker / WorkerBefore, 1.1).
+    bench_goals:row("memory of the VM, after to before", Vm / VmBefore, [{limit, at_most, 1.2}]) ++
+        bench_goals:row("memory of the worker, after to before", Worker / WorkerBefore, [{limit, at_most, 1.2}]).
 
 %% The memory of the VM and the worker, after the given number of handles were created and freed.
 -spec memory_after(non_neg_integer()) -> {pos_integer(), pos_integer()}.

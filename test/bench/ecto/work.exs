@@ -1,0 +1,71 @@
+# The application that run.exs measures. Each of its VMs loads this file.
+
+defmodule Bench.Repo do
+  use Ecto.Repo, otp_app: :bench, adapter: Ecto.Adapters.SQLite3
+end
+
+defmodule Bench.Item do
+  use Ecto.Schema
+
+  schema "items" do
+    field(:name, :string)
+    field(:price, :float)
+    field(:count, :integer)
+    timestamps()
+  end
+end
+
+defmodule Bench.Work do
+  @moduledoc false
+  alias Bench.{Item, Repo}
+
+  @type work :: :get | :insert | :ten
+
+  @table """
+  pragma journal_mode = wal;
+  create table items (id integer primary key, name text, price real, count integer,
+                      inserted_at text, updated_at text)
+  """
+
+  @spec prepare(:vm | :worker, Path.t()) :: :ok
+  def prepare(place, database) do
+    consolidate_protocols(:code.get_path())
+
+    if place == :worker do
+      {:ok, _} = Application.ensure_all_started(:hermod)
+      Hermod.Nifs.move([:exqlite])
+    end
+
+    {:ok, _} = Application.ensure_all_started(:ecto_sqlite3)
+    {:ok, connection} = Exqlite.Sqlite3.open(database)
+    :ok = Exqlite.Sqlite3.execute(connection, @table)
+    :ok = Exqlite.Sqlite3.close(connection)
+    if place == :worker, do: %{programs: [_]} = Hermod.info(:exqlite)
+
+    {:ok, repo} = Repo.start_link(database: database, log: false, queue_target: 5000)
+    Process.unlink(repo)
+    Enum.each(1..20, fn _ -> run(:insert) end)
+  end
+
+  # A release does this too. Without it Ecto's own work would take longer, and hide the cost of a worker.
+  @spec consolidate_protocols([charlist()]) :: :ok
+  defp consolidate_protocols(paths) do
+    Enum.each(Protocol.extract_protocols(paths), fn protocol ->
+      {:ok, code} = Protocol.consolidate(protocol, Protocol.extract_impls(protocol, paths))
+      {:module, _} = :code.load_binary(protocol, :code.which(protocol), code)
+    end)
+  end
+
+  @doc "Returns the time of each run in microseconds."
+  @spec times(work(), pos_integer()) :: [integer()]
+  def times(work, count), do: for(_ <- 1..count, do: elem(:timer.tc(fn -> run(work) end), 0))
+
+  @spec run(work()) :: term()
+  defp run(:get), do: %Item{id: 7} = Repo.get(Item, 7)
+  defp run(:insert), do: Repo.insert!(%Item{name: "an item", price: 1.5, count: 3})
+
+  defp run(:ten) do
+    gets = fn -> Enum.each(1..50, fn _ -> run(:get) end) end
+    Task.await_many(for(_ <- 1..10, do: Task.async(gets)), :infinity)
+  end
+end
