@@ -21,6 +21,7 @@
 #ifndef HERMOD_NATIVE_H
 #define HERMOD_NATIVE_H
 
+#include <hermod/callback.h>
 #include <hermod/define.h>
 #include <hermod/function.h>
 #include <hermod/log.h>

@@ -18,6 +18,7 @@
 #error "<hermod/native.hpp> needs C++17: compile with -std=c++17 or later"
 #endif
 
+#include <hermod/callback.hpp>
 #include <hermod/export.hpp>
 #include <hermod/native.h>
 

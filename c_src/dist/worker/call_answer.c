@@ -6,7 +6,7 @@
 #include "dist/worker/call_private.h"
 #include "etf/tags.h"
 
-enum answer_type { ANSWER_RESULT = 'R', ANSWER_REFUSAL = 'N', ANSWER_ITEM = 'I' };
+enum answer_type { ANSWER_RESULT = 'R', ANSWER_REFUSAL = 'N', ANSWER_ITEM = 'I', ANSWER_CALLBACK = 'C' };
 enum { TYPE_AT = 4, ID_AT = 5, AFTER_AT = 13, VERSION_AT = 21, HEAD_BYTES = 22 };
 enum { WRITE_BUDGET = 4 * 1024 * 1024 }; /* of one round of the loop */
 
@@ -100,10 +100,11 @@ int call_socket_end_call(struct call_socket *calls, const struct control *contro
 }
 
 /* The loop does not run before the function returns, so nothing can be left for it. */
-int call_socket_send_item(struct call_socket *calls, uint64_t id, hm_term item, struct block *shared) {
+static int answer_send_now(struct call_socket *calls, uint64_t id, enum answer_type type, hm_term term,
+                           struct block *shared) {
     if (!calls || calls->state != CALL_RUNNING || calls->id != id)
         return HM_ENOCONNECTION;
-    if (answer_queue(calls, ANSWER_ITEM, item, shared) != HM_OK)
+    if (answer_queue(calls, type, term, shared) != HM_OK)
         return HM_ENOMEM;
     while (answer_write(calls)) {
         if (!output_pending(&calls->output))
@@ -113,12 +114,32 @@ int call_socket_send_item(struct call_socket *calls, uint64_t id, hm_term item, 
     return HM_ENOCONNECTION;
 }
 
+int call_socket_send_item(struct call_socket *calls, uint64_t id, hm_term item, struct block *shared) {
+    return answer_send_now(calls, id, ANSWER_ITEM, item, shared);
+}
+
+int call_socket_ask(struct call_socket *calls, uint64_t id, hm_term question, struct block *shared) {
+    return answer_send_now(calls, id, ANSWER_CALLBACK, question, shared);
+}
+
+bool call_answer_owes_frames(const struct call_socket *calls) {
+    return calls->channel->stats.bytes_out < calls->handshake_out + calls->after;
+}
+
+bool call_answer_write_frames(struct call_socket *calls) {
+    struct channel *channel = calls->channel;
+    size_t written;
+    output_write(&channel->output, &channel->transport, WRITE_BUDGET, &written);
+    channel->stats.bytes_out += written;
+    return written > 0;
+}
+
 /* The caller gets its answer only after the connection has reached the answer's offset. */
 void call_socket_take_leave(struct call_socket *calls) {
     struct channel *channel = calls->channel;
     for (;;) {
         bool owes_answer = output_pending(&calls->output) > 0;
-        bool owes_frames = channel->stats.bytes_out < calls->handshake_out + calls->after;
+        bool owes_frames = call_answer_owes_frames(calls);
         struct pollfd sockets[] = {{.fd = owes_answer ? calls->transport.fd : -1, .events = POLLOUT},
                                    {.fd = owes_frames ? channel->transport.fd : -1, .events = POLLOUT}};
         int ready = owes_answer || owes_frames ? poll(sockets, 2, CHANNEL_LEAVE_MS) : 0;
@@ -126,12 +147,7 @@ void call_socket_take_leave(struct call_socket *calls) {
             return;
         if (sockets[0].revents)
             answer_write(calls);
-        if (sockets[1].revents) {
-            size_t written;
-            output_write(&channel->output, &channel->transport, WRITE_BUDGET, &written);
-            channel->stats.bytes_out += written;
-            if (!written)
-                return;
-        }
+        if (sockets[1].revents && !call_answer_write_frames(calls))
+            return;
     }
 }

@@ -48,5 +48,14 @@ void call_accept_stop(struct call_socket *calls);
 
 /* call_answer.c */
 void call_answer_on_writable(evutil_socket_t fd, short what, void *arg);
+/* Whether the connection has yet to write frames that come before the last answer. */
+bool call_answer_owes_frames(const struct call_socket *calls);
+/* Writes to the connection, which has to be writable. Returns false if that fails. */
+bool call_answer_write_frames(struct call_socket *calls);
+
+/* call_polling.c. The first two return whether to poll. */
+bool call_polling_begin(struct call_socket *calls);
+bool call_polling_continues(struct call_socket *calls);
+void call_polling_end(struct call_socket *calls);
 
 #endif

@@ -1,12 +1,10 @@
-/* The states of a call socket. It is read only between calls, so its end of file is seen after its last call. */
+/* The states of a call socket. The loop reads it only between calls, so it is closed after its last call. */
 #include <stdlib.h>
 
 #include "dist/worker/call_private.h"
 
 enum {
-    POLL_NS = 50 * 1000,
     SLICE_NS = 500 * 1000, /* after this time the loop handles its other events */
-    BACKOFF_MOST = 63,
     SEND_BUFFER_BYTES = 1024 * 1024,
 };
 
@@ -24,48 +22,14 @@ static void calls_close(struct call_socket *calls) {
     calls->transport.ops->close(&calls->transport);
 }
 
-/* ---- polling ---- */
-
-static void polling_begin(struct call_socket *calls) {
-    if (calls->polls_to_skip > 0) {
-        calls->polls_to_skip--;
-        return;
-    }
-    struct mono now = mono_now();
-    if (now.ns < calls->channel->dist->linger_from.ns)
-        return;
-    calls->poll_end.ns = now.ns + POLL_NS;
-    if (!calls->is_serving)
-        event_add(&calls->next_round, &AT_ONCE);
-}
-
-/* One miss is usual at the end of a burst of calls. Each further miss doubles the calls without polling. */
-static bool polling_continues(struct call_socket *calls) {
-    if (!calls->poll_end.ns)
-        return false;
-    if (mono_now().ns < calls->poll_end.ns && input_offer_processor(calls->channel->dist))
-        return true;
-    calls->poll_end.ns = 0;
-    calls->polls_to_skip = calls->backoff;
-    if (calls->backoff < BACKOFF_MOST)
-        calls->backoff = 2 * calls->backoff + 1;
-    return false;
-}
-
-static void polling_end(struct call_socket *calls) {
-    if (calls->poll_end.ns)
-        calls->backoff = 0;
-    calls->poll_end.ns = 0;
-}
-
 /* ---- calls ---- */
 
 void call_socket_await_request(struct call_socket *calls) {
     calls->state = CALL_READING;
     if (calls->is_paused && event_add(&calls->read_event, NULL) != 0)
         calls_close(calls);
-    else if (calls->request.flags & CALL_MAY_POLL)
-        polling_begin(calls);
+    else if (call_polling_begin(calls) && !calls->is_serving)
+        event_add(&calls->next_round, &AT_ONCE);
     calls->is_paused = false;
 }
 
@@ -104,8 +68,8 @@ static bool calls_read(struct call_socket *calls) {
     struct call_request *request = &calls->request;
     enum call_read result = call_request_read(request, calls->transport.fd, calls->channel->dist->max_frame);
     if (result == CALL_READ_NOTHING)
-        return polling_continues(calls);
-    polling_end(calls);
+        return call_polling_continues(calls);
+    call_polling_end(calls);
     if (result == CALL_READ_PART)
         return true;
     if (result == CALL_READ_WHOLE && call_request_id(request, &calls->id)) {

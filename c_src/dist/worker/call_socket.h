@@ -4,7 +4,9 @@
  *   call_accept.c    checks the peers that come after the connection
  *   call_request.c   reads a request
  *   call_answer.c    writes the answers
- *   call_socket.c    the states of a call, and polling
+ *   call_reply.c     reads the reply to a callback
+ *   call_polling.c   decides how long to poll
+ *   call_socket.c    the states of a call
  *
  * A request is handled like a spawn request from the connection. The signal that would answer it there is
  * diverted to the call socket. The VM's channel owns the struct, which outlives its sockets. One thread.
@@ -36,5 +38,10 @@ int call_socket_end_call(struct call_socket *calls, const struct control *contro
                          struct block *shared);
 /* Blocks until the item is written. Returns HM_ENOCONNECTION if the call has no socket, or HM_ENOMEM. */
 int call_socket_send_item(struct call_socket *calls, uint64_t id, hm_term item, struct block *shared);
+/* Like call_socket_send_item, for a callback. After HM_OK, call_socket_read_reply has to follow. */
+int call_socket_ask(struct call_socket *calls, uint64_t id, hm_term question, struct block *shared);
+/* Blocks until the VM has replied. The reply lies in the block, which the caller releases. Returns
+ * HM_ENOCONNECTION if the call was abandoned, and another error if the reply is refused. */
+int call_socket_read_reply(struct call_socket *calls, hm_term *reply, struct block **block);
 
 #endif

@@ -1,10 +1,12 @@
 #include "otp/typed/call.h"
 
+#include <hermod/callback.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "node/worker.h"
+#include "otp/typed/callback.h"
 
 static _Thread_local struct typed_call *current;
 
@@ -19,6 +21,10 @@ const struct hm_function_call *hm_current_call(void) {
 }
 
 /* ---- failures ---- */
+
+bool hm_has_failed(void) {
+    return !current || current->failure != FAILURE_NONE;
+}
 
 bool call_fail(struct typed_call *call, enum failure failure, char *text) {
     if (call->failure != FAILURE_NONE) {
@@ -173,6 +179,16 @@ void call_take_back_exports(struct typed *typed) {
     exports_take_back(&typed->exports, &typed->handles, typed->exports.sent);
 }
 
+void call_end_answer(struct typed_call *call, bool is_sent) {
+    if (is_sent) {
+        exports_next_answer(&call->typed->exports);
+    } else {
+        call_disarm(call);
+        call_take_back_exports(call->typed);
+        call_arm(call);
+    }
+}
+
 void hm_detach(void) {
     struct typed_call *call = call_current(__func__);
     if (call)
@@ -283,6 +299,7 @@ void call_run_body(struct typed_call *call) {
     current = call;
     call->definition->run();
     current = NULL;
+    callbacks_check_threads(call);
     call_disarm(call);
     hm_build_free(call->item);
 }

@@ -47,6 +47,7 @@ struct typed_call {
     struct handle *group;          /* their group, made when a new handle needs a parent */
     hm_build *item;
     uint64_t items;
+    struct callbacks *callbacks; /* NULL if no argument is a callback or source */
 };
 
 /* Returns the call that this thread runs. Outside of a call, returns NULL and writes a line that names `function` to standard error. */
@@ -60,6 +61,8 @@ void call_arm(struct typed_call *call);
 void call_disarm(struct typed_call *call);
 /* Undoes the exports of the result or item that is being built, whose handles the VM will never see. */
 void call_take_back_exports(struct typed *typed);
+/* Ends an item, or the arguments of a callback. If they were not sent, takes their exports back. */
+void call_end_answer(struct typed_call *call, bool is_sent);
 
 /* Fails the call. Only the first failure is kept. Takes ownership of the text, which may be NULL. Returns false. */
 bool call_fail(struct typed_call *call, enum failure failure, char *text);

@@ -17,7 +17,7 @@ struct number_array {
 /* Starts zeroed. */
 struct exports {
     uint64_t call_id;
-    uint64_t sent; /* the stream items so far, which is also the number of the current answer */
+    uint64_t sent; /* the items and callbacks so far, which is also the number of the current answer */
     struct number_array answers[EXPORTS_SLOTS];
 };
 

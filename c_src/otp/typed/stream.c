@@ -33,13 +33,7 @@ static bool send_item(struct typed_call *call) {
         call_fail(call, FAILURE_ITEM, error == HM_EINVAL ? strdup(build_problem(call->item)) : NULL);
     bool is_sent = call->failure == FAILURE_NONE && worker_await_demand(call->typed->node, ++call->items) &&
                    write_item(call);
-    if (is_sent) {
-        exports_next_answer(&call->typed->exports);
-    } else {
-        call_disarm(call);
-        call_take_back_exports(call->typed);
-        call_arm(call);
-    }
+    call_end_answer(call, is_sent);
     hm_build_reset(call->item);
     return is_sent;
 }

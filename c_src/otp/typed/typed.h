@@ -4,6 +4,7 @@
  *   typed.c     exports the definitions, and the functions of the module hermod_typed, which a worker's VM calls
  *   call.c      one call: its arguments, failure and result
  *   stream.c    the items of a stream
+ *   callback.c  callbacks and sources
  *   setup.c     the set-up and its options
  *   exports.c   the handles in the answers of the last call
  *   read.c      terms to C values, and the text of a mismatch
