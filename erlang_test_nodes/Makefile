@@ -116,3 +116,15 @@ $(OUT)/attempts_nif.so: $(HERE)/c_src/sandbox/as_nif.c $(ATTEMPTS)
 $(OUT)/without: $(HERE)/c_src/sandbox/without.c
 	@mkdir -p $(OUT)
 	$(CC) -std=gnu11 -Wall -Wextra -Werror -o $@ $<
+
+subject: $(OUT)/callback.so
+cxx: $(OUT)/callback_cxx.so
+
+$(OUT)/callback.so: $(HERE)/c_src/callback/callback.c $(wildcard $(ROOT)/include/hermod/*.h)
+	@mkdir -p $(OUT)
+	$(CC) -std=gnu11 $(CFLAGS) -O0 -Wall -Wextra -pedantic -Werror -fPIC -shared -fvisibility=hidden -pthread -I$(ROOT)/include -o $@ $<
+
+$(OUT)/callback_cxx.so: $(HERE)/c_src/callback/callback.cpp $(wildcard $(ROOT)/include/hermod/*.h*)
+	@mkdir -p $(OUT)
+	$(CXX) -std=c++17 -O0 -g1 -Wall -Wextra -pedantic -Werror -fPIC -shared -fvisibility=hidden -pthread -I$(ROOT)/include -o $@ $< \
+	    -ffunction-sections -fdata-sections -static-libstdc++ -static-libgcc -Wl,--exclude-libs,ALL -Wl,--gc-sections
