@@ -7,6 +7,7 @@
 #include <cmocka.h>
 #include <event2/bufferevent.h>
 #include <event2/event.h>
+#include <event2/event_compat.h>
 
 #include "cli/node/loop.h"
 
@@ -32,9 +33,31 @@ static void ends_streams_that_were_to_be_told(void **state) {
     close(pair[1]);
 }
 
+static void on_event(evutil_socket_t fd, short what, void *calls) {
+    ++*(int *)calls;
+}
+
+static int log_lines;
+
+static void on_log(int severity, const char *text) {
+    log_lines++;
+}
+
+/* For event_base_free, NULL means the loop of event_init. loop_free(NULL) must leave that and the log alone. */
 static void needs_no_loop(void **state) {
     (void)state;
+    int calls = 0;
+    struct event_base *other = event_init();
+    assert_int_equal(event_base_once(other, -1, EV_TIMEOUT, on_event, &calls, NULL), 0);
+    event_set_log_callback(on_log);
     loop_free(NULL);
+    assert_int_equal(calls, 0);
+    event_base_loop(other, EVLOOP_NONBLOCK);
+    assert_int_equal(calls, 1);
+    event_base_free(other);
+    event_base_free(NULL); /* logs that there is no loop */
+    assert_int_equal(log_lines, 1);
+    event_set_log_callback(NULL);
 }
 
 int main(void) {
