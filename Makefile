@@ -526,6 +526,7 @@ BUILT_TARGETS = aarch64-macos x86_64-linux-gnu x86_64-linux-musl
 check-prebuilt: all ## cross-build for x86-64 Linux and aarch64-macos, or TARGET, and test an application with the result
 	@scripts/bootstrap prebuilt
 	@OLDER_SOURCES=1 scripts/prebuilt $(or $(TARGET),$(BUILT_TARGETS))
+	@test/distribution/notices $(patsubst %,build/prebuilt/hermod-*-%.tar.gz,$(or $(TARGET),$(BUILT_TARGETS),*))
 	@for target in $(or $(TARGET),x86_64-linux-gnu x86_64-linux-musl); do \
 	    $(RUN_ENV) HERMOD_PREBUILT='$(abspath build/prebuilt)' TARGET=$$target test/examples/run test/prebuilt_archives || exit; done
 
@@ -560,9 +561,10 @@ check-containers: ## build the image, and run it next to an iex container
 
 .PHONY: release-check
 release-check: ## run the checks that only a release needs: portable code, archives for all systems, Hex package, Debian packages, image
+	@mix help hex.build >/dev/null 2>&1 </dev/null || { echo 'release-check needs Hex: mix local.hex'; exit 1; }
 	@$(MAKE) --no-print-directory portable
-	@$(MAKE) --no-print-directory check-prebuilt BUILT_TARGETS=
-	@$(MAKE) --no-print-directory check-hex
+	@$(MAKE) --no-print-directory $(jobs) check-prebuilt BUILT_TARGETS=
+	@test/distribution/hex
 	@$(MAKE) --no-print-directory check-packages
 	@$(MAKE) --no-print-directory check-containers
 
