@@ -1,5 +1,5 @@
 [
-  inputs: ["{mix,.formatter}.exs", "lib/**/*.ex", "test/{native_app,manual}/**/*.{ex,exs}"],
+  inputs: ["{mix,.formatter}.exs", "lib/**/*.ex", "test/{bench,native_app,manual}/**/*.{ex,exs}"],
   subdirectories: Enum.map(Path.wildcard("examples/*/mix.exs"), &Path.dirname/1),
   line_length: 110
 ]
