@@ -111,15 +111,17 @@ defmodule Hermod.MixProject do
     if Mix.shell().cmd("doxygen packaging/reference/Doxyfile") != 0, do: Mix.raise("Doxygen failed")
   end
 
-  # A page of docs/ that no group names appears under "More".
+  # packaging/reference/pages.exs gives the pages these names. A page in no group appears under "More".
   @guides [
-    "Start here": ~w(README tour install CHANGELOG SECURITY),
+    "Start here": ~w(README CHANGELOG SECURITY),
     "A node in a cluster":
-      ~w(running chat cluster check discovery tls users pg pubsub presence global channels),
-    "Native code":
-      ~w(typed native native-servers building workers recovery isolate fork sandbox nifs nif-packages),
+      ~w(node tour install running chat cluster check discovery tls users pg pubsub presence global channels),
     "Inside a node": ~w(adding-a-service erl-interface calls eval tracing metrics),
-    Reference: ~w(c-api options limits log protocol call-sockets interop performance decisions)
+    "Reference for nodes": ~w(node-options limits log protocol node-performance),
+    "Native code": ~w(native nifs nif-packages typed callbacks building handlers native-servers erlang),
+    "Native code in production": ~w(workers sandbox isolate fork recovery deployment crashes),
+    "Reference for native code": ~w(native-options errors telemetry native-performance call-sockets),
+    "General reference": ~w(c-api interop decisions)
   ]
 
   defp docs do

@@ -4,6 +4,19 @@ pages = Path.wildcard("{README,CHANGELOG,SECURITY}.md") ++ Path.wildcard("docs/*
 pictures = Path.wildcard("docs/**/*.png")
 headers = Path.wildcard("include/hermod/*.{h,hpp}")
 
+# ExDoc has no folders. A folder's first page gets the folder's name, and other names that occur twice get it
+# as a prefix: native.md and native-options.md.
+flat_name = fn file ->
+  name = Path.basename(file)
+  folder = file |> Path.dirname() |> Path.basename()
+
+  cond do
+    folder == "." or Enum.count(pages, &(Path.basename(&1) == name)) < 2 -> name
+    name == "README.md" -> "#{folder}.md"
+    true -> "#{folder}-#{name}"
+  end
+end
+
 c_page = fn header ->
   "c/" <> (header |> Path.basename() |> String.replace("_", "__") |> String.replace(".", "_8")) <> ".html"
 end
@@ -22,8 +35,8 @@ relink = fn page, text, target ->
 
   cond do
     path =~ ~r/^[a-z]+:/ -> "[#{text}](#{target})"
-    file in pages and anchor != [] -> "[#{text}](#{Path.basename(file)}##{ex_doc_anchor.(file, hd(anchor))})"
-    file in pages or file in pictures -> "[#{text}](#{Path.basename(file)})"
+    file in pages and anchor != [] -> "[#{text}](#{flat_name.(file)}##{ex_doc_anchor.(file, hd(anchor))})"
+    file in pages or file in pictures -> "[#{text}](#{flat_name.(file)})"
     file in headers -> "[#{text}](#{c_page.(file)})"
     file == "include/hermod" -> "[#{text}](c-api.md)"
     String.contains?(text, file) -> text
@@ -43,7 +56,7 @@ for page <- pages do
       _, text, target -> relink.(page, text, target)
     end)
 
-  File.write!("build/reference/pages/" <> Path.basename(page), text)
+  File.write!("build/reference/pages/" <> flat_name.(page), text)
 end
 
 File.write!("build/reference/pages/c-api.md", """

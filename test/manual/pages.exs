@@ -1,206 +1,69 @@
-# Runs the commands on pages of the manual, and compares their output: elixir pages.exs PAGE...
+# Runs the commands on pages of the manual, and compares their output: elixir pages.exs PAGE[,PAGE]... ...
 #
-# A page's blocks show what a reader sees who follows it from top to bottom, in terminals that stay open:
+# A page's blocks show what a reader sees who follows it from top to bottom, in terminals that stay open.
+# Pages that are joined by commas share their terminals and their project.
 #
-#   ```console   Lines with `$ ` are commands, and the others are their output. A command may run until Ctrl-C (`^C` on its own line) or the end of
-#                the page. The next block begins once it has printed its lines. A block without a command shows that terminal's later output.
-#   ```elixir    Lines with `iex> ` go to the most recently started iex. If the page shows no result for a line, any value is accepted.
-#   a file       Its first line is a comment with its path, such as dice.c. `iex -S mix` runs in a project with the page's files and the additions
-#                from its table "file | add". Any other block is skipped.
+#   ```console   Lines with `$ ` are commands, and the others are their output. A command may run until Ctrl-C
+#                (`^C` on its own line) or the end of the page. The next block begins once it has printed its
+#                lines. A block without a command shows that terminal's later output.
+#   ```elixir    Lines with `iex> ` go to the most recently started iex. If the page shows no result for a
+#                line, any value is accepted.
+#   a file       Its first line is a comment with its path, such as dice.c. A file in test/ is run by ExUnit.
 #
-# The node of `make run` runs from the beginning. If a page starts no iex, it gets one that is connected to that node, with the node's name in `node`. `hermod
-# start` without a name replaces that node. A command that is still running is stopped when it is typed again.
+# Any other block is skipped, and so is a block below the line `<!-- not played: REASON -->`. Below
+# `<!-- exits with 1 -->`, a block's commands have to exit with that status instead of 0.
 #
-# `...` matches anything. Pids, references, times, ports and amounts may differ from the page, and `vm` stands for this machine. `make run` only starts the
-# node, since the build is already done. Lines with sudo are skipped.
+# The pages of docs/native run in a Mix project (project.exs), and get `iex -S mix` when they need it.
+#
+# For other pages, the node of `make run` runs from the beginning. If they start no iex, they get one that is
+# connected to that node, with the node's name in `node`. `hermod start` without a name replaces that node. A
+# command that is still running is stopped when it is typed again. Their `iex -S mix` serves only its page.
+#
+# `...` matches anything. Pids, references, times, ports and amounts may differ from the page, and `vm` stands
+# for this machine. `make run` only starts the node. `make test` and lines with sudo are skipped.
 
-defmodule Terminal do
-  @moduledoc false
-  # A running program, its output so far, and how much of that was already checked.
-  use GenServer
-
-  @spec open(String.t(), Path.t()) :: pid()
-  def open(command, folder) do
-    {:ok, terminal} = GenServer.start_link(__MODULE__, {command, folder})
-    terminal
-  end
-
-  @spec type(pid(), String.t()) :: :ok
-  def type(terminal, text), do: GenServer.call(terminal, {:type, text})
-
-  @doc "What was printed since `seen/1`, and the exit status of a program that has ended"
-  @spec printed(pid()) :: {String.t(), nil | non_neg_integer()}
-  def printed(terminal), do: GenServer.call(terminal, :printed)
-
-  @spec seen(pid()) :: :ok
-  def seen(terminal), do: GenServer.call(terminal, :seen)
-
-  @spec signal(pid(), String.t()) :: :ok
-  def signal(terminal, name), do: GenServer.call(terminal, {:signal, name})
-
-  @impl true
-  def init({command, folder}) do
-    arguments = [args: ["-c", command], cd: folder]
-    port = Port.open({:spawn_executable, "/bin/sh"}, [:binary, :stderr_to_stdout, :exit_status | arguments])
-    {:os_pid, os_pid} = Port.info(port, :os_pid)
-    {:ok, %{port: port, os_pid: os_pid, text: "", status: nil}}
-  end
-
-  @impl true
-  def handle_call({:type, text}, _from, state) do
-    Port.command(state.port, text)
-    {:reply, :ok, state}
-  end
-
-  def handle_call(:printed, _from, state), do: {:reply, {state.text, state.status}, state}
-  def handle_call(:seen, _from, state), do: {:reply, :ok, %{state | text: ""}}
-
-  def handle_call({:signal, name}, _from, state) do
-    if state.status == nil, do: System.cmd("kill", ["-#{name}", "#{state.os_pid}"], stderr_to_stdout: true)
-    {:reply, :ok, state}
-  end
-
-  @impl true
-  def handle_info({port, {:data, text}}, %{port: port} = state),
-    do: {:noreply, %{state | text: state.text <> text}}
-
-  def handle_info({port, {:exit_status, status}}, %{port: port} = state),
-    do: {:noreply, %{state | status: status}}
-end
-
-defmodule Page do
-  @moduledoc false
-  # Splits a page into blocks, and a block into steps.
-
-  @type block :: {language :: String.t(), line :: pos_integer(), text :: [String.t()]}
-
-  @spec blocks(String.t()) :: [block()]
-  def blocks(text) do
-    text
-    |> String.split("\n")
-    |> Enum.with_index(1)
-    |> Enum.reduce({[], nil}, &block/2)
-    |> elem(0)
-    |> Enum.reverse()
-  end
-
-  defp block({"```" <> language, number}, {blocks, nil}), do: {blocks, {language, number + 1, []}}
-
-  defp block({"```", _}, {blocks, {language, number, lines}}),
-    do: {[{language, number, Enum.reverse(lines)} | blocks], nil}
-
-  defp block({line, _}, {blocks, {language, number, lines}}), do: {blocks, {language, number, [line | lines]}}
-  defp block(_, {blocks, nil}), do: {blocks, nil}
-
-  @doc "What is typed behind a prompt, and what is printed then; the first is `nil` for what comes before any prompt"
-  @spec steps([String.t()], String.t(), String.t()) :: [{nil | String.t(), String.t()}]
-  def steps(lines, prompt, more) do
-    lines
-    |> Enum.reduce([{nil, []}], fn line, [{typed, printed} | rest] = steps ->
-      cond do
-        String.starts_with?(line, prompt) ->
-          [{String.replace_prefix(line, prompt, ""), []} | steps]
-
-        String.starts_with?(line, more) ->
-          [{typed <> "\n" <> String.replace_prefix(line, more, ""), printed} | rest]
-
-        true ->
-          [{typed, [line | printed]} | rest]
-      end
-    end)
-    |> Enum.reverse()
-    |> Enum.map(fn {typed, printed} -> {typed, printed |> Enum.reverse() |> Enum.join("\n")} end)
-    |> Enum.reject(&(&1 == {nil, ""}))
-  end
-
-  @doc "The path that a file's first line names"
-  @spec file([String.t()]) :: nil | String.t()
-  def file([first | _]) do
-    case Regex.run(~r{^(?:/\*|#|//) ([\w./]+\.\w+)(?: \*/)?$}, first) do
-      [_, path] -> path
-      nil -> nil
-    end
-  end
-
-  def file([]), do: nil
-end
-
-defmodule Printed do
-  @moduledoc false
-  # Compares the output that a page shows with the real output.
-
-  @log ~r/^\d\d:\d\d:\d\d\.\d{3} \[.*$/m
-  @prompt ~r/^(?:(?:iex|\.\.\.)(?:\(\S+\))?\d*> ?)+/m
-
-  @varying [
-    {~r/#PID<[^>]*>/, "#PID<>"},
-    {~r/"[\w-]{16}"/, "REF"},
-    {~r/#Reference<[^>]*>/, "#Reference<>"},
-    {~r/<(\S+@\S+?)\.\d+\.\d+>/, "<\\1>"},
-    {~r/\d\d:\d\d:\d\d\.\d{3}/, "TIME"},
-    {~r/\b(port|pid) \d+/, "\\1 N"},
-    {~r/cookie from \S+/, "cookie from FILE"},
-    {~r/\d+(\.\d+)? (us|ms|s|min|h)( \d+ (min|s))?\b/, "A WHILE"}
-  ]
-
-  @doc "Is it all that was printed? Lines of the log come when they like, and others may be among them."
-  @spec all?(String.t(), String.t()) :: boolean()
-  def all?(expected, text) do
-    [expected_log, log] = Enum.map([expected, text], &Regex.scan(@log, &1))
-    plain = fn text -> text |> String.replace(@log, "") |> String.replace(@prompt, "") end
-
-    like?(plain.(expected), plain.(text), "^", "$") and
-      Enum.all?(expected_log, fn [line] -> Enum.any?(log, &like?(line, hd(&1), "^", "$")) end)
-  end
-
-  @doc "Is it somewhere in what was printed?"
-  @spec among?(String.t(), String.t()) :: boolean()
-  def among?(expected, text), do: like?(expected, text, "", "")
-
-  defp like?(expected, text, from, to) do
-    pattern = expected |> settle() |> Regex.escape() |> String.replace("\\.\\.\\.", ".*")
-    Regex.match?(Regex.compile!(from <> pattern <> to, "s"), settle(text))
-  end
-
-  defp settle(text) do
-    @varying
-    |> Enum.reduce(text, fn {pattern, name}, text -> String.replace(text, pattern, name) end)
-    |> String.split()
-    |> Enum.join(" ")
-  end
-end
+for part <- ~w(terminal page printed project), do: Code.require_file("#{part}.exs", __DIR__)
 
 defmodule Player do
   @moduledoc false
 
   @patience 60_000
+  @patience_with_mix 600_000
   @goes_on ~r/^(iex|\.\/\w+|hermod (start|chat|watch|trace|top|sub))\b/
 
   @node ~r/^(\.\/\w+|hermod start)\b/
 
-  @doc "Plays a page and returns how many steps it had"
-  @spec play(Path.t(), Path.t()) :: non_neg_integer()
-  def play(tree, page) do
-    text = File.read!(Path.join(tree, page))
-    text = text |> String.replace("@vm", "@" <> host()) |> String.replace("4711", "#{free_port()}")
-    blocks = Page.blocks(text)
+  @doc "Plays pages in the same terminals, and returns how many steps they had"
+  @spec play(Path.t(), [Path.t()]) :: non_neg_integer()
+  def play(tree, pages) do
+    texts = Enum.map(pages, &read(Path.join(tree, &1)))
+    blocks = Enum.map(texts, &Page.blocks/1)
+    native? = String.starts_with?(hd(pages), "docs/native/")
+    if native? or hd(texts) =~ "\n$ iex -S mix", do: Project.create(tree, Enum.concat(blocks))
 
-    state = %{
-      page: page,
-      tree: tree,
-      text: text,
-      blocks: blocks,
-      terminals: [],
-      running: %{},
-      shell: nil,
-      steps: 0
-    }
-
-    state = command({"hermod start", ""}, 1, state)
-    state = if text =~ "\n$ iex", do: state, else: connect(state)
-    state = Enum.reduce(blocks, state, &block/2)
+    state = %{page: hd(pages), native?: native?, terminals: [], running: %{}, shell: nil, status: 0, steps: 0}
+    state = if native?, do: state, else: command({"hermod start", ""}, 1, state)
+    state = if native? or hd(texts) =~ "\n$ iex", do: state, else: connect(state)
+    state = pages |> Enum.zip(blocks) |> Enum.reduce(state, &page/2)
     Enum.each(state.terminals, &close/1)
     state.steps
+  end
+
+  defp read(file) do
+    text = File.read!(file)
+    text = text |> String.replace("@vm", "@" <> host()) |> String.replace("4711", "#{free_port()}")
+
+    if System.get_env("NO_LANDLOCK"),
+      do:
+        text
+        |> String.replace("sandbox: [", "sandbox: [optional: true, ")
+        |> String.replace("sandbox: true", "sandbox: [optional: true]"),
+      else: text
+  end
+
+  defp page({page, blocks}, state) do
+    shell = state.running["iex --sname me"] || state.shell
+    Enum.reduce(blocks, %{state | page: page, shell: shell}, &block/2)
   end
 
   defp connect(state) do
@@ -224,6 +87,19 @@ defmodule Player do
   defp block({"console", line, lines}, state),
     do: lines |> Page.steps("$ ", "> ") |> Enum.reduce(state, &command(&1, line, &2))
 
+  defp block({"console exits with " <> status, line, lines}, state),
+    do: %{block({"console", line, lines}, %{state | status: String.to_integer(status)}) | status: 0}
+
+  defp block({"elixir", line, ["# test/" <> file | _]}, state) do
+    load = ~s[ExUnit.start(autorun: false); Code.require_file("test/#{file}")]
+
+    expression(
+      {load <> "; true = match?(%{failures: 0, total: n} when n > 0, ExUnit.run())", ""},
+      line,
+      state
+    )
+  end
+
   defp block({"elixir", line, lines}, state) do
     if Enum.any?(lines, &String.starts_with?(&1, "iex> ")),
       do: lines |> Page.steps("iex> ", "...> ") |> Enum.reduce(state, &expression(&1, line, &2)),
@@ -238,7 +114,8 @@ defmodule Player do
   # A block without a command: the later output of a running terminal
   defp command({nil, printed}, line, state), do: state.terminals |> hd() |> follow(printed, {"", line, state})
   defp command({"sudo " <> _, _}, _, state), do: state
-  defp command({"make run", printed}, line, state), do: command({"hermod start", printed}, line, state)
+  defp command({"make test" <> _, _}, _, state), do: state
+  defp command({"make run" <> _, printed}, line, state), do: command({"hermod start", printed}, line, state)
 
   defp command({typed, printed}, line, state) do
     step = {typed, line, state}
@@ -259,14 +136,18 @@ defmodule Player do
         true -> follow(terminal, printed, {typed, line, state})
       end
     else
-      terminal = Terminal.open(typed, File.cwd!())
-      wait(terminal, step, printed, fn {text, status} -> status == 0 and Printed.all?(printed, text) end)
+      terminal = Terminal.open(typed, folder(typed, state))
+
+      wait(terminal, step, printed, fn {text, status} ->
+        status == state.status and Printed.all?(printed, text)
+      end)
+
       counted(state)
     end
   end
 
   defp shell(terminal, step, state) do
-    wait(terminal, step, "", fn {text, _} -> text =~ ~r/iex.*> $/ end)
+    wait(terminal, step, "", fn {text, _} -> text =~ ~r/^iex.*> $/m end)
     Terminal.seen(terminal)
     %{counted(state) | shell: terminal}
   end
@@ -303,12 +184,15 @@ defmodule Player do
 
   defp expression({nil, _}, _, state), do: state
 
+  defp expression(step, line, %{shell: nil} = state),
+    do: expression(step, line, command({"iex -S mix", ""}, line, state))
+
   defp expression({typed, printed}, line, state) do
     Terminal.seen(state.shell)
     Terminal.type(state.shell, typed <> "\n")
 
     wait(state.shell, {typed, line, state}, printed, fn {text, _} ->
-      text =~ ~r/^iex.*> /m and if(printed == "", do: not (text =~ "** ("), else: Printed.all?(printed, text))
+      Printed.answered?(text) and if(printed == "", do: not (text =~ "** ("), else: Printed.all?(printed, text))
     end)
 
     counted(state)
@@ -316,8 +200,13 @@ defmodule Player do
 
   defp counted(state), do: %{state | steps: state.steps + 1}
 
+  defp wait(terminal, {typed, _, _} = step, expected, good?) do
+    patience = if typed =~ ~r/\bmix( |$)/, do: @patience_with_mix, else: @patience
+    wait(terminal, step, expected, good?, System.monotonic_time(:millisecond) + patience)
+  end
+
   # Fails at once if the program has exited, since it prints nothing more
-  defp wait(terminal, step, expected, good?, until \\ System.monotonic_time(:millisecond) + @patience) do
+  defp wait(terminal, step, expected, good?, until) do
     {text, status} = printed = Terminal.printed(terminal)
 
     cond do
@@ -341,47 +230,15 @@ defmodule Player do
     Terminal.signal(terminal, "KILL")
   end
 
-  # ---- the project of a page
-
-  defp folder("iex -S mix", state), do: project(state)
-  defp folder(_, _), do: File.cwd!()
-
-  defp project(state) do
-    folder = Path.expand("my_app")
-    Enum.each([folder, "hermod"], &File.rm_rf!/1)
-    {_, 0} = System.cmd("mix", ["new", "my_app", "--sup"])
-    File.ln_s!(state.tree, "hermod")
-
-    for {_, _, lines} <- state.blocks, path = Page.file(lines), do: folder |> Path.join(path) |> write(lines)
-
-    for [_, file, place, code] <- Regex.scan(~r/^\| `(\S+\.exs?)`, `(\w+)` \| `([^`]+)`/m, state.text),
-        do: add(Path.join(folder, file), place, code)
-
-    folder
-  end
+  defp folder(typed, state),
+    do: if(state.native? or typed == "iex -S mix", do: Project.folder(), else: File.cwd!())
 
   defp write(file, lines) do
     file |> Path.dirname() |> File.mkdir_p!()
     File.write!(file, Enum.map(lines, &[&1, "\n"]))
   end
-
-  defp add(file, place, code) do
-    text = File.read!(file)
-
-    place =
-      %{"project" => "[\n      app:", "deps" => "defp deps do\n    [", "children" => "children = ["}[place]
-
-    true = text =~ place
-
-    added =
-      if String.ends_with?(place, "["),
-        do: String.replace(text, place, place <> "\n" <> code),
-        else: String.replace(text, place, "[\n      #{code},\n      app:")
-
-    File.write!(file, added)
-  end
 end
 
-steps = for page <- System.argv(), do: Player.play(System.fetch_env!("HERMOD_GIT"), page)
+steps = for pages <- System.argv(), do: Player.play(System.fetch_env!("HERMOD_GIT"), String.split(pages, ","))
 IO.puts("manual: the pages print what is printed")
 IO.puts("#{Enum.sum(steps)} tests, 0 failures")
