@@ -192,7 +192,8 @@ defmodule Player do
     Terminal.type(state.shell, typed <> "\n")
 
     wait(state.shell, {typed, line, state}, printed, fn {text, _} ->
-      Printed.answered?(text) and if(printed == "", do: not (text =~ "** ("), else: Printed.all?(printed, text))
+      Printed.answered?(text) and
+        if(printed == "", do: not (text =~ "** ("), else: Printed.all?(printed, text))
     end)
 
     counted(state)
