@@ -9,7 +9,7 @@ all() ->
     case target:kind() of
         hermod -> [values_come_back, mismatches_say_where, depth_is_bounded, functions, exceptions_keep_the_worker, an_exception_fails_the_setup,
                    classes_are_handles, cancel_keeps_the_worker, streams_yield_values, a_crash_names_the_function, signatures_are_in_the_file,
-                   binaries_are_aligned, aligned_binaries_are_not_copied];
+                   enums_are_atoms, binaries_have_many_forms, handles_keep_bytes, binaries_are_aligned, aligned_binaries_are_not_copied];
         beam -> []
     end.
 
@@ -42,6 +42,29 @@ values_come_back(_) ->
     ?assertEqual([{caseless, true}, {levels, [1, 2]}], same(options, [])),
     ?assertEqual([{caseless, true}, {levels, [3]}], same(options, [{levels, [3]}])),
     ?assertEqual(#{from => 0, to => 5}, value(in_c, [[{step, 5}]])).
+
+enums_are_atoms(_) ->
+    start(),
+    ?assertEqual([left, right, up], [same(side, Side) || Side <- [left, right, up]]),
+    ?assertEqual("value: expected one of the atoms left, right, up, got 0", refusal(side, 0)),
+    ?assertEqual(slow, value(speed_of, [low])).
+
+binaries_have_many_forms(_) ->
+    start(),
+    ?assertEqual(<<1:64>>, same(packed, <<1:64>>)),
+    ?assertMatch("value: expected a binary of packed float, whose size is a multiple of 4" ++ _, refusal(packed, <<1>>)),
+    [?assertEqual({ok, << <<N:32/native>> || <<N/signed>> <= Bytes >>}, value(widened, [Bytes]))
+     || Bytes <- [<<1, -1>>, rand:bytes(100000)]],
+    ?assertEqual({error, no_numbers}, value(widened, [<<>>])),
+    ?assertEqual(<<"abc">>, same(iodata, [$a, "b" | <<"c">>])),
+    ?assertEqual([[1, 2], [1, 2], []], [same(bytes, Bytes) || Bytes <- [[1, 2], <<1, 2>>, <<>>]]),
+    ?assertEqual([[1], <<1>>], [same(bytes_or_text, Bytes) || Bytes <- [[1], <<1>>]]).
+
+handles_keep_bytes(_) ->
+    start(),
+    Texts = [<<"first">>, <<"other">>, <<>>],
+    Excerpts = [value(excerpt, [Text]) || Text <- Texts],
+    ?assertEqual(Texts, [value(excerpt_text, [Excerpt]) || Excerpt <- Excerpts]).
 
 mismatches_say_where(_) ->
     start(),
@@ -153,6 +176,9 @@ signatures_are_in_the_file(_) ->
                       "EXPORT_OK(PLACE, void, nothing)",
                       "EXPORT(PLACE, int, sum, (box, first), (list(optional(box)), others))",
                       "EXPORT(PLACE, map(atom, int), same_hash, (map(atom, int), value))",
+                      "EXPORT_OK(PLACE, packed(int), widened, (packed(int8)))",
+                      "ENUM(side, \"left\", \"right\", \"up\")",
+                      "FAIL(\"no_numbers\")",
                       "HANDLE(ticket, \"Ticket\")",
                       "STRUCT(geo::Place, \"MyApp.Place\", (binary, name), (tuple(double, double), at), (optional(int), floor))",
                       "STRUCT(Tree, \"\", (variant(Branch, int), is))",

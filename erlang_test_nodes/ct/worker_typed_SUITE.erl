@@ -7,6 +7,8 @@
 all() ->
     case target:kind() of
         hermod -> [values_come_back, integers_have_their_ranges, mismatches_say_where, results, failures, a_crash_names_the_function,
+                   packed_numbers, iodata_is_joined, enums_are_atoms, failures_with_atoms, a_generated_module,
+                   handles_keep_bytes, kept_bytes_are_freed,
                    setup_runs_in_each_worker, a_failed_setup_fails_the_start, options_come_from_the_configuration, children_have_any_name,
                    handles_reach_their_worker, handles_are_freed_with_their_holders, old_handles_are_freed, parents_outlive_children,
                    close_takes_children_first, close_outlasts_a_busy_worker, an_object_has_one_handle, handles_have_types,
@@ -53,6 +55,10 @@ elsewhere(Fun) ->
     ?EXPECT({'DOWN', Ref, _, _, Reason}, begin {value, Value} = Reason, Value end).
 
 await_alive(Count) -> target:wait(fun() -> garbage_collect(), value(alive, []) =:= Count end).
+
+%% A worker without handles is replaced if a cancelled call keeps another call waiting.
+await_idle() ->
+    target:wait(fun() -> [] =:= [busy || #{busy := true} <- map_get(programs, hermod:info(unruly))] end).
 
 %% ---- types
 
@@ -120,6 +126,66 @@ failures(_) ->
     ?assertError({bad_result, _}, call(not_a_number, [])),
     ?assertError(system_limit, call(filled, [1 bsl 63, 0])),
     ?assertEqual(OsPid, value(getpid, [])).
+
+packed_numbers(_) ->
+    start(),
+    [begin
+         Binaries = [<<>>, Bytes, binary:copy(Bytes, 70000)],
+         ?assertEqual(Binaries, [same(list_to_atom("packed_" ++ Type), Binary) || Binary <- Binaries]),
+         ?assertEqual(Number, value(list_to_atom("last_" ++ Type), [<<0:64, Bytes/binary>>]))
+     end || {Type, Number, Bytes} <- [{"double", 1.5, <<1.5:64/native-float>>}, {"float", 1.5, <<1.5:32/native-float>>},
+                                      {"int8", -2, <<-2>>}, {"uint16", 258, <<258:16/native>>},
+                                      {"int32", -2, <<-2:32/native>>}, {"uint64", 1 bsl 63, <<(1 bsl 63):64/native>>}]],
+    ?assert(value(is_in_request, [rand:bytes(1 bsl 17)])),
+    ?assertEqual("value: expected a binary of packed double, whose size is a multiple of 8, got the size 12",
+                 refusal(packed_double, <<0:96>>)),
+    ?assertEqual("value: expected a binary of packed float, got [1.5]", refusal(packed_float, [1.5])),
+    ?assertError({bad_result, _}, call(miscounted, [1])),
+    ?assertError(system_limit, call(miscounted, [1 bsl 61])).
+
+deep_iolist(Levels) -> lists:foldl(fun(N, Before) -> [Before, N rem 256] end, [], lists:seq(1, Levels)).
+
+iodata_is_joined(_) ->
+    start(),
+    [?assertEqual(iolist_to_binary(Data), same(iodata, Data))
+     || Data <- [<<>>, [], <<"a">>, "abc", [[], [[]]], [0, 255, [<<"a">>, "bc" | <<"d">>], 7 | <<"e">>],
+                 [rand:bytes(1 bsl 17), $,, rand:bytes(1 bsl 18)], lists:duplicate(70000, 1), deep_iolist(100)]],
+    [?assertMatch("value: expected iodata, got " ++ _, refusal(iodata, Data))
+     || Data <- [1, a, [256], [-1], [1 | 2], [[<<>> | 2], 3], [<<1:1>>], <<1:1>>, [[a]], [{}]]].
+
+enums_are_atoms(_) ->
+    start(),
+    ?assertEqual([0, -7, -7, 1 bsl 20], [value(number_of, [Shade]) || Shade <- [light, dark, dim, unix]]),
+    ?assertEqual([light, dark, dark, unix], same(shades, [light, dark, dim, unix])),
+    ?assertEqual([sheet_is_damaged, sheet_is_locked], [same(code, sheet_is_damaged), value(code_of, [$,])]),
+    ?assertEqual("value[1]: expected one of the atoms light, dark, dim, unix, got 0", refusal(shades, [dim, 0])),
+    ?assertError({bad_result, <<"the enum code has no atom for -2">>}, call(code_of, [-2])).
+
+failures_with_atoms(_) ->
+    start(),
+    ?assertEqual({error, sheet_is_encrypted}, value(sheet, [<<7>>, <<1>>])),
+    ?assertEqual(7, value(last_freed, [])),
+    ?assertEqual({error, sheet_is_damaged}, value(fail_with_code, [-1])),
+    ?assertEqual({error, <<"the enum code has no atom for 5">>}, value(fail_with_code, [5])),
+    ?assertError({failed, <<"sheet_is_encrypted">>}, call(raise_atom, [])).
+
+a_generated_module(_) ->
+    File = filename:join([target:log_dir(), target:unique("generated"), "typed_native.erl"]),
+    ok = hermod_erlang_module:write(library(), typed, File),
+    {ok, Text} = file:read_file(File),
+    [?assertNotEqual(nomatch, string:find(Text, Line), Line)
+     || Line <- ["-type error_reason() :: sheet_is_damaged | sheet_is_encrypted | sheet_is_locked.",
+                 "-type shade() :: light | dark | dim | unix.",
+                 "-type packed_double() :: binary().",
+                 "-spec same_iodata(Value :: iodata()) -> binary().",
+                 "-spec fail_with_code(Number :: -128..127) -> ok | {error, error_reason() | binary()}."]],
+    {ok, Module, Beam} = compile:file(File, [binary, report, warnings_as_errors]),
+    {module, Module} = code:load_binary(Module, File, Beam),
+    ?assertEqual([], [dim, caseless, sheet_is_encrypted] -- Module:'$atoms'()),
+    start(),
+    Deep = deep_iolist(100000),
+    ?assertEqual(iolist_to_binary(Deep), Module:same_iodata(Deep, [{name, unruly}])),
+    ?assertMatch([{1, <<"value: expected iodata", _/binary>>}], problem(fun() -> Module:same_iodata([a], [{name, unruly}]) end)).
 
 a_crash_names_the_function(_) ->
     start(),
@@ -194,6 +260,26 @@ old_handles_are_freed(_) ->
     start(),
     elsewhere(fun() -> Boxes = value(many, [1200]), timer:sleep(600), 1200 = value(alive, []), length(Boxes) end),
     await_alive(0).
+
+handles_keep_bytes(_) ->
+    start(),
+    Sides = [{rand:bytes(Size), rand:bytes(Size)} || Size <- [100, 100, 0, 1 bsl 20, 1 bsl 20]],
+    Sheets = [element(2, value(sheet, [Front, [Back]])) || {Front, Back} <- Sides],
+    ?assertEqual(Sides, [value(sides, [Sheet]) || Sheet <- Sheets]),
+    Reprinted = [value(reprint, [Sheet, <<"new">>]) || Sheet <- Sheets],
+    ?assertEqual([{Front, <<"new">>} || {Front, _} <- Sides], [value(sides, [Sheet]) || Sheet <- Reprinted]).
+
+%% A leak on either path would take 100 MiB.
+kept_bytes_are_freed(_) ->
+    start(),
+    Front = binary:copy(<<9>>, 1 bsl 20),
+    [begin
+         {error, _} = value(sheet, [Front, <<1>>]),
+         {ok, Sheet} = value(sheet, [Front, <<>>]),
+         ok = hermod:close(Sheet),
+         9 = value(last_freed, [])
+     end || _ <- lists:seq(1, 100)],
+    ?assert(unruly:is_sanitized() orelse hermod_system:resident_bytes(value(getpid, [])) < 70 bsl 20).
 
 parents_outlive_children(_) ->
     start(),
@@ -373,8 +459,10 @@ streams_wait_for_their_consumer(_) ->
     target:wait(fun() -> [queue:len(Items) || Items <- tuple_to_list(sys:get_state(element(2, Stream))), queue:is_queue(Items)] =:= [16] end),
     ?assertEqual({error, busy}, call(yielded, [], 20)),
     ok = hermod:close_stream(Stream),
+    await_idle(),
     ?assertEqual({24, []}, {value(yielded, []), given:mailbox()}),
     {ok, 1} = elsewhere(fun() -> hermod:next(open(count, [1 bsl 60])) end),
+    await_idle(),
     ?assertEqual(OsPid, value(getpid, [])).
 
 streams_take_constant_memory(_) ->
@@ -398,8 +486,10 @@ streams_in_trouble(_) ->
     ?assertError({failed, <<"it has failed">>}, Second(fail)),
     ?assertError({bad_result, _}, Second(nan)),
     ?assertError(system_limit, hermod:next(open(chunks, [100, 20000]))),
+    await_idle(),
     {ok, Stalled} = hermod:stream(unruly, trouble, [stall], 100),
     ?assertMatch({error, _}, case hermod:next(Stalled) of {ok, first} -> hermod:next(Stalled); Late -> Late end),
+    await_idle(),
     ?assertEqual(OsPid, value(getpid, [])),
     ?assertEqual({error, {exit_status, 3}}, Second(exit)).
 

@@ -20,6 +20,7 @@ extern "C" {
 
 #define HM_SIGNATURE "\177hermod1 "
 
+/* Compiled libraries hold these numbers, so a new kind goes at the end. */
 enum hm_codec_kind {
     HM_CODEC_BOOLEAN,
     HM_CODEC_SIGNED,
@@ -37,7 +38,10 @@ enum hm_codec_kind {
     HM_CODEC_TUPLE,
     HM_CODEC_STRUCT,
     HM_CODEC_KEYWORDS,
-    HM_CODEC_CUSTOM /* read and write do the work */
+    HM_CODEC_CUSTOM, /* read and write do the work */
+    HM_CODEC_PACKED, /* a pointer and a count; size and text are those of the element */
+    HM_CODEC_IODATA,
+    HM_CODEC_ENUM /* each field is an atom, and has its number as the offset */
 };
 
 struct hm_field {
@@ -91,6 +95,11 @@ HM_API bool hm_begin_body(void);
 /* Writes what the body has returned. After hm_fail it only destroys a new handle. */
 HM_API void hm_write_result(const struct hm_codec *codec, void *value);
 
+/* ---- for HM_FAIL and HM_FAIL_ENUM. Passing the signature keeps it in the linked file ---- */
+
+HM_API void hm_fail_with_atom(const char *signature, const char *atom);
+HM_API void hm_fail_with_enum(const char *signature, const struct hm_codec *codec, const void *value);
+
 /* ---- for custom codecs ---- */
 
 /* Reads a term. If the term does not match the codec, records the reason and returns false. */
@@ -142,6 +151,7 @@ HM_BUILT_IN(double, double, HM_CODEC_FLOAT)
 HM_BUILT_IN(string, const char *, HM_CODEC_STRING)
 HM_BUILT_IN(atom, const char *, HM_CODEC_ATOM)
 HM_BUILT_IN(binary, struct hm_text, HM_CODEC_BINARY)
+HM_BUILT_IN(iodata, struct hm_text, HM_CODEC_IODATA)
 HM_BUILT_IN(pid, hm_pid, HM_CODEC_PID)
 HM_BUILT_IN(term, hm_term, HM_CODEC_TERM)
 /* Before C23, `bool` is a macro. */
@@ -212,6 +222,34 @@ HM_BUILT_IN(term, hm_term, HM_CODEC_TERM)
     struct name { HM_EACH(HM_MEMBER, name, __VA_ARGS__) };                                    \
     static const struct hm_field hm_fields_##name[] = {HM_EACH(HM_FIELD, name, __VA_ARGS__)}; \
     HM_CODEC(name, kind, sizeof(struct name), text, signature)
+
+/* ---- enums. An item is an enumerator, or a pair ("atom", value) ---- */
+
+#ifdef __cplusplus
+#define HM_STATIC_ASSERT static_assert
+#define HM_ENUMERATOR(type, name) type::name
+#else
+#define HM_STATIC_ASSERT _Static_assert
+#define HM_ENUMERATOR(type, name) name
+#endif
+
+#define HM_ENUM_HAS_PAIR(...) ~, HM_ENUM_PAIR
+#define HM_ENUM_PAIR(type, pair) HM_ENUM_PAIR_ pair
+#define HM_ENUM_PAIR_(atom, value) atom, value
+#define HM_ENUM_BARE(type, name) #name, HM_ENUMERATOR(type, name)
+#define HM_ENUM_ITEM(type, item) HM_PICK(HM_ENUM_HAS_PAIR item, HM_ENUM_BARE, ~)(type, item)
+#define HM_ENUM_FIELD(type, item) \
+    {HM_HEAD(HM_ENUM_ITEM(type, item)), 0, (size_t)(type)(HM_PICK(HM_ENUM_ITEM(type, item), ~))},
+#define HM_ENUM_ATOM(type, item) ", \"" HM_HEAD(HM_ENUM_ITEM(type, item)) "\""
+
+#define HM_ENUM_CODEC(name, ctype, ...)                                                             \
+    typedef ctype hm_ctype_##name;                                                                  \
+    HM_STATIC_ASSERT(sizeof(ctype) <= sizeof(size_t), "The C type of HM_ENUM is too large");        \
+    static const struct hm_field hm_fields_##name[] = {                                             \
+        HM_EACH(HM_ENUM_FIELD, hm_ctype_##name, __VA_ARGS__)};                                      \
+    __attribute__((unused)) static const struct hm_codec hm_codec_##name = {                        \
+        HM_CODEC_ENUM, #name, sizeof(ctype), hm_fields_##name, HM_ITEMS(~, __VA_ARGS__), 0, 0,      \
+        HM_SIGNATURE "ENUM(" #name HM_EACH(HM_ENUM_ATOM, hm_ctype_##name, __VA_ARGS__) ")", 0, 0};
 
 /* ---- definitions ---- */
 

@@ -1,6 +1,6 @@
 /*
  * How C++ types are read from terms and written as terms. Applications include
- * <hermod/native.hpp>, and use only hermod::atom of this header.
+ * <hermod/native.hpp>, and use only hermod::atom, hermod::iodata and hermod::packed of this header.
  *
  * Each codec<T> has three functions:
  *     name(text)            appends the type as signatures have it (<hermod/codec.h>).
@@ -24,6 +24,9 @@
 #include <utility>
 #include <variant>
 #include <vector>
+#if __cplusplus > 201703L && __has_include(<span>)
+#include <span>
+#endif
 
 /* The macros for types define hm_describe(hm_type_tag<T>). The tag is global so that
  * argument-dependent lookup searches both the global namespace and that of T. */
@@ -42,6 +45,39 @@ struct atom {
     friend bool operator<(const atom &a, const atom &b) { return a.name < b.name; }
     friend bool operator==(const atom &a, std::string_view text) { return a.name == text; }
     friend bool operator!=(const atom &a, std::string_view text) { return a.name != text; }
+};
+
+/* The bytes of a binary or an iolist, in one piece. It does not own them. */
+struct iodata : std::string_view {
+    iodata() = default;
+    iodata(std::string_view bytes) : std::string_view(bytes) {}
+};
+
+/* A binary as an array of numbers in the machine's byte order. An argument is a view of the request.
+ * One that is made from a vector owns its numbers, so a function can return it. */
+template <class T> class packed {
+public:
+    using value_type = T;
+
+    packed() = default;
+    packed(const T *first, size_t count) : first_(first), count_(count) {}
+    packed(const std::vector<T> &numbers) : packed(std::vector<T>(numbers)) {}
+    packed(std::vector<T> &&numbers)
+        : owned_(std::make_shared<std::vector<T>>(std::move(numbers))), first_(owned_->data()),
+          count_(owned_->size()) {}
+
+    const T *data() const { return first_; }
+    size_t size() const { return count_; }
+    bool empty() const { return count_ == 0; }
+    bool is_view() const { return !owned_; }
+    const T *begin() const { return first_; }
+    const T *end() const { return first_ + count_; }
+    const T &operator[](size_t i) const { return first_[i]; }
+
+private:
+    std::shared_ptr<const std::vector<T>> owned_;
+    const T *first_ = nullptr;
+    size_t count_ = 0;
 };
 
 } // namespace hermod
@@ -107,6 +143,7 @@ constexpr size_t lent_bytes = 64 * 1024;
 struct reader {
     size_t depth = 0;
     bool is_too_deep = false;
+    bool is_in_variant = false;
 };
 
 struct writer {
@@ -118,8 +155,8 @@ template <class T> constexpr bool never = false;
 template <class T> using plain = std::remove_cv_t<std::remove_reference_t<T>>;
 
 template <class T, class = void> struct codec {
-    static_assert(never<T>, "Hermod does not know this type. Declare a class with HM_CLASS, and a "
-                            "struct with HM_STRUCT or HM_KEYWORDS");
+    static_assert(never<T>, "Hermod does not know this type. Declare a class with HM_CLASS, an enum "
+                            "with HM_ENUM, and a struct with HM_STRUCT or HM_KEYWORDS");
 };
 
 template <class T> bool read_value(reader &in, hm_term term, T &value) {
@@ -167,6 +204,7 @@ template <class T, hm_codec_kind Kind> struct built_in {
         case HM_CODEC_STRING: return "string";
         case HM_CODEC_ATOM: return "atom";
         case HM_CODEC_BINARY: return "binary";
+        case HM_CODEC_IODATA: return "iodata";
         case HM_CODEC_PID: return "pid";
         case HM_CODEC_TERM: return "term";
         default: return integer_name<std::conditional_t<std::is_integral_v<T>, T, int>>();
@@ -256,6 +294,60 @@ template <> struct codec<std::string> : codec<std::string_view> {
     }
 };
 
+template <> struct codec<iodata> : codec<std::string_view> {
+    static constexpr void name(text_writer &text) { text << "iodata"; }
+    static bool read(reader &in, hm_term term, iodata &value) {
+        hm_text text{};
+        if (!built_in<hm_text, HM_CODEC_IODATA>::read(in, term, text))
+            return false;
+        value = std::string_view(text.at, text.size);
+        return true;
+    }
+};
+
+/* ---- packed numbers ---- */
+
+template <class T> struct packed_codec {
+    static_assert(std::is_arithmetic_v<T> && !std::is_same_v<T, bool>,
+                  "Packed numbers are of type double or float, or of an integer type");
+    struct in_c {
+        const T *at;
+        size_t count;
+    };
+    static const hm_codec *of_c() {
+        static constexpr hm_codec c = {
+            HM_CODEC_PACKED, "", sizeof(T), {}, 0, codec<T>::type_name(), {}, {}, {}, {}};
+        return &c;
+    }
+    static constexpr void name(text_writer &text) { name_types<T>(text, "packed"); }
+    template <class View> static bool read(reader &, hm_term term, View &value) {
+        static_assert(std::is_convertible_v<const T *, decltype(value.data())>,
+                      "Arguments are read-only: take a std::span<const T>");
+        in_c numbers{};
+        if (!hm_read(of_c(), term, &numbers))
+            return false;
+        value = View(numbers.at, numbers.count);
+        return true;
+    }
+    template <class View> static void write(writer &out, const View &value) {
+        in_c numbers{value.data(), value.size()};
+        hm_write(of_c(), out.build, &numbers);
+    }
+};
+
+template <class T> struct codec<packed<T>> : packed_codec<T> {
+    static void release(void *lent) { delete static_cast<packed<T> *>(lent); }
+    static void write(writer &out, const packed<T> &value) {
+        if (value.is_view() || value.size() < lent_bytes / sizeof(T))
+            return packed_codec<T>::write(out, value);
+        hm_put_binary_lent(out.build, value.data(), value.size() * sizeof(T), release, new packed<T>(value));
+    }
+};
+
+#if defined(__cpp_lib_span) && __cplusplus > 201703L
+template <class T> struct codec<std::span<T>> : packed_codec<std::remove_const_t<T>> {};
+#endif
+
 /* ---- lists and maps ---- */
 
 template <class T> struct list_codec {
@@ -284,7 +376,20 @@ template <class T> struct list_codec {
 };
 
 template <class T, class Allocator> struct codec<std::vector<T, Allocator>> : list_codec<T> {
+    static constexpr bool has_bytes = std::is_same_v<T, uint8_t>;
+    static constexpr void name(text_writer &text) {
+        name_types<T>(text, has_bytes ? "list_or_binary" : "list");
+    }
+    /* In a variant, a binary is left for an alternative such as std::string. */
     static bool read(reader &in, hm_term term, std::vector<T, Allocator> &list) {
+        if constexpr (has_bytes) {
+            const void *bytes;
+            size_t size;
+            if (!in.is_in_variant && hm_get_binary(term, &bytes, &size)) {
+                list.assign(static_cast<const T *>(bytes), static_cast<const T *>(bytes) + size);
+                return true;
+            }
+        }
         list.clear();
         auto keep = [&](size_t, T &element) { list.push_back(std::move(element)); };
         return codec::read_each(in, term, keep);
@@ -382,13 +487,19 @@ template <class... T> struct codec<std::variant<T...>> {
         ((text << (count++ ? " or " : ""), codec<T>::name(text)), ...);
     }
     /* Uses the first alternative that matches. */
-    template <size_t Index = 0>
-    static bool read(reader &in, hm_term term, std::variant<T...> &value) {
+    template <size_t Index>
+    static bool read_from(reader &in, hm_term term, std::variant<T...> &value) {
         if constexpr (Index == sizeof...(T))
             return hm_mismatch(text_of<expected>(), term);
         else
             return detail::read_value(in, term, value.template emplace<Index>()) ||
-                   (!in.is_too_deep && hm_forget_mismatch() && read<Index + 1>(in, term, value));
+                   (!in.is_too_deep && hm_forget_mismatch() && read_from<Index + 1>(in, term, value));
+    }
+    static bool read(reader &in, hm_term term, std::variant<T...> &value) {
+        bool was_in_variant = std::exchange(in.is_in_variant, true);
+        bool fits = read_from<0>(in, term, value);
+        in.is_in_variant = was_in_variant;
+        return fits;
     }
     template <class Variant> static void write(writer &out, Variant &value) {
         std::visit([&](auto &held) { detail::write_value(out, held); }, value);
@@ -445,6 +556,19 @@ template <class T, class Deleter> struct codec<std::unique_ptr<T, Deleter>> : ha
         void *object = value.release();
         hm_write(describe<T>().handle, out.build, &object);
     }
+};
+
+/* ---- HM_ENUM ---- */
+
+struct enum_description {
+    const char *name;
+    const hm_codec *atoms;
+};
+
+template <class T> struct codec<T, std::enable_if_t<std::is_same_v<description<T>, enum_description>>> {
+    static constexpr void name(text_writer &text) { text << describe<T>().name; }
+    static bool read(reader &, hm_term term, T &value) { return hm_read(describe<T>().atoms, term, &value); }
+    static void write(writer &out, T value) { hm_write(describe<T>().atoms, out.build, &value); }
 };
 
 /* ---- HM_STRUCT and HM_KEYWORDS ---- */

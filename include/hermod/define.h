@@ -22,7 +22,8 @@
 #define HM_DEF(type, ...) \
     HM_DEFINE(HM_DEFINES_FUNCTION, type, #__VA_ARGS__, "DEF(" #type ", " #__VA_ARGS__ ")", __VA_ARGS__)
 
-/* Like HM_DEF, but the caller gets {ok, Value}, or {error, Text} after hm_fail. */
+/* Like HM_DEF, but the caller gets {ok, Value}, {error, Text} after hm_fail, or {error, Atom} after
+ * HM_FAIL. */
 #define HM_DEF_OK(type, ...) \
     HM_DEFINE(HM_DEFINES_FUNCTION_OK, type, #__VA_ARGS__, "DEF_OK(" #type ", " #__VA_ARGS__ ")", __VA_ARGS__)
 
@@ -57,6 +58,13 @@
     }                                                                                           \
     HM_REGISTER(hm_cancel_##name, HM_DEFINES_CANCEL, #name, 0, 0, 0, &hm_codec_##name, hm_cancel_##name)
 
+/* ---- enums ---- */
+
+/* HM_ENUM(NAME, CTYPE, ITEM ...) defines the type NAME for up to 32 atoms. CTYPE is an enum or an
+ * integer type. An item is a pair ("atom", VALUE), or an enumerator of CTYPE that has its atom's
+ * name. If two items have the same value, a result gets the first atom. */
+#define HM_ENUM(name, ctype, ...) HM_ENUM_CODEC(name, ctype, __VA_ARGS__)
+
 /* ---- other types. Each defines `struct NAME` ---- */
 
 /* A list: `at` and `count`. */
@@ -64,6 +72,15 @@
     struct name { hm_ctype_##type *at; size_t count; };                             \
     static const struct hm_field hm_fields_##name[] = {{"", &hm_codec_##type, 0}}; \
     HM_CODEC(name, HM_CODEC_LIST, sizeof(hm_ctype_##type), 0, "LIST(" #name ", " #type ")")
+
+/* A binary as an array of numbers in the machine's byte order: `at` and `count`. TYPE is double,
+ * float or an integer type. An argument is aligned to 16 bytes. */
+#define HM_PACKED(name, type)                                                \
+    struct name { const hm_ctype_##type *at; size_t count; };                \
+    typedef struct name hm_ctype_##name;                                     \
+    __attribute__((unused)) static const struct hm_codec hm_codec_##name = { \
+        HM_CODEC_PACKED, #name, sizeof(hm_ctype_##type), 0, 0, #type, 0,     \
+        HM_SIGNATURE "PACKED(" #name ", " #type ")", 0, 0};
 
 /* A map: `at` and `count`, of `struct NAME_entry` with `key` and `value`. */
 #define HM_MAP(name, key_type, value_type)                                                                     \
@@ -102,6 +119,14 @@ HM_API void hm_fail(const char *format, ...) __attribute__((format(printf, 1, 2)
 /* Like hm_fail, for an invalid argument. The caller gets an ArgumentError (badarg), even from a
  * function that HM_DEF_OK defined. */
 HM_API void hm_fail_argument(const char *format, ...) __attribute__((format(printf, 1, 2)));
+/* Like hm_fail, with an atom: after HM_FAIL(encrypted) the caller gets {error, encrypted}. */
+#define HM_FAIL(atom) hm_fail_with_atom(HM_SIGNATURE "FAIL(\"" #atom "\")", #atom)
+/* Like HM_FAIL, with the atom for a value of an HM_ENUM. A value without an atom fails with a text. */
+#define HM_FAIL_ENUM(type, value)                                                             \
+    __extension__({                                                                           \
+        hm_ctype_##type hm_reason = value;                                                    \
+        hm_fail_with_enum(HM_SIGNATURE "FAIL_ENUM(" #type ")", &hm_codec_##type, &hm_reason); \
+    })
 
 /* Gives the next item to the consumer of a stream. The pattern is that of hm_put_format. Waits
  * while the consumer is 16 items behind. Returns false if the consumer has stopped or the call
@@ -119,6 +144,10 @@ HM_API void *hm_defer(void (*release)(void *), void *object);
 /* Returns a term made as by hm_put_format. It lives until the result has been written. */
 HM_API hm_term hm_make(const char *pattern, ...);
 
+/* Returns a copy of these bytes, aligned to 16. It lives until this call has ended, and until all new
+ * handles that the call returns or yields from now on are destroyed. Use it for an object that points
+ * into an argument. Returns NULL, and fails the call, if there is no memory. */
+HM_API void *hm_keep(const void *bytes, size_t size);
 /* Makes the handles that this call returns independent of the handles among its arguments. They
  * do not keep those alive, and are not closed with them. Use it for copies and other independent
  * results. */
@@ -141,11 +170,23 @@ HM_API int hm_export_definitions(hm_node *node, const char *module);
 
 #if defined(__cplusplus) && defined(__cpp_exceptions)
 #include <stdexcept>
+
+/* Like HM_FAIL, as an exception. */
+#define HM_THROW(atom) throw ::hermod::failure(HM_SIGNATURE "FAIL(\"" #atom "\")", #atom)
+
 namespace hermod {
+/* What HM_THROW throws. what() is the atom's name. */
+struct failure : std::runtime_error {
+    const char *signature;
+    failure(const char *text, const char *name) : std::runtime_error(name), signature(text) {}
+};
+
 /* Fails the call with the exception that is being handled. */
 inline void fail_with_exception() {
     try {
         throw;
+    } catch (const failure &exception) {
+        hm_fail_with_atom(exception.signature, exception.what());
     } catch (const std::invalid_argument &exception) {
         hm_fail_argument("%s", exception.what());
     } catch (const std::exception &exception) {

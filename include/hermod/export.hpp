@@ -148,6 +148,15 @@ template <class T> const char *signature_of_record() {
     }                                                                                          \
     HM_REGISTER(hm_class_##name, HM_DEFINES_TYPE, #name, 0, 0, hm_codec_##name.signature, 0, 0)
 
+/* Several HM_ENUM may have the same integer type, so each of those describes a dummy. */
+#define HM_CXX_ENUM(name)                                                                      \
+    struct hm_dummy_##name;                                                                    \
+    [[maybe_unused]] static constexpr auto hm_describe(hm_type_tag<std::conditional_t<         \
+        std::is_enum_v<hm_ctype_##name>, hm_ctype_##name, hm_dummy_##name>>) {                 \
+        return ::hermod::detail::enum_description{#name, &hm_codec_##name};                    \
+    }                                                                                          \
+    HM_REGISTER(hm_enum_##name, HM_DEFINES_TYPE, #name, 0, 0, hm_codec_##name.signature, 0, 0)
+
 /* HM_RECORD if the first member is a pair, and else HM_CXX_RECORD. */
 #define HM_RECORD_HAS_PAIRS(...) ~, HM_RECORD
 #define HM_RECORD_FORM(first) HM_PICK(HM_RECORD_HAS_PAIRS first, HM_CXX_RECORD, ~)

@@ -6,10 +6,10 @@
  *     HM_EXPORT(add)
  *
  * An exception fails the call and the worker keeps running. std::invalid_argument is an ArgumentError
- * (badarg). Any other exception is like hm_fail with its text.
+ * (badarg). HM_THROW fails with an atom. Any other exception is like hm_fail with its text.
  *
- * Use HM_CLASS, HM_STRUCT and HM_KEYWORDS in the global namespace or in their type's namespace. Put
- * the types that several files share into a header, with their macros.
+ * Use HM_CLASS, HM_ENUM, HM_STRUCT and HM_KEYWORDS in the global namespace or in their type's
+ * namespace. Put the types that several files share into a header, with their macros.
  */
 #ifndef HERMOD_NATIVE_HPP
 #define HERMOD_NATIVE_HPP
@@ -42,6 +42,12 @@ template <class T> bool yield(T &&value) {
         return detail::write_with(hm_yield_value, std::forward<T>(value));
 }
 
+/* Like hm_keep. If there is no memory, the call fails and the view is empty. */
+inline std::string_view keep(std::string_view bytes) {
+    auto *copy = static_cast<const char *>(hm_keep(bytes.data(), bytes.size()));
+    return copy ? std::string_view(copy, bytes.size()) : "";
+}
+
 } // namespace hermod
 
 /* ---- types ---- */
@@ -52,6 +58,10 @@ template <class T> bool yield(T &&value) {
  * std::unique_ptr<TYPE, DELETER>, where DELETER is a class without data. */
 #define HM_CLASS(type, ...) \
     HM_CLASS_OF(type, HM_HEAD(__VA_ARGS__), HM_PICK(__VA_ARGS__, std::default_delete<type>, ~))
+
+/* HM_ENUM(NAME, TYPE, ITEM ...) is as in <hermod/define.h>. If TYPE is an enum, HM_EXPORT knows it too. */
+#undef HM_ENUM
+#define HM_ENUM(name, type, ...) HM_ENUM_CODEC(name, type, __VA_ARGS__) HM_CXX_ENUM(name)
 
 /* The following take a struct that exists, and the names of up to 32 of its members. With pairs
  * (TYPE, NAME) as members they are the macros of <hermod/define.h>. */

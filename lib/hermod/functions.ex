@@ -6,12 +6,12 @@ defmodule Hermod.Functions do
   @reserved [child_spec: 1, start_link: 0, start_link: 1, call: 2, call: 3, call!: 2, call!: 3] ++
               [module_info: 0, module_info: 1, __info__: 1, when: 2, unquote: 1, unquote_splicing: 1]
 
-  @doc "Returns a digest that changes exactly when the generated code has to. `source` has the options `:otp_app` and `:load`."
+  @doc "Returns a digest that changes exactly when the generated code has to. `source` has the options `:otp_app`, `:library` and `:load`."
   @spec fingerprint(keyword()) :: binary()
   def fingerprint(source), do: source |> read() |> digest()
 
   defmacro __before_compile__(env) do
-    source = env.module |> Module.get_attribute(:hermod) |> Keyword.take([:otp_app, :load])
+    source = env.module |> Module.get_attribute(:hermod) |> Keyword.take([:otp_app, :library, :load])
     result = read(source)
 
     case result do
@@ -62,7 +62,9 @@ defmodule Hermod.Functions do
       )
     end
 
-    own = Module.definitions_in(env.module) ++ Module.overridables_in(env.module)
+    {heads, defined} = env.module |> Module.definitions_in() |> Enum.split_with(&head?(env.module, &1))
+    own = defined ++ Module.overridables_in(env.module)
+    specified = for {:spec, spec, _} <- Module.get_attribute(env.module, :spec), do: specified(spec)
     imported = Enum.flat_map(env.functions ++ env.macros, &elem(&1, 1))
     names = :hermod_api.type_names(api, &Module.defines_type?(env.module, {&1, 0}))
 
@@ -72,31 +74,53 @@ defmodule Hermod.Functions do
       end
 
     functions =
-      for {_, form, native} <- :hermod_api.functions(api, own, imported ++ @reserved),
-          do: function(form, native, returned(native, api, names), names)
+      for {key, form, native} <- :hermod_api.functions(api, own, imported ++ @reserved) do
+        {spec, definition} = function(form, native, api, names)
 
-    types ++ functions
+        quote do
+          unquote(if key not in heads, do: quote(do: @doc(unquote(doc(form, native)))))
+          unquote(if key not in specified, do: spec)
+          unquote(definition)
+        end
+      end
+
+    types ++ atoms(:hermod_api.atoms(api)) ++ functions
   end
+
+  # A `def` without a body carries the user's @doc, and gets the generated body
+  defp head?(module, key), do: match?({:v1, :def, _, []}, Module.get_definition(module, key))
+
+  defp specified({operator, _, [left, _]}) when operator in [:when, :"::"], do: specified(left)
+  defp specified({name, _, arguments}) when is_list(arguments), do: {name, length(arguments)}
+  defp specified({name, _, _}), do: {name, 0}
+  defp specified(_invalid), do: nil
+
+  defp atoms([]), do: []
+  defp atoms(atoms), do: [quote(do: @doc(false)), quote(do: def(__hermod_atoms__, do: unquote(atoms)))]
 
   # ---- functions
 
-  defp function(form, %{name: name, parameters: parameters} = native, returned, names) do
+  defp function(form, %{name: name, parameters: parameters} = native, api, names) do
     labels = Enum.map(parameters, &elem(&1, 0))
     variables = Enum.map(:hermod_api.variables(labels ++ ["call_options"]), &Macro.var(&1, __MODULE__))
-    {arguments, [options]} = Enum.split(variables, -1)
+    {given, [options]} = Enum.split(variables, -1)
+    arguments = Enum.zip_with(given, parameters, fn variable, {_, type} -> wrapped(variable, type, api) end)
     types = Enum.map(parameters, &type(elem(&1, 1), names))
 
     {head, types, arguments, options} =
       case form do
-        :plain -> {arguments, types, arguments, []}
-        :short -> {Enum.drop(arguments, -1), Enum.drop(types, -1), List.replace_at(arguments, -1, []), []}
+        :plain -> {given, types, arguments, []}
+        :short -> {Enum.drop(given, -1), Enum.drop(types, -1), List.replace_at(arguments, -1, []), []}
         :options -> {variables, types ++ [quote(do: [Hermod.call_option()])], arguments, options}
       end
 
+    typed = Enum.zip_with(head, types, &{:"::", [], [&1, &2]})
+    spec = quote do: @spec(unquote(name)(unquote_splicing(typed)) :: unquote(returned(native, api, names)))
+    {spec, definition(native, head, arguments, options, labels)}
+  end
+
+  defp definition(%{name: name} = native, head, arguments, options, labels) do
     quote do
-      @doc unquote(doc(form, native))
-      @spec unquote(name)(unquote_splicing(Enum.zip_with(head, types, &{:"::", [], [&1, &2]}))) ::
-              unquote(returned)
       def unquote(name)(unquote_splicing(head)) do
         Hermod.Call.typed(
           unquote(if native.kind == :stream, do: :stream, else: :call),
@@ -108,6 +132,15 @@ defmodule Hermod.Functions do
           unquote(Enum.map(labels, &String.to_atom/1))
         )
       end
+    end
+  end
+
+  defp wrapped(variable, type, api) do
+    case :hermod_signature.wrapper(type, api.types) do
+      :callback -> quote do: :hermod.callback(unquote(variable))
+      :source -> quote do: Hermod.Source.new(unquote(variable))
+      :iodata -> quote do: :hermod_generated.iodata(unquote(variable))
+      :none -> variable
     end
   end
 
@@ -123,12 +156,14 @@ defmodule Hermod.Functions do
   # ---- types
 
   defp returned(%{kind: :stream}, _, _), do: quote(do: Enumerable.t())
-  defp returned(%{kind: :ok, result: :void}, _, _), do: quote(do: :ok | {:error, String.t()})
+  defp returned(%{kind: :ok, result: :void}, api, names), do: union([:ok, failure(api, names)])
 
   defp returned(%{kind: :ok} = native, api, names),
-    do: quote(do: {:ok, unquote(type(:hermod_api.result(native, api), names))} | {:error, String.t()})
+    do: union([{:ok, type(:hermod_api.result(native, api), names)}, failure(api, names)])
 
   defp returned(native, api, names), do: type(:hermod_api.result(native, api), names)
+
+  defp failure(api, names), do: {:error, type(:hermod_signature.failure(api), names)}
 
   defp type(:void, _), do: :ok
   defp type(nil, _), do: nil
@@ -143,6 +178,13 @@ defmodule Hermod.Functions do
   defp type({:tuple, types}, names), do: {:{}, [], Enum.map(types, &type(&1, names))}
   defp type({:map, key, value}, names), do: {:%{}, [], [{optional(type(key, names)), type(value, names)}]}
   defp type({:keywords, pairs}, names), do: fields(pairs, names)
+  defp type({:list_or_binary, element}, names), do: type({:variant, [{:list, element}, :binary]}, names)
+  defp type({:enum, atoms}, _), do: union(atoms)
+  defp type({:source, _}, _), do: quote(do: Enumerable.t())
+  defp type({:callback, :void, parameters}, names), do: type({:callback, :term, parameters}, names)
+
+  defp type({:callback, result, parameters}, names),
+    do: [{:->, [], [Enum.map(parameters, &type(:hermod_api.written(&1), names)), type(result, names)]}]
 
   # The type is a plain map, because %Module{} would need the module at compile time. Other keys are allowed.
   defp type({:struct, module, pairs}, names) do

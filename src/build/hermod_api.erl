@@ -1,7 +1,7 @@
 %% @private
 %% What the generated Elixir and Erlang modules have in common: their functions, and the names of their types and variables.
 -module(hermod_api).
--export([functions/3, result/2, type_names/2, variables/1, struct_module/1, snake_case/1]).
+-export([functions/3, result/2, written/1, atoms/1, type_names/2, variables/1, struct_module/1, snake_case/1]).
 -export_type([form/0]).
 
 %% How a generated function's arguments differ from the native function's. `plain' has the same ones, `short' omits a
@@ -25,22 +25,36 @@ functions(#{functions := Functions, types := Types}, Own, Avoided) ->
 
 ends_with_keywords(#{parameters := Parameters}, Types) ->
     case lists:reverse(Parameters) of
-        [{_, {named, Name}} | _] -> element(1, map_get(Name, Types)) =:= keywords;
+        [{_, {named, Name}} | _] when element(1, map_get(Name, Types)) =:= keywords -> true;
         _ -> false
     end.
 
-%% Returns the type of a function's value. A C function can return NULL for a string or a handle, which arrives as nil. A `number' arrives as a float.
+%% Returns the type of a function's value. A C function can return NULL for a string or a handle, which arrives as nil.
 -spec result(hermod_signature:native_function(), hermod_signature:api()) -> hermod_signature:type().
-result(#{source := _, result := Type}, _) -> with_floats(Type);
+result(#{source := _, result := Type}, _) -> written(Type);
 result(#{result := string}, _) -> {optional, string};
 result(#{result := Type = {named, Name}}, #{types := Types}) when element(1, map_get(Name, Types)) =:= handle -> {optional, Type};
-result(#{result := Type}, _) -> with_floats(Type).
+result(#{result := Type}, _) -> written(Type).
 
-with_floats(number) -> float;
-with_floats({Kind, Type}) when Kind =:= list; Kind =:= optional -> {Kind, with_floats(Type)};
-with_floats({Kind, Types}) when Kind =:= tuple; Kind =:= variant -> {Kind, lists:map(fun with_floats/1, Types)};
-with_floats({map, Key, Value}) -> {map, with_floats(Key), with_floats(Value)};
-with_floats(Type) -> Type.
+%% Returns the type of the terms that C writes for a type. That can be narrower than what C reads.
+-spec written(hermod_signature:type()) -> hermod_signature:type().
+written(number) -> float;
+written(iodata) -> binary;
+written({list_or_binary, Type}) -> {list, Type};
+written({Kind, Type}) when Kind =:= list; Kind =:= optional -> {Kind, written(Type)};
+written({Kind, Types}) when Kind =:= tuple; Kind =:= variant -> {Kind, lists:map(fun written/1, Types)};
+written({map, Key, Value}) -> {map, written(Key), written(Value)};
+written(Type) -> Type.
+
+%% Returns the atoms of enums, failures and keys. A generated module has them in its code, because loading a
+%% module does not create the atoms of its types. So they never count towards max_atoms.
+-spec atoms(hermod_signature:api()) -> [atom()].
+atoms(#{types := Types}) -> lists:usort(lists:flatmap(fun atoms_in/1, maps:values(Types))).
+
+atoms_in({enum, Atoms}) -> Atoms;
+atoms_in({keywords, Pairs}) -> [binary_to_atom(Key) || {Key, _} <- Pairs];
+atoms_in({struct, _, Pairs}) -> atoms_in({keywords, Pairs});
+atoms_in(_) -> [].
 
 %% Returns a name in snake case for each named type. A name that is built in or taken gets the suffix _t.
 -spec type_names(hermod_signature:api(), IsTaken :: fun((atom()) -> boolean())) -> #{binary() => atom()}.

@@ -24,13 +24,13 @@ write(Library, App, File) ->
         {{error, Message}, _} -> {error, Message};
         {{ok, #{functions := []}}, {ok, <<?HEAD, _/binary>>}} -> explained(file:delete(File), File);
         {{ok, #{functions := []}}, _} -> ok;
-        {{ok, Api}, {ok, Old = <<?HEAD, _/binary>>}} -> replace(Api, App, File, Old);
+        {{ok, Api}, {ok, Old = <<?HEAD, _/binary>>}} -> replace(Api, App, Library, File, Old);
         {_, {ok, _}} -> {error, [File, " was not generated, so it is not overwritten: set HERMOD_MODULE to another name"]};
-        {{ok, Api}, {error, _}} -> replace(Api, App, File, <<>>)
+        {{ok, Api}, {error, _}} -> replace(Api, App, Library, File, <<>>)
     end.
 
-replace(Api = #{functions := Functions}, App, File, Old) ->
-    Text = unicode:characters_to_binary(module(Api, App, list_to_atom(filename:basename(File, ".erl")))),
+replace(Api = #{functions := Functions}, App, Library, File, Old) ->
+    Text = unicode:characters_to_binary(module(Api, App, Library, list_to_atom(filename:basename(File, ".erl")))),
     case [[Name, length(Parameters)] || #{name := Name, parameters := Parameters} <- Functions, lists:member({Name, length(Parameters)}, ?RESERVED)] of
         [Reserved | _] -> {error, io_lib:format("a native function cannot be named ~ts/~b, which has another meaning in the module: rename it", Reserved)};
         [] when Text =:= Old -> ok;
@@ -44,28 +44,42 @@ explained({error, Reason}, File) -> {error, [File, ": ", file:format_error(Reaso
 
 %% ---- the module's source text
 
-module(Api = #{types := Types}, App, Module) ->
+module(Api = #{types := Types}, App, Library, Module) ->
     Names = hermod_api:type_names(Api, fun(Name) -> Name =:= call_option end),
     Functions = hermod_api:functions(Api, [], ?RESERVED),
+    Atoms = hermod_api:atoms(Api),
     [?HEAD,
      io_lib:format("-module(~tw).~n-compile(no_auto_import).~n~n-export([child_spec/0, child_spec/1, start_link/0, start_link/1]).~n", [Module]),
      [io_lib:format("-export([~tw/~b]).~n", [Name, Arity]) || {{Name, Arity}, _, _} <- Functions],
+     ["-export(['$atoms'/0]).\n" || Atoms =/= []],
      "-export_type([", commas([[atom(Name), "/0"] || Name <- [call_option | lists:sort(maps:values(Names))]]), "]).\n\n",
      "-type call_option() :: {timeout, timeout()} | {name, hermod:child()}.\n",
      [["-type ", type({named, Name}, Names), " :: ", type(Meaning, Names), ".\n"] || {Name, Meaning} <- lists:sort(maps:to_list(Types))],
-     starter("child_spec", "supervisor:child_spec()", App),
-     starter("start_link", "{ok, pid()} | ignore | {error, term()}", App),
-     [function(Form, Native, returned(Native, Api, Names), Names, App) || {_, Form, Native} <- Functions]].
+     starter("child_spec", "supervisor:child_spec()", App, Library),
+     starter("start_link", "{ok, pid()} | ignore | {error, term()}", App, Library),
+     atoms(Atoms),
+     [function(Form, Native, Api, Names, App) || {_, Form, Native} <- Functions]].
 
-starter(Name, Returned, App) ->
+starter(Name, Returned, App, Library) ->
     ["\n-spec ", Name, "() -> ", Returned, ".\n", Name, "() -> ", Name, "([]).\n",
      "\n-spec ", Name, "([hermod:option()]) -> ", Returned, ".\n",
-     Name, "(Options) -> hermod:", Name, "(hermod_generated:options(?MODULE, ", atom(App), ", Options)).\n"].
+     Name, "(Options) -> hermod:", Name, "(hermod_generated:options(?MODULE, ", atom(App), ", ", given(Library), ")).\n"].
 
-function(Form, #{name := Name, kind := Kind, parameters := Parameters}, Returned, Names, App) ->
+given(Library) ->
+    case filename:basename(Library, ".so") of
+        "native-" ++ Name -> ["[{library, ", atom(list_to_atom(Name)), "} | Options]"];
+        _ -> "Options"
+    end.
+
+atoms([]) -> [];
+atoms(Atoms) ->
+    ["\n%% @private\n-spec '$atoms'() -> [atom()].\n'$atoms'() -> [", commas(lists:map(fun atom/1, Atoms)), "].\n"].
+
+function(Form, Native = #{name := Name, kind := Kind, parameters := Parameters}, Api, Names, App) ->
+    Returned = returned(Native, Api, Names),
     Variables = lists:map(fun variable/1, hermod_api:variables([Label || {Label, _} <- Parameters] ++ [<<"call_options">>])),
     Typed = lists:zip(Variables, [type(Type, Names) || {_, Type} <- Parameters] ++ ["[call_option()]"]),
-    All = lists:droplast(Variables),
+    All = [wrapped(Variable, Type, Api) || {Variable, {_, Type}} <- lists:zip(lists:droplast(Variables), Parameters)],
     {Head, Arguments, Options} = case Form of
         plain -> {lists:droplast(Typed), All, "[]"};
         short -> {lists:sublist(Typed, length(Parameters) - 1), lists:droplast(All) ++ ["[]"], "[]"};
@@ -76,13 +90,22 @@ function(Form, #{name := Name, kind := Kind, parameters := Parameters}, Returned
      "    hermod_generated:", case Kind of stream -> "stream"; _ -> "call" end,
      "(", commas(["?MODULE", atom(App), atom(Name), ["[", commas(Arguments), "]"], Options]), ").\n"].
 
+wrapped(Variable, Type, #{types := Types}) ->
+    case hermod_signature:wrapper(Type, Types) of
+        none -> Variable;
+        iodata -> ["hermod_generated:iodata(", Variable, ")"];
+        Wrapper -> ["hermod:", atom(Wrapper), "(", Variable, ")"]
+    end.
+
 %% Only the first letter changes, so distinct names stay distinct.
 variable(Name) -> string:titlecase(atom_to_list(Name)).
 
 returned(#{kind := stream}, _, _) -> "hermod:stream()";
-returned(#{kind := ok, result := void}, _, _) -> "ok | {error, binary()}";
-returned(Native = #{kind := ok}, Api, Names) -> ["{ok, ", type(hermod_api:result(Native, Api), Names), "} | {error, binary()}"];
+returned(#{kind := ok, result := void}, Api, Names) -> ["ok | ", failure(Api, Names)];
+returned(Native = #{kind := ok}, Api, Names) -> ["{ok, ", type(hermod_api:result(Native, Api), Names), "} | ", failure(Api, Names)];
 returned(Native, Api, Names) -> type(hermod_api:result(Native, Api), Names).
+
+failure(Api, Names) -> ["{error, ", type(hermod_signature:failure(Api), Names), "}"].
 
 type(void, _) -> "ok";
 type(nil, _) -> "nil";
@@ -92,6 +115,12 @@ type({range, Least, Most}, _) -> io_lib:format("~b..~b", [Least, Most]);
 type({named, Name}, Names) -> [atom(map_get(Name, Names)), "()"];
 type({handle, _}, _) -> "hermod:handle()";
 type({list, Element}, Names) -> ["[", type(Element, Names), "]"];
+type({list_or_binary, Element}, Names) -> type({variant, [{list, Element}, binary]}, Names);
+type({enum, Atoms}, _) -> lists:join(" | ", lists:map(fun atom/1, Atoms));
+type({source, Item}, Names) -> ["hermod:source(", type(Item, Names), ")"];
+type({callback, void, Parameters}, Names) -> type({callback, term, Parameters}, Names);
+type({callback, Result, Parameters}, Names) ->
+    ["fun((", commas([type(hermod_api:written(Type), Names) || Type <- Parameters]), ") -> ", type(Result, Names), ")"];
 type({optional, Value}, Names) -> type({variant, [Value, nil]}, Names);
 type({variant, Types}, Names) -> lists:join(" | ", [type(Type, Names) || Type <- Types]);
 type({tuple, Types}, Names) -> ["{", commas([type(Type, Names) || Type <- Types]), "}"];

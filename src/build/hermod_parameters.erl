@@ -25,6 +25,7 @@ name(Parameters, Function, File, Line) ->
 
 type_word({named, Name}) -> hermod_api:snake_case(lists:last(binary:split(Name, <<"::">>, [global])));
 type_word({optional, Type}) -> type_word(Type);
+type_word({list_or_binary, _}) -> <<"bytes">>;
 type_word({range, _, _}) -> <<"integer">>;
 type_word(non_neg_integer) -> <<"integer">>;
 type_word(Type) when is_tuple(Type) -> atom_to_binary(element(1, Type));

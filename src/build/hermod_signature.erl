@@ -7,25 +7,32 @@
 %%     EXPORT("file", line, type, name, parameter...)   EXPORT_OK("file", line, type, name, parameter...)
 %%     HANDLE(name, "C type")   LIST(name, type)   MAP(name, type, type)   OPTIONAL(name, type)
 %%     TUPLE(name, pair...)   STRUCT(name, "Module" or "", pair...)   KEYWORDS(name, pair...)
+%%     PACKED(name, type)   ENUM(name, "atom"...)   CALLBACK(name, result, pair...)   SOURCE(name, type)
+%%     FAIL("atom")   FAIL_ENUM(name)
 %%
 %%     pair:      (type, name)
 %%     parameter: a pair, or (type)
-%%     type:      a built-in type, the name of a type, list(type), map(type, type), optional(type), tuple(type...) or variant(type...)
+%%     type:      a built-in type, the name of a type, list(type), map(type, type), optional(type),
+%%                tuple(type...), variant(type...), packed(type), list_or_binary(type), function(result, type...)
+%%                or source(type)
 -module(hermod_signature).
--export([read/1, find/1, parse/1, check/1]).
+-export([read/1, find/1, parse/1, check/1, failure/1, wrapper/2]).
 -export_type([api/0, native_function/0, type/0, meaning/0]).
 
 -define(MARK, <<"\177hermod1 ">>).
+%% The name of the type with all atoms that functions fail with. No type in C can have it.
+-define(REASON, <<"error reason">>).
 
 %% A C float has the type `number', because an integer argument is converted.
 -type type() :: void | nil | boolean | integer | non_neg_integer | {range, integer(), integer()} | number | float | string | atom | binary | pid | term
-              | {named, binary()} | {list | optional, type()} | {map, type(), type()} | {tuple | variant, [type()]}.
+              | {named, binary()} | {list | optional, type()} | {map, type(), type()} | {tuple | variant, [type()]}
+              | iodata | {list_or_binary | source, type()} | {enum, [atom()]} | {callback, type(), [type()]}.
 -type pair() :: {Name :: binary(), type()}.
 %% What the name of a type stands for.
 -type meaning() :: {handle, CType :: binary()} | {struct, Module :: binary(), [pair()]} | {keywords, [pair()]} | type().
 %% `source' is where a C++ function was exported. An unnamed parameter has the name <<>> until check/1 names it.
 -type native_function() :: #{name := atom(), kind := value | ok | stream, result := type(), parameters := [pair()], source => {binary(), integer()}}.
--type signature() :: {function, native_function()} | {type, binary(), meaning()} | setup.
+-type signature() :: {function, native_function()} | {type, binary(), meaning()} | {failure, type()} | setup.
 -type api() :: #{functions := [native_function()], types := #{binary() => meaning()}}.
 
 %% Returns the functions and types in these files. A file that cannot be read has none.
@@ -46,10 +53,52 @@ check(Texts) ->
         Functions = unique([{{Name, length(Parameters)}, F, Text} || {{function, F = #{name := Name, parameters := Parameters}}, Text} <- Signatures]),
         Types = unique([{Name, Meaning, Text} || {{type, Name, Meaning}, Text} <- Signatures]),
         _ = [refuse("the type ~ts is not defined: ~ts", [Name, Text]) || {Signature, Text} <- Signatures, Name <- uses(Signature), not is_map_key(Name, Types)],
-        {ok, #{functions => [with_names(F) || {_, F} <- lists:sort(maps:to_list(Functions))], types => Types}}
+        _ = [check_places(Signature, Text, Types) || {Signature, Text} <- Signatures],
+        Reasons = lists:usort([Atom || {{failure, Type}, Text} <- Signatures, Atom <- reasons(Type, Text, Types)]),
+        AllTypes = maps:merge(Types, maps:from_list([{?REASON, {enum, Reasons}} || Reasons =/= []])),
+        {ok, #{functions => [with_names(F) || {_, F} <- lists:sort(maps:to_list(Functions))], types => AllTypes}}
     catch
         throw:{refused, Message} -> {error, Message}
     end.
+
+%% Returns the type of the reason in {error, Reason}. Any function may reach any HM_FAIL, so all share it.
+-spec failure(api()) -> type().
+failure(#{types := #{?REASON := _}}) -> {variant, [{named, ?REASON}, string]};
+failure(_) -> string.
+
+reasons({enum, Atoms}, _, _) -> Atoms;
+reasons({named, Name}, Text, Types) -> reasons(map_get(Name, Types), Text, Types);
+reasons(_, Text, _) -> refuse("HM_FAIL_ENUM needs a type of HM_ENUM: ~ts", [Text]).
+
+%% Returns how a generated function prepares an argument of this type.
+-spec wrapper(meaning(), Types :: #{binary() => meaning()}) -> callback | source | iodata | none.
+wrapper(iodata, _) -> iodata;
+wrapper({callback, _, _}, _) -> callback;
+wrapper({source, _}, _) -> source;
+wrapper({optional, Type}, Types) -> wrapper(Type, Types);
+wrapper({named, Name}, Types) -> wrapper(maps:get(Name, Types, term), maps:remove(Name, Types));
+wrapper(_, _) -> none.
+
+check_places(Signature, Text, Types) ->
+    case [Type || Type <- inner_types(Signature), lists:member(wrapper(Type, Types), [callback, source])] of
+        [] -> ok;
+        _ -> refuse("a callback or a source can only be a whole argument: ~ts", [Text])
+    end.
+
+%% Returns the types, at any depth, of the values that are not whole arguments.
+inner_types({function, #{result := Result, parameters := Pairs}}) ->
+    with_inner_types([Result]) ++ [Inner || {_, Type} <- Pairs, Inner <- inner_types(Type)];
+inner_types({type, _, Meaning}) -> inner_types(Meaning);
+inner_types({optional, Type}) -> inner_types(Type);
+inner_types({Kind, Type}) when Kind =:= list; Kind =:= source -> with_inner_types([Type]);
+inner_types({Kind, Types}) when Kind =:= tuple; Kind =:= variant -> with_inner_types(Types);
+inner_types({map, Key, Value}) -> with_inner_types([Key, Value]);
+inner_types({callback, Result, Parameters}) -> with_inner_types([Result | Parameters]);
+inner_types({struct, _, Pairs}) -> inner_types({keywords, Pairs});
+inner_types({keywords, Pairs}) -> with_inner_types([Type || {_, Type} <- Pairs]);
+inner_types(_) -> [].
+
+with_inner_types(Types) -> Types ++ lists:flatmap(fun inner_types/1, Types).
 
 unique(Definitions) ->
     Add = fun({Key, Value, Text}, Seen) ->
@@ -119,6 +168,8 @@ signature(<<"DEF_OK">>, [Result, Name | Pairs]) -> {function, function(ok, Resul
 signature(<<"STREAM">>, [Name | Pairs]) -> {function, function(stream, <<"term">>, Name, Pairs)};
 signature(<<"EXPORT">>, Items) -> export(value, Items);
 signature(<<"EXPORT_OK">>, Items) -> export(ok, Items);
+signature(<<"FAIL">>, [{text, Atom}]) -> {failure, {enum, [binary_to_atom(Atom)]}};
+signature(<<"FAIL_ENUM">>, [Type]) -> {failure, type(Type)};
 signature(<<"SETUP">>, _) -> setup;
 signature(Kind, [Name | Items]) when is_binary(Name) ->
     Meaning = meaning(Kind, Items),
@@ -136,6 +187,10 @@ meaning(<<"HANDLE">>, [{text, CType}]) -> {handle, CType};
 meaning(<<"LIST">>, [Element]) -> {list, type(Element)};
 meaning(<<"MAP">>, [Key, Value]) -> {map, type(Key), type(Value)};
 meaning(<<"OPTIONAL">>, [Value]) -> {optional, type(Value)};
+meaning(<<"PACKED">>, [Element]) -> packed(Element);
+meaning(<<"ENUM">>, Atoms = [_ | _]) -> {enum, lists:map(fun({text, Atom}) -> binary_to_atom(Atom) end, Atoms)};
+meaning(<<"CALLBACK">>, [Result | Pairs]) -> {callback, type(Result), [Type || {_, Type} <- pairs(Pairs)]};
+meaning(<<"SOURCE">>, [Item]) -> {source, type(Item)};
 meaning(<<"TUPLE">>, Pairs) -> {tuple, [Type || {_, Type} <- pairs(Pairs)]};
 meaning(<<"STRUCT">>, [{text, Module} | Pairs]) -> {struct, Module, pairs(Pairs)};
 meaning(<<"KEYWORDS">>, Pairs) -> {keywords, pairs(Pairs)}.
@@ -146,12 +201,27 @@ type({<<"list">>, [Element]}) -> {list, type(Element)};
 type({<<"map">>, [Key, Value]}) -> {map, type(Key), type(Value)};
 type({<<"optional">>, [Value]}) -> {optional, type(Value)};
 type({<<"tuple">>, Types}) -> {tuple, lists:map(fun type/1, Types)};
-type({<<"variant">>, Types = [_ | _]}) -> {variant, lists:map(fun type/1, Types)};
+type({<<"variant">>, Types = [_ | _]}) -> {variant, [alternative(type(Type)) || Type <- Types]};
+type({<<"packed">>, [Element]}) -> packed(Element);
+type({<<"list_or_binary">>, [Element]}) -> {list_or_binary, type(Element)};
+type({<<"function">>, [Result | Parameters]}) -> {callback, type(Result), lists:map(fun type/1, Parameters)};
+type({<<"source">>, [Item]}) -> {source, type(Item)};
 type(Name) when is_binary(Name) -> maps:get(Name, built_in(), {named, Name}).
+
+alternative({list_or_binary, Element}) -> {list, Element};
+alternative(Type) -> Type.
+
+packed(Element) ->
+    case type(Element) of
+        Number when Number =:= number; Number =:= integer; Number =:= non_neg_integer -> binary;
+        {range, _, _} -> binary;
+        _ -> refuse("HM_PACKED takes double, float or an integer type, not ~ts", [Element])
+    end.
 
 built_in() ->
     #{<<"void">> => void, <<"nil">> => nil, <<"boolean">> => boolean, <<"bool">> => boolean, <<"_Bool">> => boolean,
       <<"int">> => integer, <<"int8">> => {range, -128, 127}, <<"int16">> => {range, -32768, 32767}, <<"int32">> => integer, <<"int64">> => integer,
       <<"unsigned">> => non_neg_integer, <<"uint8">> => {range, 0, 255}, <<"uint16">> => {range, 0, 65535}, <<"uint32">> => non_neg_integer,
       <<"uint64">> => non_neg_integer, <<"size">> => non_neg_integer, <<"float">> => number, <<"double">> => number,
-      <<"string">> => string, <<"atom">> => atom, <<"binary">> => binary, <<"pid">> => pid, <<"term">> => term}.
+      <<"string">> => string, <<"atom">> => atom, <<"binary">> => binary, <<"iodata">> => iodata,
+      <<"pid">> => pid, <<"term">> => term}.

@@ -275,11 +275,12 @@ void hm_write_result(const struct hm_codec *codec, void *value) {
 /* src/native/hermod_call.erl turns these reasons into exceptions. */
 static enum hm_outcome put_failure(const struct typed_call *call, hm_build *result) {
     hm_build_reset(result);
-    if (call->failure == FAILURE_TEXT && call->definition->kind == HM_DEFINES_FUNCTION_OK) {
-        hm_put_format(result, "{error, ~s}", call->text);
+    bool is_reported = call->failure == FAILURE_TEXT || call->failure == FAILURE_ATOM;
+    if (is_reported && call->definition->kind == HM_DEFINES_FUNCTION_OK) {
+        hm_put_format(result, call->failure == FAILURE_ATOM ? "{error, ~a}" : "{error, ~s}", call->text);
         return HM_VALUE;
     }
-    if (call->failure == FAILURE_TEXT)
+    if (is_reported)
         hm_put_format(result, "{hermod_failed, ~s}", call->text);
     else if (call->failure == FAILURE_ARGUMENT && call->has_begun)
         hm_put_format(result, "{hermod_badarg, ~s}", call->text);

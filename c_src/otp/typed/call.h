@@ -25,7 +25,7 @@ struct typed {
     bool is_worker, is_set_up;
 };
 
-enum failure { FAILURE_NONE, FAILURE_TEXT, FAILURE_ARGUMENT, FAILURE_CLOSED, FAILURE_MEMORY, FAILURE_ITEM };
+enum failure { FAILURE_NONE, FAILURE_TEXT, FAILURE_ATOM, FAILURE_ARGUMENT, FAILURE_CLOSED, FAILURE_MEMORY, FAILURE_ITEM };
 
 struct typed_call {
     struct typed *typed;

@@ -143,7 +143,9 @@ static struct handle *handle_new(struct handles *handles, struct object_key key,
 
 struct handle *handles_add(struct handles *handles, const struct hm_codec *codec, void *object, struct handle *parent) {
     const struct handle_type *type = type_of(handles, codec);
-    struct handle *handle = type ? handle_new(handles, (struct object_key){object, type}, &parent, parent != NULL) : NULL;
+    struct handle *parents[] = {parent ? parent : handles->kept, handles->kept};
+    size_t count = (size_t)(parent != NULL) + (handles->kept != NULL);
+    struct handle *handle = type ? handle_new(handles, (struct object_key){object, type}, parents, count) : NULL;
     if (!handle)
         codec->destroy(object);
     return handle;
@@ -156,13 +158,17 @@ struct handle *handles_add_group(struct handles *handles, struct handle *const p
     return group;
 }
 
+void handle_hold(struct handle *handle) {
+    handle->exports++;
+}
+
 void handle_export(struct handle *handle, hm_build *build) {
     unsigned char bytes[TERM_BYTES];
     memcpy(bytes, TERM_HEAD, sizeof TERM_HEAD);
     bytes[sizeof TERM_HEAD - 1] = 1;
     set_be64(bytes + sizeof TERM_HEAD, handle->number);
     hm_put_term(build, (hm_term){bytes, sizeof bytes});
-    handle->exports++;
+    handle_hold(handle);
 }
 
 /* ---- destroying ---- */

@@ -19,6 +19,7 @@ struct handle_type;
 struct handles {
     struct handle *by_number, *by_object;
     struct handle_type *types;
+    struct handle *kept; /* while it is set, each new object gets it as one more parent (keep.c) */
     uint64_t last_number;
     uint64_t visit;
 };
@@ -40,7 +41,7 @@ void *handle_object(const struct handle *handle);
 const char *handle_type_name(const struct handle *handle);
 bool handle_has_type(const struct handle *handle, const struct hm_codec *codec);
 
-/* Takes ownership of the object. `parent` may be NULL. If allocation fails, destroys the object and returns NULL. The caller must export the handle next. */
+/* Takes ownership of the object. `parent` may be NULL. If allocation fails, destroys the object and returns NULL. The caller must export or hold it next. */
 struct handle *handles_add(struct handles *handles, const struct hm_codec *codec, void *object, struct handle *parent);
 /* Adds a parent that represents several parents, so that many children need only one link each. Its count is 1. Returns NULL if allocation fails. */
 struct handle *handles_add_group(struct handles *handles, struct handle *const parents[], size_t count);
@@ -51,6 +52,8 @@ uint64_t handle_number(const struct handle *handle);
 
 /* Writes the handle's term, and counts one export. */
 void handle_export(struct handle *handle, hm_build *build);
+/* Counts one export without writing a term. */
+void handle_hold(struct handle *handle);
 /* Subtracts `count` exports. Does nothing for a closed handle. */
 void handles_release(struct handles *handles, uint64_t number, uint64_t count);
 /* Destroys the objects that were made from this one, and then this one. */

@@ -9,8 +9,14 @@
 #include "etf/ids.h"
 #include "node/node.h"
 #include "otp/typed/call.h"
+#include "otp/typed/iodata.h"
 
-enum { PRINTED_BYTES = 200, KEY_BYTES = 40, MAX_FIELDS = 32, EXPECTED_BYTES = 512, BINARY_ALIGNMENT = 16 };
+enum { PRINTED_BYTES = 200, KEY_BYTES = 40, MAX_FIELDS = 32, EXPECTED_BYTES = 512 };
+
+struct array {
+    char *at;
+    size_t count;
+};
 
 /* ---- mismatches ---- */
 
@@ -78,6 +84,25 @@ bool hm_forget_mismatch(void) {
     return true;
 }
 
+/* Returns field_count if no field has this name. */
+static size_t field_index(const struct hm_codec *codec, hm_term name) {
+    size_t i = 0;
+    while (i < codec->field_count && !hm_is_atom(name, codec->fields[i].name))
+        i++;
+    return i;
+}
+
+/* Records that the term is not the name of a field. */
+static bool refuse_name(const struct hm_codec *codec, hm_term term) {
+    const char *start = codec->kind == HM_CODEC_ENUM ? "one of the atoms " : "one of the keys ";
+    char expected[EXPECTED_BYTES] = "no keys";
+    size_t size = 0;
+    for (size_t i = 0; i < codec->field_count && size < sizeof expected; i++)
+        size += (size_t)snprintf(expected + size, sizeof expected - size, "%s%s", i ? ", " : start,
+                                 codec->fields[i].name);
+    return hm_mismatch(expected, term);
+}
+
 /* ---- numbers ---- */
 
 static void store_integer(void *value, size_t size, uint64_t bits) {
@@ -115,6 +140,14 @@ static bool read_float(const struct hm_codec *codec, hm_term term, void *value) 
         *(float *)value = (float)number;
     else
         *(double *)value = number;
+    return true;
+}
+
+static bool read_enum(const struct hm_codec *codec, hm_term term, void *value) {
+    size_t i = field_index(codec, term);
+    if (i == codec->field_count)
+        return refuse_name(codec, term);
+    store_integer(value, codec->size, codec->fields[i].offset);
     return true;
 }
 
@@ -166,6 +199,40 @@ static bool read_binary(const struct hm_codec *codec, hm_term term, struct hm_te
     return true;
 }
 
+static bool read_iodata(const struct hm_codec *codec, hm_term term, struct hm_text *value) {
+    if (hm_term_type(term) == HM_TYPE_BINARY)
+        return read_binary(codec, term, value);
+    char *flat = hm_scratch(term.size + BINARY_ALIGNMENT - 1);
+    if (!flat)
+        return false;
+    flat += padding_at(flat);
+    value->at = flat;
+    int error = iodata_flatten(term, flat, &value->size);
+    if (error == HM_ENOMEM)
+        return call_fail(call_current(__func__), FAILURE_MEMORY, NULL);
+    return error == HM_OK || hm_mismatch(codec->name, term);
+}
+
+static bool read_packed(const struct hm_codec *codec, hm_term term, void *value) {
+    char expected[EXPECTED_BYTES];
+    const void *bytes;
+    struct hm_text numbers = {0};
+    if (!hm_get_binary(term, &bytes, &numbers.size)) {
+        snprintf(expected, sizeof expected, "a binary of packed %s", codec->text);
+        return hm_mismatch(expected, term);
+    }
+    if (numbers.size % codec->size != 0) {
+        hm_fail_argument("expected a binary of packed %s, whose size is a multiple of %zu, got the size %zu",
+                         codec->text, codec->size, numbers.size);
+        return false;
+    }
+    if (!read_binary(codec, term, &numbers))
+        return false;
+    struct array array = {(char *)numbers.at, numbers.size / codec->size};
+    memcpy(value, &array, sizeof array);
+    return true;
+}
+
 static bool read_string(const struct hm_codec *codec, hm_term term, const char **value) {
     struct hm_text text = {"", 0};
     return find_bytes(codec, term, &text) && copy_text(codec, term, text, value);
@@ -186,11 +253,6 @@ static bool read_handle(const struct hm_codec *codec, hm_term term, void **value
 }
 
 /* ---- lists and maps ---- */
-
-struct array {
-    char *at;
-    size_t count;
-};
 
 static bool read_field(const struct hm_field *field, hm_term term, char *value) {
     return hm_read(field->codec, term, value + field->offset);
@@ -247,14 +309,6 @@ static bool read_tuple(const struct hm_codec *codec, hm_term term, void *value) 
     return true;
 }
 
-/* Returns field_count if no field has this name. */
-static size_t field_index(const struct hm_codec *codec, hm_term key) {
-    size_t i = 0;
-    while (i < codec->field_count && !hm_is_atom(key, codec->fields[i].name))
-        i++;
-    return i;
-}
-
 static bool is_module(hm_term term, const char *module) {
     char whole[HM_ATOM_BYTES];
     snprintf(whole, sizeof whole, "Elixir.%s", module);
@@ -279,14 +333,6 @@ static bool find_in_struct(const struct hm_codec *codec, hm_term term, hm_term f
     return hm_mismatch(*codec->text ? expected : "a map", term);
 }
 
-static bool refuse_key(const struct hm_codec *codec, hm_term key) {
-    char expected[EXPECTED_BYTES] = "no keys";
-    size_t size = 0;
-    for (size_t i = 0; i < codec->field_count && size < sizeof expected; i++)
-        size += (size_t)snprintf(expected + size, sizeof expected - size, "%s%s", i ? ", " : "one of the keys ", codec->fields[i].name);
-    return hm_mismatch(expected, key);
-}
-
 /* For a duplicate key the first value wins, as in Keyword.get/2. */
 static bool find_in_keywords(const struct hm_codec *codec, hm_term term, hm_term found[]) {
     struct hm_list list;
@@ -298,7 +344,7 @@ static bool find_in_keywords(const struct hm_codec *codec, hm_term term, hm_term
             return hm_mismatch("a keyword list", term);
         size_t i = field_index(codec, pair[0]);
         if (i == codec->field_count)
-            return refuse_key(codec, pair[0]);
+            return refuse_name(codec, pair[0]);
         if (!found[i].size)
             found[i] = pair[1];
     }
@@ -342,6 +388,9 @@ bool hm_read(const struct hm_codec *codec, hm_term term, void *value) {
     case HM_CODEC_TUPLE: return read_tuple(codec, term, value);
     case HM_CODEC_STRUCT:
     case HM_CODEC_KEYWORDS: return read_named_fields(codec, term, value);
+    case HM_CODEC_PACKED: return read_packed(codec, term, value);
+    case HM_CODEC_IODATA: return read_iodata(codec, term, value);
+    case HM_CODEC_ENUM: return read_enum(codec, term, value);
     case HM_CODEC_CUSTOM: return codec->read(term, value);
     }
     return false;

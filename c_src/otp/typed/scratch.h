@@ -4,6 +4,9 @@
 
 #include <hermod/term.h>
 
+/* Of the binaries that a typed function gets. */
+enum { BINARY_ALIGNMENT = 16 };
+
 struct scratch_item;
 
 /* Starts zeroed. */

@@ -77,7 +77,7 @@ static int export_function(struct typed *typed, const char *module, struct hm_de
 static int take_setup(struct typed *typed, const struct hm_definition *definition) {
     static const unsigned char NIL[] = {106};
     bool has_failed = typed->setup != NULL;
-    char *text = has_failed ? strdup("there is more than one") : NULL;
+    char *text = has_failed ? strdup("there is more than one; merge them, or build each into a library of its own") : NULL;
     typed->setup = definition;
     if (!has_failed && !typed->is_worker)
         text = setup_run(typed, NULL, (hm_term){NIL, sizeof NIL}, &has_failed);

@@ -8,8 +8,10 @@
  *   setup.c     the set-up and its options
  *   exports.c   the handles in the answers of the last call
  *   read.c      terms to C values, and the text of a mismatch
+ *   iodata.c    the bytes of an iolist
  *   write.c     C values to terms
  *   handles.c   the objects that the VM has handles for
+ *   keep.c      memory that lives as long as a handle
  *   scratch.c   the memory of a call
  *
  * Typed functions run on the node's thread. This header is for otp/otp.c and the program; the files of the folder share call.h.

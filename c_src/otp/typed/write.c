@@ -1,4 +1,5 @@
 /* Converts C values to terms, as their codecs describe them. NULL and similar values become nil. */
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "etf/build.h"
@@ -40,6 +41,47 @@ static void write_binary(hm_build *build, const struct hm_text *text) {
         scratch_put_binary(&call->scratch, build, text->at ? text->at : "", text->size);
     else
         hm_put_binary(build, text->at ? text->at : "", text->size);
+}
+
+static void write_packed(const struct hm_codec *codec, hm_build *build, const void *value) {
+    struct array array;
+    memcpy(&array, value, sizeof array);
+    if (array.count > UINT32_MAX / codec->size)
+        build_fail(build, HM_ELIMIT);
+    else
+        write_binary(build, &(struct hm_text){array.at, array.count * codec->size});
+}
+
+/* If the enum has no atom for this value, fails the call in the given way and returns NULL. */
+static const char *enum_atom(const struct hm_codec *codec, const void *value, enum failure failure) {
+    uint64_t bits = load_unsigned(value, codec->size), mask = UINT64_MAX >> (64 - 8 * codec->size);
+    for (size_t i = 0; i < codec->field_count; i++)
+        if ((codec->fields[i].offset & mask) == bits)
+            return codec->fields[i].name;
+    char *text;
+    int64_t number = load_signed(value, codec->size);
+    if (asprintf(&text, "the enum %s has no atom for %" PRId64, codec->name, number) < 0)
+        text = NULL;
+    call_fail(call_current(__func__), failure, text);
+    return NULL;
+}
+
+static void write_enum(const struct hm_codec *codec, hm_build *build, const void *value) {
+    const char *atom = enum_atom(codec, value, FAILURE_ITEM);
+    hm_put_atom(build, atom ? atom : "nil");
+}
+
+void hm_fail_with_atom(const char *signature, const char *atom) {
+    struct typed_call *call = call_current("HM_FAIL");
+    (void)signature;
+    if (call)
+        call_fail(call, FAILURE_ATOM, strdup(atom));
+}
+
+void hm_fail_with_enum(const char *signature, const struct hm_codec *codec, const void *value) {
+    const char *atom = call_current("HM_FAIL_ENUM") ? enum_atom(codec, value, FAILURE_TEXT) : NULL;
+    if (atom)
+        hm_fail_with_atom(signature, atom);
 }
 
 static void write_field(const struct hm_field *field, hm_build *build, char *value) {
@@ -111,6 +153,9 @@ void hm_write(const struct hm_codec *codec, hm_build *build, void *value) {
     case HM_CODEC_FLOAT: hm_put_double(build, codec->size == sizeof(float) ? *(float *)value : *(double *)value); break;
     case HM_CODEC_STRING: hm_put_text(build, *(const char **)value); break;
     case HM_CODEC_ATOM: hm_put_atom(build, *(const char **)value); break;
+    case HM_CODEC_ENUM: write_enum(codec, build, value); break;
+    case HM_CODEC_PACKED: write_packed(codec, build, value); break;
+    case HM_CODEC_IODATA:
     case HM_CODEC_BINARY: write_binary(build, value); break;
     case HM_CODEC_PID: hm_put_pid(build, *(hm_pid *)value); break;
     case HM_CODEC_TERM: hm_put_term(build, *(hm_term *)value); break;

@@ -63,6 +63,34 @@ HM_STRUCT(c_span, "", (int, from), (int, to))
 HM_KEYWORDS(c_options, (int, step))
 HM_DEF(c_span, in_c, (c_options, options)) { return {0, options.step}; }
 
+namespace geo {
+enum class Side : int8_t { left = -1, right, UpSide };
+HM_ENUM(side, Side, left, right, ("up", Side::UpSide))
+} // namespace geo
+HM_ENUM(level, int, ("low", 1))
+HM_ENUM(speed, int, ("slow", 1))
+HM_DEF(speed, speed_of, (level, level)) { return level; }
+
+SAME(side, geo::Side)
+SAME(packed, hermod::packed<float>)
+SAME(iodata, hermod::iodata)
+SAME(bytes, std::vector<uint8_t>)
+SAME(bytes_or_text, std::variant<std::vector<uint8_t>, std::string>)
+
+hermod::packed<int> widened(hermod::packed<int8_t> numbers) {
+    if (numbers.empty())
+        HM_THROW(no_numbers);
+    return std::vector<int>(numbers.begin(), numbers.end());
+}
+HM_EXPORT_OK(widened)
+
+struct Excerpt { std::string_view text; };
+HM_CLASS(Excerpt, excerpt)
+auto excerpt(std::string_view text) { return std::make_unique<Excerpt>(Excerpt{hermod::keep(text)}); }
+std::string_view excerpt_text(const Excerpt &from) { return from.text; }
+HM_EXPORT(excerpt)
+HM_EXPORT(excerpt_text)
+
 // ---- functions
 
 namespace inner::most {

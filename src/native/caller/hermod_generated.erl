@@ -1,7 +1,7 @@
 %% @private
 %% The runtime support of the generated Erlang modules (see hermod_erlang_module).
 -module(hermod_generated).
--export([options/3, call/5, stream/5]).
+-export([options/3, call/5, stream/5, iodata/1]).
 
 %% Returns the options of a module's child. The configuration overrides the module's name and application, and the given options override both.
 -spec options(module(), App :: atom(), [hermod:option()]) -> [hermod:option()].
@@ -17,6 +17,12 @@ call(Module, App, Function, Arguments, Options) ->
 stream(Module, App, Function, Arguments, Options) ->
     {Name, Timeout} = read(Module, App, Options),
     value(hermod:stream(Name, Function, Arguments, Timeout)).
+
+%% Joins an iolist, which may be nested more deeply than a worker accepts. A wrong value is returned unchanged, so
+%% that the worker reports it. Elixir's generated functions use this too.
+-spec iodata(term()) -> term().
+iodata(Data) ->
+    try iolist_to_binary(Data) catch error:badarg -> Data end.
 
 read(Module, App, Options) ->
     are_options(Options) orelse
