@@ -154,11 +154,18 @@ run(Program, Args, Opts) ->
     [file:delete(F) || F <- [In, Out, Err]],
     {Status, O, E}.
 
-free_port() ->
-    {ok, L} = gen_tcp:listen(0, [{reuseaddr, true}]),
-    {ok, P} = inet:port(L),
-    gen_tcp:close(L),
-    P.
+%% Returns a port that stays free until the caller uses it. It is one of those that test/support/beam.sh
+%% reserves for this suite. A folder marks each port that was given out.
+free_port() -> free_port(lists:seq(epmd_port() + 1, epmd_port() + 49)).
+
+free_port([]) ->
+    error(this_suite_has_no_port_left);
+free_port([Port | Others]) ->
+    Mark = filename:join(log_dir(), "port" ++ integer_to_list(Port)),
+    case file:make_dir(Mark) =:= ok andalso gen_tcp:listen(Port, []) of
+        {ok, Listener} -> gen_tcp:close(Listener), Port;
+        _ -> free_port(Others)
+    end.
 
 %% An epmd of a suite's own, for the suites that kill it.
 start_epmd() -> start_epmd(free_port()).
