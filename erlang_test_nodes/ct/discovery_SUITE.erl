@@ -297,12 +297,18 @@ local_stranger(_) ->
 
 %% ---- DNS, with a scripted server (dns_server.erl)
 
+%% The other listed addresses must not lead to this BEAM too. It would take the two handshakes for a
+%% simultaneous connect, and close the first connection, even one that it has just acknowledged.
+peer_on_one_address(Name) ->
+    target:start_peer(#{name => Name, long => true, host => "127.0.0.1",
+                        args => ["-kernel", "inet_dist_use_interface", "{127,0,0,1}"]}).
+
 %% As with libcluster's DNSPoll, the listed nodes are found. A failing server disconnects no node.
 %% A node that is no longer listed stays connected, because DNS may return only some of many addresses at a time.
 dns(_) ->
     {Dns, Server} = dns_server:start(),
     Name = target:unique("app"),
-    P = target:start_peer(#{name => Name, long => true, host => "127.0.0.1"}),
+    P = peer_on_one_address(Name),
     T = target:start(#{long => true, host => "127.0.0.2",
                        args => ["--discover", "dns:app.example,basename=" ++ Name ++ ",interval=0.1,server=" ++ Server]}),
     Dns ! {go, {a, [{127, 0, 0, 1}, {127, 0, 0, 9}]}},
@@ -347,7 +353,7 @@ dns_no_room(_) ->
     Nobody = [{127, 1, 1, J} || J <- lists:seq(1, 20)],
     Dns ! {go, {a, Nobody}},
     target:await_line(T, "discovery.dial .*" ++ Name ++ ".* cannot be connected to"),
-    P = target:start_peer(#{name => Name, long => true, host => "127.0.0.1"}),
+    P = peer_on_one_address(Name),
     Dns ! {go, {a, [{127, 0, 0, 1} | Nobody]}},
     target:await_line(T, "discovery.dial .*" ++ Name ++ "@127.0.0.1 cannot be connected to"),
     Dns ! {go, {a, [{127, 0, 0, 1}]}},
@@ -388,7 +394,7 @@ myapp(Ip) -> #{ip => Ip, labels => #{"app" => "myapp"}}.
 %% A node runs in a ready pod. It is found by its endpoint, and disconnected when the endpoint is no longer ready.
 kubernetes(_) ->
     Name = target:unique("app"),
-    P = target:start_peer(#{name => Name, long => true, host => "127.0.0.1"}),
+    P = peer_on_one_address(Name),
     Kube = kube([]),
     T = target:start(#{long => true, host => "127.0.0.2", env => [{"KUBERNETES_SERVICE_HOST", "127.0.0.1"},
                                                                   {"KUBERNETES_SERVICE_PORT", integer_to_list(maps:get(port, Kube))}],
@@ -434,7 +440,7 @@ kubernetes_names(_) ->
 %% No answer of the server disconnects a node or blocks this one. Each problem is logged.
 kubernetes_troubles(_) ->
     Name = target:unique("app"),
-    P = target:start_peer(#{name => Name, long => true, host => "127.0.0.1"}),
+    P = peer_on_one_address(Name),
     Kube = kube([myapp("127.0.0.1")]),
     T = target:start(#{long => true, host => "127.0.0.2",
                        args => ["--discover", kube_spec(Kube, ["lookup=pods,interval=0.1,patience=1,max-bytes=100000,basename=" ++ Name])]}),
