@@ -19,6 +19,7 @@
 #include "discovery/gossip_wire.h"
 #include "discovery/nodefinder_wire.h"
 #include "kube_server.h"
+#include "udp_port.h"
 
 enum { NAMES = 8 };
 
@@ -111,14 +112,8 @@ static void open_hosts(struct world *world) {
 /* ---- datagrams on loopback ---- */
 
 static void open_udp(struct world *world) {
-    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
-    socklen_t size = sizeof at;
-    int one = 1, probe = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    /* A port that nobody has now. */
-    assert_int_equal(bind(probe, (struct sockaddr *)&at, sizeof at), 0);
-    assert_int_equal(getsockname(probe, (struct sockaddr *)&at, &size), 0);
-    close(probe);
-    world->port = ntohs(at.sin_port);
+    int one = 1;
+    world->port = free_udp_port();
     world->target.s_addr = htonl(INADDR_LOOPBACK);
     world->fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     assert_int_equal(setsockopt(world->fd, SOL_SOCKET, SO_BROADCAST, &one, sizeof one), 0);

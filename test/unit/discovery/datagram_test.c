@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "discovery/datagram.h"
+#include "udp_port.h"
 
 struct heard {
     struct event_base *base;
@@ -20,16 +21,6 @@ static void on_heard(void *arg, struct bytes data, const char *from) {
 }
 
 /* A port that nobody has now. */
-static uint16_t free_port(void) {
-    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
-    socklen_t size = sizeof at;
-    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    assert_int_equal(bind(fd, (struct sockaddr *)&at, sizeof at), 0);
-    assert_int_equal(getsockname(fd, (struct sockaddr *)&at, &size), 0);
-    close(fd);
-    return ntohs(at.sin_port);
-}
-
 static struct datagram *open_on(struct heard *heard, uint16_t port, const char *target, const char *interface, uint8_t ttl) {
     struct datagram_options options = {.base = heard->base, .port = port, .ttl = ttl, .received = on_heard, .arg = heard};
     struct datagram *datagram;
@@ -55,7 +46,7 @@ static void run(struct event_base *base, const unsigned *count, unsigned wanted)
 static void share_a_port(const char *target, const char *interface) {
     struct event_base *base = event_base_new();
     struct heard a = {.base = base}, b = {.base = base};
-    uint16_t port = free_port();
+    uint16_t port = free_udp_port();
     struct datagram *first = open_on(&a, port, target, interface, 1), *second = open_on(&b, port, target, interface, 1);
     say(first, "hello");
     run(base, &a.count, 1);
@@ -86,7 +77,7 @@ static void several_share_an_address(void **state) {
 static void as_far_as_it_is_told(void **state) {
     struct event_base *base = event_base_new();
     struct heard heard = {.base = base};
-    uint16_t port = free_port();
+    uint16_t port = free_udp_port();
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons(port)};
     struct ip_mreqn group = {.imr_address = {htonl(INADDR_LOOPBACK)}, .imr_ifindex = 1};
     int one = 1, ttl = 0;
@@ -119,7 +110,7 @@ static void as_far_as_it_is_told(void **state) {
 static void only_from_where_it_was_told(void **state) {
     struct event_base *base = event_base_new();
     struct heard choosy = {.base = base}, other = {.base = base};
-    uint16_t port = free_port();
+    uint16_t port = free_udp_port();
     (void)state;
     /* an address that no interface here has */
     struct datagram *first = open_on(&choosy, port, "127.255.255.255", "192.0.2.1", 1);

@@ -8,6 +8,7 @@
 
 #include "discovery/broadcast_wire.h"
 #include "support/alloc.h"
+#include "udp_port.h"
 
 static char hosts_spec[] = "hosts:/tmp/hermod_oom_hosts.XXXXXX";
 static char *const hosts_file = hosts_spec + sizeof "hosts:" - 1;
@@ -16,9 +17,9 @@ static const char *const specs[] = {
     "static:a,b@h,mandatory=c@h,timeout=1",
     hosts_spec,
     "local-epmd",
-    "broadcast:port=47991,if=lo,address=127.255.255.255",
-    "gossip:port=47992,if=lo,group=127.255.255.255,broadcast-only,secret=s3cret",
-    "nodefinder:port=47993,if=lo",
+    "broadcast:port=27991,if=lo,address=127.255.255.255",
+    "gossip:port=27992,if=lo,group=127.255.255.255,broadcast-only,secret=s3cret",
+    "nodefinder:port=27993,if=lo",
     "dns:app.example.org,server=127.0.0.1:9",
     "kubernetes:selector=app=own,server=127.0.0.1:9,account=%s",
     "kubernetes:selector=app=own,server=localhost:9,account=%s",
@@ -76,22 +77,12 @@ static void send_name(uint16_t port, const char *name) {
     close(fd);
 }
 
-static uint16_t unused_udp_port(void) {
-    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
-    socklen_t size = sizeof at;
-    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    assert_int_equal(bind(fd, (struct sockaddr *)&at, sizeof at), 0);
-    assert_int_equal(getsockname(fd, (struct sockaddr *)&at, &size), 0);
-    close(fd);
-    return ntohs(at.sin_port);
-}
-
 /* The table of names: a node for which there is no memory is heard again, and found then. */
 static void names(void **state) {
     struct fixture fixture;
     (void)state;
     fixture_init(&fixture, 9);
-    uint16_t port = unused_udp_port();
+    uint16_t port = free_udp_port();
     char spec[96];
     snprintf(spec, sizeof spec, "broadcast:port=%u,if=lo,address=127.255.255.255,interval=3600", port);
     fixture_must_open(&fixture, spec, 0, true);
