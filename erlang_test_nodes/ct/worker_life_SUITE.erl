@@ -28,10 +28,15 @@ end_per_suite(_) -> ok.
 end_per_testcase(_, _) -> unruly:stop().
 
 %% Makes a call from a new process, and returns once the call has started. The result arrives as {Caller, Result}.
+%% The process lives as long as the case, so that it can be suspended at any time.
 running_call(Ms, Timeout) ->
     Self = self(),
     Ref = make_ref(),
-    Caller = spawn(fun() -> Self ! {self(), call(tell_and_nap, [Self, Ref, Ms], Timeout)} end),
+    Caller = spawn(fun() ->
+        Self ! {self(), call(tell_and_nap, [Self, Ref, Ms], Timeout)},
+        Case = monitor(process, Self),
+        receive {'DOWN', Case, _, _, _} -> ok end
+    end),
     ?EXPECT(Ref, Caller).
 
 gone(OsPid) -> target:wait(fun() -> not runs(OsPid) end).
@@ -76,7 +81,7 @@ a_crash_elsewhere_names_the_library(_) ->
 place() ->
     case os:find_executable("addr2line") of
         false -> "\\S*unruly\\.so\\+0x";
-        _ -> "fail at ends\\.c:\\d+$"
+        _ -> "fail at ends\\.c:\\d+($|\n  during )"
     end.
 
 folders_with_any_name(_) ->

@@ -109,7 +109,7 @@ fill_cgroup(Limit, Usage, Cache) ->
     [Steady, Growing] = [shell_in(Folder), shell_in(Folder)],
     Grow = "x=$(printf %4000000s .)\n",
     port_command(Steady, Grow),
-    survives_samples(Steady),
+    lists:foreach(fun survives_samples/1, [Steady, Growing]),
     write(Folder, "memory.stat", [Cache, "0"]),
     port_command(Growing, Grow),
     ?EXPECT({Growing, {data, {eol, <<1, $K, _/binary>>}}}, ok),

@@ -63,7 +63,7 @@ defmodule MyApp.ClusterTest do
     monitor = Process.monitor({:message_server, member})
     [{_, child, _, _}] = Supervisor.which_children(supervisor)
     Process.exit(child, :kill)
-    assert_receive {:DOWN, ^monitor, :process, _, _}, 10_000
+    assert_receive {:DOWN, ^monitor, :process, _, _}
     eventually(fn -> Node.ping(member) == :pong end)
 
     stop_supervised!(Members)

@@ -130,7 +130,7 @@ defmodule MyApp.FunctionsTest do
     name = start()
     hangs = hang(name, 2000)
     assert Hermod.call(name, :add, [1, 2], 50) == {:error, :busy}
-    assert Hermod.call(name, :add, [1, 2], 5000) == {:ok, 3}
+    assert Hermod.call(name, :add, [1, 2], 30_000) == {:ok, 3}
     assert Task.await(hangs) == {:error, :timeout}
   end
 

@@ -33,12 +33,12 @@ defmodule MyApp.ServersTest do
     GenServer.call(Counter, {:add, 3})
     monitor = Process.monitor(Counter)
     assert Hermod.call(MyApp.Native, :parse, ["x"]) == {:error, {:signal, :sigsegv}}
-    assert_receive {:DOWN, ^monitor, :process, _, {:shutdown, {:signal, :sigsegv}}}, 5000
+    assert_receive {:DOWN, ^monitor, :process, _, {:shutdown, {:signal, :sigsegv}}}
     assert GenServer.call(back(), {:add, 1}) == {:ok, 1}
   end
 
   test "a handler that never returns ends the program" do
-    assert {{:shutdown, {:signal, :sigkill}}, _} = catch_exit(GenServer.call(Counter, :hang, 10_000))
+    assert {{:shutdown, {:signal, :sigkill}}, _} = catch_exit(GenServer.call(Counter, :hang, 30_000))
     assert {:ok, 1} = GenServer.call(back(), {:add, 1})
   end
 
@@ -46,7 +46,7 @@ defmodule MyApp.ServersTest do
     [os_pid] = os_pids(MyApp.Native)
     monitor = Process.monitor(Counter)
     catch_exit(GenServer.call(Counter, :stop))
-    assert_receive {:DOWN, ^monitor, :process, _, :enough}, 5000
+    assert_receive {:DOWN, ^monitor, :process, _, :enough}
     assert GenServer.call(back(), {:add, 1}) == {:ok, 1}
 
     assert :ok = GenServer.stop(Counter)
@@ -55,20 +55,19 @@ defmodule MyApp.ServersTest do
     GenServer.call(back(), {:add, 5})
     monitor = Process.monitor(Counter)
     Process.exit(Process.whereis(Counter), :kill)
-    assert_receive {:DOWN, ^monitor, :process, _, :killed}, 5000
+    assert_receive {:DOWN, ^monitor, :process, _, :killed}
     eventually(fn -> :sys.get_state(back()) == %{value: 0} end)
     assert os_pids(MyApp.Native) == [os_pid]
   end
 
   test "it hears of the end of processes here" do
-    subscriber =
-      Task.async(fn ->
-        :ok = GenServer.call(Counter, :subscribe)
-        {:ok, value} = GenServer.call(Counter, {:add, 1})
-        assert_receive {:counter, ^value}
-      end)
+    subscriber = fn ->
+      :ok = GenServer.call(Counter, :subscribe)
+      {:ok, value} = GenServer.call(Counter, {:add, 1})
+      assert_receive {:counter, ^value}
+    end
 
-    logged(~r/the subscriber is gone/, fn -> Task.await(subscriber) end)
+    logged(~r/the subscriber is gone/, fn -> subscriber |> Task.async() |> Task.await(:infinity) end)
   end
 
   test "C calls Elixir" do

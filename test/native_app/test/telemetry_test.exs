@@ -51,15 +51,17 @@ defmodule MyApp.TelemetryTest do
     assert Enum.map(cells, &MyApp.Typed.read_cell(&1, name: :measured)) == [1, 2, 3]
   end
 
+  # A shared child could still report the workers that earlier tests have crashed.
   test "so are the beginning and the end of a program" do
-    assert {:error, error} = Hermod.call(MyApp.Text, :quit, [3])
+    start_supervised!({Hermod, name: __MODULE__, otp_app: :my_app})
+    assert_receive {[:hermod, :program, :start], _, %{name: __MODULE__, os_pid: os_pid}}
+    assert {:error, error} = Hermod.call(__MODULE__, :quit, [3])
     assert_received {[:hermod, :call, :stop], _, %{result: {:error, ^error}}}
 
     assert_receive {[:hermod, :program, :stop], _,
-                    %{name: MyApp.Text, os_pid: os_pid, reason: {:exit_status, 3}}},
-                   5000
+                    %{name: __MODULE__, os_pid: ^os_pid, reason: {:exit_status, 3}}}
 
-    assert_receive {[:hermod, :program, :start], _, %{name: MyApp.Text, os_pid: next}}, 5000
+    assert_receive {[:hermod, :program, :start], _, %{name: __MODULE__, os_pid: next}}
     assert next != os_pid
   end
 end

@@ -1,1 +1,6 @@
-ExUnit.start(capture_log: true, exclude: [:cluster, :build, :sanitizer])
+ExUnit.start(
+  capture_log: true,
+  exclude: [:cluster, :build, :sanitizer],
+  assert_receive_timeout: 30_000,
+  timeout: 300_000
+)

@@ -18,6 +18,10 @@ defmodule MyApp.TypedTest do
     stream
   end
 
+  # A worker that is slow to return from a cancelled call is replaced, if another call waits.
+  defp await_idle,
+    do: MyApp.Facts.eventually(fn -> not Enum.any?(Hermod.info(Typed).programs, & &1.busy) end)
+
   defp reason(call), do: assert_raise(Hermod.Error, call).reason
   defp one_line(quoted), do: quoted |> Macro.to_string() |> String.replace(~r/\s+/, " ")
 
@@ -85,7 +89,9 @@ defmodule MyApp.TypedTest do
       workers = MyApp.Facts.os_pids(Typed)
       stream = Typed.count_from(5)
       assert Enum.take(stream, 3) == [5, 6, 7]
+      await_idle()
       assert Enum.take(stream, 1) == [5]
+      await_idle()
       assert Enum.to_list(Typed.halves([2, 4], timeout: 60_000)) == [1, 2]
       assert_raise RuntimeError, "3 is odd", fn -> Enum.to_list(Typed.halves([2, 3])) end
       assert_raise ArgumentError, "first: expected int, got :x", fn -> Enum.take(Typed.count_from(:x), 1) end

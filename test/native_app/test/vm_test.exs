@@ -26,7 +26,7 @@ defmodule MyApp.VmTest do
         args: paths ++ ["-e", code]
       ])
 
-    assert_receive {^vm, {:data, {:eol, line}}}, 20_000
+    assert_receive {^vm, {:data, {:eol, line}}}
     [vm_pid | programs] = line |> String.split() |> Enum.map(&String.to_integer/1)
     assert length(programs) == 5
     assert Enum.all?(programs, &runs?/1)

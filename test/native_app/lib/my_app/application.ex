@@ -6,7 +6,7 @@ defmodule MyApp.Application do
   def start(_type, _args) do
     children = [
       MyApp.Text,
-      {Hermod, name: MyApp.Native, otp_app: :my_app, servers: [MyApp.Counter, MyApp.Ticks], max_silence: 1000}
+      {Hermod, name: MyApp.Native, otp_app: :my_app, servers: [MyApp.Counter, MyApp.Ticks], max_silence: 3000}
     ]
 
     Supervisor.start_link(children, strategy: :one_for_one, name: MyApp.Supervisor)

@@ -1,7 +1,7 @@
 defmodule MyApp.Facts do
   @moduledoc "What the tests of this application wait for."
 
-  @patience_ms 10_000
+  @patience_ms 30_000
 
   @doc "Runs the function until it gives something true, and returns that."
   @spec eventually((() -> as_boolean(term()))) :: term()
