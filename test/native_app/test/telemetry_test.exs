@@ -23,11 +23,13 @@ defmodule MyApp.TelemetryTest do
   end
 
   test "an error that the function returns is marked" do
+    start_supervised!(MyApp.Typed)
     assert {:error, _} = MyApp.Typed.try_half(3)
     assert_received {[:hermod, :call, :stop], _, %{result: :ok, returned_error: true}}
   end
 
   test "a stream has one span, however it ends" do
+    start_supervised!(MyApp.Typed)
     assert Enum.to_list(MyApp.Typed.halves([2, 4])) == [1, 2]
     assert_received {[:hermod, :stream, :start], _, %{function: :halves, telemetry_span_context: span}}
     assert_received {[:hermod, :stream, :stop], %{items: 2}, %{result: :ok, telemetry_span_context: ^span}}
