@@ -1,5 +1,5 @@
-%% The benchmark `typed' compares a typed function with one that decodes its arguments by hand. It also measures the overhead of a sandbox, and the memory that
-%% a million handles leave behind.
+%% The benchmark `typed' compares a typed function with one that decodes its arguments by hand. It also measures the overhead of a sandbox,
+%% a callback, and the memory that a million handles leave behind.
 -module(bench_typed).
 -export([run/0, measure/0]).
 
@@ -25,9 +25,20 @@ measure() ->
     Times = lists:unzip3([{times(bench_by_hand, by_hand), times(bench_typed, typed), times(bench_sandboxed, typed)} || _ <- lists:seq(1, Turns)]),
     [ByHandUs, TypedUs, SandboxedUs] = [median(lists:append(Each)) || Each <- tuple_to_list(Times)],
     io:format("~ntyped functions~n  a call, us p50: ~.1f typed, ~.1f decoded by hand, ~.1f typed and sandboxed~n", [TypedUs, ByHandUs, SandboxedUs]),
-    io:format("  a start, ms p50: ~.1f, and ~.1f sandboxed~n", [start_ms(Child) || Child <- [bench_typed, bench_sandboxed]]),
-    bench_goals:row("typed to decoded by hand", TypedUs / ByHandUs, [{limit, at_most, 1.25}]) ++
-        bench_goals:row("sandboxed to not sandboxed", SandboxedUs / TypedUs, [{limit, at_most, 1.4}]) ++ handles().
+    bench_goals:row("ms that a sandbox adds to a start", start_ms(bench_sandboxed) - start_ms(bench_typed), []) ++
+        bench_goals:row("typed to decoded by hand", TypedUs / ByHandUs, [{limit, at_most, 1.25}]) ++
+        bench_goals:row("sandboxed to not sandboxed", SandboxedUs / TypedUs, [{limit, at_most, 1.4}]) ++
+        callbacks(Turns) ++ handles().
+
+-spec callbacks(pos_integer()) -> [bench_goals:miss()].
+callbacks(Turns) ->
+    Arguments = [?CALLS, hermod:callback(fun() -> ok end)],
+    Callbacks = fun() -> {ok, _} = hermod:call(bench_typed, repeat, Arguments) end,
+    Calls = fun() -> [{ok, _} = hermod:call(bench_typed, empty, []) || _ <- lists:seq(1, ?CALLS)] end,
+    {OfCallbacks, OfCalls} = lists:unzip([{element(1, timer:tc(Callbacks)), element(1, timer:tc(Calls))}
+                                          || _ <- lists:seq(1, Turns)]),
+    bench_goals:row("a callback to an empty call", median(OfCallbacks) / median(OfCalls),
+                    [{limit, at_most, 2}, {target, at_most, 1.5}]).
 
 -spec times(atom(), atom()) -> [integer()].
 times(Child, Function) ->

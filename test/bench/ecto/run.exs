@@ -1,12 +1,14 @@
 # Measures Ecto on SQLite, with exqlite in the VM and in a worker: elixir test/bench/ecto/run.exs [FOLDER]
 #
 # The packages come from Hex, or from FOLDER, which has them compiled as a project's _build/prod/lib does.
+# That project must not list exqlite in `nifs:`.
 # Two VMs take turns, so that other load affects both equally. Their databases are in /dev/shm.
 # The exit status is 3 if a limit is broken.
 
-defmodule Bench do
+defmodule EctoBench do
   @moduledoc false
 
+  @top Path.expand("../../..", __DIR__)
   @turns 25
 
   @typep row :: {String.t(), work :: atom(), per_turn :: pos_integer(), limit :: float(), target :: float()}
@@ -30,22 +32,19 @@ defmodule Bench do
   end
 
   @spec install([String.t()]) :: :ok
-  defp install(arguments) do
-    hermod = {:hermod, path: Path.expand("../../..", __DIR__)}
+  defp install([]), do: Mix.install([{:hermod, path: @top}, {:ecto_sqlite3, "~> 0.24"}])
 
-    case arguments do
-      [] ->
-        Mix.install([hermod, {:ecto_sqlite3, "~> 0.24"}])
-
-      [folder | rest] ->
-        if rest != [] or not File.dir?("#{folder}/ecto_sqlite3/ebin") do
-          IO.puts(:stderr, "usage: elixir run.exs [FOLDER], where FOLDER has ecto_sqlite3/ebin")
-          System.halt(2)
-        end
-
-        Mix.install([hermod])
-        Enum.each(Path.wildcard("#{folder}/*/ebin"), &Code.append_path/1)
+  # Mix.install/1 would download Hex even for a path.
+  defp install([folder | rest]) do
+    if rest != [] or not File.dir?("#{folder}/ecto_sqlite3/ebin") do
+      IO.puts(:stderr, "usage: elixir run.exs [FOLDER], where FOLDER has ecto_sqlite3/ebin")
+      System.halt(2)
     end
+
+    build = "#{@top}/build/bench-otp#{System.otp_release()}"
+    env = [{"MIX_ENV", "prod"}, {"MIX_BUILD_PATH", build}]
+    {_, 0} = System.cmd("mix", ["compile"], cd: @top, env: env, into: IO.stream())
+    Enum.each(["#{build}/lib/hermod/ebin" | Path.wildcard("#{folder}/*/ebin")], &Code.append_path/1)
   end
 
   @spec one_core() :: :peer.start_options()
@@ -72,12 +71,12 @@ defmodule Bench do
   @spec start(:vm | :worker, Path.t(), :peer.start_options()) :: pid()
   defp start(place, database, options) do
     {:ok, peer, _} = :peer.start_link(Map.merge(options, %{connection: :standard_io, wait_boot: 60_000}))
-    # The consolidated protocols of this VM lack the implementations in FOLDER.
+    # Leave out consolidated protocols, since each VM consolidates its own.
     paths = Enum.filter(:code.get_path(), &(Path.basename(&1) == "ebin"))
     :ok = :peer.call(peer, :code, :add_paths, [paths], :infinity)
     {:ok, _} = :peer.call(peer, :application, :ensure_all_started, [:elixir], :infinity)
     :peer.call(peer, Code, :require_file, ["work.exs", __DIR__], :infinity)
-    :ok = :peer.call(peer, Bench.Work, :prepare, [place, database], :infinity)
+    :ok = :peer.call(peer, EctoBench.Work, :prepare, [place, database], :infinity)
     peer
   end
 
@@ -85,7 +84,7 @@ defmodule Bench do
   defp row({name, work, count, limit, target}, peers) do
     [_warm_up | turns] =
       for _ <- 0..@turns do
-        Enum.map(peers, &:peer.call(&1, Bench.Work, :times, [work, count], :infinity))
+        Enum.map(peers, &:peer.call(&1, EctoBench.Work, :times, [work, count], :infinity))
       end
 
     [vm, worker] = Enum.zip_with(turns, &median(Enum.concat(&1)))
@@ -98,4 +97,4 @@ defmodule Bench do
   defp median(times), do: times |> Enum.sort() |> Enum.at(div(length(times), 2))
 end
 
-Bench.main(System.argv())
+EctoBench.main(System.argv())

@@ -1,10 +1,10 @@
 # The application that run.exs measures. Each of its VMs loads this file.
 
-defmodule Bench.Repo do
+defmodule EctoBench.Repo do
   use Ecto.Repo, otp_app: :bench, adapter: Ecto.Adapters.SQLite3
 end
 
-defmodule Bench.Item do
+defmodule EctoBench.Item do
   use Ecto.Schema
 
   schema "items" do
@@ -15,9 +15,9 @@ defmodule Bench.Item do
   end
 end
 
-defmodule Bench.Work do
+defmodule EctoBench.Work do
   @moduledoc false
-  alias Bench.{Item, Repo}
+  alias EctoBench.{Item, Repo}
 
   @type work :: :get | :insert | :ten
 
@@ -40,7 +40,8 @@ defmodule Bench.Work do
     {:ok, connection} = Exqlite.Sqlite3.open(database)
     :ok = Exqlite.Sqlite3.execute(connection, @table)
     :ok = Exqlite.Sqlite3.close(connection)
-    if place == :worker, do: %{programs: [_]} = Hermod.info(:exqlite)
+    in_vm? = File.read!("/proc/self/maps") =~ "sqlite3_nif"
+    if in_vm? != (place == :vm), do: raise("exqlite does not run in the #{place}")
 
     {:ok, repo} = Repo.start_link(database: database, log: false, queue_target: 5000)
     Process.unlink(repo)

@@ -1,4 +1,4 @@
-/* The same function in a typed and an untyped version, and handles of 64 bytes. */
+/* The same function in a typed and an untyped version, a callback, and handles of 64 bytes. */
 #include <hermod/native.h>
 #include <stdlib.h>
 
@@ -14,6 +14,15 @@ static enum hm_outcome by_hand(struct hm_function_call *call) {
 HM_NATIVE(HM_FUNCTION(by_hand, 2))
 
 HM_DEF(int64, typed, (int64, number), (binary, text)) { return number + (int64_t)text.size; }
+
+HM_CALLBACK(action, void)
+
+HM_DEF(void, repeat, (int, times), (action, act)) {
+    while (times > 0 && action_call(act))
+        times--;
+}
+
+HM_DEF(void, empty) {}
 
 static int64_t alive;
 
