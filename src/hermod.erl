@@ -8,7 +8,7 @@
 %% The C code runs in workers. A worker is an OS process that runs one call at a time. One entry in your supervision tree, "the child", starts the
 %% workers, watches them and replaces them.
 %%
-%% Hermod is not on Hex, so add it to `rebar.config' as a git dependency. <a href="native.md#erlang-and-gleam">Erlang and Gleam</a> shows the setup.
+%% Hermod is not on Hex, so add it to `rebar.config' as a git dependency. <a href="erlang.md">Erlang and Gleam</a> shows the setup.
 %% In Elixir, use the module `Hermod'.
 -module(hermod).
 
@@ -64,13 +64,14 @@
   | {after_start, {module(), atom(), [term()]}}
   | {dependents, [name()]}
   | {drain, Ms :: non_neg_integer()}
+  | {save_crashes, Folder :: file:filename_all() | false | nil}
   | {fork, boolean()}
   | {max_isolated, pos_integer()}
   | {busy_wait, boolean()}
   | {transport, socket | shared_memory}
   | {env, [{string(), string() | false}]}
   | {args, [string()]}.
-%% An option of a child. <a href="native.md#options">Options</a> gives the meaning and the default of each.
+%% An option of a child. <a href="options.md">Options</a> gives the meaning and the default of each.
 
 -type isolate_option() ::
     {read, [file:filename_all() | fonts]}

@@ -95,8 +95,14 @@ defmodule Hermod.Call do
 
   defp value!({:ok, value}, _, _, _), do: value
 
-  defp value!({:error, reason}, name, function, arguments),
-    do: raise(Hermod.Error, name: name, function: function, arity: length(arguments), reason: reason)
+  defp value!({:error, reason}, name, function, arguments) do
+    raise Hermod.Error,
+      name: name,
+      function: function,
+      arity: length(arguments),
+      reason: reason,
+      os_pid: :hermod_crash.take_os_pid(reason)
+  end
 
   # Turns the errors that hermod_failure raises for typed functions into Elixir's exceptions
   @spec raise_in_elixir(term(), Exception.stacktrace(), [atom()]) :: no_return()

@@ -3,14 +3,18 @@ defmodule Hermod.Error do
   Raised by typed functions, streams, NIF packages, `Hermod.isolate/3` and `Hermod.call!/4` when a call gets no result from a worker.
 
   The field `reason` holds what `Hermod.call/4` would return in `{:error, reason}`.
+
+  If the worker ended during the call, `os_pid` is its OS process id. The log's [report](crashes.md) has the
+  same number. Otherwise `os_pid` is `nil`.
   """
-  defexception [:name, :function, :arity, :reason]
+  defexception [:name, :function, :arity, :reason, :os_pid]
 
   @type t :: %__MODULE__{
           name: :hermod.child(),
           function: atom(),
           arity: arity() | nil,
-          reason: :hermod.reason()
+          reason: :hermod.reason(),
+          os_pid: pos_integer() | nil
         }
 
   @impl true
@@ -47,6 +51,9 @@ defmodule Hermod.Error do
       "these handles belong to different workers. In Hermod.isolate, make all of them inside the block. " <>
         "Otherwise make one of them in a call that takes the other, or use one worker " <>
         "(after a crash, one of them may be stale)"
+
+  defp explain(:reentrant),
+    do: "a callback called its own child, and no worker was free for that call; raise the option size"
 
   defp explain(:out_of_memory), do: "the worker exceeded its memory_limit, and was killed"
 

@@ -18,6 +18,7 @@
 -record(route, {
     number :: pos_integer(),
     worker :: pid(),
+    os_pid :: non_neg_integer(),
     connection :: pid(),
     home = node() :: node(),                % the VM's name, as the worker knows it
     guard :: hermod_guard:guard(),

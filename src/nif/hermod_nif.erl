@@ -129,7 +129,9 @@ call_fallback(Module, Function, Arguments) ->
 raise(Reason, Module, Function, Arguments) ->
     Arity = length(Arguments),
     Exception = case code:ensure_loaded('Elixir.Hermod.Error') of
-        {module, Struct} -> #{'__struct__' => Struct, '__exception__' => true, name => Module, function => Function, arity => Arity, reason => Reason};
+        {module, Struct} ->
+            #{'__struct__' => Struct, '__exception__' => true, name => Module, function => Function, arity => Arity,
+              reason => Reason, os_pid => hermod_crash:take_os_pid(Reason)};
         {error, _} -> {hermod, Reason}
     end,
     erlang:raise(error, Exception, [{Module, Function, Arity, []} | hermod_failure:callers()]).

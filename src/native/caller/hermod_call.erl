@@ -222,8 +222,14 @@ use(Loan = #loan{key = Key, route = Route}, Request = #request{child = #{claims 
             give_up(Loan, Request),
             {{error, timeout}, StartedAt};
         closed ->
-            {case ask_pool({lost, Key}, Request) of timeout -> {error, timeout}; Error -> Error end, StartedAt}
+            {lost(ask_pool({lost, Key}, Request), Route, Request), StartedAt}
     end.
+
+lost(timeout, _, _) ->
+    {error, timeout};
+lost({error, Reason}, #route{os_pid = OsPid}, #request{child = Child, call = Call, arguments = Arguments}) ->
+    hermod_crash:save(Child, Call, Arguments, Reason, OsPid),
+    {lost, Reason, OsPid}.
 
 %% Without a grace period the worker is about to be killed, so the caller's next call must not start there.
 give_up(#loan{key = Key, route = #route{shared = Shared}}, Request = #request{child = #{grace := Grace}}) ->

@@ -10,6 +10,7 @@
     telemetry := boolean(), protocol := module(), claims := hermod_claims:claims(), max_pollers := non_neg_integer(),
     is_concurrent := boolean(), is_nif := boolean(), bindings := hermod_bindings:bindings(),
     replay := [atom() | {atom(), arity()}], ignore_stale := [atom() | {atom(), arity()}],
+    output := hermod_output:output(),
     options := hermod_options:options(), classes := #{{atom(), arity()} => hermod_claims:class()}
 }.
 
@@ -43,10 +44,10 @@ running() ->
 
 %% Publishes the calling pool's entry. Also removes the entries that killed pools have left behind.
 -spec publish(hermod_pool:context(), hermod_protocol:loaded()) -> ok.
-publish(#{options := Options, child_number := Number, claims := Claims, bindings := Bindings}, Loaded) ->
+publish(#{options := Options, child_number := Number, claims := Claims, bindings := Bindings, output := Output}, Loaded) ->
     Child = (maps:with([name, module, load, timeout, grace, max_unread, servers, is_concurrent, replay, ignore_stale], Options))#{
         pool => self(), options => Options, number => Number, claims => Claims, telemetry => hermod_telemetry:is_wanted(),
-        protocol => hermod_protocol:of_options(Options), is_nif => Loaded =/= none, bindings => Bindings,
+        protocol => hermod_protocol:of_options(Options), is_nif => Loaded =/= none, bindings => Bindings, output => Output,
         max_pollers => case Options of #{busy_wait := true} -> hermod_exchange:max_pollers(); _ -> 0 end,
         classes => case Loaded of {_, Classes} -> Classes; none -> #{} end
     },

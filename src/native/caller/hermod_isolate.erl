@@ -1,7 +1,7 @@
 %% @private
 %% The caller's side of a block: a function whose calls all go to one fresh worker. hermod_blocks is the pool's side.
 -module(hermod_isolate).
--export([run/3, block/1, why_ended/2]).
+-export([run/3, enter/3, block/1, why_ended/2]).
 
 -include("../hermod_call.hrl").
 
@@ -23,6 +23,8 @@ run_with([Name | Others], Given, Fun) ->
             Error
     end.
 
+%% Returns the fun's value, or an error if the block got no worker.
+-spec enter(hermod_children:child(), hermod_options:options(), fun(() -> Value)) -> Value | {error, hermod:reason()}.
 enter(#{pool := Pool, bindings := Bindings}, Options = #{timeout := Timeout}, Fun) ->
     Id = erlang:unique_integer([positive, monotonic]),
     Deadline = hermod_exchange:deadline(Timeout),

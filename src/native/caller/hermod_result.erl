@@ -8,6 +8,7 @@
     {done, ExitReason :: term()}         % the exit reason of erpc:execute_call/4 in the worker
   | {refused, Reason :: atom()}          % the worker has refused the call
   | {too_much, hermod_guard:excess()}    % the result is over a limit of the VM
+  | {lost, hermod:reason(), OsPid :: non_neg_integer()} % the worker has ended during the call
   | {error, hermod:reason()}.
 -type result() :: {ok, term()} | {error, hermod:reason()}.
 
@@ -30,5 +31,9 @@ of_answer({refused, Reason}, _, _, _) ->
     erlang:error(Reason);
 of_answer({too_much, Excess}, Module, Function, Arguments) ->
     hermod_failure:blame_result(system_limit, hermod_text:explain(Excess), Module, Function, Arguments);
-of_answer({error, _} = Error, _, _, _) ->
+of_answer({lost, Reason, OsPid}, _, _, _) ->
+    hermod_crash:note(Reason, OsPid),
+    {error, Reason};
+of_answer({error, Reason} = Error, _, _, _) ->
+    _ = hermod_crash:take_os_pid(Reason), % forgets an earlier call's worker
     Error.

@@ -105,7 +105,7 @@ init({Context = #{options := Options, child_number := Child, worker_number := Nu
     Handles = hermod_handles:new(Child, Number),
     Route = #route{number = Number, worker = Worker, connection = self(), guard = map_get(guard, Context), handles = Handles,
                    given = case Options of #{sandbox := false} -> undefined; _ -> hermod_given:new() end,
-                   shared = atomics:new(?SHARED_SIZE, [])},
+                   os_pid = OsPid, shared = atomics:new(?SHARED_SIZE, [])},
     {ok, #state{context = Context, route = Route, os_pid = OsPid, protocol = hermod_protocol:of_options(Options),
                 holders = hermod_holders:new(Number, map_get(bindings, Context)),
                 sweeps = hermod_sweeps:new(Handles), flow = hermod_flow:new(map_get(credit, Context), map_get(max_unread, Options))},

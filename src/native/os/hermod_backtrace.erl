@@ -2,7 +2,7 @@
 %% Describes where a worker crashed: the innermost function of the application's own code, and its callers.
 %%
 %% Line numbers come from binutils' addr2line, which reads the debug information. If the tool or that information is
-%% missing, the description has only the symbols that the worker reported.
+%% missing, the description has the symbols and offsets that the worker reported, which addr2line takes later.
 -module(hermod_backtrace).
 -export([frames/1, sender/1, describe/2]).
 -export_type([frame/0]).
@@ -10,9 +10,11 @@
 -type frame() :: {File :: binary(), Symbol :: binary(), Offset :: binary()}.
 
 -define(MAX_LOCATIONS, 8).
+-define(MAX_ADDRESSES, 32). % without names, the frames of a runtime can't be skipped
 -define(TOOL_MS, 10000).
 %% Matches source files that end up in an application's library but are not the application's own code.
--define(NOT_OWN, "^/usr/(local/)?(include|lib)/|/include/(c\\+\\+|hermod)/|/lib(stdc|supc)\\+\\+|/libgcc/").
+-define(NOT_OWN, "^/usr/(local/)?(include|lib)/|/include/(c\\+\\+|hermod)/|/lib(stdc|supc)\\+\\+|/libgcc/"
+                 "|^/rustc/|^/rust/deps/|(^|/)library/(std|core|alloc|panic_\\w+)/src/").
 
 %% Parses the output of glibc's backtrace_symbols_fd. Each frame is FILE(SYMBOL+OFFSET)[ADDRESS] and a newline, innermost
 %% frame first. FILE may contain any character. A frame outside any file has only its address.
@@ -42,8 +44,8 @@ describe(Frames = [Innermost | _], Loaded) ->
     Own = [Frame || Frame = {File, _, _} <- Frames, is_map_key(File, Files)],
     Locations = maps:fold(fun(Bytes, File, Found) -> maps:merge(Found, look_up(File, [F || F = {B, _, _} <- Own, B =:= Bytes])) end, #{}, Files),
     [First | Callers] = case {[Location || Frame <- Own, Location <- maps:get(Frame, Locations, [])], Own} of
-        {[], []} -> [symbol(Frame) || Frame <- [Innermost | lists:sublist(named_callers(Frames), ?MAX_LOCATIONS - 1)]];
-        {[], _} -> [symbol(Frame) || Frame <- lists:sublist(without_runtime(Own), ?MAX_LOCATIONS)];
+        {[], []} -> [address(Innermost) | [name(Symbol) || {_, Symbol, _} <- lists:sublist(named_callers(Frames), ?MAX_LOCATIONS - 1)]];
+        {[], _} -> lists:map(fun address/1, lists:sublist(without_runtime(Own), ?MAX_ADDRESSES));
         {Lines, _} -> lists:sublist(Lines, ?MAX_LOCATIONS)
     end,
     [" in ", printable(First), [["\n    called from ", printable(Caller)] || Caller <- Callers]].
@@ -62,12 +64,11 @@ without_runtime(Frames) ->
         {Outer, _} -> lists:reverse(Outer)
     end.
 
-symbol({File, <<>>, Offset}) ->
-    [lists:last(binary:split(File, <<"/">>, [global])), "+", Offset];
-symbol({_, <<"_Z", _/binary>> = Symbol, _}) ->
-    hd(run("c++filt", [Symbol]) ++ [Symbol]);
-symbol({_, Symbol, _}) ->
-    Symbol.
+address({File, <<>>, Offset}) -> [lists:last(binary:split(File, <<"/">>, [global])), "+", Offset];
+address({_, Symbol, Offset}) -> [name(Symbol), "+", Offset].
+
+name(<<"_Z", _/binary>> = Symbol) -> hd(run("c++filt", [Symbol]) ++ [Symbol]);
+name(Symbol) -> Symbol.
 
 %% ---- addr2line
 
@@ -95,6 +96,14 @@ own_location(Line) ->
         {match, [<<"hm_run_", _/binary>>, _, _]} -> []; % the wrapper that HM_DEF generates
         {match, [<<"hm_def_", Body/binary>>, _, FileAndLine]} -> [[Body, " at ", FileAndLine]];
         {match, [Function, Folder, FileAndLine]} -> [[Function, " at ", FileAndLine] || re:run(Folder, ?NOT_OWN, [{capture, none}]) =:= nomatch];
+        nomatch -> rust_function(Line)
+    end.
+
+%% In Rust's release builds, only the runtime has lines. The name of a codegen unit shows that the symbol is right.
+rust_function(Line) ->
+    Own = "^0x[0-9a-f]+: (?!<?(?:std|core|alloc|panic_\\w+)::|_*rust)(.*) at \\S*-cgu\\.\\d+:\\?$",
+    case re:run(Line, Own, [{capture, all_but_first, binary}]) of
+        {match, [Function]} -> [Function];
         nomatch -> []
     end.
 

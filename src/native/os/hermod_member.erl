@@ -120,7 +120,7 @@ handle_cast(_, State) -> {noreply, State}.
 handle_info(Message, State = #state{watchdog = Watchdog}) ->
     case hermod_watchdog:read(Message, Watchdog) of
         {{ended, Status}, Watchdog1} ->
-            hermod_watchdog:log_crash(Watchdog1, Status),
+            hermod_watchdog:log_crash(Watchdog1, Status, #{}),
             {stop, {shutdown, Status}, State#state{watchdog = undefined}};
         {_, Watchdog1} ->
             {noreply, State#state{watchdog = Watchdog1}};

@@ -1,7 +1,8 @@
 %% @private
 %% Turns the option `memory_limit' into options for the watchdog, which enforces it (c_src/watchdog/memory.h).
+%% Also reads what the kernel has done about its own limits.
 -module(hermod_memory_limit).
--export([watchdog_options/2, explain/2]).
+-export([watchdog_options/2, explain/2, kernel_kills/1]).
 
 -type limit() :: pos_integer() | container | infinity.
 
@@ -29,6 +30,20 @@ explain(container, Bytes) ->
     io_lib:format("it had grown to ~b bytes of memory, and its container was nearly full (memory_limit)", [Bytes]);
 explain(Limit, Bytes) ->
     io_lib:format("it had ~b bytes of memory, more than its memory_limit of ~p", [Bytes, Limit]).
+
+%% Returns how many processes the kernel has killed for lack of memory, in the nearest cgroup that counts them.
+-spec kernel_kills(Proc :: string()) -> non_neg_integer() | unknown.
+kernel_kills(Proc) ->
+    Files = [filename:join(Folder, Name) || Folder <- cgroups(Proc), Name <- ["memory.events", "memory.oom_control"]],
+    first_count(Files).
+
+first_count([]) ->
+    unknown;
+first_count([File | Files]) ->
+    case [Count || <<"oom_kill ", Count/binary>> <- lines(File)] of
+        [Count] -> binary_to_integer(Count);
+        _ -> first_count(Files)
+    end.
 
 %% Returns the folders of the VM's cgroup and of its visible ancestors. A pod or a slice may have the limit.
 cgroups(Proc) ->

@@ -9,7 +9,7 @@
 -module(hermod_output).
 -behaviour(gen_server).
 
--export([start_link/3, stop/1, write/3, event/5, label/1]).
+-export([start_link/3, stop/1, flush/1, write/3, event/5, label/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export_type([output/0, item/0]).
 
@@ -25,7 +25,8 @@
   | {dropped, pos_integer()}                % the number of lines that a watchdog has dropped
   | {once, binary()}                        % a warning that each new worker would repeat
   | {event, logger:level(), io:format(), [term()]}
-  | {crash, hermod_watchdog:status(), Backtrace :: binary(), LastLines :: [binary()]}.
+  | {event, logger:level(), io:format(), [term()], [hermod_report:call()]}
+  | {crash, hermod_report:report()}.
 
 -record(state, {
     name :: hermod:name(),
@@ -34,6 +35,7 @@
     counts :: atomics:atomics_ref(),
     os_pid = 0 :: non_neg_integer(),                     % the OS pid of the last item's worker
     logged :: #{line | event | crash => pos_integer()} | undefined, % the counts of this second; undefined while there is nothing to log
+    kernel_kills = unknown :: non_neg_integer() | unknown, % see hermod_report:memory/3
     warned = #{} :: #{binary() => true},
     locations = #{} :: #{term() => unicode:chardata()}      % caches the locations of this second's crashes
 }).
@@ -60,6 +62,11 @@ start_link(Name, Loaded, MaxLines) ->
 stop(#output{pid = Pid}) ->
     unlink(Pid),
     try gen_server:stop(Pid, normal, ?STOP_MS) catch exit:_ -> exit(Pid, kill), ok end.
+
+%% Waits until the queued items are logged.
+-spec flush(output()) -> ok.
+flush(#output{pid = Pid}) ->
+    try gen_server:call(Pid, flush, infinity) catch exit:_ -> ok end.
 
 %% Queues an item, and never blocks. Crashes have a higher limit, so they are still queued when lines have filled the mailbox.
 -spec write(output(), OsPid :: non_neg_integer(), item()) -> ok.
@@ -97,9 +104,11 @@ drop(_, Counts) -> atomics:add(Counts, ?DROPPED_EVENTS, 1).
 
 -spec init(#state{}) -> {ok, #state{}}.
 init(State) ->
-    {ok, State}.
+    {ok, State#state{kernel_kills = hermod_memory_limit:kernel_kills("/proc/self")}}.
 
--spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_call}, #state{}}.
+-spec handle_call(term(), gen_server:from(), #state{}) -> {reply, ok | {error, unknown_call}, #state{}}.
+handle_call(flush, _, State) ->
+    {reply, ok, State};
 handle_call(_, _, State) ->
     {reply, {error, unknown_call}, State}.
 
@@ -150,23 +159,22 @@ log({line, Line}, State) ->
 log({event, Level, Format, Arguments}, State) ->
     log(Level, Format, Arguments, State),
     State;
-log({crash, Status, Backtrace, LastLines}, State = #state{os_pid = OsPid, counts = Counts, locations = Locations, loaded = Loaded}) ->
+log({event, Level, Format, Arguments, Calls}, State) ->
+    log(Level, Format ++ "~ts", Arguments ++ [hermod_report:describe_calls(Calls)], hermod_report:metadata(Calls), State),
+    State;
+log({crash, Report}, State = #state{os_pid = OsPid, locations = Locations, loaded = Loaded}) ->
+    #{status := Status, backtrace := Backtrace} = Report,
     Frames = hermod_backtrace:frames(Backtrace),
     Location = case Locations of
         #{Frames := Known} -> Known;
         #{} -> hermod_backtrace:describe(Frames, Loaded)
     end,
-    %% The last output before a crash matters most, and it may be among the dropped lines
-    LastOutput = case atomics:get(Counts, ?DROPPED_LINES) > 0 andalso LastLines of
-        [_ | _] -> ["\n  its last output:" | [["\n    ", Line] || Line <- LastLines]];
-        _ -> ""
-    end,
-    log(error, "the worker (~b) ended: ~ts~ts~ts~ts", [OsPid, cause(Status), Location, hermod_backtrace:sender(Backtrace), LastOutput], State),
-    State#state{locations = Locations#{Frames => Location}}.
-
-cause({signal, Signal}) when is_atom(Signal) -> [if C >= $a, C =< $z -> C - $a + $A; true -> C end || C <- atom_to_list(Signal)];
-cause({signal, Number}) -> ["signal ", integer_to_list(Number)];
-cause({exit_status, Status}) -> ["exit status ", integer_to_list(Status)].
+    Calls = maps:get(calls, Report, []),
+    {Memory, Kills} = hermod_report:memory(Report, State#state.kernel_kills, "/proc/self"),
+    Text = [hermod_report:cause(Status), Location, hermod_backtrace:sender(Backtrace), Memory,
+            hermod_report:describe_calls(Calls), hermod_report:output(Report)],
+    log(error, "the worker (~b) ended: ~ts", [OsPid, Text], hermod_report:metadata(Calls), State),
+    State#state{locations = Locations#{Frames => Location}, kernel_kills = Kills}.
 
 %% Errors and warnings from the node's own log keep their level. Its other log lines are of no interest to an application, so they become debug messages.
 log_line(Line, State) ->
@@ -186,5 +194,7 @@ log_dropped(State = #state{counts = Counts, max_lines = Max}) ->
     _ = Events > 0 andalso log(warning, "~b further log events were dropped", [Events], State),
     ok.
 
-log(Level, Format, Arguments, #state{name = Name, os_pid = OsPid}) ->
-    logger:log(Level, "~ts: " ++ Format, [label(Name) | Arguments], #{hermod => Name, os_pid => OsPid}).
+log(Level, Format, Arguments, State) -> log(Level, Format, Arguments, #{}, State).
+
+log(Level, Format, Arguments, Metadata, #state{name = Name, os_pid = OsPid}) ->
+    logger:log(Level, "~ts: " ++ Format, [label(Name) | Arguments], Metadata#{hermod => Name, os_pid => OsPid}).

@@ -4,7 +4,7 @@
 %% The owner of the port has to trap exits. When the owner exits, the watchdog stops the worker. The worker's output is forwarded to hermod_output.
 -module(hermod_watchdog).
 -export([node_command/1, open/5, fork/4, read/2, stop/1, kill/1, freeze/1, cancel/2, demand/2, close/1]).
--export([os_pid/1, last_lines/1, log_crash/2]).
+-export([os_pid/1, last_lines/1, log_crash/3, log_finding/1]).
 -export_type([watchdog/0, status/0, event/0]).
 
 -record(watchdog, {
@@ -13,6 +13,7 @@
     output :: hermod_output:output(),
     os_pid = 0 :: non_neg_integer(),  % the worker's OS pid
     frames = [] :: [binary()],        % the lines of a crash's backtrace, newest first
+    findings = hermod_findings:new() :: hermod_findings:findings(),
     last_lines = [] :: [binary()]     % the newest first
 }).
 -opaque watchdog() :: #watchdog{}.
@@ -74,7 +75,7 @@ report(?REPORT($P, Number), Watchdog) ->
     OsPid = binary_to_integer(Number),
     {{started, OsPid}, Watchdog#watchdog{os_pid = OsPid}};
 report(?REPORT($R, _), Watchdog) -> {ready, Watchdog};
-report(?REPORT($O, Line), Watchdog) -> write({line, Line}, Watchdog);
+report(?REPORT($O, Line), Watchdog) -> write({line, Line}, scan(Line, Watchdog));
 report(?REPORT($C, Line), Watchdog) -> write({line, <<Line/binary, " [cut]">>}, Watchdog);
 report(?REPORT($D, Count), Watchdog) -> write({dropped, binary_to_integer(Count)}, Watchdog);
 report(?REPORT($F, Line), Watchdog = #watchdog{frames = Frames}) -> {none, Watchdog#watchdog{frames = [Line | Frames]}};
@@ -99,6 +100,11 @@ signal(Text) ->
 write(Item, Watchdog = #watchdog{output = Output, os_pid = OsPid}) ->
     hermod_output:write(Output, OsPid, Item),
     {none, Watchdog}.
+
+scan(Line, Watchdog = #watchdog{findings = Before}) ->
+    {Finding, Findings} = hermod_findings:add(Line, Before),
+    log_finding(Finding, Watchdog),
+    Watchdog#watchdog{findings = Findings}.
 
 remember(Line, Watchdog = #watchdog{last_lines = Lines}) ->
     Watchdog#watchdog{last_lines = lists:sublist([Line | Lines], ?LAST_LINES)}.
@@ -146,6 +152,18 @@ last_lines(#watchdog{last_lines = Lines}) ->
     lists:reverse([hermod_text:printable(Line) || Line <- Lines]).
 
 %% Logs that the worker has exited by itself. For a crash, the log also has the location.
--spec log_crash(watchdog(), status()) -> ok.
-log_crash(Watchdog = #watchdog{output = Output, os_pid = OsPid, frames = Frames}, Status) ->
-    hermod_output:write(Output, OsPid, {crash, Status, iolist_to_binary([[Line, $\n] || Line <- lists:reverse(Frames)]), last_lines(Watchdog)}).
+-spec log_crash(watchdog(), status(), #{calls => [hermod_report:call()], sandbox => term()}) -> ok.
+log_crash(Watchdog = #watchdog{output = Output, os_pid = OsPid, frames = Frames, findings = Findings}, Status, Known) ->
+    Report = Known#{status => Status, backtrace => iolist_to_binary([[Line, $\n] || Line <- lists:reverse(Frames)]),
+                    last_lines => last_lines(Watchdog), finding => hermod_findings:kept(Findings),
+                    panic => hermod_findings:panic(Findings)},
+    hermod_output:write(Output, OsPid, {crash, Report}).
+
+%% Logs a sanitizer's last finding, for a worker that gets no crash report.
+-spec log_finding(watchdog()) -> ok.
+log_finding(Watchdog = #watchdog{findings = Findings}) -> log_finding(hermod_findings:kept(Findings), Watchdog).
+
+log_finding([], _) ->
+    ok;
+log_finding(Lines, #watchdog{output = Output, os_pid = OsPid}) ->
+    hermod_output:event(Output, OsPid, error, "in the worker (~b),~ts", [OsPid, hermod_report:output(#{finding => Lines})]).

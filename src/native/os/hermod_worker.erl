@@ -263,8 +263,17 @@ open_watchdog(Template, Listen, Cookie, Data = #data{context = #{output := Outpu
     hermod_watchdog:fork(Template, watchdog_options([], Data) ++ [Listen, Cookie], option(max_lines, Data), Output).
 
 watchdog_options(Variables, Data) ->
-    Sandbox = hermod_sandbox_options:watchdog_options(option(sandbox, Data), option(load, Data), Variables),
+    Sandbox = hermod_sandbox_options:watchdog_options(sandbox(Data), option(load, Data), Variables),
     memory_options(Data) ++ Sandbox.
+
+sandbox(Data = #data{context = #{options := Options = #{sandbox := Sandbox}}}) ->
+    case is_map(Sandbox) andalso hermod_command:needs_address_space(Options) of
+        true when is_integer(map_get(memory, Sandbox)) ->
+            warn_once(<<"the sandbox option memory has no effect under HERMOD_SANITIZE; use memory_limit">>, Data),
+            Sandbox#{memory := infinity};
+        _ ->
+            Sandbox
+    end.
 
 memory_options(Data) ->
     case hermod_memory_limit:watchdog_options(option(memory_limit, Data), "/proc/self") of
@@ -393,7 +402,11 @@ finish(Data = #data{watchdog = Watchdog, why = Why, status = Status, was_ready =
     IsPlanned = Why =:= replaced orelse Why =:= finished,
     %% A worker that fails during the child's first start is not logged, because start_link returns the reason
     ShouldReport = Why =/= stopped andalso (WasReady orelse not (IsPlanned orelse map_get(is_first_start, Context))),
-    _ = ShouldReport andalso report_end(Data),
+    case ShouldReport of
+        true when Why =:= undefined -> report_end(Data);
+        true -> hermod_watchdog:log_finding(Watchdog), report_end(Data);
+        false -> hermod_watchdog:log_finding(Watchdog)
+    end,
     Hint = hermod_sandbox_options:memory_hint(Lines, option(sandbox, Data)),
     {stop, {shutdown, #{why => with_memory_hint(Why, Data), status => Status, last_lines => Lines ++ Hint}}}.
 
@@ -404,19 +417,26 @@ with_memory_hint(Why, _) ->
 
 report_end(Data = #data{watchdog = Watchdog, why = Why, status = Status}) ->
     case Why of
-        undefined -> hermod_watchdog:log_crash(Watchdog, Status);
+        undefined -> hermod_watchdog:log_crash(Watchdog, Status, #{calls => calls(Data), sandbox => sandbox(Data)});
         replaced -> ok;
         finished -> ok;
         out_of_memory ->
-            warn("was ended: ~ts", [hermod_memory_limit:explain(option(memory_limit, Data), Data#data.last_bytes)], Data);
+            report_kill(hermod_memory_limit:explain(option(memory_limit, Data), Data#data.last_bytes), Data);
         _ when Why =:= timeout; Why =:= caller -> warn("was ended: ~ts (the function ~ts)", [explain(Why), element(2, Data#data.cancelled)], Data);
-        _ -> warn("was ended: ~ts", [explain(Why)], Data)
+        _ -> report_kill(explain(Why), Data)
     end,
     Reason = if Why =:= undefined -> Status; true -> Why end,
     case origin(Data) of
         template -> ok;
         _ -> hermod_telemetry:worker_stopped(option(name, Data), os_pid(Data), Reason)
     end.
+
+report_kill(Text, Data = #data{context = #{output := Output}}) ->
+    Event = {event, warning, "the worker (~b) was ended: ~ts", [os_pid(Data), Text], calls(Data)},
+    hermod_output:write(Output, os_pid(Data), Event).
+
+calls(#data{context = #{worker_number := Number, claims := Claims}, cancelled = Cancelled}) ->
+    hermod_report:calls(Number, case Cancelled of {Id, _, _} -> Id; undefined -> undefined end, Claims).
 
 explain(timeout) -> "a call took longer than its timeout, and did not return when it was cancelled";
 explain(caller) -> "the caller of its call had exited, and the call did not return when it was cancelled";

@@ -7,7 +7,7 @@
 -module(hermod_pool).
 -behaviour(gen_server).
 
--export([start_link/1, start/2, loaded/1, recorded/1, activate/1, info/1, restart/2]).
+-export([start_link/1, start/2, loaded/1, recorded/1, activate/1, info/1, os_pid/2, restart/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export_type([context/0]).
 
@@ -82,6 +82,9 @@ info(Name) ->
 with_memory(Worker = #{os_pid := undefined}) -> Worker#{memory => 0};
 with_memory(Worker = #{os_pid := OsPid}) -> Worker#{memory => hermod_system:resident_bytes(OsPid)}.
 
+-spec os_pid(pid(), Worker :: pos_integer()) -> pos_integer() | undefined.
+os_pid(Pool, Worker) -> gen_server:call(Pool, {os_pid, Worker}, infinity).
+
 %% Replaces all workers. Waits at most Timeout for the new ones.
 -spec restart(hermod:child(), timeout()) -> ok.
 restart(Name, Timeout) ->
@@ -147,6 +150,8 @@ handle_call(info, _, State = #state{slots = Slots, workers = Workers, lending = 
     Lists = #{programs => Current, draining => Replaced, isolated => hermod_blocks:workers(State#state.blocks)},
     Info = maps:map(fun(_, Numbers) -> [describe(Number, State) || Number <- Numbers] end, Lists),
     {reply, Info#{waiting => hermod_lending:waiting(Lending) + hermod_blocks:waiting(State#state.blocks)}, State};
+handle_call({os_pid, Number}, _, State) ->
+    {reply, map_get(os_pid, describe(Number, State)), State};
 handle_call(activate, _, State = #state{setup = Setup}) ->
     case hermod_setup:activate(Setup) of
         Setup -> {reply, ok, State};

@@ -1,0 +1,66 @@
+%% @private
+%% What a caller does when its worker has ended during its call: it saves the call, and notes the worker for
+%% Hermod.Error. `{error, Reason}' has no room for the worker, so the note is in the process dictionary.
+-module(hermod_crash).
+-export([save/5, note/2, take_os_pid/1]).
+
+-include("../hermod_call.hrl").
+
+-define(SAVE_MS, 5000).
+
+-spec note(hermod:reason(), OsPid :: non_neg_integer()) -> ok.
+note(Reason, OsPid) ->
+    put(?MODULE, {Reason, OsPid}),
+    ok.
+
+%% Returns the worker of the call that has just failed for this reason, and forgets it.
+-spec take_os_pid(hermod:reason()) -> non_neg_integer() | nil.
+take_os_pid(Reason) ->
+    case erase(?MODULE) of
+        {Reason, OsPid} -> OsPid;
+        _ -> nil
+    end.
+
+%% Another process writes the file, so a slow disk does not extend the call's timeout.
+-spec save(hermod_children:child(), #call{}, [term()], hermod:reason(), OsPid :: non_neg_integer()) -> ok.
+save(#{options := #{save_crashes := false}}, _, _, _, _) ->
+    ok;
+save(_, #call{is_setup = IsSetup}, _, Reason, _)
+        when IsSetup; Reason =:= stopped; Reason =:= timeout; Reason =:= stale_handle ->
+    ok;
+save(Child, Call = #call{kind = Kind, deadline = Deadline}, Arguments, Reason, OsPid) ->
+    Ms = if Kind =:= stream -> ?SAVE_MS; true -> min(?SAVE_MS, hermod_exchange:time_left(Deadline)) end,
+    try spawn_monitor(fun() -> write(Child, describe(Child, Call, Arguments, Reason, OsPid)) end) of
+        {_, Monitor} -> receive {'DOWN', Monitor, _, _, _} -> ok after Ms -> demonitor(Monitor, [flush]), ok end
+    catch
+        error:system_limit -> ok % the process table is full
+    end.
+
+describe(Child = #{name := Name, pool := Pool, options := Options}, Call, Arguments, Reason, OsPid) ->
+    #{module := Module, setup := Setup, sandbox := Sandbox, memory_limit := Limit} = Options,
+    {Kind, Function} = function(Child, Call),
+    #{child => hermod_output:label(Name), module => Module, kind => Kind, function => Function,
+      arguments => Arguments, setup => Setup, replay => try hermod_pool:recorded(Pool) catch exit:_ -> [] end,
+      sandbox => Sandbox =/= false, memory_limit => if is_integer(Limit) -> Limit; true -> infinity end,
+      reason => Reason, os_pid => OsPid, time => os:system_time(second)}.
+
+function(#{is_nif := true}, #call{function = Function}) ->
+    {nif, Function};
+function(_, #call{kind = stream, function = Exported}) ->
+    <<"stream ", Function/binary>> = atom_to_binary(Exported),
+    {stream, binary_to_atom(Function)};
+function(_, #call{function = Function}) ->
+    {call, Function}.
+
+write(#{output := Output, options := #{save_crashes := Folder}}, Saved) ->
+    #{function := Function, arguments := Arguments, os_pid := OsPid} = Saved,
+    Written = case hermod_crash_file:encode(Saved) of
+        {ok, Bytes} -> hermod_crash_folder:add(Folder, OsPid, Bytes);
+        Error -> Error
+    end,
+    Outcome = case Written of
+        {ok, Path} -> ["is saved in ", Path];
+        {error, Problem} -> ["is not saved: ", Problem]
+    end,
+    hermod_output:event(Output, OsPid, warning, "the call of ~ts/~b in the worker (~b) ~ts",
+                        [Function, length(Arguments), OsPid, Outcome]).
