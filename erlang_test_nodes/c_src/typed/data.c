@@ -2,6 +2,10 @@
 #include <hermod/native.h>
 #include <stdlib.h>
 
+_Static_assert(HM_CODEC_CUSTOM == 16 && offsetof(struct hm_codec, write) == 9 * sizeof(void *) &&
+                   sizeof(struct hm_field) == 3 * sizeof(void *),
+               "libraries that were compiled with 0.3 have these numbers");
+
 #define SAME(type) \
     HM_DEF(type, same_##type, (type, value)) { return value; }
 
