@@ -29,6 +29,11 @@ start(Options) -> start("callback", Options).
 start(Name, Options) ->
     unruly:start([{load, library(Name)}, {timeout, ?PATIENCE}, {grace, ?PATIENCE} | Options]).
 
+%% A worker without handles is replaced if a cancelled call is slow to return, as on a busy machine.
+start_with_handle(Options) ->
+    start(Options),
+    put(handle, value(new, [0])).
+
 identity() -> callback(fun(Value) -> Value end).
 
 %% Runs Fun inside a callback, and returns the call's result.
@@ -102,7 +107,7 @@ sources_are_closed(_) ->
     closed_once().
 
 streams_pull_and_call_back(_) ->
-    start([]),
+    start_with_handle([]),
     OsPid = os_pid(),
     Tag = callback(fun(N) -> {self(), N} end),
     ?assertEqual([{self(), N} || N <- lists:seq(1, 100)], items(open(map, [source(lists:seq(1, 100)), Tag]))),
@@ -153,6 +158,7 @@ nested_calls(_) ->
     start([]),
     ?assertEqual({ok, {error, reentrant}}, inside(fun() -> call(os_pid, []) end)),
     ?assertEqual({ok, {error, reentrant}}, inside(fun() -> hermod:next(open(map, [digits(), identity()])) end)),
+    ?assertEqual({ok, {error, reentrant}}, inside(fun() -> elsewhere(fun() -> call(os_pid, []) end) end)),
     Nested = callback(fun(_) -> call(os_pid, []) end),
     ?assertEqual([{error, reentrant}], items(open(map, [source([1]), Nested]))).
 
@@ -161,11 +167,11 @@ nested_calls_never_deadlock(_) ->
     ?assertEqual({ok, {ok, 1}}, inside(fun() -> inside(fun() -> 1 end) end)),
     ?assertEqual({ok, {ok, {error, reentrant}}}, inside(fun() -> inside(fun() -> call(alive, []) end) end)),
     value(trade, [1, callback(fun(Box) -> {error, reentrant} = call(get, [Box]), Box end)]),
-    ?assertEqual({error, different_workers}, call(trade, [1, callback(fun(_) -> value(new, [1]) end)])),
     Callers = [pause_in_callback(fun() -> call(failures, []) end) || _ <- [1, 2]],
     [Caller ! continue || Caller <- Callers],
     Results = [?EXPECT({Caller, {ok, Result}}, Result) || Caller <- Callers],
-    ?assertMatch([{error, reentrant}, {ok, _}], lists:sort(Results)).
+    ?assertMatch([{error, reentrant}, {ok, _}], lists:sort(Results)),
+    ?assertEqual({error, different_workers}, call(trade, [1, callback(fun(_) -> value(new, [1]) end)])).
 
 %% Returns a process that waits in a callback. It runs Fun at `continue', and sends the call's result.
 pause_in_callback(Fun) ->
@@ -175,7 +181,7 @@ pause_in_callback(Fun) ->
     ?EXPECT({paused, Caller}, Caller).
 
 abandoned_calls_keep_the_worker(_) ->
-    start([]),
+    start_with_handle([]),
     exit(pause_in_callback(fun() -> ok end), kill),
     ?assertEqual(1, value(failures, [])),
     OsPid = os_pid(),
@@ -198,7 +204,7 @@ the_worker_ends_in_a_callback(_) ->
     ?assertEqual({error, stopped}, ?EXPECT({Caller, Result}, Result)).
 
 limits_keep_the_worker(_) ->
-    start([{max_result, 10000}]),
+    start_with_handle([{max_result, 10000}]),
     ?assertError(system_limit, call(apply, [identity(), lists:seq(1, 10000)])),
     Deep = lists:foldl(fun(_, Inner) -> {Inner, 1} end, 1, lists:seq(1, 100000)),
     ?assertError(system_limit, inside(fun() -> Deep end)),
