@@ -52,5 +52,30 @@ defmodule GunzipTest do
     assert path |> Gunzip.gunzip() |> Enum.count() == 128
   end
 
+  test "the input can be a stream", %{path: path, text: text} do
+    assert path |> File.open!() |> IO.binstream(1000) |> inflated() == text
+    assert inflated(for <<byte <- :zlib.gzip("a") <> :zlib.gzip("b")>>, do: <<byte>>) == "ab"
+    assert ["", :zlib.gzip("a")] |> Stream.cycle() |> Stream.take(4) |> inflated() == "aa"
+    assert inflated(MapSet.new([:zlib.gzip("a")])) == "a"
+  end
+
+  test "the input is closed once, when the consumer stops or the input raises" do
+    input = &Stream.resource(fn -> nil end, &1, fn _ -> send(self(), :closed) end)
+    endless = input.(&{[:zlib.gzip("a")], &1})
+    assert endless |> Gunzip.inflate() |> Enum.take(2) == ["a", "a"]
+    assert_received :closed
+    assert catch_throw(inflated(input.(fn _ -> throw(:oops) end))) == :oops
+    assert_received :closed
+    refute_received :closed
+  end
+
+  test "input that is truncated or not in gzip format fails" do
+    assert_raise RuntimeError, "unexpected end of input", fn -> inflated([<<31, 139>>]) end
+    assert_raise RuntimeError, "incorrect header check", fn -> inflated(["plain text"]) end
+    assert_raise ArgumentError, ~r/expected an Enumerable/, fn -> inflated("log.gz") end
+  end
+
+  defp inflated(input), do: input |> Gunzip.inflate() |> Enum.join()
+
   defp os_pid, do: hd(Hermod.info(Gunzip).programs).os_pid
 end

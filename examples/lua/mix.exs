@@ -1,0 +1,21 @@
+defmodule Lua.MixProject do
+  use Mix.Project
+
+  # Where to fetch Hermod from. The default is the clone that contains this example.
+  @hermod System.get_env("HERMOD_GIT", Path.expand("../..", __DIR__))
+
+  def project do
+    [
+      app: :lua,
+      version: "0.1.0",
+      elixir: "~> 1.14",
+      compilers: [:hermod] ++ Mix.compilers(),
+      hermod: [pkg_config: ["lua5.4"]],
+      deps: [{:hermod, "~> 0.4", git: @hermod}]
+    ]
+  end
+
+  def application do
+    [extra_applications: [:logger], mod: {Lua.Application, []}]
+  end
+end
