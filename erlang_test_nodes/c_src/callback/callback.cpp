@@ -22,7 +22,9 @@ int total(hermod::source<std::string> items, const std::function<int(const std::
 }
 HM_EXPORT(total, items, price)
 
-int trade(std::function<Box *(std::unique_ptr<Box>)> with) { return with(std::make_unique<Box>(7))->value; }
+int trade(const std::function<Box *(std::unique_ptr<Box>)> &with) {
+    return with(std::make_unique<Box>(7))->value;
+}
 HM_EXPORT(trade)
 
 void again_in_destructor(std::function<void()> act) {
@@ -38,7 +40,7 @@ void on_thread(std::function<void()> act) { std::thread(act).join(); }
 HM_EXPORT(on_thread)
 
 void use_first(std::function<void()> act) {
-    static auto first = act;
+    static auto first = std::move(act);
     first();
 }
 HM_EXPORT(use_first)

@@ -25,8 +25,9 @@ defmodule GunzipTest do
   end
 
   test "stopping early keeps the worker", %{path: path} do
-    assert [_, _, _] = path |> Gunzip.gunzip() |> Enum.take(3)
     os_pid = os_pid()
+    assert [_, _, _] = path |> Gunzip.gunzip() |> Enum.take(3)
+    await_idle()
     assert path |> Gunzip.gunzip() |> Enum.count() == 128
     assert os_pid() == os_pid
   end
@@ -76,6 +77,14 @@ defmodule GunzipTest do
   end
 
   defp inflated(input), do: input |> Gunzip.inflate() |> Enum.join()
+
+  # A worker that is slow to stop is replaced if another call waits for it.
+  defp await_idle do
+    if hd(Hermod.info(Gunzip).programs).busy do
+      Process.sleep(5)
+      await_idle()
+    end
+  end
 
   defp os_pid, do: hd(Hermod.info(Gunzip).programs).os_pid
 end
