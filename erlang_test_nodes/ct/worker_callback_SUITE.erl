@@ -158,15 +158,24 @@ nested_calls(_) ->
     start([]),
     ?assertEqual({ok, {error, reentrant}}, inside(fun() -> call(os_pid, []) end)),
     ?assertEqual({ok, {error, reentrant}}, inside(fun() -> hermod:next(open(map, [digits(), identity()])) end)),
-    ?assertEqual({ok, {error, reentrant}}, inside(fun() -> elsewhere(fun() -> call(os_pid, []) end) end)),
+    {ok, Server} = gen_server:start_link(?MODULE, nil, []),
+    ?assertEqual({ok, {error, reentrant}}, inside(fun() -> gen_server:call(Server, os_pid, infinity) end)),
+    gen_server:stop(Server),
     Nested = callback(fun(_) -> call(os_pid, []) end),
     ?assertEqual([{error, reentrant}], items(open(map, [source([1]), Nested]))).
+
+%% A server that calls the child
+init(State) -> {ok, State}.
+handle_call(Function, _, State) -> {reply, call(Function, []), State}.
 
 nested_calls_never_deadlock(_) ->
     start([{size, 2}]),
     ?assertEqual({ok, {ok, 1}}, inside(fun() -> inside(fun() -> 1 end) end)),
     ?assertEqual({ok, {ok, {error, reentrant}}}, inside(fun() -> inside(fun() -> call(alive, []) end) end)),
     value(trade, [1, callback(fun(Box) -> {error, reentrant} = call(get, [Box]), Box end)]),
+    Inner = open(map, [source(lists:seq(1, 40)), identity()]),
+    Pull = fun Next(next) -> case hermod:next(Inner) of {ok, Item} -> {Item, Next}; done -> done end end,
+    ?assertEqual(lists:seq(1, 40), items(open(map, [source(Pull), identity()]))),
     Callers = [pause_in_callback(fun() -> call(failures, []) end) || _ <- [1, 2]],
     [Caller ! continue || Caller <- Callers],
     Results = [?EXPECT({Caller, {ok, Result}}, Result) || Caller <- Callers],
