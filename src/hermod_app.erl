@@ -1,6 +1,6 @@
 %% @private
-%% The application has no processes of its own. It only applies the configuration of NIF libraries, because a release
-%% has read runtime.exs by the time it starts.
+%% The application has no processes of its own. It only checks NIF libraries and applies their configuration,
+%% because a release has read runtime.exs by the time it starts.
 -module(hermod_app).
 -behaviour(application).
 -behaviour(supervisor).
@@ -8,12 +8,17 @@
 
 -spec start(application:start_type(), term()) -> {ok, pid()} | {error, term()}.
 start(_, _) ->
-    Compiler = 'Elixir.Hermod.Compiler.Nifs',
-    _ = whereis('Elixir.Mix.ProjectStack') =/= undefined andalso code:ensure_loaded(Compiler) =:= {module, Compiler} andalso
-        apply(Compiler, warn_without_compiler, []),
-    case hermod_nif_libraries:activate_all() of
-        ok -> {ok, _} = supervisor:start_link(?MODULE, []);
-        Error -> Error
+    warn_of_mix_project(),
+    case {hermod_nif_guard:check_all(), hermod_nif_libraries:activate_all()} of
+        {ok, ok} -> {ok, _} = supervisor:start_link(?MODULE, []);
+        {ok, Error} -> Error;
+        {Error, _} -> Error
+    end.
+
+warn_of_mix_project() ->
+    case whereis('Elixir.Mix.ProjectStack') =/= undefined andalso code:ensure_loaded('Elixir.Hermod.Compiler.Nifs') of
+        {module, Compiler} -> Compiler:warn_without_compiler();
+        _ -> ok
     end.
 
 -spec stop(term()) -> ok.

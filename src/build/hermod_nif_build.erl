@@ -4,12 +4,13 @@
 %% Several applications can share a build directory, so one file there records the list of each. A module is restored when no
 %% list names it any more. Nothing outside the build directory is written, even through symbolic links.
 -module(hermod_nif_build).
--export([read/1, candidates/1, resolve/2, warnings/2, recorded/1, update/2]).
+-export([read/1, candidates/1, resolve/2, warnings/2, recorded/1, listings/1, update/2]).
 -export_type([project/0, listed/0]).
 
 -include_lib("kernel/include/file.hrl").
 
 -define(RECORD, ".hermod-nifs").
+-define(OWN_RECORD, "hermod.nifs"). % in an application's ebin/, so that its list travels with a release
 -define(COPY, ".hermod-ebin").
 
 %% `apps' are the project's application and its dependencies. Their folders are relative to `build'.
@@ -99,16 +100,28 @@ recorded(Build) ->
      || {{Module, Folder}, _} <- wanted(read_record(Build)),
         {ok, Beam} <- [file:read_file(beam_file(Build, Folder, Module))], hermod_nif_patch:loads_nif(Beam)].
 
+%% Returns the modules that are listed for the applications in a code path.
+-spec listings(Ebins :: [file:filename()]) -> [hermod_nif:listing()].
+listings(Ebins) ->
+    Builds = lists:usort([filename:dirname(filename:dirname(filename:dirname(Ebin)))
+                          || Ebin <- Ebins, filename:basename(Ebin) =:= "ebin"]),
+    Lists = lists:flatmap(fun read_record/1, Builds)
+        ++ lists:append([read_lists(filename:join(Ebin, ?OWN_RECORD)) || Ebin <- Ebins]),
+    [{Module, App, Options} || {{Module, _}, {App, Options}} <- wanted(lists:usort(Lists))].
+
 %% Replaces the project's list, then patches and restores files. Returns the files that are patched now or were before, and the modules that failed.
 -spec update([listed()], project()) -> {[{module(), file:filename_all()}], Problems :: [{module(), unicode:chardata()}]}.
-update(Listed, #{app := App, rank := Rank, build := Build}) ->
+update(Listed, #{app := App, rank := Rank, build := Build, apps := Apps}) ->
     Before = read_record(Build),
     Others = [List || List = {_, Other, _} <- Before, Other =/= App, is_present(Build, Other)],
-    Lists = lists:sort([{Rank, App, Listed} || Listed =/= []] ++ Others),
+    Own = [{Rank, App, Listed} || Listed =/= []],
+    Lists = lists:sort(Own ++ Others),
     Wanted = wanted(Lists),
     %% Restore, write the record, then patch. In this order, the record lists each module as long as its file may be patched.
     Restored = [{Module, Folder, set(Build, Folder, Module, original)} || {Key = {Module, Folder}, _} <- wanted(Before), not lists:keymember(Key, 1, Wanted)],
     Lists =:= Before orelse write_record(Build, Lists),
+    lists:foreach(fun(Folder) -> write_own_record(filename:join([Build, Folder, "ebin", ?OWN_RECORD]), Own) end,
+                  proplists:get_all_values(App, Apps)),
     All = Restored ++ [{Module, Folder, set(Build, Folder, Module, Settings)} || {{Module, Folder}, Settings} <- Wanted],
     {[{Module, beam_file(Build, Folder, Module)} || {Module, Folder, ok} <- All], [{Module, Problem} || {Module, _, {error, Problem}} <- All]}.
 
@@ -117,13 +130,22 @@ wanted(Lists) -> lists:ukeysort(1, [{{Module, Folder}, {App, Options}} || {_, Ap
 is_present(_, undefined) -> true;
 is_present(Build, App) -> filelib:wildcard("*/" ++ atom_to_list(App), unicode:characters_to_list(Build)) =/= [].
 
-read_record(Build) ->
-    case file:read_file(filename:join(Build, ?RECORD)) of
+read_record(Build) -> read_lists(filename:join(Build, ?RECORD)).
+
+read_lists(File) ->
+    case file:read_file(File) of
         {ok, Bytes} -> try binary_to_term(Bytes) catch error:badarg -> [] end;
         {error, _} -> []
     end.
 
 write_record(Build, Lists) -> ok = file:write_file(filename:join(Build, ?RECORD), term_to_binary(Lists)).
+
+write_own_record(File, Lists) ->
+    case read_lists(File) of
+        Lists -> ok;
+        _ when Lists =:= [] -> ok = file:delete(File);
+        _ -> ok = filelib:ensure_dir(File), ok = file:write_file(File, term_to_binary(Lists))
+    end.
 
 %% A missing file is not an error here: its application is not compiled yet, or no longer has the module.
 set(Build, Folder, Module, Settings) ->

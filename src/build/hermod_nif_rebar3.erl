@@ -45,7 +45,8 @@ patch({ok, Entries}, Project) ->
 provide_program(#{build := Build, apps := Apps}) ->
     Ebins = [filename:join([Build, Folder, "ebin"]) || {App, Folder} <- Apps, App =/= hermod],
     IsNeeded = hermod_program:is_pending() andalso
-        (filelib:is_regular("priv/native.so") orelse lists:any(fun hermod_program:starts_child/1, Ebins)),
+        (filelib:wildcard("priv/native{,-*}.so") =/= [] orelse hermod_program:is_child_in_files([])
+         orelse lists:any(fun hermod_program:starts_child/1, Ebins)),
     case IsNeeded andalso hermod_program:build(linked) of
         error -> ["the program that runs C code and children cannot be built"];
         _ -> []

@@ -2,7 +2,7 @@
 %% Builds priv/hermod when a project turns out to need it. For a project with `nifs', the dependency's own
 %% compilation has made only the two small programs.
 -module(hermod_program).
--export([is_pending/0, starts_child/1, build/1]).
+-export([is_pending/0, starts_child/1, is_child_in_files/1, build/1]).
 
 -define(IS_HERMOD(Module), (Module =:= hermod orelse Module =:= 'Elixir.Hermod')).
 
@@ -47,6 +47,21 @@ uses_name(Tuple) when is_tuple(Tuple) -> uses_name(tuple_to_list(Tuple));
 uses_name(Map) when is_map(Map) -> uses_name(maps:values(Map));
 uses_name(Fun) when is_function(Fun) -> uses_name(erlang:fun_info(Fun, module));
 uses_name(Other) -> ?IS_HERMOD(Other).
+
+%% Whether the configuration or a script of the project in the current folder names a child. `Others' are files
+%% that may lie outside the usual folders.
+-spec is_child_in_files(Others :: [file:filename_all()]) -> boolean().
+is_child_in_files(Others) ->
+    Files = filelib:wildcard("{config,rel,priv}/**/*.{exs,eex,escript,config,config.src}")
+        ++ filelib:wildcard("sys.config{,.src}") ++ Others,
+    lists:any(fun file_names_child/1, Files).
+
+file_names_child(File) ->
+    Child = "\\bHermod\\b(?!\\.\\w)|{\\s*:?hermod\\s*,|\\b[Hh]ermod[.:](start_link|child_spec)",
+    case file:read_file(File) of
+        {ok, Text} -> re:run(Text, ["^(?!\\s*(#(?!{)|%(?!{))).*(", Child, ")"], [multiline]) =/= nomatch;
+        {error, _} -> false
+    end.
 
 %% ---- the build
 

@@ -41,6 +41,7 @@ replace(Module, Library) ->
         Old = find(Module),
         install(Module, with_recorded(Library)),
         _ = spawn(fun hermod_nif_shutdown:ensure_started/0), % its supervisor may be waiting for on_load
+        _ = spawn(fun hermod_nif_guard:ensure_started/0),
         case {Old, Library} of
             {undefined, _} -> ok;
             {#{pool := Pool}, #{pool := Pool}} -> ok;

@@ -99,7 +99,9 @@ defmodule Hermod.Compiler.Nifs do
     |> :hermod_nif_patch.is_patched()
   end
 
-  defp update(entries) do
+  defp update(entries), do: :hermod_nif_guard.exclusively(fn -> update_files(entries) end)
+
+  defp update_files(entries) do
     project = project()
     {listed, not_found} = :hermod_nif_build.resolve(entries, project)
     {files, failed} = :hermod_nif_build.update(listed, project)

@@ -32,8 +32,11 @@ defmodule Hermod.Compiler.Program do
         do: ebin
   end
 
-  defp child_in_config?,
-    do: Enum.any?(Path.wildcard("config/*.exs"), &(File.read!(&1) =~ ~r/\{\s*(Hermod|:hermod),/))
+  defp child_in_config? do
+    config = Mix.Project.config()
+    files = for {_, release} when is_list(release) <- config[:releases] || [], do: release[:runtime_config_path]
+    :hermod_program.is_child_in_files(Enum.filter([config[:config_path] | files], &is_binary/1))
+  end
 
   defp build do
     with :error <- :hermod_program.build(Mix.Project.deps_paths()[:hermod] || :linked) do

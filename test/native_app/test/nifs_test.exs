@@ -168,14 +168,73 @@ defmodule MyApp.NifsTest do
         Application.stop(:hermod)
         file = Path.join(Mix.Project.compile_path(), "Elixir.Own.Nif.beam")
         File.write!(file, :hermod_nif_patch.original(File.read!(file)))
+        for step <- [:purge, :delete, :purge], do: apply(:code, step, [Own.Nif])
         Application.start(:hermod)
+        :worker = place.(Own.Nif, :#{app})
         Logger.flush()
         """)
 
       assert output =~
                "Own.Nif is listed in nifs:, but runs in the VM, because it was compiled again to measure"
 
-      assert output =~ "because it was compiled without Hermod"
+      assert output =~ "was compiled without Hermod; it has been moved into a worker"
+    end)
+  end
+
+  # logged.(words) waits for a line of the log
+  @logged """
+  script = self()
+  :logger.add_primary_filter(:forward, {fn event, _ -> send(script, event) end, nil})
+  logged = fn words ->
+    Enum.find(Stream.repeatedly(fn -> receive do: (%{msg: message} -> inspect(message)) end), & &1 =~ words)
+  end
+  """
+
+  test "a module that a shell loads is moved again, or is unloaded if it would lose its sandbox" do
+    with_project(fn app ->
+      make_dependency()
+      elixir_nif(".", app, Own.Nif)
+      # Without the call at compile time
+      write("lib/nif.ex", hd(String.split(File.read!("lib/nif.ex"), "\n\n")))
+      project(app, [Own.Nif, :made], deps: [{:made, path: "vendor/made"}])
+
+      run("""
+      #{@logged}
+      {:ok, _} = Application.ensure_all_started(:hermod)
+
+      for {edit, load} <- [r: fn -> IEx.Helpers.r(Own.Nif) end, c: fn -> IEx.Helpers.c("lib/nif.ex") end] do
+        File.write!("lib/nif.ex", String.replace(File.read!("lib/nif.ex"), "@on_load", "def \#{edit}, do: 0; @on_load"))
+        load.()
+        0 = apply(Own.Nif, edit, [])
+        logged.("Own.Nif is listed in nifs:, but was loaded into the VM")
+        0 = apply(Own.Nif, edit, [])
+        true = Own.Nif.os_pid() != vm
+      end
+
+      {:ok, _} = :c.c(~c"vendor/made/made.erl")
+      logged.("made is listed in nifs:, but was loaded into the VM")
+      :worker = place.(:made, :made)
+
+      Application.put_env(:#{app}, :made, sandbox: [read: ["missing"]])
+      {:ok, _} = :c.c(~c"vendor/made/made.erl")
+      logged.("made is listed in nifs:, but would run in the VM without its sandbox")
+      {false, false} = {:code.is_loaded(:made), mapped?.(:made)}
+      """)
+    end)
+  end
+
+  test "a child in the configuration or a script needs the large program" do
+    with_project(fn _ ->
+      for {file, text, child?} <- [
+            {"config/config.exs", "# Hermod\nconfig :hermod, ignored: Hermod.Error", false},
+            {"config/prod/more.exs", "config :shop, children: [%{module: Hermod}]", true},
+            {"config/sys.config.src", "[{shop, [{start, {hermod, start_link, []}}]}].", true},
+            {"priv/seeds.exs", "Hermod.start_link(options)", true}
+          ] do
+        write(file, text)
+        assert :hermod_program.is_child_in_files([]) == child?, file
+        File.rm!(file)
+      end
     end)
   end
 
@@ -271,7 +330,7 @@ defmodule MyApp.NifsTest do
     end)
   end
 
-  test "a stripped release loads the library in a worker while it boots" do
+  test "a stripped release loads the library in a worker while it boots, or says that it does not" do
     with_project(fn app ->
       mix_dependency("vendor/tiny")
 
@@ -287,7 +346,9 @@ defmodule MyApp.NifsTest do
       defmodule Shop do
         def show do
           #{@helpers}
-          IO.inspect({:code.get_mode(), place.(Tiny.Nif, :tiny), length(Hermod.info(Tiny.Nif).programs)})
+          where = place.(Tiny.Nif, :tiny)
+          IO.inspect({:code.get_mode(), where, where == :worker and length(Hermod.info(Tiny.Nif).programs)})
+          Logger.flush()
           System.halt()
         end
       end
@@ -295,8 +356,14 @@ defmodule MyApp.NifsTest do
 
       write("rel/vm.args.eex", "-start_epmd false -dist_listen false -s Elixir.Shop show")
       with_hermod("mix release --path moved")
+      with_hermod("mix do deps.compile --force + release --no-compile --path unmoved")
       sh("rm -r vendor _build")
       assert sh("RELEASE_NODE=shop@localhost moved/bin/shop start") == "{:embedded, :worker, 2}\n"
+
+      start = "RELEASE_DISTRIBUTION=none ERL_CRASH_DUMP_SECONDS=0 unmoved/bin/shop start"
+      assert sh(start) =~ "Tiny.Nif is listed in nifs:, but runs in the VM"
+      File.write!("unmoved/releases/0.1.0/runtime.exs", ", sandbox: true", [:append])
+      assert sh("! #{start}") =~ "would run in the VM without its sandbox"
     end)
   end
 

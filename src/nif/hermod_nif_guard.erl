@@ -1,0 +1,180 @@
+%% @private
+%% Notices when a listed module is loaded without its patch, as by a shell's `c', and moves it into a worker again.
+%%
+%% The VM has no hook for loading code, and erlang:load_nif/2 is an instruction that can't be traced. So this
+%% process has a meta trace on the functions that every code loader calls. It learns of a load only afterwards.
+-module(hermod_nif_guard).
+-behaviour(gen_server).
+-export([ensure_started/0, add/1, check_all/0, exclusively/1]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+
+-define(RETRY_MS, 200).
+
+%% `pending' has unpatched code that is being loaded. A trace session lasts as long as a process holds it.
+-type state() :: #{pending := #{module() => Beam :: binary()}, session := term()}.
+
+%% Starts nothing if no module is listed. A rebar3 project need not start the application hermod, so the
+%% supervisor is kernel's.
+-spec ensure_started() -> ok.
+ensure_started() ->
+    Child = #{id => ?MODULE, start => {gen_server, start_link, [{local, ?MODULE}, ?MODULE, [], []]},
+              modules => [?MODULE], restart => temporary},
+    try supervisor:start_child(kernel_safe_sup, Child) of _ -> ok catch exit:_ -> ok end.
+
+%% Also guards these modules, which no build has listed.
+-spec add([hermod_nif:listing()]) -> ok.
+add(Listings) ->
+    persistent_term:put(?MODULE, lists:ukeysort(1, Listings ++ persistent_term:get(?MODULE, []))),
+    ensure_started().
+
+listings() -> lists:ukeysort(1, persistent_term:get(?MODULE, []) ++ hermod_nif_build:listings(code:get_path())).
+
+%% Runs a function that loads or unloads listed modules.
+-spec exclusively(fun(() -> Value)) -> Value.
+exclusively(Fun) -> global:trans({?MODULE, self()}, Fun, [node()]).
+
+%% ---- at the start of the application
+
+%% Fails if a module that requires a sandbox runs in the VM, or is going to.
+-spec check_all() -> ok | {error, binary()}.
+check_all() ->
+    ensure_started(),
+    hd([Error || Listing <- listings(), {error, _} = Error <- [check(Listing)]] ++ [ok]).
+
+%% A loaded module is not moved, because its application may already have set the library up.
+check(Listing = {Module, _, _}) ->
+    case {code:is_loaded(Module), unpatched_file(Module)} of
+        {{file, cover_compiled}, _} -> warn_of_cover(Module);
+        {_, none} -> ok;
+        {false, {File, Beam}} -> check_moved(Listing, move(Listing, File, Beam));
+        {_, {_, Beam}} ->
+            case is_current(Module, Beam) of
+                true -> stays(Listing, "it was compiled without Hermod; compile the whole project again");
+                false -> ok
+            end
+    end.
+
+check_moved({Module, _, _}, ok) -> warn(Module, "was compiled without Hermod; it has been moved into a worker");
+check_moved(Listing, {error, Why}) -> stays(Listing, ["it was compiled without Hermod, and ", Why]).
+
+unpatched_file(Module) ->
+    hd([{File, Beam} || {_, Beam, File} <- [code:get_object_code(Module)], is_unpatched(Beam)] ++ [none]).
+
+stays(Listing = {Module, _, _}, Why) ->
+    case requires_sandbox(Listing) of
+        true -> {error, text(Module, ["would run in the VM without its sandbox, because ", Why])};
+        false -> warn(Module, ["runs in the VM, because ", Why])
+    end.
+
+%% ---- later loads
+
+-spec init([]) -> {ok, state()} | ignore.
+init([]) ->
+    OnReturn = [{'_', [], [{message, false}, {return_trace}]}],
+    Patterns = [{{erlang, prepare_loading, 2}, true},
+                {{erlang, finish_loading, 1}, OnReturn},
+                {{erlang, finish_after_on_load, 2}, OnReturn}],
+    case listings() of
+        [] -> ignore;
+        _ -> {ok, #{pending => #{}, session => trace(Patterns)}}
+    end.
+
+%% Since OTP 27, a session keeps the patterns apart from those of debugging tools.
+-if(?OTP_RELEASE >= 27).
+trace(Patterns) ->
+    Session = trace:session_create(?MODULE, self(), []),
+    lists:foreach(fun({Function, Match}) -> trace:function(Session, Function, Match, [meta]) end, Patterns),
+    Session.
+-else.
+trace(Patterns) ->
+    lists:foreach(fun({Function, Match}) -> erlang:trace_pattern(Function, Match, [meta]) end, Patterns).
+-endif.
+
+-spec handle_call(term(), gen_server:from(), state()) -> {reply, {error, unknown_call}, state()}.
+handle_call(_, _, State) -> {reply, {error, unknown_call}, State}.
+
+-spec handle_cast(term(), state()) -> {noreply, state()}.
+handle_cast(_, State) -> {noreply, State}.
+
+-spec handle_info(term(), state()) -> {noreply, state()} | {noreply, state(), timeout()}.
+handle_info({trace_ts, _, call, {erlang, prepare_loading, [Module, Beam]}, _}, State = #{pending := Pending})
+  when is_binary(Beam) ->
+    case is_unpatched(Beam) andalso lists:keymember(Module, 1, listings()) of
+        true -> review(State#{pending := Pending#{Module => Beam}});
+        false -> review(State)
+    end;
+handle_info(_, State) ->
+    review(State).
+
+review(State = #{pending := Pending}) ->
+    Loaded = maps:filter(fun is_current/2, Pending),
+    case map_size(Loaded) > 0 andalso {compiling, is_mix_compiling()} of
+        false ->
+            {noreply, State};
+        {compiling, true} ->
+            {noreply, State, ?RETRY_MS};
+        {compiling, false} ->
+            exclusively(fun() -> maps:foreach(fun move_back/2, maps:filter(fun is_current/2, Loaded)) end),
+            {noreply, State#{pending := maps:without(maps:keys(Loaded), Pending)}}
+    end.
+
+%% Code that is being compiled may hold resources of the library. Hermod's compiler unloads the module afterwards.
+is_mix_compiling() ->
+    whereis('Elixir.Mix.ProjectStack') =/= undefined andalso
+        lists:member('Elixir.Mix.Compilers.Elixir',
+                     [Module || Pid <- processes(), {_, Stack} <- [process_info(Pid, current_stacktrace)],
+                                {Module, _, _, _} <- Stack]).
+
+move_back(Module, Beam) ->
+    %% listings/0 calls the code server, which has therefore noted the module's file before code:which/1 asks.
+    Listing = lists:keyfind(Module, 1, listings()),
+    case {Listing, code:which(Module)} of
+        {false, _} -> ok;
+        {_, cover_compiled} -> warn_of_cover(Module);
+        {_, File} -> report(Listing, move(Listing, File, Beam))
+    end.
+
+report({Module, _, _}, ok) ->
+    warn(Module, "was loaded into the VM without Hermod; it has been moved into a worker");
+report(Listing = {Module, _, _}, {error, Why}) ->
+    case stays(Listing, ["it was loaded without Hermod, and ", Why]) of
+        ok ->
+            ok;
+        {error, Text} ->
+            _ = [code:Step(Module) || Step <- [purge, delete, purge]],
+            logger:error("~ts; it has been unloaded", [Text])
+    end.
+
+%% ---- both
+
+%% Purging the original code unloads its library.
+move({Module, App, Options}, File, Beam) ->
+    case hermod_nif_patch:patch(Beam, App, Options) of
+        {ok, Patched} ->
+            case code:load_binary(Module, File, Patched) of
+                {module, _} -> _ = code:soft_purge(Module), ok;
+                {error, Reason} -> {error, io_lib:format("it does not load in a worker (~tw)", [Reason])}
+            end;
+        Error ->
+            Error
+    end.
+
+%% A loader may be given any bytes.
+is_unpatched(Beam) ->
+    try hermod_nif_patch:loads_nif(Beam) andalso not hermod_nif_patch:is_patched(Beam) catch error:_ -> false end.
+
+is_current(Module, Beam) ->
+    try
+        erlang:module_loaded(Module) andalso beam_lib:md5(Beam) =:= {ok, {Module, erlang:get_module_info(Module, md5)}}
+    catch
+        error:badarg -> false % it has just been unloaded
+    end.
+
+requires_sandbox(Listing) -> hermod_nif_fallback:requires_sandbox(hermod_nif_config:options(Listing)).
+
+warn_of_cover(Module) -> warn(Module, "runs in the VM, because it was compiled again to measure coverage").
+
+warn(Module, Problem) -> logger:warning("~ts", [text(Module, Problem)]).
+
+text(Module, Problem) ->
+    unicode:characters_to_binary(["hermod: ", hermod_output:label(Module), " is listed in nifs:, but ", Problem]).
