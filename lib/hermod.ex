@@ -21,11 +21,7 @@ defmodule Hermod do
         use Hermod, otp_app: :my_app, size: 2
       end
 
-  In `mix.exs`, add the dependency and the compiler (see `Mix.Tasks.Compile.Hermod`). Hermod is not on Hex, so
-  give the path of your clone, or use `:git`:
-
-      deps: [{:hermod, path: "../hermod"}],
-      compilers: [:hermod] ++ Mix.compilers()
+  [Setup](README.md#setup) has the lines for `mix.exs`.
 
   The C code runs in workers. A worker is an OS process that runs one call at a time. Your module's entry in
   the supervision tree, "the child", starts the workers, watches them and replaces them. When a worker crashes,
@@ -45,7 +41,12 @@ defmodule Hermod do
 
   Pass options to `use Hermod`, or to a child without a module of its own:
   `{Hermod, name: MyApp.Native, otp_app: :my_app}`. You can also set them in the configuration, as in
-  `config :my_app, MyApp.Native, size: 4`. [Options](native.md#options) lists them all.
+  `config :my_app, MyApp.Native, size: 4`. [Options](options.md) lists them all.
+
+  The options of `use Hermod` are evaluated at compile time, so `size: System.schedulers_online()` gives the build
+  machine's number. Put such values into `config/runtime.exs`, or into the supervisor's `{MyApp.Text, options}`.
+
+  An application can have [several libraries](building.md#several-libraries), each with its own module.
 
   ## NIF packages
 
@@ -59,7 +60,7 @@ defmodule Hermod do
     * `[:hermod, :call, :start | :stop | :exception]` for each call
     * `[:hermod, :program, :start | :stop]` for each worker
 
-  [Telemetry](native.md#telemetry) lists their measurements and metadata.
+  [Telemetry](telemetry.md) lists their measurements and metadata.
   """
 
   @typedoc "Why a call returned no value. `t::hermod.reason/0` explains each reason."
@@ -149,9 +150,11 @@ defmodule Hermod do
 
   @doc """
   Returns the number of waiting calls, and a map for each worker under the key `:programs`.
+  `:memory` is the worker's resident memory in bytes, and `:handles` counts its handles.
 
       iex> Hermod.info(MyApp.Text)
-      %{waiting: 0, programs: [%{os_pid: 4711, calls: 3, ready: true, busy: false}], draining: [], isolated: []}
+      %{waiting: 0, draining: [], isolated: [],
+        programs: [%{os_pid: 4711, calls: 3, ready: true, busy: false, memory: 4_194_304, handles: 0}]}
   """
   @spec info(child()) :: :hermod.info()
   defdelegate info(name), to: :hermod
@@ -165,10 +168,24 @@ defmodule Hermod do
   @spec restart(child()) :: :ok
   defdelegate restart(name), to: :hermod
 
+  # Without its library, a module would silently get no functions. Other options are checked when the child starts.
+  @doc false
+  @spec __check_library__(keyword()) :: :ok
+  def __check_library__(options) do
+    case :hermod_options.read(Keyword.take(options, [:name, :otp_app, :library, :load])) do
+      {:error, problem} when elem(problem, 0) == :no_library or elem(problem, 1) == :library ->
+        raise ArgumentError, "use Hermod: #{:hermod_options.explain(problem)}"
+
+      _ ->
+        :ok
+    end
+  end
+
   @doc false
   defmacro __using__(options) do
     quote do
       @hermod Keyword.put_new(unquote(options), :name, __MODULE__)
+      Hermod.__check_library__(@hermod)
       @before_compile Hermod.Functions
 
       @doc false

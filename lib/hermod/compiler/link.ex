@@ -32,7 +32,7 @@ defmodule Hermod.Compiler.Link do
     known = Map.merge(manifest.files, Inputs.read(named, manifest.files))
     {text, status, read} = link_with_runtime(link, new, build)
     diagnostics = Diagnostics.report(text, status, source)
-    findings = if status == 0, do: Loader.check(new), else: []
+    findings = if status == 0, do: Loader.check(new), else: advice(text)
 
     diagnostics =
       diagnostics ++
@@ -52,6 +52,14 @@ defmodule Hermod.Compiler.Link do
       File.rm(new)
       {:error, diagnostics, manifest}
     end
+  end
+
+  defp advice(text) do
+    second_setup =
+      "a library can have only one HM_SETUP: merge them, or give each its own library in mix.exs, " <>
+        "as in hermod: [libraries: [:pdf, :ocr]]"
+
+    if text =~ "hm_defined_hm_setup", do: [error: second_setup], else: []
   end
 
   # The C++ runtime is linked statically, so the library also runs in an image that has none. That is wrong if a shared

@@ -1,13 +1,13 @@
 defmodule Hermod.Compiler.Output do
   @moduledoc false
-  # Manages the library of the current Mix project. The library is in the application's ebin/, where `:hermod_library` finds it.
+  # Manages the libraries of the current Mix project. They are in the application's ebin/, where `:hermod_library` finds them.
   #
   # priv/ would not work: Mix links it to the source tree, so all environments share it. ebin/ is the only other folder that `mix release` copies.
 
   alias Hermod.Compiler.Manifest
 
-  @spec path() :: Path.t()
-  def path, do: in_ebin(:hermod_library.name())
+  @spec path(:hermod_library.library()) :: Path.t()
+  def path(library), do: in_ebin(:hermod_library.name(library))
 
   @doc "Records the project's folder, so that `load: \"priv/native.so\"` finds the library."
   @spec record_origin() :: :ok
@@ -16,13 +16,16 @@ defmodule Hermod.Compiler.Output do
     if File.read(file) == {:ok, File.cwd!()}, do: :ok, else: File.write!(file, File.cwd!())
   end
 
-  @doc "Removes the libraries, including those built with sanitizers. Returns whether there was one."
-  @spec remove() :: boolean()
-  def remove do
+  @doc "Removes all other libraries, including those built with sanitizers. Returns their names."
+  @spec keep_only([:hermod_library.library()]) :: [:hermod_library.library()]
+  def keep_only(kept) do
+    if kept == [], do: File.rm(in_ebin(:hermod_library.origin_name()))
     names = with {:ok, names} <- File.ls(in_ebin(".")), do: names, else: (_ -> [])
-    libraries = Enum.filter(names, &(&1 =~ ~r/^native(\.\w+)?\.so$/))
-    Enum.each([:hermod_library.origin_name() | libraries], &File.rm(in_ebin(&1)))
-    libraries != []
+
+    for "native" <> _ = name <- names, {:ok, library} <- [:hermod_library.parse(name)], library not in kept do
+      File.rm(in_ebin(name))
+      library
+    end
   end
 
   @doc "Removes the libraries that Hermod 0.2 wrote to priv/, as listed in its manifest in this directory. A file that make wrote is kept."
@@ -37,14 +40,14 @@ defmodule Hermod.Compiler.Output do
   end
 
   @doc "Replaces this VM's workers if the library is new. Either this VM has just built it, or another VM has built it since the last call."
-  @spec reload(boolean()) :: :ok
-  def reload(built?) do
-    key = {__MODULE__, path()}
-    now = with {:ok, stat} <- File.stat(path()), do: {stat.inode, stat.mtime, stat.size}
+  @spec reload(Path.t(), boolean()) :: :ok
+  def reload(path, built?) do
+    key = {__MODULE__, path}
+    now = with {:ok, stat} <- File.stat(path), do: {stat.inode, stat.mtime, stat.size}
 
     seen = :persistent_term.get(key, nil)
     if seen != now, do: :persistent_term.put(key, now)
-    if built? or seen not in [nil, now], do: :hermod.reload(path())
+    if built? or seen not in [nil, now], do: :hermod.reload(path)
 
     :ok
   end

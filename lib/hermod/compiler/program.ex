@@ -9,7 +9,7 @@ defmodule Hermod.Compiler.Program do
   def provide(options) do
     cond do
       not :hermod_program.is_pending() -> :ok
-      options.nifs == [] or Options.sources(options) != [] -> build()
+      options.nifs == [] or Options.libraries(options) != [] -> build()
       true -> Mix.Task.Compiler.after_compiler(last_compiler(), &build_for_child/1)
     end
   end
@@ -34,7 +34,10 @@ defmodule Hermod.Compiler.Program do
 
   defp child_in_config? do
     config = Mix.Project.config()
-    files = for {_, release} when is_list(release) <- config[:releases] || [], do: release[:runtime_config_path]
+
+    files =
+      for {_, release} when is_list(release) <- config[:releases] || [], do: release[:runtime_config_path]
+
     :hermod_program.is_child_in_files(Enum.filter([config[:config_path] | files], &is_binary/1))
   end
 

@@ -24,6 +24,7 @@ defmodule Mix.Tasks.Compile.Hermod do
     * `:cxxflags` - flags for C++ only, after `-std=gnu++17` and `:cflags`
     * `:ldflags` - flags for the linker
     * `:sources` - patterns for the source files. Defaults to `["c_src/**/*.{c,cc,cpp,cxx}"]`
+    * `:libraries` - [several libraries](building.md#several-libraries) by name, each with the options above
     * `:nifs` - modules or applications whose NIF libraries run in workers instead of the VM. An entry is a name
       or `{name, options}`. `mix hermod.nifs` lists the candidates. See [NIF packages](nifs.md)
 
@@ -70,12 +71,19 @@ defmodule Mix.Tasks.Compile.Hermod do
 
   defp build(options, arguments) do
     Output.remove_from_priv(root())
+    libraries = Options.libraries(options)
+    removed = Output.keep_only(Keyword.keys(libraries))
 
-    cond do
-      Options.sources(options) == [] -> no_sources(options)
-      :hermod_system.is_supported() -> compile(options, arguments)
-      true -> no_executable()
-    end
+    results =
+      cond do
+        libraries == [] -> [no_sources(options)]
+        :hermod_system.is_supported() -> compile(libraries, arguments)
+        true -> [no_executable()]
+      end
+
+    {statuses, diagnostics} = Enum.unzip(results)
+    status = Enum.find([:error, :ok], if(removed == [], do: :noop, else: :ok), &(&1 in statuses))
+    {status, diagnostics |> Enum.concat() |> Enum.uniq()}
   end
 
   defp no_executable do
@@ -86,24 +94,30 @@ defmodule Mix.Tasks.Compile.Hermod do
     {:noop, []}
   end
 
-  defp compile(options, arguments) do
+  defp compile(libraries, arguments) do
     # Links priv/ into _build, where the loader looks for shared libraries. An earlier compiler may just have made that folder.
     Mix.Project.build_structure()
     Output.record_origin()
 
-    build = %Compiler{
+    builds = Enum.map(libraries, &describe(&1, arguments))
+    results = Compiler.run(builds, if(dependency?(), do: nil, else: "compile_commands.json"))
+
+    for {build, {status, _}} <- Enum.zip(builds, results),
+        status != :error,
+        do: Output.reload(build.output, status == :ok)
+
+    results
+  end
+
+  defp describe({library, options}, arguments) do
+    %Compiler{
       options: options,
       include: Path.join(Mix.Project.deps_paths()[:hermod] || Application.app_dir(:hermod), "include"),
-      output: Output.path(),
-      directory: directory(),
-      database: if(dependency?(), do: nil, else: "compile_commands.json"),
+      output: Output.path(library),
+      directory: directory(library),
       force: "--force" in arguments,
       verbose: "--verbose" in arguments
     }
-
-    {status, diagnostics} = Compiler.run(build)
-    if status != :error, do: Output.reload(status == :ok)
-    {status, diagnostics}
   end
 
   defp no_sources(options) do
@@ -114,7 +128,7 @@ defmodule Mix.Tasks.Compile.Hermod do
       )
     end
 
-    {if(Output.remove(), do: :ok, else: :noop), []}
+    {:noop, []}
   end
 
   defp dependency?, do: String.starts_with?(File.cwd!(), Mix.Project.deps_path() <> "/")
@@ -123,15 +137,20 @@ defmodule Mix.Tasks.Compile.Hermod do
   defp strict(result, _), do: result
 
   defp root, do: Path.join(Mix.Project.manifest_path(), "hermod")
-  defp directory, do: Path.join(root(), Sanitizer.name() || "plain")
+  defp directory(:undefined), do: Path.join(root(), variant())
+  defp directory(library), do: Path.join([root(), "libraries", "#{library}", variant()])
+  defp variant, do: Sanitizer.name() || "plain"
 
   @impl true
-  def manifests, do: [Manifest.path(directory())]
+  def manifests do
+    named = with {:ok, names} <- File.ls(Path.join(root(), "libraries")), do: names, else: (_ -> [])
+    for library <- [:undefined | named], do: Manifest.path(directory(library))
+  end
 
   @impl true
   def clean do
     Output.remove_from_priv(root())
-    Output.remove()
+    Output.keep_only([])
     Nifs.restore()
     File.rm_rf!(root())
     :ok

@@ -6,18 +6,19 @@ defmodule Mix.Tasks.Hermod.Gen do
 
       mix hermod.gen Native          # c_src/native.c and MyApp.Native
       mix hermod.gen Native --cpp    # c_src/native.cpp
+      mix hermod.gen Pdf --library   # c_src/pdf/pdf.c, as a library of its own
 
   The argument is the module's name, with or without the application's prefix. If one of the three files
   exists, the task writes none. It prints what to add to `mix.exs` and to the children of your supervisor.
   """
   use Mix.Task
 
-  @usage "expected one name, as in: mix hermod.gen Native [--cpp]"
+  @usage "expected one name, as in: mix hermod.gen Native [--cpp] [--library]"
 
   @impl true
   def run(arguments) do
-    case OptionParser.parse!(arguments, strict: [cpp: :boolean]) do
-      {options, [name]} -> generate(application(), name, if(options[:cpp], do: :cpp, else: :c))
+    case OptionParser.parse!(arguments, strict: [cpp: :boolean, library: :boolean]) do
+      {options, [name]} -> generate(application(), name, options)
       _ -> Mix.raise(@usage)
     end
   end
@@ -27,26 +28,29 @@ defmodule Mix.Tasks.Hermod.Gen do
       Mix.raise("run mix hermod.gen in the folder of an application, not in that of an umbrella")
   end
 
-  defp generate(app, name, language) do
+  defp generate(app, name, options) do
     unless name =~ ~r"\A[A-Za-z]\w*([./][A-Za-z]\w*)*\z", do: Mix.raise(@usage)
     prefix = Macro.camelize(Atom.to_string(app)) <> "."
     own = name |> String.split([".", "/"]) |> Enum.map_join(".", &Macro.camelize/1)
     own = String.replace_prefix(own, prefix, "")
     module = prefix <> own
     base = own |> Macro.underscore() |> String.replace("/", "_")
+    language = if options[:cpp], do: :cpp, else: :c
+    library = if options[:library], do: String.to_atom(base)
+    folder = Path.join("c_src", "#{library}")
 
-    # All sources are linked into one file, so a second module's function needs a different name
-    function = if Path.wildcard("c_src/**/*.{c,cc,cpp,cxx}") == [], do: "add", else: "#{base}_add"
+    # A library's sources are linked into one file, so a second module's function needs a different name
+    function = if Path.wildcard("#{folder}/**/*.{c,cc,cpp,cxx}") == [], do: "add", else: "#{base}_add"
 
     files = [
-      {"c_src/#{base}.#{language}", source(language, module, function)},
-      {"lib/#{Macro.underscore(module)}.ex", module(module, app)},
+      {"#{folder}/#{base}.#{language}", source(language, module, function)},
+      {"lib/#{Macro.underscore(module)}.ex", module(module, app, library, folder)},
       {"test/#{Macro.underscore(module)}_test.exs", test(module, function)}
     ]
 
     for {path, _} <- files, File.exists?(path), do: Mix.raise("#{path} exists, so nothing was written")
     for {path, text} <- files, do: Mix.Generator.create_file(path, text)
-    Mix.shell().info(next_steps(module))
+    Mix.shell().info(next_steps(module, library))
   end
 
   defp source(:c, module, function) do
@@ -72,11 +76,11 @@ defmodule Mix.Tasks.Hermod.Gen do
     """
   end
 
-  defp module(module, app) do
+  defp module(module, app, library, folder) do
     """
     defmodule #{module} do
-      @moduledoc "The typed functions in `c_src/`."
-      use Hermod, otp_app: #{inspect(app)}
+      @moduledoc "The typed functions in `#{folder}/`."
+      use Hermod, otp_app: #{inspect(app)}#{if library, do: ", library: #{inspect(library)}"}
     end
     """
   end
@@ -99,7 +103,7 @@ defmodule Mix.Tasks.Hermod.Gen do
     """
   end
 
-  defp next_steps(module) do
+  defp next_steps(module, library) do
     compiler = """
 
     Add this to project/0 in mix.exs:
@@ -107,8 +111,15 @@ defmodule Mix.Tasks.Hermod.Gen do
         compilers: [:hermod] ++ Mix.compilers(),
     """
 
+    listing = """
+
+    List the library in project/0 of mix.exs:
+
+        hermod: [libraries: [#{inspect(library)}]],
     """
-    #{if :hermod not in List.wrap(Mix.Project.config()[:compilers]), do: compiler}
+
+    """
+    #{if :hermod not in List.wrap(Mix.Project.config()[:compilers]), do: compiler}#{if library, do: listing}
     Add the module to the children of your supervisor:
 
         children = [#{module}]

@@ -15,7 +15,7 @@
     env := [{string(), string() | false}], args := [string()], busy_wait := boolean(),
     replay := [atom() | {atom(), arity()}], ignore_stale := [atom() | {atom(), arity()}], recorded => [hermod_setup:call()],
     after_start := {module(), atom(), [term()]} | undefined, dependents := [hermod:name()],
-    otp_app := atom(), fork := boolean(), max_isolated := pos_integer() | undefined,
+    otp_app := atom(), library := hermod_library:library(), fork := boolean(), max_isolated := pos_integer() | undefined,
     save_crashes := file:filename() | false,
     drain := non_neg_integer() | undefined, memory_limit := pos_integer() | container | infinity
 }.
@@ -33,6 +33,7 @@ table() ->
     [{name,          undefined,  child, {fun is_name/1, "an atom, {global, Name} or {via, Module, Name}"}},
      {module,        undefined,  child, {fun is_atom/1, "an atom"}},
      {otp_app,       undefined,  child, {fun is_atom/1, "an atom"}},
+     {library,       undefined,  child, {fun is_atom/1, "an atom"}},
      {load,          undefined,  child, {fun is_load/1, "the name of a file, or a list of them"}},
      {setup,         [],         child, {fun is_setup/1, "a keyword list"}},
      {servers,       [],         child, list_of(fun is_atom/1, "a list of atoms")},
@@ -120,9 +121,10 @@ block_option(Other, _) ->
     throw({not_for_blocks, case Other of {Key, _} -> Key; _ -> Other end}).
 
 %% Returns the options in the application's configuration under this key. Other keys are skipped, because applications may keep their own values there.
+%% So is `library', because a module's functions were generated from its library.
 -spec configured(App :: term(), Key :: term()) -> [{atom(), term()}].
 configured(App, Key) ->
-    [Option || Option = {Name, _} <- config(App, Key), is_option(Name)].
+    [Option || Option = {Name, _} <- config(App, Key), is_option(Name), Name =/= library].
 
 config(App, Key) when is_atom(App), is_atom(Key) ->
     case application:get_env(App, Key, []) of
@@ -143,7 +145,8 @@ warn_of_config(Given) ->
 -spec misspelt(App :: term(), Key :: term()) -> [unicode:chardata()].
 misspelt(App, Key) ->
     [io_lib:format("the configuration has the key ~tp, which is ignored; did you mean ~ts?", [Name, Nearest])
-     || {Name, _} <- config(App, Key), {Distance, Nearest} <- [nearest(Name)], Distance > 0, Distance < ?TYPING_ERRORS].
+     || {Name, _} <- config(App, Key), {Distance, Nearest} <- [nearest(Name)], Distance > 0, Distance < ?TYPING_ERRORS,
+        Nearest =/= "library"].
 
 %% Returns the keys of the configuration that resemble no option.
 -spec foreign_keys(App :: term(), Key :: term()) -> [term()].
@@ -154,7 +157,9 @@ foreign_keys(App, Key) ->
 is_nif_option(Key) -> lists:member(Key, nif_keys()).
 
 -spec nif_option_names() -> unicode:chardata().
-nif_option_names() -> lists:join(", ", lists:map(fun atom_to_list/1, nif_keys())).
+nif_option_names() -> names(nif_keys()).
+
+names(Atoms) -> lists:join(", ", lists:map(fun atom_to_list/1, Atoms)).
 
 -spec default(atom()) -> term().
 default(Key) -> map_get(Key, defaults()).
@@ -233,7 +238,7 @@ finish(#{servers := [_ | _], fork := true}) ->
     throw(servers_and_fork);
 finish(All = #{sandbox := Sandbox, name := Name, module := Module, load := Load, otp_app := App, env := Env, args := Args, setup := Setup}) ->
     Files = case Load of
-        undefined -> [library(App)];
+        undefined -> [library(App, map_get(library, All))];
         _ -> [hermod_library:resolve(hermod_system:os_text(File)) || File <- files(Load)]
     end,
     All#{
@@ -253,10 +258,23 @@ folder(Path) -> filename:absname(hermod_system:os_text(Path)).
 
 %% Returns the path of the library that was built from an application's c_src/. This also works while Mix compiles the application's Elixir code.
 -spec library(App :: atom()) -> file:filename().
-library(App) ->
+library(App) -> library(App, undefined).
+
+library(App, Library) ->
     case code:lib_dir(App) of
         {error, _} -> throw({no_application, App});
-        Directory -> hermod_library:of_application(Directory)
+        Directory ->
+            check_library(App, Library, hermod_library:built(Directory)),
+            hermod_library:of_application(Directory, Library)
+    end.
+
+%% The worker reports an application without native code. On an unsupported system, nothing is built.
+check_library(_, undefined, []) ->
+    ok;
+check_library(App, Library, Built) ->
+    case lists:member(Library, Built) orelse not hermod_system:is_supported() of
+        true -> ok;
+        false -> throw({no_library, App, Library, Built -- [undefined]})
     end.
 
 %% Turns an error of read/1 or read_nif/2 into a message for the user.
@@ -285,6 +303,13 @@ explain(servers_and_size) -> "with servers, size has to be 1: a name belongs to 
 explain(servers_and_sandbox) -> "a child with servers cannot have a sandbox, which allows a worker no names and no processes";
 explain(servers_and_max_calls) -> "a child with servers cannot have max_calls, which would reset their state";
 explain({sandbox, Problem}) -> ["sandbox: ", Problem];
+explain({no_library, App, undefined, Built}) ->
+    io_lib:format("the option library is missing; the libraries of ~tw are ~ts", [App, names(Built)]);
+explain({no_library, App, Library, []}) ->
+    io_lib:format("~tw has no library ~tw; list it under libraries: in mix.exs, or in HERMOD_LIBRARIES in c_src/Makefile",
+                  [App, Library]);
+explain({no_library, App, Library, Built}) ->
+    io_lib:format("~tw has no library ~tw; its libraries are ~ts", [App, Library, names(Built)]);
 explain({no_application, App}) -> io_lib:format("otp_app: the application ~tp was not found", [App]).
 
 show(Value) ->
