@@ -21,7 +21,7 @@ defmodule Hermod do
         use Hermod, otp_app: :my_app, size: 2
       end
 
-  [Setup](README.md#setup) has the lines for `mix.exs`.
+  [Setup](native.md#setup) has the lines for `mix.exs`.
 
   The C code runs in workers. A worker is an OS process that runs one call at a time. Your module's entry in
   the supervision tree, "the child", starts the workers, watches them and replaces them. When a worker crashes,
@@ -41,7 +41,7 @@ defmodule Hermod do
 
   Pass options to `use Hermod`, or to a child without a module of its own:
   `{Hermod, name: MyApp.Native, otp_app: :my_app}`. You can also set them in the configuration, as in
-  `config :my_app, MyApp.Native, size: 4`. [Options](options.md) lists them all.
+  `config :my_app, MyApp.Native, size: 4`. [Options](native-options.md) lists them all.
 
   The options of `use Hermod` are evaluated at compile time, so `size: System.schedulers_online()` gives the build
   machine's number. Put such values into `config/runtime.exs`, or into the supervisor's `{MyApp.Text, options}`.
