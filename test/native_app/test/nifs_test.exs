@@ -360,10 +360,10 @@ defmodule MyApp.NifsTest do
       sh("rm -r vendor _build")
       assert sh("RELEASE_NODE=shop@localhost moved/bin/shop start") == "{:embedded, :worker, 2}\n"
 
-      start = "RELEASE_DISTRIBUTION=none ERL_CRASH_DUMP_SECONDS=0 unmoved/bin/shop start"
+      start = "RELEASE_DISTRIBUTION=none ERL_CRASH_DUMP_SECONDS=0 timeout 200 unmoved/bin/shop start"
       assert sh(start) =~ "Tiny.Nif is listed in nifs:, but runs in the VM"
       File.write!("unmoved/releases/0.1.0/runtime.exs", ", sandbox: true", [:append])
-      assert sh("! #{start}") =~ "would run in the VM without its sandbox"
+      assert sh("! RELEASE_VM_ARGS=/dev/null #{start}") =~ "would run in the VM without its sandbox"
     end)
   end
 
