@@ -8,10 +8,12 @@
 -export([ensure_started/0, add/1, check_all/0, exclusively/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
--define(RETRY_MS, 200).
+-define(MIX_COMPILER, 'Elixir.Mix.Tasks.Compile.Elixir').
+-define(HOOK_MS, 1000). % from the end of that compiler to the start of Hermod's hook
 
 %% `pending' has unpatched code that is being loaded. A trace session lasts as long as a process holds it.
--type state() :: #{pending := #{module() => Beam :: binary()}, session := term()}.
+-type state() :: #{pending := #{module() => Beam :: binary()}, compilers := [{pid(), Monitor :: reference()}],
+                   session := term()}.
 
 %% Starts nothing if no module is listed. A rebar3 project need not start the application hermod, so the
 %% supervisor is kernel's.
@@ -76,8 +78,12 @@ init([]) ->
                 {{erlang, finish_after_on_load, 2}, OnReturn}],
     case listings() of
         [] -> ignore;
-        _ -> {ok, #{pending => #{}, session => trace(Patterns)}}
+        _ -> {ok, #{pending => #{}, compilers => [], session => trace(Patterns ++ mix_patterns())}}
     end.
+
+mix_patterns() ->
+    [{{?MIX_COMPILER, run, 1}, [{'_', [], [{exception_trace}]}]}
+     || whereis('Elixir.Mix.ProjectStack') =/= undefined, {module, _} <- [code:ensure_loaded(?MIX_COMPILER)]].
 
 %% Since OTP 27, a session keeps the patterns apart from those of debugging tools.
 -if(?OTP_RELEASE >= 27).
@@ -96,38 +102,39 @@ handle_call(_, _, State) -> {reply, {error, unknown_call}, State}.
 -spec handle_cast(term(), state()) -> {noreply, state()}.
 handle_cast(_, State) -> {noreply, State}.
 
--spec handle_info(term(), state()) -> {noreply, state()} | {noreply, state(), timeout()}.
+-spec handle_info(term(), state()) -> {noreply, state()}.
 handle_info({trace_ts, _, call, {erlang, prepare_loading, [Module, Beam]}, _}, State = #{pending := Pending})
   when is_binary(Beam) ->
     case is_unpatched(Beam) andalso lists:keymember(Module, 1, listings()) of
         true -> review(State#{pending := Pending#{Module => Beam}});
         false -> review(State)
     end;
+handle_info({trace_ts, Pid, call, {?MIX_COMPILER, _, _}, _}, State = #{compilers := Compilers}) ->
+    {noreply, State#{compilers := [{Pid, monitor(process, Pid)} | Compilers]}};
+handle_info({trace_ts, Pid, _ReturnOrException, {?MIX_COMPILER, _, _}, _, _}, State) ->
+    _ = erlang:send_after(?HOOK_MS, self(), {compiled, Pid}),
+    {noreply, State};
+handle_info({compiled, Pid}, State = #{compilers := Compilers}) ->
+    case lists:keytake(Pid, 1, Compilers) of
+        {value, {_, Monitor}, Others} -> demonitor(Monitor), review(State#{compilers := Others});
+        false -> {noreply, State}
+    end;
+handle_info({'DOWN', Monitor, _, _, _}, State = #{compilers := Compilers}) ->
+    review(State#{compilers := lists:keydelete(Monitor, 2, Compilers)});
 handle_info(_, State) ->
     review(State).
 
+%% Code that Mix compiles may hold resources of the library. Hermod's hook unloads the module afterwards.
+review(State = #{compilers := [_ | _]}) ->
+    {noreply, State};
 review(State = #{pending := Pending}) ->
     Loaded = maps:filter(fun is_current/2, Pending),
-    case map_size(Loaded) > 0 andalso {compiling, is_mix_compiling()} of
-        false ->
-            {noreply, State};
-        {compiling, true} ->
-            {noreply, State, ?RETRY_MS};
-        {compiling, false} ->
-            exclusively(fun() -> maps:foreach(fun move_back/2, maps:filter(fun is_current/2, Loaded)) end),
-            {noreply, State#{pending := maps:without(maps:keys(Loaded), Pending)}}
-    end.
-
-%% Code that is being compiled may hold resources of the library. Hermod's compiler unloads the module afterwards.
-is_mix_compiling() ->
-    whereis('Elixir.Mix.ProjectStack') =/= undefined andalso
-        lists:member('Elixir.Mix.Compilers.Elixir',
-                     [Module || Pid <- processes(), {_, Stack} <- [process_info(Pid, current_stacktrace)],
-                                {Module, _, _, _} <- Stack]).
+    maps:foreach(fun(Module, Beam) -> exclusively(fun() -> move_back(Module, Beam) end) end, Loaded),
+    {noreply, State#{pending := maps:without(maps:keys(Loaded), Pending)}}.
 
 move_back(Module, Beam) ->
     %% listings/0 calls the code server, which has therefore noted the module's file before code:which/1 asks.
-    Listing = lists:keyfind(Module, 1, listings()),
+    Listing = is_current(Module, Beam) andalso lists:keyfind(Module, 1, listings()),
     case {Listing, code:which(Module)} of
         {false, _} -> ok;
         {_, cover_compiled} -> warn_of_cover(Module);

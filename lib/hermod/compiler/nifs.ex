@@ -13,6 +13,7 @@ defmodule Hermod.Compiler.Nifs do
 
   def patch(entries) do
     update(entries)
+    :hermod_nif_guard.ensure_started()
     run = make_ref()
     Application.put_env(:hermod, :patching, Map.put(runs(), Mix.Project.config()[:app], run))
     for compiler <- [:erlang, :elixir], do: keep_patched(compiler, entries, run)
