@@ -145,7 +145,14 @@ defmodule Hermod do
   @spec close(handle(), timeout() | :default) :: :ok
   def close(handle, timeout \\ :default) do
     with {:error, reason} <- :hermod.close(handle, timeout),
-         do: raise(Hermod.Error, name: __MODULE__, function: :close, arity: 1, reason: reason)
+         do:
+           raise(Hermod.Error,
+             name: __MODULE__,
+             function: :close,
+             arity: 1,
+             reason: reason,
+             os_pid: :hermod_crash.take_os_pid(reason)
+           )
   end
 
   @doc """
