@@ -48,8 +48,8 @@ defmodule Hermod.Compiler.Options do
   def libraries(options) do
     named = for {name, own} <- options.libraries, do: {name, inherit(own, options)}
 
-    for {name, library} <- named, sources(library) == [] do
-      Mix.raise("hermod: in mix.exs: libraries: #{name}: no file matches #{inspect(library.sources)}")
+    for {name, library} <- named, pattern <- library.sources, Path.wildcard(pattern) == [] do
+      Mix.raise("hermod: in mix.exs: libraries: #{name}: no file matches #{pattern}")
     end
 
     if sources(options) == [], do: named, else: [{:undefined, options} | named]
@@ -108,6 +108,7 @@ defmodule Hermod.Compiler.Options do
       do: refuse(:libraries, name, "a name of small letters, digits and underscores")
 
     unless Keyword.keyword?(given), do: refuse(:libraries, given, "a keyword list for #{name}")
+    if given[:sources] == [], do: refuse(:libraries, [], "sources for #{name}")
     {name, read_keys(given, @shared ++ [sources: "c_src/#{name}/#{@files}"], "libraries: #{name}: ")}
   end
 

@@ -90,6 +90,7 @@ defmodule MyApp.SeveralLibrariesTest do
           {[:"../pdf"], ~r/small letters/},
           {[:pdf, :pdf], ~r/pdf is listed twice/},
           {[pdf: ["a.c"]], ~r/a keyword list for pdf/},
+          {[pdf: [sources: []]], ~r/expected sources for pdf/},
           {[pdf: [sandbox: true]], ~r/libraries: pdf: unknown option :sandbox/}
         ] do
       assert_raise Mix.Error, message, fn -> Hermod.Compiler.Options.read(libraries: libraries) end
@@ -135,7 +136,7 @@ defmodule MyApp.SeveralLibrariesTest do
 
       refute sh("make -C c_src HERMOD_LIBRARIES=pdf") =~ ".so.new"
       assert built("priv") ++ built("src") == ["native-pdf.so", "#{app}_pdf.erl"]
-      assert sh("! make -C c_src 'pdf_SOURCES=*/*.c'") =~ "only one HM_SETUP"
+      assert sh("! make -C c_src 'pdf_SOURCES=*/*.c common.c'") =~ "only one HM_SETUP"
       assert sh("! make -C c_src 'HERMOD_LIBRARIES=orc pdf'") =~ "the library orc has no sources"
       sh("make -C c_src clean")
       assert built("priv") ++ built("src") == []
