@@ -71,14 +71,14 @@
   | {transport, socket | shared_memory}
   | {env, [{string(), string() | false}]}
   | {args, [string()]}.
-%% An option of a child. <a href="options.md">Options</a> gives the meaning and the default of each.
+%% An option of a child. <a href="native-options.md">Options</a> gives the meaning and the default of each.
 
 -type isolate_option() ::
     {read, [file:filename_all() | fonts]}
   | {write, [file:filename_all()]}
   | {timeout, timeout()}
   | {memory_limit, Bytes :: pos_integer() | container | infinity}.
-%% An <a href="isolate.md#options">option</a> of {@link isolate/3}.
+%% An <a href="native-options.md#options-of-a-block">option</a> of {@link isolate/3}.
 
 -type reason() ::
     {signal, atom() | pos_integer()} | {exit_status, non_neg_integer()} | disconnected | protocol_error | forbidden | timeout | busy
