@@ -106,10 +106,11 @@ call_noproc(C) ->
     says(Err, "nobody"),
     says(refused(?NOPROC, hermod(["call", node_of(C), "subjcet", "x"])), "subject").
 
+%% The timeout includes the time to connect.
 call_timeout(C) ->
-    {Ms, Got} = target:ms(fun() -> call(C, "{hold, cli}", ["--timeout", "100"]) end),
-    says(refused(?TIMEOUT, Got), "no answer from subject on " ++ node_of(C) ++ " within 100 ms"),
-    ?assert(Ms >= 100, Ms).
+    {Ms, Got} = target:ms(fun() -> call(C, "{hold, cli}", ["--timeout", "2000"]) end),
+    says(refused(?TIMEOUT, Got), "no answer from subject on " ++ node_of(C) ++ " within 2000 ms"),
+    ?assert(Ms >= 2000, Ms).
 
 call_exit(C) ->
     N = given:target(C),

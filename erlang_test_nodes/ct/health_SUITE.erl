@@ -99,9 +99,9 @@ process_is_silent(C) ->
         busy_one ! one_that_waits
     end),
     Node = atom_to_list(maps:get(node, P)),
-    {Ms, Got} = target:ms(fun() -> ping(Node, "busy_one", ["--timeout", "900"]) end),
+    {Ms, Got} = target:ms(fun() -> ping(Node, "busy_one", ["--timeout", "3000"]) end),
     Err = refused(?TIMEOUT, Got),
-    says(Err, "no answer from busy_one on " ++ Node ++ " within 900 ms: it is in timer:sleep/1 with 2 messages waiting"),
+    says(Err, "no answer from busy_one on " ++ Node ++ " within 3000 ms: it is in timer:sleep/1 with 2 messages waiting"),
     ?assert(Ms < 20000, Ms),
     %% With a stopped node of either kind, the whole command still ends in time.
     T = target:start(#{}),

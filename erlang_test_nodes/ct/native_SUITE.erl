@@ -44,7 +44,7 @@ crashes(_) ->
 fallen() -> {error, {signal, case os:getenv("HERMOD_VARIANT") of "asan" -> sigabrt; _ -> sigsegv end}}.
 
 timeouts(_) ->
-    {error, timeout} = hermod:call(functions, hang, [], 100),
+    {error, timeout} = hermod:call(functions, hang, [], 1000),
     {ok, yes} = hermod:call(functions, 'valid?', []).
 
 callers_that_die(_) ->
@@ -83,7 +83,9 @@ every_way_to_call(_) ->
     {ok, 2} = gen_server:call(whereis(?COUNTER), {add, 1}, infinity),
     {reply, {ok, 3}} = gen_server:wait_response(gen_server:send_request(?COUNTER, {add, 1}), 5000),
     {[{_, {ok, 4}}], []} = gen_server:multi_call([node()], ?COUNTER, {add, 1}),
+    ok = sys:suspend(?COUNTER), % or the reply could be there before the caller looks
     ?assertExit({timeout, _}, gen_server:call(?COUNTER, {add, 1}, 0)),
+    ok = sys:resume(?COUNTER),
     {ok, 6} = gen_server:call(?COUNTER, {add, 1}),
     {error, unknown_call} = gen_server:call(?COUNTER, what).
 

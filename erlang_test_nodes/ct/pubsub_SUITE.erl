@@ -542,8 +542,8 @@ sub_and_pub(C) ->
 
 %% The user gives an explicit --timeout.
 sub_counts(C) ->
-    {6, <<>>, Says} = hermod(["sub", "--timeout", "300", atom_to_list(given:target(C)), shown(topic())]),
-    ?assertMatch({match, _}, re:run(Says, "no message within 300 ms")).
+    {6, <<>>, Says} = hermod(["sub", "--timeout", "2000", atom_to_list(given:target(C)), shown(topic())]),
+    ?assertMatch({match, _}, re:run(Says, "no message within 2000 ms")).
 
 sub_as_json(C) ->
     T = {user, 7},

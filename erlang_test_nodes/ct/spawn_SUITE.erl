@@ -76,8 +76,8 @@ erpc_timeouts(C) ->
             true = rpc:call(N, erlang, is_process_alive, [Pid]),
             exit(Pid, kill)
         end),
-        {badrpc, timeout} = rpc:call(N, callable, sleep, [200, late], 20),
-        alive = rpc:call(N, callable, sleep, [300, alive]),
+        {badrpc, timeout} = rpc:call(N, callable, sleep, [1000, late], 20),
+        alive = rpc:call(N, callable, sleep, [1100, alive]),
         ?assertEqual([], given:mailbox())
     end).
 
@@ -122,21 +122,22 @@ block_calls(C) ->
         Me = self(),
         Order = [slow, quick],
         [begin
-             spawn_link(fun() ->
+             Caller = spawn_link(fun() ->
                  rpc:call(N, callable, echo, [in_order]), %% connected
                  Me ! {asking, What},
                  Me ! {done, rpc:block_call(N, callable, sleep, [Ms, What])}
              end),
              ?EXPECT({asking, What}),
+             target:wait(fun() -> lists:member(process_info(Caller, status), [{status, waiting}, undefined]) end),
              %% This call follows the request on the same connection, and does not need rex.
              target:wait(fun() -> rpc:call(N, erlang, node, []) =:= N end)
-         end || {What, Ms} <- [{slow, 300}, {quick, 0}]],
+         end || {What, Ms} <- [{slow, 1000}, {quick, 500}]], % the two callers must not wake up together
         First = receive {done, F} -> F after ?PATIENCE -> error(nothing) end,
         Second = receive {done, S} -> S after ?PATIENCE -> error(nothing) end,
         ?assertEqual(Order, [First, Second]),
         {badrpc, {'EXIT', out}} = rpc:block_call(N, callable, raise, [exit, out]),
         ball = rpc:block_call(N, callable, raise, [throw, ball]),
-        {badrpc, timeout} = rpc:block_call(N, callable, sleep, [200, x], 10),
+        {badrpc, timeout} = rpc:block_call(N, callable, sleep, [1000, x], 10),
         N = rpc:block_call(N, erlang, node, [])
     end).
 

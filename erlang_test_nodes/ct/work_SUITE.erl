@@ -55,7 +55,7 @@ callers_out_of_time(C) ->
     ?ON(given:peer(C), [begin
         {Begun, Unwanted, Rested} = toils(N),
         {_, Ref} = spawn_monitor(fun() ->
-            catch Ask(N, 100),
+            catch Ask(N, 500), % the work has to begin within this time
             target:wait(fun() -> {Begun + 1, Unwanted + 1, Rested} =:= toils(N) end),
             exit({still_here, given:mailbox()})
         end),
