@@ -135,8 +135,8 @@ defmodule Hermod.MixProject do
       formatters: ["html"],
       extras: grouped ++ others,
       groups_for_extras: groups ++ [More: others],
-      groups_for_modules: ["Elixir": ~r/^Hermod/, Erlang: [:hermod]],
-      skip_code_autolink_to: &(&1 =~ ~r/^(t:)?:?hermod_/),
+      groups_for_modules: ["Elixir": ~r/^Hermod/, Erlang: [:hermod, :hermod_rerun]],
+      skip_code_autolink_to: &(&1 =~ ~r/^(t:)?:?hermod_(?!rerun)/),
       assets: %{"build/reference/assets" => "."}
     ]
   end
