@@ -77,7 +77,7 @@ SAME(iodata, hermod::iodata)
 SAME(bytes, std::vector<uint8_t>)
 SAME(bytes_or_text, std::variant<std::vector<uint8_t>, std::string>)
 
-hermod::packed<int> widened(hermod::packed<int8_t> numbers) {
+hermod::packed<int> widened(const hermod::packed<int8_t> &numbers) {
     if (numbers.empty())
         HM_THROW(no_numbers);
     return std::vector<int>(numbers.begin(), numbers.end());
