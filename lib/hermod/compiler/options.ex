@@ -95,8 +95,8 @@ defmodule Hermod.Compiler.Options do
     libraries = Enum.map(List.wrap(value), &library/1)
     names = Keyword.keys(libraries)
 
-    for name <- names -- Enum.uniq(names),
-        do: Mix.raise("hermod: in mix.exs: libraries: #{name} is listed twice")
+    with [name | _] <- names -- Enum.uniq(names),
+         do: Mix.raise("hermod: in mix.exs: libraries: #{name} is listed twice")
 
     libraries
   end
