@@ -41,6 +41,7 @@
 -type option() ::
     {name, name()}
   | {otp_app, atom()}
+  | {library, atom()}
   | {load, file:filename_all() | [file:filename_all()]}
   | {module, atom()}
   | {size, pos_integer()}
