@@ -151,7 +151,10 @@ HM_BUILT_IN(double, double, HM_CODEC_FLOAT)
 HM_BUILT_IN(string, const char *, HM_CODEC_STRING)
 HM_BUILT_IN(atom, const char *, HM_CODEC_ATOM)
 HM_BUILT_IN(binary, struct hm_text, HM_CODEC_BINARY)
-HM_BUILT_IN(iodata, struct hm_text, HM_CODEC_IODATA)
+/* This name has a prefix, because older programs may have a type `iodata` of their own. */
+typedef struct hm_text hm_ctype_hm_iodata;
+__attribute__((unused)) static const struct hm_codec hm_codec_hm_iodata = {
+    HM_CODEC_IODATA, "iodata", sizeof(struct hm_text), 0, 0, 0, 0, 0, 0, 0};
 HM_BUILT_IN(pid, hm_pid, HM_CODEC_PID)
 HM_BUILT_IN(term, hm_term, HM_CODEC_TERM)
 /* Before C23, `bool` is a macro. */

@@ -295,7 +295,7 @@ template <> struct codec<std::string> : codec<std::string_view> {
 };
 
 template <> struct codec<iodata> : codec<std::string_view> {
-    static constexpr void name(text_writer &text) { text << "iodata"; }
+    static constexpr void name(text_writer &text) { text << "hm_iodata"; }
     static bool read(reader &in, hm_term term, iodata &value) {
         hm_text text{};
         if (!built_in<hm_text, HM_CODEC_IODATA>::read(in, term, text))

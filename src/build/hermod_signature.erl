@@ -223,5 +223,5 @@ built_in() ->
       <<"int">> => integer, <<"int8">> => {range, -128, 127}, <<"int16">> => {range, -32768, 32767}, <<"int32">> => integer, <<"int64">> => integer,
       <<"unsigned">> => non_neg_integer, <<"uint8">> => {range, 0, 255}, <<"uint16">> => {range, 0, 65535}, <<"uint32">> => non_neg_integer,
       <<"uint64">> => non_neg_integer, <<"size">> => non_neg_integer, <<"float">> => number, <<"double">> => number,
-      <<"string">> => string, <<"atom">> => atom, <<"binary">> => binary, <<"iodata">> => iodata,
+      <<"string">> => string, <<"atom">> => atom, <<"binary">> => binary, <<"hm_iodata">> => iodata,
       <<"pid">> => pid, <<"term">> => term}.

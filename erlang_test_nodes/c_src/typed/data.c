@@ -32,7 +32,9 @@ HM_ENUM(shade, enum shade, light, dark, ("dim", dark), ("unix", 1 << 20))
 HM_ENUM(code, int8_t, ("sheet_is_damaged", -1), ("sheet_is_locked", ','))
 HM_LIST(shades, shade)
 
-SAME(iodata) SAME(shades) SAME(code)
+HM_DEF(hm_iodata, same_iodata, (hm_iodata, value)) { return value; }
+HM_LIST(iodata, binary) /* a program may use this name for a type of its own */
+SAME(shades) SAME(code)
 
 HM_DEF(code, code_of, (int8, number)) { return number; }
 HM_DEF(int, number_of, (shade, shade)) { return shade; }
@@ -64,7 +66,7 @@ static struct hm_text kept(struct hm_text text) {
     return (struct hm_text){hm_keep(text.at, text.size), text.size};
 }
 
-HM_DEF_OK(sheet, sheet, (binary, front), (iodata, back)) {
+HM_DEF_OK(sheet, sheet, (binary, front), (hm_iodata, back)) {
     if (back.size == 1)
         HM_FAIL(sheet_is_encrypted);
     hm_detach();

@@ -34,8 +34,8 @@ defmodule MyApp.GeneratedTest do
         ~S|FAIL("encrypted")|,
         "FAIL_ENUM(code)",
         "PACKED(samples, double)",
-        "CALLBACK(visit, void, (double, x), (iodata, text))",
-        "DEF_OK(iodata, a, (iodata, x))",
+        "CALLBACK(visit, void, (double, x), (hm_iodata, text))",
+        "DEF_OK(hm_iodata, a, (hm_iodata, x))",
         "DEF(list_or_binary(uint8), b, (list_or_binary(uint8), x))",
         "DEF(packed(int8), c, (optional(function(double, int)), f), (source(int), s))"
       ])
