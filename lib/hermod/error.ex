@@ -53,7 +53,9 @@ defmodule Hermod.Error do
         "(after a crash, one of them may be stale)"
 
   defp explain(:reentrant),
-    do: "a callback called its own child, and no worker was free for that call; raise the option size"
+    do:
+      "a callback called its own child, and no worker was free for that call; raise the option size " <>
+        "above the number of concurrent callers, or send this call to a second child"
 
   defp explain(:out_of_memory), do: "the worker exceeded its memory_limit, and was killed"
 
