@@ -117,9 +117,13 @@ static void walks_lists(void **state) {
     assert_int_equal(hm_list_length(improper), 1);
     drop(improper);
     hm_term padded = BYTES("l\0\0\0\0l\0\0\0\1a\1l\0\0\0\0l\0\0\0\0l\0\0\0\1a\2j");
+    hm_term plain = BYTES("k\0\2\1\2"), only_padding = BYTES("l\0\0\0\0l\0\0\0\0j");
     assert_int_equal(hm_list_length(padded), 2);
-    assert_int_equal(hm_term_compare(padded, BYTES("k\0\2\1\2")), 0);
-    assert_int_equal(hm_term_type(BYTES("l\0\0\0\0l\0\0\0\0j")), HM_TYPE_NIL);
+    assert_int_equal(hm_term_compare(padded, plain), 0);
+    assert_int_equal(hm_term_type(only_padding), HM_TYPE_NIL);
+    drop(padded);
+    drop(plain);
+    drop(only_padding);
     for (int i = 0; i < 3; i++) {
         assert_int_equal(hm_term_type(empty[i]), HM_TYPE_NIL);
         assert_int_equal(hm_list_length(empty[i]), 0);
