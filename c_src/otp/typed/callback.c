@@ -22,6 +22,7 @@ struct returned_handle {
 struct callbacks {
     uint64_t number;
     struct returned_handle *handles;
+    struct scratch entries; /* of `handles`; the call's own scratch memory would be freed before the table */
     unsigned arity;
     struct scratch values[]; /* for each argument, the memory of its latest value */
 };
@@ -35,6 +36,7 @@ static _Atomic uint64_t latest_call;
 static void callbacks_fini(void *arg) {
     struct callbacks *callbacks = arg;
     HASH_CLEAR(hh, callbacks->handles);
+    scratch_fini(&callbacks->entries);
     for (unsigned i = 0; i < callbacks->arity; i++)
         scratch_fini(&callbacks->values[i]);
 }
@@ -140,9 +142,9 @@ static bool remember_handle(struct typed_call *call, struct handle *handle) {
     HASH_FIND_PTR(call->callbacks->handles, &handle, entry);
     if (entry)
         return false;
-    entry = hm_scratch(sizeof *entry);
+    entry = scratch_alloc(&call->callbacks->entries, sizeof *entry);
     if (!entry)
-        return false;
+        return call_fail(call, FAILURE_MEMORY, NULL);
     entry->handle = handle;
     HASH_ADD_PTR(call->callbacks->handles, handle, entry);
     return true;
