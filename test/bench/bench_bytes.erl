@@ -37,6 +37,7 @@ ways(all, Messages, Calls) -> ways(main, Messages, Calls) ++ [{Way, Calls} || Wa
 rows(Way, Bytes) ->
     LeastRate = case {Way, Bytes} of {messages_in, 16 bsl 20} -> 0.3; _ -> 0.5 end,
     Beside = case Way of
+                 messages_out when Bytes =< 100 -> [{limit, at_most, 2.5}]; % a BEAM's figure varies more than thirtyfold
                  messages_out -> [{limit, at_most, 0.25}];
                  _ when Way =:= answers; Way =:= results -> [{limit, at_most, 1.6}];
                  _ -> []

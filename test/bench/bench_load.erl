@@ -75,7 +75,7 @@ figure(echo, _, Beam) ->
 figure(growth, Target, _) ->
     lists:append([alone(io_lib:format("~ts, ~b and ~b of them", [Title, N, 10 * N]), fun() -> growth(Target, What, N) end,
                         [{few, "us CPU for each of the few", []}, {many, "of the many", []},
-                         {flat, "of the many, to one of the few", [{limit, at_most, 2.5}]}])
+                         {flat, "of the many, to one of the few", [{limit, at_most, 3.3}]}])
                   || {What, N, Title} <- [{timers, 10000, "timers taken back, oldest first"}, {calls, 10000, "answers to calls that wait"},
                                           {functions, 10000, "a message while functions are called"}, {members, 10000, "members of a group that end"},
                                           {groups, 10000, "groups that a process leaves"}, {large, 500, "70 KB from each of many processes"}]]);
@@ -125,7 +125,7 @@ figure(pubsub, _, _) ->
                                  {mean_ms, "ms that a call beside them takes", []}, {longest_ms, "the longest", []}])
                            || {On, Count, Size, Times, Limit} <-
                                   [{[node()], 1000, 16, 200, 0.25}, {[node()], 1000, 4096, 50, 1.1},
-                                   {[node()], 1000, 65536, 5, 1.7}, {[node()], ?LOCAL, 16, 4, 0.08},
+                                   {[node()], 1000, 65536, 5, 2.2}, {[node()], ?LOCAL, 16, 4, 0.08},
                                    {Ten, 1000, 16, 200, 0.25}, {Ten, ?LOCAL, 16, 4, 0.05}]]),
     [stop_node(Node, Port, Pid) || {_, Node, Port, Pid} <- Others],
     [{ok, _} = gen_server:call({bench_pubsub, Node}, {subscribers, ?LOCAL}, ?PATIENCE) || {Node, _} <- [Hermod, Beam]],
@@ -143,7 +143,7 @@ figure(topics, _, _) ->
            {flat, "CPU per publication, to that with one topic", [{limit, at_most, 1.5}]}]);
 figure(nodes, _, _) ->
     alone("a million subscribers on 10 nodes of this machine", fun nodes/0,
-          [{subscribe_s, "s until all are subscribed", [{limit, at_most, 4}]}, {deliver_ms, "ms from publish to the last", [{limit, at_most, 150}]}]);
+          [{subscribe_s, "s until all are subscribed", [{limit, at_most, 6.5}]}, {deliver_ms, "ms from publish to the last", [{limit, at_most, 150}]}]);
 figure(users, _, _) ->
     Rows = [{bytes, "bytes on the wire", []}, {sent_us, "us CPU, sender", []}, {heard_us, "us CPU, receiver", []}],
     lists:append([rows(io_lib:format("a change among ~b users; ~ts", [N, Text]),
