@@ -59,7 +59,7 @@ enter(C, Nick, Args) ->
     Pid = spawn(fun() ->
         monitor(process, Me),
         Port = open_port({spawn_executable, Program}, [{args, All}, {env, Env}, exit_status, stderr_to_stdout, binary]),
-        {os_pid, OsPid} = erlang:port_info(Port, os_pid),
+        OsPid = case erlang:port_info(Port, os_pid) of {os_pid, Found} -> Found; undefined -> exited end,
         Me ! {self(), OsPid},
         terminal(Port, <<>>, undefined)
     end),

@@ -146,7 +146,7 @@ run(Program, Args, Opts) ->
                      [{args, ["-c", "exec \"$0\" \"$@\" <\"$TEST_IN\" >\"$TEST_OUT\" 2>\"$TEST_ERR\"", Program | Args]},
                       {env, [{"TEST_IN", In}, {"TEST_OUT", Out}, {"TEST_ERR", Err} | maps:get(env, Opts, [])]},
                       exit_status]),
-    {os_pid, OsPid} = erlang:port_info(Port, os_pid),
+    OsPid = pid_of_port(Port),
     Status = receive {Port, {exit_status, S}} -> S
              after maps:get(timeout, Opts, ?PATIENCE) -> os_kill(OsPid, "KILL"), timeout end,
     {ok, O} = file:read_file(Out),
@@ -217,7 +217,7 @@ init(Kind, Opts, Caller, Ref) ->
            | maps:get(env, Opts, [])],
     Port = open_port({spawn_executable, Program},
                      [{args, Args}, {env, Env}, exit_status, stderr_to_stdout, {line, 8192}, binary]),
-    {os_pid, OsPid} = erlang:port_info(Port, os_pid),
+    OsPid = pid_of_port(Port),
     {ok, Log} = file:open(filename:join(log_dir(), maps:get(name, Opts) ++ ".log"), [append, raw]),
     file:write(Log, [lists:join(" ", [Program | Args]), $\n]),
     T = #{kind => Kind, name => maps:get(name, Opts), ospid => OsPid, owner => self(), cookie => maps:get(cookie, Opts)},
@@ -320,7 +320,7 @@ loop(St = #{port := Port, waiting := Waiting, asked := Asked}) ->
 init_epmd(EpmdPort, Caller, Ref) ->
     Port = open_port({spawn_executable, os:find_executable("epmd")},
                      [{args, ["-port", integer_to_list(EpmdPort)]}, exit_status, stderr_to_stdout, {line, 8192}, binary]),
-    {os_pid, OsPid} = erlang:port_info(Port, os_pid),
+    OsPid = pid_of_port(Port),
     {ok, Log} = file:open(filename:join(log_dir(), "epmd.log"), [append, raw]),
     Caller ! {Ref, #{kind => epmd, ospid => OsPid}},
     loop(#{port => Port, ospid => OsPid, log => Log, lines => [], status => undefined, sock => undefined,
@@ -348,6 +348,14 @@ signal(#{ospid := Pid} = T, Sig) ->
         false -> os_kill(Pid, Sig)
     end.
 
+%% A program may exit, and its port close, before anybody asks.
+pid_of_port(Port) ->
+    case erlang:port_info(Port, os_pid) of
+        {os_pid, OsPid} -> OsPid;
+        undefined -> exited
+    end.
+
+os_kill(exited, _) -> ok;
 os_kill(Pid, Sig) -> os:cmd("kill -" ++ Sig ++ " " ++ integer_to_list(Pid)), ok.
 
 %% ---- command lines

@@ -26,7 +26,8 @@ defmodule Terminal do
   def init({command, folder}) do
     arguments = [args: ["-c", command], cd: folder]
     port = Port.open({:spawn_executable, "/bin/sh"}, [:binary, :stderr_to_stdout, :exit_status | arguments])
-    {:os_pid, os_pid} = Port.info(port, :os_pid)
+    # This is nil if the command has already ended.
+    os_pid = with {:os_pid, os_pid} <- Port.info(port, :os_pid), do: os_pid
     {:ok, %{port: port, os_pid: os_pid, text: "", status: nil}}
   end
 
@@ -40,7 +41,9 @@ defmodule Terminal do
   def handle_call(:seen, _from, state), do: {:reply, :ok, %{state | text: ""}}
 
   def handle_call({:signal, name}, _from, state) do
-    if state.status == nil, do: System.cmd("kill", ["-#{name}", "#{state.os_pid}"], stderr_to_stdout: true)
+    if state.status == nil and state.os_pid != nil,
+      do: System.cmd("kill", ["-#{name}", "#{state.os_pid}"], stderr_to_stdout: true)
+
     {:reply, :ok, state}
   end
 
