@@ -368,7 +368,7 @@ node_monitor_options(_) ->
             ?EXPECT(watching),
             {Pid, Expected}
         end || {Calls, Expected} <- Cases]),
-        ?ON(Visible, begin pong = net_adm:ping(N), global:sync(), application:set_env(kernel, dist_auto_connect, never) end),
+        ?ON(Visible, begin pong = net_adm:ping(N), given:settled(N), application:set_env(kernel, dist_auto_connect, never) end),
         ?ON(Observer, true = erpc:call(N, erlang, disconnect_node, [V])),
         ?ON(Hidden, pong = net_adm:ping(N)),
         target:kill(Hidden),

@@ -4,7 +4,7 @@
 -compile({no_auto_import, [nodes/1, nodes/2]}).
 -export([nodes/1, nodes/2, no_nodes/1, parallel/1, target/1, peer/1, peer/2, kind_of/1]).
 -export([call/2, call/3, child/1, child/2, linked_child/1, gone/1, mailbox/0, visible/1, not_connected/1, reporting/1,
-         ended/1, ended/2, idle/0, death/1, watch/1, arrived/3]).
+         ended/1, ended/2, idle/0, death/1, watch/1, arrived/3, settled/1]).
 
 %% ---- in the driver
 
@@ -83,3 +83,10 @@ mailbox() -> {messages, M} = process_info(self(), messages), M.
 
 visible(Node) -> target:wait(fun() -> lists:member(Node, erlang:nodes()) end).
 not_connected(Node) -> target:wait(fun() -> not lists:member(Node, erlang:nodes(connected)) end).
+
+%% Waits until global has ended its exchange with a connected node. A late request or reply would undo a
+%% disconnect. global:sync/0 is not enough, because it returns before the lockers release their lock.
+-spec settled(node()) -> ok.
+settled(Node) ->
+    ok = global:sync(),
+    global:trans({global, self()}, fun() -> ok end, [node(), Node]).
