@@ -38,7 +38,7 @@ each(Variants, Test) ->
      end || Child <- [forked_nif, unruly], Options <- Variants].
 
 start(unruly, Options) ->
-    unruly:start([{load, built("forked.so")}, {fork, true} | Options]);
+    unruly:start([{load, built("forked.so")}, {fork, true}, {timeout, ?PATIENCE} | Options]);
 start(forked_nif, Options) ->
     _ = logger:add_handler(unruly, unruly, #{config => self()}),
     {forked_nif, Original, File} = code:get_object_code(forked_nif),

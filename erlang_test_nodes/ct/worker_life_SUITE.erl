@@ -169,14 +169,18 @@ a_stuck_worker_holds_nobody_up(_) ->
     ?assert(runs(Stuck)).
 
 a_worker_with_state_has_its_grace(_) ->
-    start([{servers, [unruly_server]}, {grace, 3000}]),
+    start([{servers, [unruly_server]}, {grace, ?PATIENCE}]),
     Worker = os_pid(),
     1 = gen_server:call(unruly_server, count),
     exit(running_call(300, infinity), kill),
     ?assertEqual(Worker, os_pid()),
     2 = gen_server:call(unruly_server, count),
+    unruly:stop(),
+    start([{servers, [unruly_server]}, {grace, 300}]),
+    Hanging = os_pid(),
+    1 = gen_server:call(unruly_server, count),
     exit(running_call(?NEVER, infinity), kill),
-    ?assertNotEqual(Worker, os_pid()),
+    ?assertNotEqual(Hanging, os_pid()),
     logged("was ended: the caller of its call had exited"),
     1 = gen_server:call(unruly_server, count).
 
@@ -191,22 +195,23 @@ stuck_workers_do_not_pile_up(_) ->
 a_timeout_holds_while_the_pool_is_suspended(_) ->
     Child = start([{servers, [unruly_server]}, {grace, ?NEVER}]),
     Worker = os_pid(),
-    Caller = running_call(2000, 1000),
     ok = sys:suspend(Child),
+    {error, timeout} = call(until_cancelled, [], 1000),
     {error, busy} = call(tell_and_nap, [self(), ran, 0], 10),
-    ?EXPECT({Caller, {error, timeout}}),
     ok = sys:resume(Child),
     {error, busy} = call(tell_and_nap, [self(), ran, 0], 0),
     ?assertEqual(Worker, os_pid()),
     ?assertEqual([], given:mailbox()).
 
+%% A few calls have no timeout, so that some succeed on a slow machine too.
 busy_means_never_started(_) ->
-    start([{size, 2}]),
+    start([{size, 2}, {grace, ?NEVER}]),
     Self = self(),
     Numbers = lists:seq(1, 2000),
     [begin
          N rem 20 =:= 0 andalso timer:sleep(2),
-         spawn_link(fun() -> Self ! {result, N, call(tell_and_nap, [Self, {ran, N}, N rem 2], 1 + N rem 20)} end)
+         Timeout = if N rem 500 =:= 0 -> infinity; true -> 1 + N rem 20 end,
+         spawn_link(fun() -> Self ! {result, N, call(tell_and_nap, [Self, {ran, N}, N rem 2], Timeout)} end)
      end || N <- Numbers],
     Results = maps:from_list([?EXPECT({result, N, Result}, {N, Result}) || _ <- Numbers]),
     unruly:stop(),

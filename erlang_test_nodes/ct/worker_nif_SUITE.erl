@@ -255,13 +255,15 @@ calls_of_dead_callers_do_not_start(_) ->
     results(Running ++ Last),
     ?assertEqual({messages, [inside]}, process_info(self(), messages)).
 
-%% In the VM, a process can't exit inside an ordinary NIF.
+%% In the VM, a process can't exit inside an ordinary NIF. Calls wait for such a NIF until it has run for a second.
 no_call_overtakes_a_dead_caller(_) ->
     new_worker([]),
+    Began = erlang:monotonic_time(millisecond),
     Caller = spawn(probe_nif, store, [self(), 1, 200]),
     ?assertEqual(inside, next()),
     kill(Caller),
-    ?assertEqual(1, probe_nif:store(self(), 2, 0)).
+    Previous = probe_nif:store(self(), 2, 0),
+    ?assert(Previous =:= 1 orelse erlang:monotonic_time(millisecond) - Began >= 1000).
 
 an_abandoned_result_is_given_back(_) ->
     new_worker([]),

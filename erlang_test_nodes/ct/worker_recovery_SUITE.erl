@@ -482,11 +482,15 @@ refusal(Config, Options) ->
 
 %% ---- several workers with resources
 
+%% The pool lets the last waiting call start before it offers the other worker's socket again.
+await_offers() -> await_waiting(0).
+
 %% Returns a document of each of two workers. The calling process has made the second.
 two_documents() ->
     Call = block(),
     Other = elsewhere(fun() -> value(open, []) end),
     Busy = block(),
+    await_offers(),
     {ok, ok} = finish(Call),
     Own = value(open, []),
     {ok, ok} = finish(Busy),
@@ -497,6 +501,7 @@ hold_in_busy_worker() ->
     First = block(),
     OsPid = hold(document),
     Second = block(),
+    await_offers(),
     {ok, ok} = finish(First),
     ?assertNotEqual(OsPid, elsewhere(fun stateful:os_pid/0)),
     {Second, OsPid}.

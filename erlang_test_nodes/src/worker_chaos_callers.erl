@@ -42,18 +42,27 @@ run(Kind, Seed, OwnTables) ->
 calm_phase(nif_with_size, _) ->
     [];
 calm_phase(Kind, Seed) ->
+    _ = os_pid(Kind), % waits for a worker that answers
+    Release = give_state(Kind),
     OsPid = os_pid(Kind),
-    Counts = case Kind of
-        nif ->
-            ok = elsewhere(fun() -> probe_nif:keep(probe_nif:box(0)) end),
-            try phase(Kind, calm, Seed) after elsewhere(fun probe_nif:release/0) end;
-        _ ->
-            phase(Kind, calm, Seed)
-    end,
+    Counts = phase(Kind, calm, Seed),
     case os_pid(Kind) of
-        OsPid -> Counts;
+        OsPid -> elsewhere(Release), Counts;
         _ -> fail("~p: the worker was replaced without a reason", [Kind])
     end.
+
+%% A worker without state is replaced if a cancelled call is slow to return, as on a busy machine.
+%% Returns a function that releases the state. The callers of the NIF library also use its box.
+give_state(nif) ->
+    ok = elsewhere(fun() -> probe_nif:keep(probe_nif:box(0)) end),
+    fun probe_nif:release/0;
+give_state(functions) ->
+    #{pids := [Server]} = elsewhere(fun() -> call(start_servers, [1], infinity) end),
+    fun() -> gen_server:stop(Server) end;
+give_state(_) ->
+    Table = ets:new(?MODULE, [public]),
+    elsewhere(fun() -> ets:insert(Table, {box, call(new, [0], infinity)}) end),
+    fun() -> ets:delete(Table) end.
 
 eventually(Kind, Problem, Condition) ->
     try target:wait(Condition, ?PATIENCE)
@@ -173,6 +182,10 @@ with_caller(Kind, Phase, Fate) ->
     receive
         {'DOWN', Monitor, _, _, normal} -> {Kind, finished};
         {'DOWN', Monitor, _, _, killed} when Fate =:= killed; Fate =:= killed_while_suspended -> {Kind, killed};
+        %% The call of a suspended caller is cancelled when its worker is replaced.
+        {'DOWN', Monitor, _, _, {unexpected, disconnected, _}}
+                when Phase =:= rough, Fate =:= resumed orelse Fate =:= worker_killed ->
+            {Kind, cancelled};
         {'DOWN', Monitor, _, _, Reason} -> fail("~p: a caller has failed: ~P", [{Kind, Phase, Fate}, Reason, 40])
     after ?PATIENCE ->
         fail("~p: a caller hangs: ~P~n~p", [{Kind, Phase, Fate}, process_info(Caller, current_stacktrace), 40,
@@ -202,7 +215,7 @@ inflict(resumed, Caller, _) ->
 inflict(killed_while_suspended, Caller, _) ->
     while_suspended(Caller, fun() -> pause(), exit(Caller, kill) end);
 inflict(worker_restarted, _, Kind) ->
-    ok = hermod:restart(child(Kind));
+    ok = hermod_pool:restart(child(Kind), ?PATIENCE); % hermod:restart/1 could take effect in the calm phase
 inflict(worker_killed, Caller, Kind) ->
     while_suspended(Caller, fun() ->
         Old = ready_workers(Kind),
