@@ -46,6 +46,8 @@ defmodule Player do
     state = if native? or hd(texts) =~ "\n$ iex", do: state, else: connect(state)
     state = pages |> Enum.zip(blocks) |> Enum.reduce(state, &page/2)
     Enum.each(state.terminals, &close/1)
+    # The next pages use the same node names.
+    for terminal <- state.terminals, do: wait(terminal, {"kill", 0, state}, "", &(elem(&1, 1) != nil))
     state.steps
   end
 
@@ -71,13 +73,8 @@ defmodule Player do
     expression({"node = :\"hermod@#{host()}\"; true = Node.connect(node)", ""}, 1, state)
   end
 
-  # Replaces a port on the page, which may be in use on this machine
-  defp free_port do
-    {:ok, socket} = :gen_tcp.listen(0, [])
-    {:ok, port} = :inet.port(socket)
-    :gen_tcp.close(socket)
-    port
-  end
+  # Replaces a port on the page. The ports after epmd's belong to this run (test/support/beam.sh).
+  defp free_port, do: String.to_integer(System.fetch_env!("ERL_EPMD_PORT")) + 1
 
   defp host do
     {:ok, name} = :inet.gethostname()
@@ -188,16 +185,31 @@ defmodule Player do
     do: expression(step, line, command({"iex -S mix", ""}, line, state))
 
   defp expression({typed, printed}, line, state) do
+    # A join reaches the other node in the background, while a reader is still typing.
+    if typed =~ "get_members",
+      do: evaluate("Enum.find(Stream.repeatedly(fn -> #{typed} end), &(&1 != []))", "", line, state)
+
+    evaluate(typed, printed, line, state)
+    counted(state)
+  end
+
+  defp evaluate(typed, printed, line, state) do
     Terminal.seen(state.shell)
     Terminal.type(state.shell, typed <> "\n")
 
     wait(state.shell, {typed, line, state}, printed, fn {text, _} ->
       Printed.answered?(text) and
-        if(printed == "", do: not (text =~ "** ("), else: Printed.all?(printed, text))
+        if(printed == "", do: not (text =~ "** ("), else: result?(typed, printed, text))
     end)
-
-    counted(state)
   end
+
+  # A spawned process may print before or after iex has shown its pid.
+  defp result?("Node.spawn(" <> _, printed, text) do
+    reversed = printed |> String.split("\n") |> Enum.reverse() |> Enum.join("\n")
+    Printed.all?(printed, text) or Printed.all?(reversed, text)
+  end
+
+  defp result?(_, printed, text), do: Printed.all?(printed, text)
 
   defp counted(state), do: %{state | steps: state.steps + 1}
 

@@ -89,6 +89,14 @@ class Browser:
         self.call("Page.navigate", url=url)
         self.wait("location.href != 'about:blank' && document.readyState == 'complete'")
 
+    def reload(self):
+        """Waits for the new document. An expression could otherwise run in the old one, or be aborted."""
+        self.events = []
+        self.call("Page.reload")
+        deadline = time.monotonic() + 60
+        while not any(event.get("method") == "Page.loadEventFired" for event in self.events):
+            self.events.append(self._read(deadline))
+
     def size(self, width, height, phone):
         self.call("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=phone)
 

@@ -56,7 +56,7 @@ defmodule ImagesTest do
 
     test "a bad upload fails no other", %{picture: picture, endless: endless} do
       slow = upload(endless)
-      task = Task.async(fn -> Images.thumbnail_of_upload(slow, 8, 2000) end)
+      task = Task.async(fn -> Images.thumbnail_of_upload(slow, 8, 4000) end)
       assert {:ok, _} = Images.thumbnail_of_upload(upload(picture), 8, 30_000)
       assert Task.await(task, :infinity) == {:error, :timeout}
 
@@ -80,8 +80,8 @@ defmodule ImagesTest do
 
     # The Exif table begins at byte 8. Change its offset to almost 4 GB
     broken = :binary.replace(good, <<"MM", 42::16, 8::32>>, <<"MM", 42::16, 0xFFFFFFF0::32>>)
-    watch_log()
     programs = programs()
+    watch_log(programs)
     assert Images.rough_orientation(broken) == {:error, {:signal, :sigsegv}}
     assert Images.rough_orientation(good) == {:ok, 6}
 
@@ -150,15 +150,17 @@ defmodule ImagesTest do
     end
   end
 
-  # Sends errors of the native code to the test
-  defp watch_log do
-    :ok = :logger.add_handler(__MODULE__, __MODULE__, %{level: :error, config: self()})
+  # Sends errors of these workers to the test. Those of an earlier test may still be reported.
+  defp watch_log(programs) do
+    :ok =
+      :logger.add_handler(__MODULE__, __MODULE__, %{level: :error, config: {self(), programs}})
+
     on_exit(fn -> :logger.remove_handler(__MODULE__) end)
   end
 
-  def log(%{meta: %{hermod: Images}} = event, %{config: test}) do
+  def log(%{meta: %{hermod: Images, os_pid: os_pid}} = event, %{config: {test, programs}}) do
     text = :logger_formatter.format(event, %{template: [:msg]})
-    send(test, {:log, IO.chardata_to_string(text)})
+    if os_pid in programs, do: send(test, {:log, IO.chardata_to_string(text)})
   end
 
   def log(_, _), do: :ok

@@ -4,6 +4,13 @@ defmodule WordsTest do
   setup do
     program = start_supervised!({PythonNode, "words.py"}, restart: :temporary)
     node = PythonNode.name("words.py")
+
+    # The next test needs the node's name.
+    on_exit(fn ->
+      Node.monitor(node, true)
+      assert_receive {:nodedown, ^node}
+    end)
+
     %{program: program, node: node, words: {Words, node}}
   end
 

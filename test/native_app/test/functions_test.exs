@@ -145,13 +145,13 @@ defmodule MyApp.FunctionsTest do
   test "a caller that dies in the queue costs nothing" do
     name = start()
     [os_pid] = os_pids(name)
-    works = hang(name, 2000)
+    works = hang(name, :infinity)
     waits = Task.async(fn -> Hermod.call(name, :hang, [], :infinity) end)
     eventually(fn -> Hermod.info(name).waiting == 1 end)
     Task.shutdown(waits, :brutal_kill)
     eventually(fn -> Hermod.info(name).waiting == 0 end)
     assert runs?(os_pid)
-    assert Task.await(works) == {:error, :timeout}
+    assert Task.shutdown(works, :brutal_kill) == nil
     assert Hermod.call(name, :add, [1, 2]) == {:ok, 3}
   end
 

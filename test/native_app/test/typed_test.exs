@@ -3,7 +3,7 @@ defmodule MyApp.TypedTest do
   use ExUnit.Case
   alias MyApp.Typed
 
-  @patient [timeout: 60_000, start_timeout: 60_000]
+  @patient [timeout: 60_000, grace: 60_000, start_timeout: 60_000]
 
   defp start(options \\ []), do: start_supervised!({Typed, Keyword.merge(@patient, options)})
 

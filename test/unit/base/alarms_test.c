@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/alarms.h"
+#include "support/held_clock.h"
 
 static struct event_base *base;
 static struct alarms *alarms;
@@ -60,10 +61,12 @@ static void await(size_t count) {
 static void they_fire_in_the_order_of_their_times_and_never_early(void **state) {
     (void)state;
     struct bell late = make('c'), first = make('a'), second = make('b'), same = make('d');
+    clock_hold();
     alarm_set_ms(alarms, &late.alarm, 25);
     alarm_set_ms(alarms, &first.alarm, 5); /* earlier than what the loop was going to wake for */
     alarm_set_ms(alarms, &second.alarm, 15);
     alarm_set(alarms, &same.alarm, late.alarm.due);
+    clock_release();
     await(4);
     assert_string_equal(fired, "abcd");
     assert_false(is_early);
@@ -74,8 +77,10 @@ static void one_that_is_set_again_is_moved(void **state) {
     (void)state;
     struct bell bell = make('a'), other = make('b');
     alarm_set_ms(alarms, &bell.alarm, 1);
+    clock_hold();
     alarm_set_ms(alarms, &bell.alarm, 20);
     alarm_set_ms(alarms, &other.alarm, 10);
+    clock_release();
     await(2);
     assert_string_equal(fired, "ba");
 }

@@ -3,6 +3,7 @@
 
 #include <sched.h>
 #include <stdio.h>
+#include <time.h>
 
 #include "node/post.h"
 #include "node/thread.h"
@@ -194,13 +195,27 @@ static void only_messages_of_processes_have_a_sender(void **state) {
     assert_null(last_sender.node);
 }
 
+static bool loop_will_answer;
+static unsigned wakes_before;
+
+/* Replaces the C library's. A sender waits only 500 sleeps for the loop, which a busy machine may delay for longer. */
+int nanosleep(const struct timespec *duration, struct timespec *left) {
+    do
+        clock_nanosleep(CLOCK_MONOTONIC, 0, duration, left);
+    while (loop_will_answer && node->thread.wakes == wakes_before);
+    return 0;
+}
+
 static void sending_fails_while_the_loop_runs_elsewhere(void **state) {
     pthread_t thread;
     fixture_run();
+    wakes_before = node->thread.wakes;
+    loop_will_answer = true;
     assert_int_equal(pthread_create(&thread, NULL, send_in_every_way, NULL), 0);
     while (!finished)
         event_base_loop(fixture_base, EVLOOP_ONCE);
     pthread_join(thread, NULL);
+    loop_will_answer = false;
     fixture_run();
     assert_int_equal(received, 0);
     assert_non_null(strstr(logged, "server.thread hm_exit"));

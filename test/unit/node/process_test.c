@@ -6,6 +6,7 @@
 #include "node/links.h"
 #include "node/monitors.h"
 #include "node/registry.h"
+#include "support/held_clock.h"
 
 static void mail_is_handled_in_order_and_after_the_sender(void **state) {
     (void)state;
@@ -365,9 +366,7 @@ static char turns[64];
 
 static enum hm_verdict take_a_millisecond(hm_process *self, hm_term message) {
     (void)message;
-    struct mono began = mono_now();
-    while (mono_now().ns - began.ns < 2000 * 1000)
-        ;
+    held_clock = mono_after_ms(held_clock, 2);
     turns[strlen(turns)] = *(const char *)self->state;
     return HM_CONTINUE;
 }
@@ -402,7 +401,9 @@ static void a_slow_process_holds_up_nobody(void **state) {
         fixture_tell(slow, "x");
     for (int i = 0; i < 4; i++)
         fixture_tell(quick, "x");
+    clock_hold();
     fixture_run();
+    clock_release();
     assert_string_equal(turns, "sqqqqsss");
     assert_non_null(told);
     assert_non_null(strstr(told, "class slow"));

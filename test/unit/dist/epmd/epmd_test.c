@@ -11,6 +11,7 @@
 #include "dist/transport/connect.h"
 #include "dist/transport/listener.h"
 #include "support/dist_pair.h"
+#include "support/held_clock.h"
 
 struct fixture {
     struct pair *pair;
@@ -99,6 +100,7 @@ static int set_up(void **state) {
 
 static int tear_down(void **state) {
     struct fixture *f = *state;
+    clock_release();
     registration_close(f->registration);
     pair_settle(f->pair);
     stop_epmd(f);
@@ -190,6 +192,7 @@ static void waits_for_a_name_that_is_about_to_be_free(void **state) {
     struct fixture *f = *state;
     ANSWER(f, "\x76\1\0\0\0\x63", false);
     f->registration = registration_open(f->dist, "me", 4711, false, on_registered, f);
+    clock_hold();
     assert_true(pair_until(f->pair, asked_again));
     assert_int_equal(f->decided, 0);
     ANSWER(f, "\x76\0\0\0\0\7", false);
