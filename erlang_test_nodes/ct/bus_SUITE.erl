@@ -484,6 +484,7 @@ scope_restarted(C) ->
         Old = erpc:call(Node, erlang, whereis, ['Elixir.Phoenix.PubSub']),
         exit(Old, kill),
         target:wait(fun() -> case erpc:call(Node, erlang, whereis, ['Elixir.Phoenix.PubSub']) of undefined -> false; P -> P =/= Old end end),
+        sys:get_state('Elixir.Phoenix.PubSub'), % by now, our scope has dropped the old one's members
         members(1, 4),
         broadcast(T, m),
         ?EXPECT({here, m}),

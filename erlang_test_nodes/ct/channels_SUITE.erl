@@ -578,8 +578,8 @@ what_is_no_json_hides_nobody_else(C) ->
     ?ON(P, begin
         tracker_replica:start(?PUBSUB, Shard, ?REPLICA),
         target:wait(fun() -> [{N, up}] =:= tracker_replica:replicas(Shard) end),
-        ok = tracker_replica:track(Shard, self(), T, <<"cy">>, #{phx_ref => <<"r1">>, pid => self()}),
-        ok = tracker_replica:track(Shard, self(), T, <<"dan">>, #{phx_ref => <<"r2">>}),
+        ok = tracker_replica:track(Shard, given:idle(), T, <<"cy">>, #{phx_ref => <<"r1">>, pid => self()}),
+        ok = tracker_replica:track(Shard, given:idle(), T, <<"dan">>, #{phx_ref => <<"r2">>}),
         target:wait(fun() -> 3 =:= length(gen_server:call({?PRESENCE, N}, {list, T})) end),
         Pid ! {push_presence, ?PRESENCE}
     end),
@@ -791,7 +791,7 @@ too_large_a_message_ends_its_connection(C) ->
 
 %% phoenix.js reconnects after every close code except 1000.
 who_is_silent_is_closed(C) ->
-    node_with(C, ["--channels-timeout", "1"], fun(_, Port) ->
+    node_with(C, ["--channels-timeout", "4"], fun(_, Port) ->
         T = room(),
         [{Silent, Pid}, {Talks, _}] = [joined(C, Port, T) || _ <- [1, 2]],
         Half = dial(Port),

@@ -260,6 +260,7 @@ comes_back(C) ->
             length(binary:split(Users, <<":">>, [global])) =:= 3
         end)
     end),
+    [sees(W, "is back") || W <- [Ann, Bob]],
     says(Ann, "here again"),
     sees(Bob, line(C, A, "here again")),
     [quit(W) || W <- [Ann, Bob]],

@@ -43,6 +43,12 @@ stopped_peer_is_declared_down(_) ->
     P = target:start_peer(#{ticktime => ?TICKTIME}),
     Stopped = #{node := S} = target:start_peer(#{ticktime => ?TICKTIME, args => ["-connect_all", "false"]}),
     Pid = ?ON(Stopped, begin pong = net_adm:ping(N), given:idle() end),
+    %% This process exits when the stopped peer notices the loss. Until then it would use the old connection.
+    Linked = ?ON(Stopped, begin
+        Idle = given:idle(),
+        ok = given:call(given:child(N), {link, Idle}),
+        Idle
+    end),
     Ms = ?ON(P, begin
         Sub = given:reporting(N),
         ok = given:call(Sub, {monitor_nodes, true}),
@@ -57,6 +63,7 @@ stopped_peer_is_declared_down(_) ->
     in_time(Ms),
     target:sigcont(Stopped),
     ?ON(Stopped, begin
+        given:gone(Linked),
         target:wait(fun() -> net_kernel:connect_node(N) =:= true end),
         back = given:call(N, {echo, back})
     end),

@@ -16,7 +16,8 @@ end_per_suite(C) -> given:no_nodes(C).
 watched(P) ->
     ?ON(P, begin
         register(watch, spawn(fun() -> ok = net_kernel:monitor_nodes(true, [nodedown_reason, {node_type, all}]), watch([]) end)),
-        ok
+        watch ! {news, self()}, % it answers once it has subscribed
+        ?EXPECT({news, _})
     end).
 
 watch(Seen) ->
@@ -35,6 +36,16 @@ news(P, What, Node) ->
             [] -> false
         end
     end)).
+
+%% Starts a peer that takes no part in global, whose messages would undo a disconnect.
+-spec lone_peer(string()) -> map().
+lone_peer(Prefix) -> target:start_peer(#{name => target:unique(Prefix), args => ["-connect_all", "false"]}).
+
+%% Runs on a lone peer. The call returns after the target's global has sent its only message, init_connect.
+-spec disconnect(node()) -> true.
+disconnect(Node) ->
+    gen_server:call({global_name_server, Node}, get_known, ?PATIENCE),
+    true = erlang:disconnect_node(Node).
 
 peer_dials(C) ->
     N = given:target(C),
@@ -341,7 +352,7 @@ many_at_once(_) ->
 both_dial_at_once(_) ->
     T = #{node := N} = target:start(#{name => target:unique("mmm")}),
     P0 = target:start_peer(),
-    Peers = [target:start_peer(#{name => target:unique(Name)}) || Name <- ["aaa", "zzz"]],
+    Peers = [lone_peer(Name) || Name <- ["aaa", "zzz"]],
     [begin
          Me = self(),
          Other = maps:get(node, P),
@@ -352,7 +363,7 @@ both_dial_at_once(_) ->
               ?EXPECT({B, true}),
               ?ON(P, begin
                   I = given:call(N, {echo, I}),
-                  true = erlang:disconnect_node(N)
+                  disconnect(N)
               end),
               ?ON(P0, target:wait(fun() -> not lists:member(Other, erpc:call(N, erlang, nodes, [])) end))
           end || I <- lists:seq(1, 10)]
@@ -469,10 +480,10 @@ killed_and_restarted(_) ->
 %% A node reconnects when it has something to send.
 reconnects_on_send(C) ->
     N = given:target(C),
-    P = #{node := Me} = target:start_peer(),
+    P = #{node := Me} = lone_peer("peer"),
     ?ON(P, begin
         pong = net_adm:ping(N),
-        true = erlang:disconnect_node(N),
+        disconnect(N),
         register(me, spawn(fun() -> receive hello -> receive {ask, From} -> From ! {had, hello} end end end)),
         ok
     end),

@@ -10,7 +10,7 @@ groups() ->
     [{links, [], [broadcast, gossip, gossip_secret, gossip_broadcast_only, nodefinder] ++ [Case || Case <- [secrets_differ, two_networks], target:kind() =:= hermod]},
      {article, [], [hello_world]},
      {hermod_only, [], [static, static_mandatory, static_timeout, hosts, local_epmd, local_stranger, dns, dns_changes, dns_no_room, dns_ipv6, dns_srv, kubernetes, kubernetes_names, kubernetes_troubles, tool, tool_lists, tool_fails, mistakes, config_file,
-                        short_and_long, junk, elsewhere, flood]}].
+                        kubernetes_does_not_block, short_and_long, junk, elsewhere, flood]}].
 
 init_per_group(links, C) ->
     Net = target:unique("hm"),
@@ -102,13 +102,14 @@ find_each_other(C, Kind, Args) ->
     [target:wait(fun() -> nodes_of(Net, I, Name) =/= no_answer end) || {I, _, Name} <- Names],
     All = lists:sort([Name || {_, _, Name} <- Names]),
     {Ms, _} = target:ms(fun() ->
-        [target:wait(fun() ->
-            {Want, Got} = {All -- [Name], nodes_of(Net, I, Name)},
-            Got =:= Want orelse {Name, Got}
-        end) || {I, _, Name} <- Names]
+        given:parallel([fun() -> await_nodes(Net, I, Name, All -- [Name]) end || {I, _, Name} <- Names])
     end),
     ct:log("~s: ~b ms after the last of six was up", [Kind, Ms]),
     Ms.
+
+-spec await_nodes(string(), pos_integer(), string(), [string()]) -> true.
+await_nodes(Net, I, Name, Want) ->
+    target:wait(fun() -> Got = nodes_of(Net, I, Name), Got =:= Want orelse {Name, Got} end).
 
 broadcast(C) -> ?assert(find_each_other(C, "broadcast", []) < 5000).
 gossip(C) -> ?assert(find_each_other(C, "gossip", []) < 5000).
@@ -230,10 +231,11 @@ hermod(Args, Opts) ->
 
 name(T) -> atom_to_list(maps:get(node, T)).
 discover(Text) -> #{args => ["--discover", Text]}.
-%% Also waits until global has synced. Otherwise a BEAM may open a new connection to release its locks, after this one was closed.
-joined(P, T) ->
+%% Also waits until global has synced and released its locks. A later release would undo a disconnect.
+joined(P, T = #{node := Node}) ->
     connected(P, T),
-    ok = ?ON(P, global:sync()).
+    ok = ?ON(P, global:sync()),
+    ?ON(P, target:wait(fun() -> mesh:probe_lock([node(), Node]) end)).
 connected(P, T) -> target:wait(fun() -> ?ON(P, lists:member(maps:get(node, T), nodes())) end).
 says(Text, Regex) -> ?assertMatch({match, _}, re:run(Text, Regex, [unicode]), Text).
 
@@ -457,8 +459,7 @@ kubernetes_troubles(_) ->
          Before = length(target:lines(T)),
          kube_api:behave(Kube, How),
          said_after(T, Before, "discovery.kubernetes .*(" ++ Says ++ ")"),
-         {Ms, pong} = target:ms(fun() -> ?ON(P, net_adm:ping(maps:get(node, T))) end),
-         ?assert(Ms < 1000, Ms),
+         pong = ?ON(P, net_adm:ping(maps:get(node, T))),
          Between = length(target:lines(T)),
          kube_api:behave(Kube, well),
          said_after(T, Between, "discovery.kubernetes .*works again")
@@ -480,6 +481,23 @@ kubernetes_troubles(_) ->
     kube_api:stop(Kube),
     [target:stop(X) || X <- [T, P]].
 
+%% The node answers while it waits for the server, which stays silent for 30 s.
+-spec kubernetes_does_not_block([term()]) -> ok.
+kubernetes_does_not_block(_) ->
+    Kube = kube([]),
+    kube_api:behave(Kube, silent),
+    {Ms, T} = target:ms(fun() ->
+        Spec = kube_spec(Kube, ["patience=60"]),
+        Started = target:start((discover(Spec))#{long => true, host => "127.0.0.1"}),
+        target:wait(fun() -> kube_api:questions(Kube) > 0 end),
+        {0, _, ""} = hermod(["ping", "--timeout", "20000", name(Started)]),
+        Started
+    end),
+    ?assert(Ms < 20000, Ms),
+    ?assertEqual(1, kube_api:questions(Kube)),
+    kube_api:stop(Kube),
+    target:stop(T).
+
 said_after(T, Before, Regex) ->
     target:wait(fun() ->
         New = lists:nthtail(Before, target:lines(T)),
@@ -488,8 +506,9 @@ said_after(T, Before, Regex) ->
 
 tool(_) ->
     P = target:start_peer(),
-    {0, Out, ""} = hermod(["discover", "--timeout", "1000", "local-epmd"]),
+    {0, Out, ""} = hermod(["discover", "--count", "1", "local-epmd"]),
     says(Out, "(?m)^found " ++ name(P) ++ "$"),
+    {0, "found a@b\n", ""} = hermod(["discover", "--timeout", "1000", "static:a@b"]),
     {0, Quiet, ""} = hermod(["discover", "--count", "2", "--quiet", "static:a@b,c@d"]),
     ?assertEqual("a@b\nc@d\n", Quiet),
     {0, Json, ""} = hermod(["discover", "--count", "1", "--json", "static:a@b"]),
@@ -510,9 +529,11 @@ tool_fails(_) ->
     target:stop(T),
     {6, "", Err} = hermod(["discover", "--timeout", "300", "broadcast:port=" ++ integer_to_list(target:free_port())]),
     says(Err, "0 nodes were found within 300 ms"),
-    {_, "", NoEpmd} = hermod(["discover", "--timeout", "300", "local-epmd"],
-                             #{env => [{"ERL_EPMD_PORT", integer_to_list(target:free_port())}]}),
-    says(NoEpmd, "none answers").
+    NoEpmd = target:start(#{command => {target:hermod(), ["discover", "local-epmd"]}, expect => exit,
+                            epmd_port => target:free_port(), env => [{"HERMOD_COOKIE", target:cookie()}]}),
+    target:await_line(NoEpmd, "^hermod: .*none answers"),
+    target:kill(NoEpmd),
+    ?assertMatch([_], target:lines(NoEpmd)).
 
 mistakes(_) ->
     [begin
@@ -617,11 +638,15 @@ flood(_) ->
     Before = rss(T),
     {Cpu, Dials} = {cpu_ms(T), dials(T)},
     N = maps:get(node, T),
-    {FloodMs, _} = target:ms(fun() -> [begin
+    {FloodMs, Pings} = target:ms(fun() -> [begin
          Send(I * 5000, I * 5000 + 5000),
+         CpuAtPing = cpu_ms(T),
          {Ms, pong} = target:ms(fun() -> ?ON(P, net_adm:ping(N)) end),
-         ?assert(Ms < 1000, Ms)
+         {Ms, cpu_ms(T) - CpuAtPing}
      end || I <- lists:seq(1, 20)] end),
+    %% No ping waits for a second of the node's work. A busy machine may delay two pings for longer.
+    ?assertEqual([], [Work || {_, Work} <- Pings, Work >= 1000]),
+    ?assert(length([Wait || {Wait, _} <- Pings, Wait >= 1000]) =< 2, Pings),
     CpuMs = cpu_ms(T) - Cpu,
     Dialled = dials(T) - Dials,
     ct:log("~b ms of CPU, ~b dials in ~b ms", [CpuMs, Dialled, FloodMs]),

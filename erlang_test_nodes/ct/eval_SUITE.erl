@@ -179,6 +179,7 @@ spawn_link_and_kill(C) ->
         exit(P2, kill),
         ?EXPECT({'EXIT', P2, killed}),
         P3 = spawn_link(N, elixir(<<"Process.flag(:trap_exit, true); receive do {:EXIT, from, r} -> send(from, {:told, r}) end">>)),
+        target:wait(fun() -> erpc:call(N, erlang, process_info, [P3, trap_exit]) =:= {trap_exit, true} end),
         exit(P3, hello),
         ?EXPECT({told, hello}),
         ?EXPECT({'EXIT', P3, normal})
@@ -288,7 +289,7 @@ timers(C) ->
         timeout = erpc:call(N, elixir(<<"receive do :x -> :x after 20 -> :timeout end">>)),
         {T, ok} = timer:tc(fun() -> erpc:call(N, elixir(<<"Process.sleep(100)">>)) end),
         ?assert(T >= 100000),
-        [1, 2, 3] = erpc:call(N, elixir(<<"for i <- [2, 3, 1], do: Process.send_after(self(), i, i * 20); for _ <- 1..3, do: (receive do i -> i end)">>)),
+        [1, 2, 3] = erpc:call(N, elixir(<<"for i <- [1000, 1, 2000, 2, 3], do: Process.send_after(self(), i, i * 20); for _ <- 1..3, do: (receive do i -> i end)">>)),
         %% the timeout of a finished receive does not fire in the next one
         late = erpc:call(N, elixir(<<"send(self(), :a); receive do :a -> 1 after 30 -> 2 end; receive do :b -> :b after 200 -> :late end">>))
     end).

@@ -75,7 +75,8 @@ names_of_any_kind(C) ->
     [begin
          Pid = register(M, R, Name),
          mesh:agreed(M, Name, Pid),
-         'end'(M, Pid)
+         'end'(M, Pid),
+         mesh:agreed(M, Name, undefined)
      end || Name <- Names, R <- [t1, b2]].
 
 taken(C) ->
@@ -205,11 +206,12 @@ lock_holder_dies(C) ->
     M = m(C),
     [begin
          [A, B] = [mesh:child(M, X) || X <- [R1, R2]],
-         true = set(M, A, mine),
-         false = set(M, B, mine),
+         Lock = name(), % the last round's lock may not be released everywhere yet
+         true = set(M, A, Lock),
+         false = set(M, B, Lock),
          ?ON(mesh:control(M), begin
              exit(A, kill),
-             target:wait(fun() -> gen_server:call(B, {global_set_lock, mine, 0}) end)
+             target:wait(fun() -> gen_server:call(B, {global_set_lock, Lock, 0}) end)
          end),
          'end'(M, B)
      end || {R1, R2} <- [{t1, t2}, {t1, b1}, {b1, t2}]].
@@ -299,6 +301,8 @@ newcomer_learns(C) ->
     M0 = m(C),
     Before = [{Name, register(M0, R, Name)} || R <- ?ALL, Name <- [{before, R}]],
     [mesh:with(M0, [{t3, #{as => As}}], fun(M) ->
+         mesh:agreed(M0, own, undefined), % the last newcomer had this name
+         mesh:whole(M0, ?ALL),
          Own = register(M, t3, own),
          true = mesh:connect(M, t3, Through),
          ?assertEqual(lists:sort([{own, Own} | Before]), mesh:healthy(M, [t3 | ?ALL]))

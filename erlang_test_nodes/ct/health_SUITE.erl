@@ -137,7 +137,16 @@ start_managed(Path, Env, Args) ->
 
 told(S) -> receive {udp, S, _, _, Text} -> Text after ?PATIENCE -> error({not_told, given:mailbox()}) end.
 
-flush(S) -> receive {udp, S, _, _, _} -> flush(S) after 0 -> ok end.
+%% Drops all that was sent so far, including the datagrams that are still in the socket.
+flush(S, Path) ->
+    ok = gen_udp:send(S, {local, Path}, 0, "flushed"),
+    skip_to(S, <<"flushed">>).
+
+skip_to(S, Text) ->
+    case told(S) of
+        Text -> ok;
+        _ -> skip_to(S, Text)
+    end.
 
 %% The manager receives READY first, and the node is reachable by then. The epmd that the node starts sends it nothing.
 manager_is_told(C) ->
@@ -181,7 +190,7 @@ hung_node_is_silent(_) ->
     target:sigstop(T),
     target:wait(fun() -> {ok, Stat} = file:read_file(["/proc/", integer_to_list(maps:get(ospid, T)), "/stat"]),
                          nomatch =/= re:run(Stat, "\\) T ") end),
-    flush(S),
+    flush(S, Path),
     receive {udp, S, _, _, Sign} -> error({alive, Sign}) after 500 -> ok end,
     target:sigcont(T),
     <<"WATCHDOG=1">> = told(S),
@@ -245,10 +254,12 @@ log_levels(C) ->
     target:await_line(T, "debug +hs.state"),
     [] = lines_of(T, "debug +peer"),
     {?FINE, "default      warn\nhs           default\n", ""} = hermod(["log", Node, "hs=default", "warn"]),
-    Told = length(target:lines(T)),
+    %% This warning marks the place in the log, since earlier lines may still be on their way.
+    refused(?COOKIE, hermod(["ping", "--cookie", "wrong", Node])),
+    Mark = target:await_line(T, "warn +hs.cookie"),
     {?FINE, _, ""} = hermod(["ping", Node]),
     {?FINE, "{\"default\":\"warn\"" ++ _, ""} = hermod(["log", "--json", Node]),
-    Told = length(target:lines(T)),
+    ?assertEqual(Mark, lists:last(target:lines(T))),
     {?FINE, "default      info\n", ""} = hermod(["log", Node, "default=default"]),
     ?ON(given:peer(C), pong = net_adm:ping(maps:get(node, T))),
     target:await_line(T, "info +peer.up"),

@@ -114,7 +114,7 @@ wrong_digest(C) ->
 alive_false(C) ->
     N = given:target(C),
     Name = fakenode:name(),
-    {ok, S1} = fakenode:connect(t(C), #{name => Name}),
+    S1 = connected(C, Name),
     {alive, S2} = fakenode:connect(t(C), #{name => Name, alive => false}),
     fakenode:closed(S2),
     ok = fakenode:send(S1, fakenode:frame({6, self_pid(Name), '', subject}, {'$gen_cast', from_the_first})),
@@ -125,13 +125,22 @@ alive_false(C) ->
 alive_true(C) ->
     N = given:target(C),
     Name = fakenode:name(),
-    {ok, S1} = fakenode:connect(t(C), #{name => Name}),
+    S1 = connected(C, Name),
     {ok, S2} = fakenode:connect(t(C), #{name => Name, alive => true}),
     fakenode:closed(S1),
     ok = fakenode:send(S2, fakenode:frame({6, self_pid(Name), '', subject}, {'$gen_cast', from_the_second})),
     ?ON(given:peer(C), target:wait(fun() -> lists:member({cast, from_the_second}, given:call(N, events)) end)),
     gen_tcp:close(S2),
     still_serves(C).
+
+%% A BEAM ends the handshake before it counts the connection as up. It reads messages only after that.
+-spec connected([term()], string()) -> gen_tcp:socket().
+connected(C, Name) ->
+    N = given:target(C),
+    {ok, S} = fakenode:connect(t(C), #{name => Name}),
+    ok = fakenode:send(S, fakenode:frame({6, self_pid(Name), '', subject}, {'$gen_cast', {up, Name}})),
+    ?ON(given:peer(C), target:wait(fun() -> lists:member({cast, {up, Name}}, given:call(N, events)) end)),
+    S.
 
 %% A pid of the fake node.
 self_pid(Name) -> pid(Name, 77).

@@ -74,7 +74,9 @@ https(_) ->
     {ok, _} = application:ensure_all_started(ssl),
     {Pem, Ca} = {filename:join(Dir, "node.pem"), filename:join(Dir, "ca.pem")},
     ok = certificates:issue(certificates:authority(Dir, "ca"), Pem, ["localhost"]),
-    T = target:start(#{args => ["--metrics", "0", "--metrics-timeout", "1", "--metrics-cert", Pem]}),
+    Args = ["--metrics", "0", "--metrics-cert", Pem, "--metrics-timeout"],
+    node_with(Args ++ ["1"], fun(_, Impatient) -> <<>> = rest(dial(Impatient)) end),
+    T = target:start(#{args => Args ++ ["20"]}),
     try
         {match, [Text]} = re:run(target:await_line(T, "http.listen https://127"), "127\\.0\\.0\\.1:(\\d+)", [{capture, all_but_first, list}]),
         Port = list_to_integer(Text),
@@ -92,10 +94,9 @@ https(_) ->
         ?assert(binary_to_integer(End) > os:system_time(second)),
         {200, _, Page} = Answer = Ask("/"),
         ?assertEqual(integer_to_binary(byte_size(Page)), header(<<"content-length">>, Answer)),
-        [Silent | Others] = [dial(Port) || _ <- lists:seq(1, 40)],
+        Silent = [dial(Port) || _ <- lists:seq(1, 40)],
         ?assertEqual(nomatch, binary:match(raw(Port, "GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n"), <<"ok">>)),
-        <<>> = rest(Silent),
-        [gen_tcp:close(S) || S <- Others],
+        [gen_tcp:close(S) || S <- Silent],
         %% The node switches to a certificate from another authority.
         ok = certificates:issue(certificates:authority(Dir, "other"), filename:join(Dir, "new"), ["localhost"]),
         ok = file:rename(filename:join(Dir, "new"), Pem),
@@ -254,10 +255,12 @@ pipelined(C) ->
 
 silent_and_slow(C) ->
     Before = limit_hits(C, "metrics-timeout"),
+    Start = erlang:monotonic_time(millisecond),
     Silent = dial(port(C)), Slow = dial(port(C)),
     ok = gen_tcp:send(Slow, "GET /metrics HTTP/1.1\r\nHost: localhost\r\n"),
     Dripping = spawn_link(fun Drip() -> case gen_tcp:send(Slow, "X: y\r\n") of ok -> receive after 50 -> Drip() end; _ -> ok end end),
-    {Ms, Answer} = target:ms(fun() -> rest(Slow) end),
+    Answer = rest(Slow),
+    Ms = erlang:monotonic_time(millisecond) - Start,
     408 = status_of(answer(Answer)),
     ?assert(Ms >= 2500, Ms),
     408 = status_of(answer(rest(Silent))),
