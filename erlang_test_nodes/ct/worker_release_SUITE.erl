@@ -118,10 +118,16 @@ stop(_) -> io:format("stop: writes ~s~n", [try probe_nif:buffer_line("journal") 
 
 init(Names) -> {ok, {#{intensity => 0}, [#{id => N, start => {?MODULE, start_child, [N]}} || N <- Names]}}.
 
-start_child(Name) ->
-    Result = gen_event:start_link({local, Name}),
-    scenario ! {started, Name},
-    Result.
+start_child(Name) -> proc_lib:start_link(erlang, apply, [fun child/1, [Name]]).
+
+%% Reports before it exits, because the 'DOWN' messages of two processes have no order.
+child(Name) ->
+    process_flag(trap_exit, true),
+    register(Name, self()),
+    Scenario = whereis(scenario),
+    Scenario ! {started, Name},
+    proc_lib:init_ack({ok, self()}),
+    receive {'EXIT', _, Why} -> Scenario ! {stopped, Name, Why}, exit(Why) end.
 
 %% ---- inside the release
 
@@ -170,7 +176,6 @@ scenario(dependents) ->
     ?assertEqual([{started, first}, {started, second}], [next(), next()]),
     persistent_term:put(fail_once, true),
     [begin
-         [monitor(process, Name) || Name <- [first, second]],
          Replace(),
          ?assertEqual([{stopped, second}, {stopped, first}, {started, first}, {started, second}],
                       [next() || _ <- lists:seq(1, 4)]),
@@ -189,6 +194,6 @@ reload() ->
 next() ->
     receive
         {started, _} = Started -> Started;
-        {'DOWN', _, _, {Name, _}, shutdown} -> {stopped, Name}
+        {stopped, Name, shutdown} -> {stopped, Name}
     after ?PATIENCE -> error(no_message)
     end.
