@@ -17,15 +17,18 @@
 }.
 %% The <a href="crashes.md#the-file-format">contents</a> of a file.
 
--type option() :: {child, hermod:child()} | {gdb | wait | own_setup | sandbox, boolean()} | hermod:isolate_option().
+-type option() :: {child, hermod:child()} | {gdb | wait | own_setup | sandbox, boolean()} | hermod:isolate_option()
+                | {before_call, fun(() -> term())}.
 %% These are the <a href="crashes.md#repeating-the-call">options of the Mix task</a>.
+%% `before_call' runs just before the call, so not for a file that is refused.
 
 -type outcome() ::
     {ended, hermod:reason()} | {returned, term()} | {yielded, Items :: non_neg_integer()}
   | {raised, error | exit | throw, Reason :: term(), erlang:stacktrace()}.
 %% `ended' means that the worker has ended again. The log then has its report.
 
--define(DEFAULTS, #{child => undefined, gdb => false, wait => false, own_setup => false, sandbox => true}).
+-define(DEFAULTS, #{child => undefined, gdb => false, wait => false, own_setup => false, sandbox => true,
+                    before_call => fun() -> ok end}).
 -define(OWN_SETUP, "; --own-setup ({own_setup, true} in Erlang) uses this project's set-up instead").
 
 %% @doc Returns the contents of a file, or a message that says what is wrong with it.
@@ -53,14 +56,14 @@ refuse(Format, Arguments) -> throw({?MODULE, io_lib:format(Format, Arguments)}).
 checked({ok, Value}) -> Value;
 checked({error, Text}) -> refuse("~ts", [Text]).
 
-run(Saved = #{kind := Kind, function := Function}, Flags, Block) ->
+run(Saved = #{kind := Kind, function := Function}, Flags = #{before_call := BeforeCall}, Block) ->
     Arguments = restore(map_get(arguments, Saved), "the call cannot be repeated, because its arguments have ~s"),
     Found = #{options := Options, output := Output} = find_child(Saved, Flags),
     Child = Found#{options := Options#{save_crashes := false}},
     {Setup, Replay} = setup(Saved, Child, Flags),
     Result = hermod_isolate:enter(Child, worker_options(Saved, Options#{setup := Setup}, Flags, Block), fun() ->
         lists:foreach(fun(Call) -> replay(Child, Call) end, Replay),
-        debug(Child, Flags, fun() -> call(Kind, Child, Function, Arguments) end)
+        debug(Child, Flags, fun() -> BeforeCall(), call(Kind, Child, Function, Arguments) end)
     end),
     hermod_output:flush(Output),
     case Result of

@@ -59,8 +59,8 @@ defmodule Mix.Tasks.Hermod.Rerun do
     ensure_started(options[:child] || saved.module)
 
     call = Exception.format_mfa(saved.module, saved.function, length(saved.arguments))
-    print("Repeating #{call}, which had failed with #{inspect(saved.reason, structs: false)}")
-    outcome = :hermod_rerun.run(file, options)
+    text = "Repeating #{call}, which had failed with #{inspect(saved.reason, structs: false)}"
+    outcome = :hermod_rerun.run(file, [before_call: fn -> print(text) end] ++ options)
     Logger.flush()
     outcome |> checked(file) |> report()
   end

@@ -42,7 +42,10 @@ defmodule MyApp.RerunTest do
     assert {:ok, %{kind: :stream, function: :count_from, arguments: [1]} = call} = :hermod_rerun.read(file)
     {:ok, bytes} = :hermod_crash_file.encode(%{call | function: :halves, arguments: [[2, 4]]})
     File.write!(file, bytes)
-    assert capture_io(fn -> Rerun.run([file]) end) =~ "The stream ended after 2 items"
+    assert capture_io(fn -> Rerun.run([file]) end) =~ ~r/^Repeating .*\nThe stream ended after 2 items/
+
+    refused = fn -> assert_raise Mix.Error, ~r/not ready/, fn -> Rerun.run([file, "--child", ":none"]) end end
+    assert capture_io(refused) == ""
   end
 
   may_attach? = File.read("/proc/sys/kernel/yama/ptrace_scope") in [{:ok, "0\n"}, {:error, :enoent}]
