@@ -141,3 +141,12 @@ defmodule Hermod.MixProject do
     ]
   end
 end
+
+# With --no-compile, this file is the only code of Hermod that Mix runs. So it starts the check for listed NIF
+# modules that `mix deps.compile` has replaced. The check writes nothing. `mix do` may still compile later.
+with true <- ~c"--no-compile" in :init.get_plain_arguments(),
+     task when task != "do" <- List.first(System.argv()),
+     true <- Code.append_path(Mix.Project.compile_path()),
+     {:module, unpatched} <- Code.ensure_loaded(Hermod.Compiler.Unpatched) do
+  if task == "release", do: unpatched.refuse(unpatched.all()), else: unpatched.warn(unpatched.all())
+end
