@@ -46,7 +46,7 @@ recorded() ->
      {Both, process_window, {try_rpc, erlang, process_info, [pid, current_stacktrace]}, fun see_stack/1},
      {Both, process_window, {rpc, proc_lib, translate_initial_call, [pid]}, fun({M, F, A}) -> is_atom(M) and is_atom(F) and is_integer(A) end},
      {Both, process_window, {rpc, module, module_info, [attributes]}, fun see_attributes/1},
-     {Both, process_window, {rpc, sys, get_status, [pid, 200]}, fun see_status/1},
+     {Both, process_window, {rpc, sys, get_status, [pid, ?PATIENCE]}, fun see_status/1}, % observer waits 200 ms
      {Both, process_window, {rpc, module, module_info, [exports]}, fun(R) -> lists:all(fun({F, A}) -> is_atom(F) and is_integer(A) end, R) end},
      {Both, menus, {block_call, application, which_applications, []}, fun see_applications/1},
      {Both, menus, {ping}, fun(R) -> R =:= pong end}].
@@ -277,7 +277,7 @@ process_window(C) ->
         Named = [rpc:call(N, erlang, whereis, [Name]) || Name <- [subject, rex, net_kernel, global_name_server, sup_name()]],
         [page(N, process_window, Pid) || Pid <- [Child | Named]],
         3 = given:call(Child, {bump, 3}),
-        {status, Child, _, [PDict, running, _, _, Misc]} = rpc:call(N, sys, get_status, [Child, 200]),
+        {status, Child, _, [PDict, running, _, _, Misc]} = rpc:call(N, sys, get_status, [Child, ?PATIENCE]),
         ?assertMatch({_, init, 1}, proplists:get_value('$initial_call', PDict)),
         ?assert(is_list(proplists:get_value('$ancestors', PDict))),
         Data = lists:append([D || {data, D} <- Misc]),

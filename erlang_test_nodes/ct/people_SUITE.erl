@@ -86,6 +86,8 @@ greets_again(C) ->
     start_greeter(P),
     connect(P, T),
     target_hears(C, node_of(P), 1),
+    hears(P, T),
+    ?ON(P, given:settled(T)),
     true = ?ON(P, begin monitor_node(T, true), erlang:disconnect_node(T), ?EXPECT({nodedown, T}), true end),
     target:wait(fun() -> is_gone(C, node_of(P)) end),
     connect(P, T),

@@ -396,8 +396,11 @@ disconnect_and_back(C) ->
         ok = pg:join(back, Here),
         agreed(N, back, [There, Here]),
         [begin
+            %% A message of global may reconnect at once, so polling could miss the leave.
+            {Ref, _} = pg:monitor(back),
             true = erlang:disconnect_node(N),
-            seen(back, [Here]),
+            ?EXPECT({Ref, leave, back, [There]}),
+            ok = pg:demonitor(Ref),
             target:wait(fun() -> net_kernel:connect_node(N) =:= true end),
             agreed(N, back, [There, Here])
         end || _ <- lists:seq(1, 5)],
@@ -593,6 +596,7 @@ large_sync(_) ->
         There = [given:child(N) || _ <- lists:seq(1, 5)],
         [ok = rpc:call(N, pg, join, [{large, I}, There]) || I <- lists:seq(1, 500)],
         target:wait(fun() -> length(pg:get_members({large, 500})) =:= 15 end),
+        given:settled(N),
         true = erlang:disconnect_node(N),
         target:wait(fun() -> length(pg:get_members({large, 500})) =:= 10 end),
         target:wait(fun() -> net_kernel:connect_node(N) =:= true end),

@@ -484,7 +484,7 @@ exit_out_kill(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
         Pid = spawn(fun() -> process_flag(trap_exit, true), receive never -> ok end end),
-        Ref = monitor(process, Pid),
+        Ref = given:watch(Pid),
         ok = given:call(N, {exit, Pid, kill}),
         ?EXPECT({'DOWN', Ref, process, Pid, killed})
     end).
@@ -669,7 +669,8 @@ killed_peer(C) ->
 %% The connection is lost while both nodes keep running. Links and monitors fire on both sides.
 disconnected(C) ->
     N = given:target(C),
-    P = target:start_peer(),
+    %% A member of global would report the loss, and the other peer would drop the target too.
+    P = target:start_peer(#{args => ["-connect_all", "false"]}),
     ?ON(P, begin
         process_flag(trap_exit, true),
         Mine = given:idle(),

@@ -90,7 +90,9 @@ late_reply_vanishes(C) ->
 late_reply_does_not_disturb_the_next(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
+        ok = sys:suspend({subject, N}), % or the reply could be there before the caller looks
         ?assertExit({timeout, _}, gen_server:call({subject, N}, {delayed, 60, late}, 10)),
+        ok = sys:resume({subject, N}),
         [I = given:call(N, {echo, I}) || I <- lists:seq(1, 20)],
         next = given:call(N, {delayed, 120, next}),
         ?assertEqual([], given:mailbox())

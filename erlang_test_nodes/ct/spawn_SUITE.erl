@@ -90,8 +90,11 @@ requests(C) ->
         ?assertExit({exception, out}, erpc:receive_response(Bad, ?PATIENCE)),
         Keys = [rpc:async_call(N, callable, echo, [I]) || I <- lists:seq(1, 5)],
         [1, 2, 3, 4, 5] = [rpc:yield(K) || K <- Keys],
+        Endless = rpc:async_call(N, callable, wait, [self()]),
+        timeout = rpc:nb_yield(Endless),
+        ?EXPECT({waiting, Pid}, exit(Pid, kill)),
+        {value, {badrpc, {'EXIT', killed}}} = rpc:nb_yield(Endless, ?PATIENCE),
         Key = rpc:async_call(N, callable, sleep, [100, done]),
-        timeout = rpc:nb_yield(Key),
         {value, done} = rpc:nb_yield(Key, ?PATIENCE),
         ?assertEqual([], given:mailbox())
     end).
@@ -104,7 +107,7 @@ multicalls(C) ->
         [{ok, x}, {ok, x}, {ok, x}] = erpc:multicall([N, P2, Me], callable, echo, [x]),
         [{throw, x}, {throw, x}] = erpc:multicall([N, P2], callable, raise, [throw, x]),
         [{exit, {exception, x}}] = erpc:multicall([N], callable, raise, [exit, x]),
-        [{error, {erpc, timeout}}, {error, {erpc, timeout}}] = erpc:multicall([N, P2], callable, sleep, [1000, x], 20),
+        [{error, {erpc, timeout}}, {error, {erpc, timeout}}] = erpc:multicall([N, P2], callable, sleep, [60000, x], 20),
         {[x, x], []} = rpc:multicall([N, P2], callable, echo, [x]),
         {Results, []} = rpc:multicall([N, N, N, P2], callable, sleep, [20, x]),
         [x, x, x, x] = Results,
@@ -394,7 +397,7 @@ calls_out_fail(C) ->
     ?ON(given:peer(C), begin
         Me = self(),
         Here = node(),
-        {failed, timeout} = given:call(N, {rpc, Here, callable, sleep, [200, x], 20}),
+        {failed, timeout} = given:call(N, {rpc, Here, callable, sleep, [60000, x], 20}),
         Gone = list_to_atom("gone@" ++ tl(string:find(atom_to_list(N), "@"))),
         {failed, noconnection} = given:call(N, {rpc, Gone, erlang, node, [], ?PATIENCE}),
         spawn_link(fun() -> Me ! {outcome, given:call(N, {rpc, Here, callable, wait, [Me], ?PATIENCE})} end),
@@ -617,7 +620,7 @@ rules(_) ->
             pong = net_adm:ping(N),
             here = given:call(N, {echo, here})
         end),
-        ?assert(lists:any(fun(L) -> string:find(L, "rpc.denied") =/= nomatch end, target:lines(T)))
+        target:await_line(T, "rpc\\.denied")
     after
         [target:stop(X) || X <- [T, P]]
     end.

@@ -253,7 +253,8 @@ other_refusals(C) ->
         ok = gen_tcp:send(S, "GET / HTTP/1.1"),
         closed = fakenode:status(S)
     end),
-    with_target(["--max-half-open", "2"], fun(#{node := N} = Small) ->
+    %% The peer's cluster would connect to a visible node, and those handshakes would count too.
+    with_target(["--max-half-open", "2"], #{hidden => true}, fun(#{node := N} = Small) ->
         P = given:peer(C),
         ?ON(P, true = net_kernel:connect_node(N)),
         Before = value(metrics(P, N), hermod_connections_refused_total, refused("half_open")),

@@ -184,7 +184,9 @@ changed_certificates_are_read_again(C) ->
     {Own, Ca} = {file(C, "renewed"), file(C, "both")},
     {ok, _} = file:copy(file(C, "node"), Own),
     {ok, _} = file:copy(file(C, "ours"), Ca),
-    with([{hermod, tls(C, hermod, "renewed", "both")}, {beam, tls(C, beam, "node", "ours")}, {beam, tls(C, beam, "foreign", "theirs")}], fun(T, B, Theirs) ->
+    %% The two peers cannot connect. If both were visible, global would close their other connections.
+    Hidden = (tls(C, beam, "foreign", "theirs"))#{hidden => true},
+    with([{hermod, tls(C, hermod, "renewed", "both")}, {beam, tls(C, beam, "node", "ours")}, {beam, Hidden}], fun(T, B, Theirs) ->
         pong = ping(B, T),
         pang = ping(Theirs, T),
         %% The authority changes, and existing connections stay.

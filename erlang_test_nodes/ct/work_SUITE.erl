@@ -54,13 +54,13 @@ callers_out_of_time(C) ->
     N = given:target(C),
     ?ON(given:peer(C), [begin
         {Begun, Unwanted, Rested} = toils(N),
-        {_, Ref} = spawn_monitor(fun() ->
-            catch Ask(N, 500), % the work has to begin within this time
-            target:wait(fun() -> {Begun + 1, Unwanted + 1, Rested} =:= toils(N) end),
+        Callers = [spawn_monitor(fun() ->
+            catch Ask(N, 2000), % the work has to begin within this time
+            target:wait(fun() -> {Begun + 4, Unwanted + 4, Rested} =:= toils(N) end),
             exit({still_here, given:mailbox()})
-        end),
-        ?EXPECT({'DOWN', Ref, _, _, {still_here, []}})
-     end || Ask <- ways()]).
+        end) || Ask <- Ways],
+        [?EXPECT({'DOWN', Ref, _, _, {still_here, []}}) || {_, Ref} <- Callers]
+     end || Ways <- tuple_to_list(lists:split(4, ways()))]). % no more at once than there are threads
 
 node_killed(C) -> lost_with(C, fun target:kill/1).
 
@@ -71,7 +71,8 @@ node_disconnects(C) ->
 lost_with(C, Lose) ->
     N = given:target(C),
     Witness = given:peer(C),
-    Other = target:start_peer(),
+    %% A member of global would report the loss, and the other peer would drop the target too.
+    Other = target:start_peer(#{args => ["-connect_all", "false"]}),
     {Begun, Unwanted, Rested} = ?ON(Witness, toils(N)),
     %% No more than there are threads.
     Ways = [lists:nth(I, ways()) || I <- [1, 5, 6, 8]],

@@ -14,6 +14,7 @@ defmodule NodeTest do
     assert node in Node.list(:visible)
     assert node in Node.list(:connected)
     refute node in Node.list(:hidden)
+    :given.settled(node)
     assert Node.disconnect(node) == true
     refute node in Node.list()
   end

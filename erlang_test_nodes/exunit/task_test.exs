@@ -30,6 +30,7 @@ defmodule TaskTest do
     many = for i <- 1..50, do: Task.Supervisor.async(tasks, :callable, :sleep, [rem(i, 7), i])
     assert Task.await_many(many) == Enum.to_list(1..50)
     [quick, slow] = for ms <- [0, 60_000], do: Task.Supervisor.async_nolink(tasks, :callable, :sleep, [ms, ms])
+    :given.gone(quick.pid)
     assert [{^quick, {:ok, 0}}, {^slow, nil}] = Task.yield_many([quick, slow], 500)
     assert Task.shutdown(slow, :brutal_kill) == nil
     refute_received _
