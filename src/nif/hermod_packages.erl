@@ -27,7 +27,9 @@ all() ->
            {default_unless, [{config, pythonx, uv_init}, {env, "PYTHONX_INIT_STATE"}], {replay, [init]}},
            {one_worker, "pythonx frees its objects by their addresses"}],
       fast_tls =>
-          [{default, {replay, [add_certfile_nif, delete_certfile_nif, clear_cache_nif]}}],
+          [{default, {replay, [add_certfile_nif, delete_certfile_nif, clear_cache_nif, set_fips_mode_nif]}}],
+      'Elixir.Xav.Reader.NIF' =>
+          [{default, {replay, [set_log_level]}}],
       'Elixir.Exile.Process.Nif' =>
           [{problem, "every command fails in a worker, because exile passes file descriptors as integers"}],
       'Elixir.Adbc.Nif' =>
