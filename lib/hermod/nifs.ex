@@ -62,6 +62,8 @@ defmodule Hermod.Nifs do
 
     changes = listed |> Enum.map(&patch/1) |> Enum.reject(&loaded?/1)
     start(:hermod)
+    # A package's name stands for its modules only if its application is loaded.
+    Enum.each(changes, &Application.load(&1.app))
     running = running_users(Enum.map(changes, & &1.app))
     Enum.each(running, &Application.stop/1)
     Enum.each(changes, &load/1)

@@ -290,6 +290,30 @@ defmodule MyApp.NifsTest do
     end)
   end
 
+  test "a script moves a package that has two NIF modules and is not started" do
+    with_project(fn _ ->
+      mix_dependency("vendor/tiny")
+      elixir_nif("vendor/other", :tiny, Tiny.Other)
+      sh("sed -i s/crash/setting/g vendor/other/priv/tiny.c vendor/other/lib/nif.ex")
+      include = "-I'#{:code.root_dir()}/usr/include'"
+      sh("cc -shared -fPIC #{include} -o vendor/tiny/priv/other.so vendor/other/priv/tiny.c")
+      sh(~s(sed 's/"tiny"/"other"/' vendor/other/lib/nif.ex >vendor/tiny/lib/other.ex))
+
+      run(
+        """
+        Mix.install([{:tiny, path: "vendor/tiny"}])
+        :ok = Application.stop(:tiny)
+        :ok = Application.unload(:tiny)
+        Code.prepend_path(#{inspect(Application.app_dir(:hermod, "ebin"))})
+        Hermod.Nifs.move(tiny: [replay: [:crash, :setting]])
+        :worker = place.(Tiny.Other, :other)
+        [_, _] = Hermod.info(:tiny).programs
+        """,
+        ~s(MIX_INSTALL_DIR="$PWD/installs" elixir)
+      )
+    end)
+  end
+
   test "a missing compiler and mistakes in the configuration are logged" do
     with_project(fn app ->
       mix_dependency("vendor/tiny")
