@@ -76,9 +76,18 @@ kill(T) ->
     signal(T, "KILL"),
     await_exit(T),
     ok.
-sigstop(T) -> signal(T, "STOP").
 sigcont(T) -> signal(T, "CONT").
 term(T) -> signal(T, "TERM").
+
+%% The signal wakes one thread. The others keep running until that one has been scheduled.
+sigstop(#{ospid := Pid} = T) ->
+    signal(T, "STOP"),
+    wait(fun() -> running_threads(Pid) =:= [] end),
+    ok.
+
+running_threads(Pid) ->
+    [File || File <- filelib:wildcard(lists:concat(["/proc/", Pid, "/task/*/stat"])),
+             {ok, Stat} <- [file:read_file(File)], re:run(Stat, "\\) [TtZX] ") =:= nomatch].
 
 shutdown(T) -> term(T), await_exit(T).
 
