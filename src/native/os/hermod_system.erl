@@ -108,6 +108,6 @@ file_bytes(Name) ->
 load_modules() ->
     _ = code:ensure_modules_loaded([hermod_backtrace, hermod_call, hermod_drain, hermod_ending, hermod_failure, hermod_order, hermod_proxies, hermod_proxy,
                                     hermod_queue, hermod_result, hermod_sandbox, hermod_terms, hermod_text,
-                                    hermod_alignment, hermod_callbacks, hermod_crash, hermod_deadlock, hermod_report,
+                                    hermod_alignment, hermod_callbacks, hermod_crash, hermod_deadlock, hermod_overdue, hermod_report,
                                     gb_trees, io_lib, io_lib_format, io_lib_pretty, queue, re, sys, timer]),
     ok.
