@@ -18,8 +18,7 @@
 -export_type([lending/0, capacity/0, status/0, message/0, event/0]).
 -import(hermod_dispatch, [settle/1]).
 -import(hermod_lending_state, [worker/2, route/2, sockets/2, claimed/2, socket/2, handles/2, store/2,
-                               set_socket/3, set_status/3, refusal/2, notify/2,
-                               drop_steps/2]).
+                               set_socket/3, set_status/3, refusal/2, notify/2, drop_steps/2]).
 
 -include("../hermod_call.hrl").
 -include("hermod_sockets.hrl").

@@ -204,6 +204,11 @@ handle({{hermod_blocks, Id}, _, process, _, Reason}, State) ->
     tell_blocks({caller_exited, Id}, collect_soon(Reason, State));
 handle({hermod_setup, Pid, timeout}, State) ->
     end_setup(Pid, timeout, State);
+handle({hermod_setup, Number, retry}, State = #state{setup = Setup}) ->
+    case lists:member(Number, hermod_setup:workers(Setup)) of
+        true -> set_up(Number, State);
+        false -> State
+    end;
 handle({hermod_dependents, stopped}, State = #state{dependents = {stopping, Deferred}, workers = Workers}) ->
     Stopped = lending(fun(L) -> hermod_lending:refuse(keep, L) end, State#state{dependents = stopped}),
     Effects = [Entry || Entry = {{_, Number}, _} <- Deferred, is_map_key(Number, Workers)],

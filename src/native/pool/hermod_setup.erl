@@ -31,6 +31,7 @@
 
 -define(MAX_CALLS, 10000).
 -define(MAX_BYTES, (64 bsl 20)).
+-define(RETRY_MS, 1000).
 
 %% A NIF library starts during on_load, when neither its module nor the configuration can be used.
 -spec new(hermod_options:options(), hermod_bindings:bindings()) -> setup().
@@ -103,8 +104,9 @@ store(Number, Worker, Setup = #setup{workers = Workers}) -> Setup#setup{workers 
 
 %% Starts what the worker still needs. After start_timeout, the pool receives {hermod_setup, Pid, timeout}. A serving
 %% worker has no such limit for a new setting, which has to wait for the worker's running call.
+%% If the process table is full, the pool later receives {hermod_setup, Worker, retry}.
 -spec start(pos_integer(), setup()) -> {running | done, setup()}.
-start(Number, Setup = #setup{options = #{after_start := AfterStart, start_timeout := Ms}, workers = Workers}) ->
+start(Number, Setup = #setup{options = #{after_start := AfterStart}, workers = Workers}) ->
     Worker = #worker{replayed = Replayed, has_run_after_start = HasRun} = map_get(Number, Workers),
     Hooks = [AfterStart || AfterStart =/= undefined, Setup#setup.is_active, not HasRun],
     case {Worker#worker.running, recorded_after(Replayed, Setup), Hooks} of
@@ -114,13 +116,22 @@ start(Number, Setup = #setup{options = #{after_start := AfterStart, start_timeou
             {done, store(Number, Worker#worker{is_new = false}, Setup)};
         {_, Calls, _} ->
             Pool = self(),
-            Pid = spawn_link(fun() -> run(Pool, Calls, Hooks) end),
-            hermod_bindings:pin(Pid, {setup, Number}, Setup#setup.bindings),
-            Pid ! pinned,
-            Timer = if Worker#worker.is_new; Hooks =/= [] -> erlang:send_after(Ms, Pool, {?MODULE, Pid, timeout}); true -> none end,
-            Started = Worker#worker{running = {Pid, Timer}, replayed = Setup#setup.last, has_run_after_start = HasRun orelse Hooks =/= []},
-            {running, store(Number, Started, Setup)}
+            try spawn_link(fun() -> run(Pool, Calls, Hooks) end) of
+                Pid -> {running, begin_run(Pid, Number, Hooks =/= [], Setup)}
+            catch
+                error:system_limit ->
+                    erlang:send_after(?RETRY_MS, Pool, {?MODULE, Number, retry}),
+                    {running, Setup}
+            end
     end.
+
+begin_run(Pid, Number, RunsAfterStart, Setup = #setup{options = #{start_timeout := Ms}, workers = Workers}) ->
+    Worker = #worker{is_new = IsNew, has_run_after_start = HasRun} = map_get(Number, Workers),
+    hermod_bindings:pin(Pid, {setup, Number}, Setup#setup.bindings),
+    Pid ! pinned,
+    Timer = if IsNew; RunsAfterStart -> erlang:send_after(Ms, self(), {?MODULE, Pid, timeout}); true -> none end,
+    store(Number, Worker#worker{running = {Pid, Timer}, replayed = Setup#setup.last,
+                                has_run_after_start = HasRun orelse RunsAfterStart}, Setup).
 
 %% Handles the exit or the timeout of a process. Returns `unknown' if it is not a running set-up.
 -spec finished(pid(), Reason :: term(), setup()) -> {pos_integer(), ok | hermod_worker:why(), setup()} | unknown.
