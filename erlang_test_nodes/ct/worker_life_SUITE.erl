@@ -9,7 +9,7 @@
 all() ->
     case target:kind() of
         hermod -> [a_status_is_no_signal, a_crash_names_its_line, a_signal_names_its_sender, a_crash_elsewhere_names_the_library,
-                   folders_with_any_name, a_closed_connection_ends_the_worker,
+                   folders_with_any_name, a_closed_connection_ends_the_worker, a_late_report_keeps_the_reason,
                    descendants_end_with_the_worker, descendants_end_with_the_vm, a_killed_watchdog_ends_the_worker, descendants_have_default_signals,
                    a_cancelled_call_keeps_its_worker, a_stuck_worker_holds_nobody_up, a_worker_with_state_has_its_grace, stuck_workers_do_not_pile_up,
                    a_timeout_holds_while_the_pool_is_suspended, busy_means_never_started, overload_is_refused_and_kills_nobody,
@@ -102,6 +102,16 @@ a_closed_connection_ends_the_worker(_) ->
     ?assert(lists:member(Reason, [disconnected, {signal, sigkill}])),
     gone(Worker),
     {ok, 1} = call(echo, [1]).
+
+%% After a second without a report, the VM takes the worker for disconnected.
+a_late_report_keeps_the_reason(_) ->
+    start([]),
+    {ok, Status} = file:read_file("/proc/" ++ integer_to_list(os_pid()) ++ "/status"),
+    {match, [Watchdog]} = re:run(Status, "PPid:\\s*(\\d+)", [{capture, [1], list}]),
+    "" = os:cmd("kill -STOP " ++ Watchdog),
+    {ok, _} = timer:apply_after(1500, os, cmd, ["kill -CONT " ++ Watchdog]),
+    ?assertEqual({error, {exit_status, 3}}, call(fail, [{exit, 3}])),
+    logged("the worker \\(\\d+\\) ended").
 
 %% ---- processes that a worker has started
 

@@ -60,6 +60,7 @@
 -define(MEMORY_MS, 1000).
 -define(MAX_PING_MS, 1000).
 -define(END_MS, 1000).    % how long a worker may take to exit after it was killed or closed its connection
+-define(REPORT_MS, 5000). % how much longer a starved watchdog may take to say why a connection has closed
 -define(FREEZE_MS, 5000).
 -define(DRAIN_MS, 5000).
 
@@ -309,6 +310,9 @@ on_watchdog(grown, running, Data = #data{set_up = {Route, _}}) ->
     {keep_state, Data};
 on_watchdog({out_of_memory, Bytes}, State, Data) ->
     kill(out_of_memory, State, Data#data{last_bytes = Bytes});
+on_watchdog({ended, Status}, _, Data = #data{why = disconnected, connection = Connection})
+        when Status =/= {signal, sigkill}, is_pid(Connection) -> % it had exited by itself, and the report was late
+    ended(Status, Data#data{why = undefined});
 on_watchdog({ended, Status}, _, Data) ->
     ended(Status, Data);
 on_watchdog(_, _, Data) ->
@@ -384,7 +388,8 @@ kill(Why, _, Data = #data{watchdog = Watchdog, why = Before}) ->
         _ -> ok
     end,
     hermod_watchdog:kill(Watchdog),
-    {next_state, stopping, Data#data{why = if Before =:= undefined -> Why; true -> Before end}, {{timeout, killed}, ?END_MS, killed}}.
+    Ms = if Why =:= disconnected -> ?REPORT_MS; true -> ?END_MS end,
+    {next_state, stopping, Data#data{why = if Before =:= undefined -> Why; true -> Before end}, {{timeout, killed}, Ms, killed}}.
 
 ended(Status, Data = #data{watchdog = Watchdog, listener = Listener, connection = Connection, why = Why}) ->
     hermod_watchdog:close(Watchdog),
