@@ -17,7 +17,7 @@
 -define(HEAD_BYTES, 9).            % of a request, without its length
 -define(MERGED_BYTES, 65536).
 -define(PIECE_BYTES, 131072).      % each read allocates this much, however little has arrived
--define(POLL_US, 60).
+-define(POLL_US, 90).              % long enough for a sleeping worker to wake and answer
 -define(MISS_COST, 2).             % a poll in vain costs as much as this many successful ones save
 -define(MAX_DEBT, 8).
 -define(SKIPPED_POLLS, 16).
