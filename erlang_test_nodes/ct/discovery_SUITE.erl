@@ -638,15 +638,11 @@ flood(_) ->
     Before = rss(T),
     {Cpu, Dials} = {cpu_ms(T), dials(T)},
     N = maps:get(node, T),
-    {FloodMs, Pings} = target:ms(fun() -> [begin
+    {FloodMs, _} = target:ms(fun() -> [begin
          Send(I * 5000, I * 5000 + 5000),
-         CpuAtPing = cpu_ms(T),
          {Ms, pong} = target:ms(fun() -> ?ON(P, net_adm:ping(N)) end),
-         {Ms, cpu_ms(T) - CpuAtPing}
+         ?assert(Ms < 1000, Ms)
      end || I <- lists:seq(1, 20)] end),
-    %% No ping waits for a second of the node's work. A busy machine may delay two pings for longer.
-    ?assertEqual([], [Work || {_, Work} <- Pings, Work >= 1000]),
-    ?assert(length([Wait || {Wait, _} <- Pings, Wait >= 1000]) =< 2, Pings),
     CpuMs = cpu_ms(T) - Cpu,
     Dialled = dials(T) - Dials,
     ct:log("~b ms of CPU, ~b dials in ~b ms", [CpuMs, Dialled, FloodMs]),
