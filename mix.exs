@@ -143,10 +143,18 @@ defmodule Hermod.MixProject do
 end
 
 # With --no-compile, this file is the only code of Hermod that Mix runs. So it starts the check for listed NIF
-# modules that `mix deps.compile` has replaced. The check writes nothing. `mix do` may still compile later.
-with true <- ~c"--no-compile" in :init.get_plain_arguments(),
-     task when task != "do" <- List.first(System.argv()),
-     true <- Code.append_path(Mix.Project.compile_path()),
-     {:module, unpatched} <- Code.ensure_loaded(Hermod.Compiler.Unpatched) do
-  if task == "release", do: unpatched.refuse(unpatched.all()), else: unpatched.warn(unpatched.all())
+# modules that `mix deps.compile` has replaced. The check writes nothing.
+{build, ebin} = {Mix.Project.build_path(), Mix.Project.compile_path()}
+
+check = fn action ->
+  with true <- Code.append_path(ebin),
+       {:module, unpatched} <- Code.ensure_loaded(Hermod.Compiler.Unpatched),
+       do: unpatched.check(build, action)
+end
+
+case ~c"--no-compile" in :init.get_plain_arguments() && List.first(System.argv()) do
+  "release" -> check.(:refuse)
+  task when is_binary(task) and task != "do" -> check.(:warn)
+  # The tasks of `mix do` or an alias are unknown here, and may still compile.
+  _ -> System.at_exit(&if(&1 == 0 and :erlang.module_loaded(Mix.Release), do: check.(:fail_at_exit)))
 end

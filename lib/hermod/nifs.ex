@@ -5,24 +5,8 @@ defmodule Hermod.Nifs do
       Mix.install([{:hermod, path: "../hermod"}, :vix])
       Hermod.Nifs.move([{:vix, timeout: 5_000}])
 
-  A Mix project lists its packages in `mix.exs` instead, and can add `check_release/1` to its release.
-  [NIF packages](nifs.md) is the guide.
+  A Mix project lists its packages in `mix.exs` instead. [NIF packages](nifs.md) is the guide.
   """
-
-  alias Hermod.Compiler.Unpatched
-
-  @doc """
-  A release step that fails if a listed module was compiled without Hermod, and would run in the VM.
-
-      releases: [my_app: [steps: [&Hermod.Nifs.check_release/1, :assemble]]]
-
-  You need it only if [`mix do` or an alias](nifs.md#after-compiling-a-dependency) builds the release.
-  """
-  @spec check_release(release) :: release when release: struct()
-  def check_release(%{applications: apps} = release) do
-    Unpatched.all() |> Enum.filter(fn {app, _} -> is_map_key(apps, app) end) |> Unpatched.refuse()
-    release
-  end
 
   @doc """
   Moves the libraries of these modules or applications into workers. The list is that of `nifs:` in `mix.exs`.

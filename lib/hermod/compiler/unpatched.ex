@@ -3,30 +3,25 @@ defmodule Hermod.Compiler.Unpatched do
   # Reports listed modules whose files have lost their patch, as after `mix deps.compile`.
   # Hermod's mix.exs calls this module, and may find the build of an earlier version.
 
-  @type t :: [{app :: atom(), module()}]
+  @doc "Takes the action if the build directory has such modules."
+  @spec check(Path.t(), :warn | :refuse | :fail_at_exit) :: :ok
+  def check(build, action),
+    do: report(for({module, _, :original} <- :hermod_nif_build.recorded(build), do: module), action)
 
-  @doc "Returns all such modules of the build directory."
-  @spec all() :: t()
-  def all do
-    for {module, folder, :original} <- :hermod_nif_build.recorded(Mix.Project.build_path()),
-        do: {String.to_atom(Path.basename(folder)), module}
-  end
+  defp report([], _), do: :ok
+  defp report(modules, :refuse), do: Mix.raise(text(modules, "the release would run it in the VM"))
 
-  @doc "Fails the Mix task unless the list is empty."
-  @spec refuse(t()) :: :ok
-  def refuse([]), do: :ok
-  def refuse(modules), do: Mix.raise(text(modules, "the release would run it in the VM"))
-
-  @doc "Prints a warning unless the list is empty."
-  @spec warn(t()) :: :ok
-  def warn([]), do: :ok
-
-  def warn(modules),
+  defp report(modules, :warn),
     do: IO.puts(:stderr, "warning: " <> text(modules, "it runs in the VM unless :hermod starts first"))
+
+  defp report(modules, :fail_at_exit) do
+    IO.puts(:stderr, "error: " <> text(modules, "the release runs it in the VM"))
+    exit({:shutdown, 1})
+  end
 
   defp text(modules, effect) do
     lines =
-      for {_, module} <- modules,
+      for module <- modules,
           do: "hermod: #{inspect(module)} is listed in nifs:, but was compiled without Hermod, so #{effect}\n"
 
     "#{lines}Run mix compile after mix deps.compile. If that does not help, delete _build"
