@@ -16,8 +16,10 @@ a_setting_reaches_the_other_worker_later(_) ->
 set_while_full() ->
     Child = unruly:start([{size, 2}, {replay, [tell_and_nap]}]),
     Set = fun(Value) -> {ok, _} = unruly:call(tell_and_nap, [self(), Value, 0]), ?EXPECT(Value) end,
+    Before = processes(),
     Set(first), % loads the code
     ?EXPECT(first),
+    target:wait(fun() -> processes() -- Before =:= [] end),
     [ForTheCall | Sleepers] = fill(),
     try
         exit(ForTheCall, kill),
