@@ -144,17 +144,22 @@ end
 
 # With --no-compile, this file is the only code of Hermod that Mix runs. So it starts the check for listed NIF
 # modules that `mix deps.compile` has replaced. The check writes nothing.
-{build, ebin} = {Mix.Project.build_path(), Mix.Project.compile_path()}
+# The code is interpreted, because the compiled functions of this file are gone when Mix exits.
+Code.eval_quoted(
+  quote do
+    {build, ebin} = {Mix.Project.build_path(), Mix.Project.compile_path()}
 
-check = fn action ->
-  with true <- Code.append_path(ebin),
-       {:module, unpatched} <- Code.ensure_loaded(Hermod.Compiler.Unpatched),
-       do: unpatched.check(build, action)
-end
+    check = fn action ->
+      with true <- Code.append_path(ebin),
+           {:module, unpatched} <- Code.ensure_loaded(Hermod.Compiler.Unpatched),
+           do: unpatched.check(build, action)
+    end
 
-case ~c"--no-compile" in :init.get_plain_arguments() && List.first(System.argv()) do
-  "release" -> check.(:refuse)
-  task when is_binary(task) and task != "do" -> check.(:warn)
-  # The tasks of `mix do` or an alias are unknown here, and may still compile.
-  _ -> System.at_exit(&if(&1 == 0 and :erlang.module_loaded(Mix.Release), do: check.(:fail_at_exit)))
-end
+    case ~c"--no-compile" in :init.get_plain_arguments() && List.first(System.argv()) do
+      "release" -> check.(:refuse)
+      task when task not in [false, "do"] -> check.(:warn)
+      # The tasks of `mix do` or an alias are unknown here, and may still compile.
+      _ -> System.at_exit(&if(&1 == 0 and :erlang.module_loaded(Mix.Release), do: check.(:fail_at_exit)))
+    end
+  end
+)
