@@ -119,7 +119,7 @@ on_idle_cores(Ways) ->
     judge([{"in a row, p50", P50, default, port, [{limit, at_most, 1.3}, {target, at_most, 0.8}]},
            {"in a row, p50", P50, server, port, [{limit, at_most, 3.5}]},
            {"in a row, p99", P99, default, port, [{limit, at_most, 3.2}]},
-           {"2 ms apart", Apart, default, port, [{limit, at_most, 2.5}, {target, at_most, 1.3}]},
+           {"2 ms apart", Apart, default, port, [{limit, at_most, 1.8}, {target, at_most, 1.3}]},
            {"calls/s of 16 callers", Rate, default, port, [{limit, at_least, 0.11}, {target, at_least, 0.4}]},
            {"1 MiB", Large, default, port, [{limit, at_most, 0.45}, {target, at_most, 0.33}]}]).
 
