@@ -9,6 +9,7 @@
 all() ->
     case target:kind() of
         hermod -> [values_go_both_ways, exceptions_reach_the_caller, mismatches_name_the_callback,
+                   a_void_result_stays_in_the_vm,
                    misuse_is_an_error, sources_are_closed, streams_pull_and_call_back, memory_is_constant,
                    messages_come_first, handles_go_both_ways, nested_calls, nested_calls_never_deadlock,
                    abandoned_calls_keep_the_worker, the_worker_ends_in_a_callback, limits_keep_the_worker,
@@ -63,6 +64,13 @@ values_go_both_ways(_) ->
     Chunks = [rand:bytes(Size) || Size <- [0, 1 | lists:seq(16350, 16390)] ++ [1 bsl 20]],
     ?assertEqual(lists:last(Chunks), value(last, [source(Chunks), 100])),
     ?assertEqual(0, value(failures, [])).
+
+%% apply returns what the worker has got.
+a_void_result_stays_in_the_vm(_) ->
+    start([]),
+    ?assertEqual(ok, value(apply, [hermod_callbacks:void_callback(fun(N) -> self() ! {secret, N} end), 1])),
+    ?assert(has_got({secret, 1})),
+    ?assertThrow(1, call(apply, [hermod_callbacks:void_callback(fun throw/1), 1])).
 
 exceptions_reach_the_caller(_) ->
     start([]),

@@ -4,14 +4,16 @@
 %%
 %% Their state is in the process dictionary, because hermod:next/1 returns no new stream.
 -module(hermod_callbacks).
--export([callback/1, source/1, are_among/1, open/1, is_offered/2, run/2, is_source/2, has_failed/1, is_running/0, close/1]).
+-export([callback/1, void_callback/1, source/1]).
+-export([are_among/1, open/1, is_offered/2, run/2, is_source/2, has_failed/1, is_running/0, close/1]).
 -export_type([callbacks/0, wrapped/0, question/0, reply/0]).
 
 -define(CALLBACK, '$hermod_callback').
+-define(VOID, '$hermod_void_callback').
 -define(SOURCE, '$hermod_source').
 
 -type callbacks() :: {?MODULE, reference()} | none.
--type wrapped() :: {?CALLBACK | ?SOURCE, function()}.
+-type wrapped() :: {?CALLBACK | ?VOID | ?SOURCE, function()}.
 -type question() :: {Position :: pos_integer(), Arguments :: [term()]}.
 -type reply() :: {ok, term()} | done | error.
 
@@ -19,6 +21,11 @@
 -spec callback(term()) -> wrapped() | term().
 callback(Fun) when is_function(Fun) -> {?CALLBACK, Fun};
 callback(Other) -> Other.
+
+%% Its result stays in the VM. Nobody means to return it, so it may be large or have secrets.
+-spec void_callback(term()) -> wrapped() | term().
+void_callback(Fun) when is_function(Fun) -> {?VOID, Fun};
+void_callback(Other) -> Other.
 
 -spec source(term()) -> wrapped() | term().
 source(List) when length(List) >= 0 -> {?SOURCE, list_step(List)};
@@ -32,7 +39,7 @@ list_step([Item | Rest]) -> fun(_) -> {Item, list_step(Rest)} end.
 are_among([Argument | Rest]) -> is_wrapped(Argument) orelse are_among(Rest);
 are_among(_) -> false.
 
-is_wrapped({Tag, Fun}) -> is_function(Fun) andalso (Tag =:= ?CALLBACK orelse Tag =:= ?SOURCE);
+is_wrapped({Tag, Fun}) -> is_function(Fun) andalso lists:member(Tag, [?CALLBACK, ?VOID, ?SOURCE]);
 is_wrapped(_) -> false.
 
 %% Returns the arguments that the worker gets. close/1 has to follow.
@@ -48,7 +55,7 @@ open(Arguments) ->
             {Arguments, none}
     end.
 
-placeholder({Position, {?CALLBACK, Fun}}) when is_function(Fun) ->
+placeholder({Position, {Tag, Fun}}) when is_function(Fun), Tag =:= ?CALLBACK orelse Tag =:= ?VOID ->
     {?CALLBACK, Position, element(2, erlang:fun_info(Fun, arity))};
 placeholder({Position, {?SOURCE, Step}}) when is_function(Step) -> {?SOURCE, Position};
 placeholder({_, Argument}) -> Argument.
@@ -82,6 +89,9 @@ run({Position, Arguments}, Key) ->
 
 step({?CALLBACK, Fun} = Entry, Arguments) ->
     {{ok, apply(Fun, Arguments)}, Entry};
+step({?VOID, Fun} = Entry, Arguments) ->
+    _ = apply(Fun, Arguments),
+    {{ok, ok}, Entry};
 step({?SOURCE, Step}, _) ->
     case Step(next) of
         {Item, Next} when is_function(Next, 1) -> {{ok, Item}, {?SOURCE, Next}};
