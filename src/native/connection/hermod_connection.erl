@@ -39,7 +39,6 @@
 -record(state, {
     context :: hermod_pool:context(),
     route :: #route{},
-    os_pid :: non_neg_integer(),
     protocol :: module(),
     protocol_state :: term(),
     status = open :: open | closed | broken,
@@ -106,7 +105,7 @@ init({Context = #{options := Options, child_number := Child, worker_number := Nu
     Route = #route{number = Number, worker = Worker, connection = self(), guard = map_get(guard, Context), handles = Handles,
                    given = case Options of #{sandbox := false} -> undefined; _ -> hermod_given:new() end,
                    os_pid = OsPid, shared = atomics:new(?SHARED_SIZE, [])},
-    {ok, #state{context = Context, route = Route, os_pid = OsPid, protocol = hermod_protocol:of_options(Options),
+    {ok, #state{context = Context, route = Route, protocol = hermod_protocol:of_options(Options),
                 holders = hermod_holders:new(Number, map_get(bindings, Context)),
                 sweeps = hermod_sweeps:new(Handles), flow = hermod_flow:new(map_get(credit, Context), map_get(max_unread, Options))},
      {continue, Listener}}.
@@ -260,8 +259,8 @@ command({has_proxies, HasProxies}, State) ->
     share(?HAS_PROXIES, if HasProxies -> 1; true -> 0 end, State);
 command({sweep_soon, Handles}, State = #state{sweeps = Sweeps}) ->
     State#state{sweeps = hermod_sweeps:sweep_soon(Handles, Sweeps)};
-command({warn, Format, Arguments}, State = #state{context = #{output := Output}, os_pid = OsPid}) ->
-    hermod_output:event(Output, OsPid, warning, Format, Arguments),
+command({warn, Format, Arguments}, State = #state{context = #{output := Output}, route = Route}) ->
+    hermod_output:event(Output, Route#route.os_pid, warning, Format, Arguments),
     State;
 command(renamed, State = #state{is_renamed = true}) ->
     State;

@@ -4,7 +4,7 @@
 %% The table has a size limit. Above it, the older half is forgotten, except for the pids of live processes. From then
 %% on, the pid of any exited process counts as given, since the worker can do nothing with it.
 -module(hermod_given).
--export([new/0, keys/1, add/2, has/2, has_keys/2]).
+-export([new/0, keys/1, add/2, has/2]).
 -export_type([given/0, id/0, key/0]).
 
 -opaque given() :: ets:table(). % {key(), When :: integer()}
@@ -41,10 +41,6 @@ insert(Keys, Given) ->
 -spec has(id(), given()) -> boolean().
 has(Id, Given) ->
     ets:member(Given, key(Id)) orelse (is_local_pid(Id) andalso ets:member(Given, has_forgotten) andalso not is_process_alive(Id)).
-
--spec has_keys([key()], given()) -> boolean().
-has_keys(Keys, Given) ->
-    lists:all(fun(Key) -> ets:member(Given, Key) end, Keys).
 
 key(Pid) when is_pid(Pid) -> Pid;
 key(Id) -> term_to_binary(Id).

@@ -27,7 +27,6 @@
 -type control() ::
     {result, CallId :: non_neg_integer()}
   | item | callback | refusal | yield    % only on a call socket
-  | {call_refused, CallId :: non_neg_integer(), Reason :: atom()}
   | {question, Id :: non_neg_integer()}
   | {send, To :: pid() | atom() | reference()}
   | {exit, To :: pid()}
@@ -171,7 +170,8 @@ refuse(Control, _, Excess, _) ->
 
 %% ---- control messages
 
-%% Returns the control message, whether it has a payload, and the remaining bytes. The control message of a result is recognized without decoding.
+%% Returns the control message, whether it has a payload, and the remaining bytes.
+%% The first clause is for the result of the set-up.
 control(<<?PASS_THROUGH, ?VERSION, ?SMALL_TUPLE_EXT, 4, ?SMALL_INTEGER_EXT, ?PAYLOAD_MONITOR_P_EXIT,
           ?NEW_PID_EXT, ?SMALL_ATOM_UTF8_EXT, FromSize, _:FromSize/binary, _:12/binary,
           ?NEW_PID_EXT, ?SMALL_ATOM_UTF8_EXT, ToSize, _:ToSize/binary, _:12/binary, ?CALL_REF(Id), Payload/binary>>, _) ->
@@ -205,7 +205,8 @@ operation({?PAYLOAD_MONITOR_P_EXIT, From, _, Ref}, _, _) when is_pid(From) orels
 operation({?SPAWN_REQUEST, Ref, From, Leader, {M, F, _}, Options}, _, Peer)
         when is_reference(Ref), ?IS_OF(Peer, From), is_pid(Leader), is_atom(M), is_atom(F), length(Options) >= 0 ->
     {{spawn, From, Ref, Leader, M, F, lists:member(monitor, Options)}, payload};
-operation({?SPAWN_REPLY, _, _, _, Reason}, <<_:6/binary, ?CALL_REF(Id), _/binary>>, _) when is_atom(Reason) -> {{call_refused, Id, Reason}, none};
+operation({?SPAWN_REPLY, _, _, _, Reason}, <<_:6/binary, ?CALL_REF(_), _/binary>>, _) when is_atom(Reason) ->
+    malformed; % the worker has refused its set-up
 operation({?SPAWN_REPLY, _, _, _, _}, _, _) -> {ignored, none};
 operation({?UNLINK_ID_ACK, _, _, _}, _, _) -> {ignored, none};
 operation({?PAYLOAD_EXIT, _, _}, _, _) -> {ignored, payload}; % the proxy has the link, and its monitor reports the same exit

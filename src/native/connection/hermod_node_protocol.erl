@@ -105,8 +105,7 @@ receivers(Signal, Signals) -> {hermod_signals:receivers(Signal, Signals), hold}.
 -spec signal(#signal{}, boolean(), signals()) -> result().
 signal(#signal{control = {send, Self}, payload = {ok, {ping, _}}}, _, Signals) when Self =:= self() ->
     {[alive], Signals};
-signal(#signal{control = Control}, _, Signals)
-        when element(1, Control) =:= result; element(1, Control) =:= call_refused; element(1, Control) =:= question ->
+signal(#signal{control = {Kind, _}}, _, Signals) when Kind =:= result; Kind =:= question ->
     {[protocol_error], Signals};
 signal(Signal, _, Signals) ->
     hermod_signals:take_commands(hermod_signals:handle(Signal, Signals)).

@@ -1,5 +1,5 @@
 %% @private
-%% Decides what a sandboxed worker may send. The watchdog restricts the OS process (c_src/cli/watchdog).
+%% Decides what a sandboxed worker may send. The watchdog restricts the OS process (c_src/watchdog).
 %%
 %% The rules list what is allowed. So a new kind of signal or question is forbidden until it is added here.
 -module(hermod_sandbox).
@@ -33,7 +33,6 @@ may_use(Id, Given) -> hermod_given:has(Id, Given).
 judge({result, _}, {ok, {_, return, _}}, _, _) -> ok;
 judge({result, _}, {ok, Failure}, _, _) -> forbid_if(has_error_info(Failure), "raised an exception that names a function of the VM in error_info");
 judge({result, _}, _, _, _) -> ok;
-judge({call_refused, _, _}, _, _, _) -> ok;
 judge(ignored, _, _, _) -> ok;
 judge(Answer, _, _, _) when Answer =:= item; Answer =:= callback; Answer =:= refusal; Answer =:= yield -> ok;
 judge({send, Pid}, Payload, _, Given) when is_pid(Pid) ->
