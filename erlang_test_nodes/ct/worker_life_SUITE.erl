@@ -15,6 +15,7 @@ all() ->
                    a_timeout_holds_while_the_pool_is_suspended, busy_means_never_started, overload_is_refused_and_kills_nobody,
                    a_restart_keeps_the_old_worker_meanwhile, a_failed_restart_keeps_the_old_worker, a_restart_hands_over_the_servers,
                    a_suspended_caller_delays_no_replacement, a_suspended_caller_loses_its_socket, new_callers_pass_nobody,
+                   a_resumed_caller_kills_no_worker,
                    a_call_follows_a_message, a_code_purge_ends_nothing, killed_helpers_are_replaced, no_descriptors_for_a_while, a_child_is_no_server, the_connection_is_private,
                    a_socket_file_is_removed, a_node_never_has_the_cookie_nocookie];
         beam -> []
@@ -296,6 +297,29 @@ a_suspended_caller_loses_its_socket(_) ->
     ?assertEqual(Worker, os_pid()),
     erlang:resume_process(Caller),
     ?EXPECT({Caller, _}).
+
+%% The case takes the place of the socket's owner, and discards the first byte of the answer.
+a_resumed_caller_kills_no_worker(_) ->
+    Pool = start([{grace, ?NEVER}]),
+    [Worker, Owner] = [linked(Pool, Module) || Module <- [hermod_worker, hermod_call_socket]],
+    Monitor = monitor(process, Worker),
+    {ok, Fd} = socket:getopt(hd(socket:which_sockets(Owner)), {otp, fd}),
+    {ok, Copy} = socket:open(Fd, #{domain => local, type => stream, protocol => default, dup => true}),
+    ok = sys:suspend(Owner, infinity),
+    {Caller, _} = spawn_monitor(fun() -> exit(call(until_cancelled, [], infinity)) end),
+    Reading = [{current_function, {hermod_exchange, receive_bytes, 4}}, {status, waiting}],
+    target:wait(fun() -> process_info(Caller, [current_function, status]) =:= Reading end),
+    erlang:suspend_process(Caller),
+    ok = hermod:restart(unruly),
+    {ok, _} = socket:recv(Copy, 1, ?PATIENCE),
+    erlang:resume_process(Caller),
+    ?assertEqual({error, disconnected}, ?EXPECT({'DOWN', _, _, Caller, Result}, Result)),
+    ok = sys:resume(Owner, infinity),
+    ?assertEqual(replaced, ?EXPECT({'DOWN', Monitor, _, _, {shutdown, #{why := Why}}}, Why)).
+
+linked(Pool, Module) ->
+    {links, Links} = process_info(Pool, links),
+    hd([Pid || Pid <- Links, proc_lib:translate_initial_call(Pid) =:= {Module, init, 1}]).
 
 %% Each caller calls again at once, when the socket has just become free.
 new_callers_pass_nobody(_) ->

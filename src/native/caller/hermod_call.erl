@@ -221,6 +221,9 @@ use(Loan = #loan{key = Key, route = Route}, Request = #request{child = #{claims 
         timeout ->
             give_up(Loan, Request),
             {{error, timeout}, StartedAt};
+        {broken, Why} ->
+            tell_pool({broken, Key, Why}, Request),
+            {lost(ask_pool({lost, Key}, Request), Route, Request), StartedAt};
         closed ->
             {lost(ask_pool({lost, Key}, Request), Route, Request), StartedAt}
     end.
@@ -319,17 +322,13 @@ read(Buffer, Loan = #loan{route = Route}, Request = #request{child = #{module :=
                         Failure -> Failure
                     end;
                 Why ->
-                    break(Why, Route)
+                    {broken, Why}
             end;
         malformed ->
-            break(protocol_error, Route);
+            {broken, protocol_error};
         Failure ->
             Failure
     end.
-
-break(Why, #route{worker = Worker}) ->
-    hermod_worker:kill(Worker, Why),
-    closed.
 
 %% What the call has sent over the connection arrives before its answer.
 await_connection(After, #loan{key = Key, route = Route = #route{shared = Shared}}, Request) ->
@@ -369,10 +368,10 @@ take(#signal{control = yield, payload = {ok, Class}}, <<>>, _, Request = #reques
         0 -> {incomplete, {error, timeout}};
         _ -> {yield, Class}
     end;
-take(_, _, #loan{route = Route}, _) ->
-    break(protocol_error, Route).
+take(_, _, _, _) ->
+    {broken, protocol_error}.
 
-call_back(Question, Loan = #loan{route = Route = #route{shared = Shared}}, Request = #request{call = #call{id = Id}}) ->
+call_back(Question, Loan = #loan{route = #route{shared = Shared}}, Request = #request{call = #call{id = Id}}) ->
     case hermod_callbacks:is_offered(Question, Request#request.arguments) of
         true ->
             atomics:put(Shared, ?IN_CALLBACK, Id),
@@ -383,7 +382,7 @@ call_back(Question, Loan = #loan{route = Route = #route{shared = Shared}}, Reque
                 _ -> reply(Reply, Loan, Request)
             end;
         false ->
-            break(protocol_error, Route)
+            {broken, protocol_error}
     end.
 
 %% A callback's result is converted like the arguments of a call.

@@ -37,6 +37,7 @@
   | {{lost, hermod_claims:key()}, ReplyTo :: reference()}           % the answer says why the worker has ended
   | {withdraw, #call{}}                                             % the caller has timed out while it waited
   | {abandon, hermod_claims:key(), timeout | caller}
+  | {broken, hermod_claims:key(), hermod_worker:why()}              % the answer is malformed or forbidden
   | {released, #claim{}}
   | {free, hermod_claims:key()}
   | {caller_exited, pid(), Reason :: term()}
@@ -182,6 +183,12 @@ handle({abandon, Key, Why}, Lending = #lending{claims = Claims}) ->
         false -> Lending;
         Claim -> hermod_overdue:abandon(Claim, Why, Lending)
     end;
+handle({broken, Key, Why}, Lending) ->
+    case socket(Key, Lending) of
+        #socket{status = open, loan = #loan{route = #route{worker = Pid}}} -> hermod_worker:kill(Pid, Why);
+        _ -> ok % the socket was taken from a suspended caller, which has then read only a part of the answer
+    end,
+    Lending;
 handle({{lost, Key}, Alias}, Lending) ->
     case socket(Key, Lending) of
         Socket = #socket{status = open, loan = #loan{route = #route{worker = Pid, shared = Shared}}} ->
