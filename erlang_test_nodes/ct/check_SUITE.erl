@@ -5,7 +5,7 @@
 
 all() ->
     [options_that_fit, settings_are_corrected, a_cluster_without_epmd, a_port_that_leads_to_a_member, members_out_of_reach,
-     one_certificate_for_all, libraries_are_named, names_that_change].
+     one_certificate_for_all, libraries_are_named, names_that_change, no_socket_file_is_left].
 
 init_per_suite(C) ->
     case {target:kind(), os:getenv("TEST_TLS")} of
@@ -75,6 +75,8 @@ options_that_fit(_) ->
         Command = lists:last(string:lexemes(Text, "\n")),
         {4, [dial], #{<<"command">> := nil}} = check(A, ["--cookie", "another"]),
         {2, <<>>} = run(A, ["--discover", "nonsense"]),
+        {2, <<>>} = run(A, ["--trace-port", "nonsense"]),
+        {2, [start], #{<<"command">> := nil}} = check(A, ["--allow-rpc", "erlang,lists"]),
         {0, [], Secret} = check(A, own() ++ ["--load", "a.so:\e,secret=" ++ target:cookie()]),
         has(Secret, "'$'\\033'',secret='\"$HERMOD_COOKIE\""),
         {1, [unconnected], Hidden} = check(A, own() ++ ["--hidden", "--connect", name(A)]),
@@ -86,6 +88,16 @@ options_that_fit(_) ->
             [true, true, true] = column(members, connects_back, Second),
             [{nodeup, Node}] = node_events(A)
         end)
+    end).
+
+no_socket_file_is_left(_) ->
+    Path = "/tmp/" ++ target:unique("hermod_check" ++ os:getpid()), % a socket's path must be short
+    Args = own() ++ ["--hidden", "--listen", "unix:" ++ Path],
+    cluster([#{}], fun(A) ->
+        {0, [], _} = check(A, Args),
+        ok = file:write_file(Path, "not the check's", [exclusive]),
+        {1, [listen], _} = check(A, Args),
+        ok = file:delete(Path)
     end).
 
 settings_are_corrected(_) ->

@@ -4,6 +4,7 @@
 #include "cli/check/check.h"
 #include "cli/check/machine.h"
 #include "cli/program/complain.h"
+#include "launch/apply.h"
 
 void check_name_kind(struct check *check) {
     struct plan *plan = &check->plan;
@@ -57,8 +58,9 @@ void check_identity(struct check *check) {
     if (!outcome.error) {
         snprintf(check->name, sizeof check->name, "%s", hm_node_name_of(unstarted));
         check->host = check->name + strcspn(check->name, "@") + 1;
+        outcome.error = apply_rpc_rules(unstarted, &check->plan.settings, outcome.why, sizeof outcome.why);
         hm_node_free(unstarted);
-        if (check_open_probe(check, &check->caller, &outcome))
+        if (!outcome.error && check_open_probe(check, &check->caller, &outcome))
             return;
     }
     check->code = exit_code_of(outcome.error);

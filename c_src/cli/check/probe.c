@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include <event2/event.h>
 
@@ -37,6 +38,14 @@ static int probe_init_process(hm_process *self, void *argument) {
     return HM_OK;
 }
 
+/* The file of --listen unix:PATH would keep the next probe, and then the node, from listening. */
+static void probe_remove_socket_file(const hm_node *node) {
+    size_t prefix = strlen("unix:");
+    if (node->listener && node->listen && strncmp(node->listen, "unix:", prefix) == 0 &&
+        node->listen[prefix] != '@')
+        unlink(node->listen + prefix);
+}
+
 bool probe_open(struct probe *probe, struct event_base *base, struct answer *outcome) {
     static const struct hm_server_class probe_class = {.module = "hermod_check", .init = probe_init_process};
     const struct settings *settings = probe->setup.settings;
@@ -57,6 +66,7 @@ bool probe_open(struct probe *probe, struct event_base *base, struct answer *out
         error = hm_node_start(probe->node, answer_end, outcome);
     if (error)
         answer_end(outcome, error, error == HM_ESYSTEM ? strerror(errno) : NULL);
+    probe_remove_socket_file(probe->node);
     probe_wait(probe);
     return !outcome->error;
 }
