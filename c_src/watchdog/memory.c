@@ -78,13 +78,14 @@ static int64_t cgroup_read(const char *folder, int64_t *used) {
 /*
  * Returns how much the worker may still grow, or a negative number if it has to be killed. All workers of a
  * cgroup see it fill up. Only those that have contributed are killed, and the large contributors first.
+ * The first sample is no contribution, because a fork begins with its template's pages.
  */
-static int64_t cgroup_room(struct memory_cgroup *cgroup, int64_t worker_bytes) {
+static int64_t cgroup_room(struct memory_cgroup *cgroup, int64_t worker_bytes, bool is_first) {
     int64_t used = 0, limit = cgroup_read(cgroup->folder, &used);
     if (!limit)
         return INT64_MAX;
     int64_t available = limit - clamp(used, 0, limit), reserve = clamp(limit / 10, MIN_RESERVE, MAX_RESERVE);
-    if (available >= 2 * reserve || worker_bytes < cgroup->calm_bytes)
+    if (is_first || available >= 2 * reserve || worker_bytes < cgroup->calm_bytes)
         cgroup->calm_bytes = worker_bytes;
     if (available >= reserve)
         return available - reserve;
@@ -95,10 +96,11 @@ int memory_watch_tick(struct memory_watch *watch, pid_t worker, int64_t now_ms) 
     if (!watch->limit_bytes && !watch->cgroup_count)
         return -1;
     if (now_ms >= watch->next_ms) {
+        bool is_first = watch->next_ms == 0;
         watch->worker_bytes = process_bytes(worker);
         int64_t room = watch->limit_bytes ? watch->limit_bytes - watch->worker_bytes : INT64_MAX;
         for (int i = 0; i < watch->cgroup_count; i++)
-            room = clamp(cgroup_room(&watch->cgroups[i], watch->worker_bytes), INT64_MIN, room);
+            room = clamp(cgroup_room(&watch->cgroups[i], watch->worker_bytes, is_first), INT64_MIN, room);
         if (room < 0)
             return MEMORY_EXCEEDED;
         watch->next_ms = now_ms + clamp(room / GROWTH_PER_MS, MIN_PAUSE_MS, MAX_PAUSE_MS);
