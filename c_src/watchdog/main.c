@@ -3,7 +3,7 @@
  * native code of the application, so it still works when the worker is corrupt or stopped.
  *
  * It does what a port of the VM cannot do. A port has no flow control, reports exit(139) and SIGSEGV alike, waits for every process that has inherited its
- * pipes, and kills nothing. The other end is src/native/hermod_watchdog.erl.
+ * pipes, and kills nothing. The other end is hermod_watchdog.erl.
  *
  * The worker is PROGRAM, in a process group of its own and with default signal handlers. When it exits, the watchdog kills that group. With the SCOPE `all`
  * instead of `group` it also kills descendants that have left the group, where the system can find them. At most LINES lines a second of the worker's

@@ -272,7 +272,7 @@ void hm_write_result(const struct hm_codec *codec, void *value) {
     hm_write(codec, result, value);
 }
 
-/* src/native/hermod_call.erl turns these reasons into exceptions. */
+/* hermod_call.erl turns these reasons into exceptions. */
 static enum hm_outcome put_failure(const struct typed_call *call, hm_build *result) {
     hm_build_reset(result);
     bool is_reported = call->failure == FAILURE_TEXT || call->failure == FAILURE_ATOM;

@@ -2,7 +2,7 @@
  * otp/typed/handles: the objects of native code that a worker's VM has handles for.
  *
  * Each object has a number that is never used again. On the wire it is a reference of the node handle@hermod with that number.
- * src/native/hermod_handles.erl is the other end.
+ * hermod_handles.erl is the other end.
  *
  * An object counts how often it was sent. The VM gives that count back when no process holds the handle, so a release and a new export may cross. An
  * object is destroyed when its count is 0 and no object made from it is left. One thread, except for handles_cancel.

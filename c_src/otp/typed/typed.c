@@ -8,7 +8,7 @@
 #include "otp/otp.h"
 #include "otp/typed/call.h"
 
-/* A stream is exported under this prefix, so that an ordinary call cannot start it (src/native/hermod_stream.erl). */
+/* A stream is exported under this prefix, so that an ordinary call cannot start it (hermod_stream.erl). */
 #define STREAM_PREFIX "stream "
 
 enum { RELEASE_BYTES = 16 };
