@@ -73,6 +73,9 @@ void platform_huge_pages(void *pages, size_t size);
 
 /* ---- platform_glibc.c, platform_libc.c ---- */
 
+/* Like fflush(NULL). With glibc, it does not wait for a thread that is blocked while it reads a FILE. */
+void platform_flush_files(void);
+
 /* malloc's statistics: the blocks in its arenas, the arenas themselves, and separately mapped blocks. */
 struct platform_heap {
     uint64_t used, areas, mapped;

@@ -6,6 +6,10 @@
 
 #include "base/platform.h"
 
+void platform_flush_files(void) {
+    fflush(NULL);
+}
+
 /* ---- malloc, which has no statistics here ---- */
 
 struct platform_heap platform_heap(void) {

@@ -197,14 +197,14 @@ void library_halt(void) {
     if (library.is_loaded) {
         resources_halt();
         exports_release_all();
-        fflush(NULL); /* a destructor may block until the watchdog kills the worker */
+        platform_flush_files(); /* a destructor may block until the watchdog kills the worker */
         cleanup_await_all();
     }
     if (library.is_loaded && library.on_halt)
         library.on_halt(library.priv_data);
     if (library.is_loaded && (library.options & 1U << ERL_NIF_OPT_DELAY_HALT))
         schedulers_drain();
-    fflush(NULL);
+    platform_flush_files();
     _exit(0); /* exit would run the library's destructors while its threads use what they destroy */
 }
 

@@ -8,7 +8,7 @@
 
 all() ->
     case target:kind() of
-        hermod -> [sigterm_ends_no_worker, a_stop_runs_destructors, a_halt_runs_destructors,
+        hermod -> [sigterm_ends_no_worker, a_stop_runs_destructors, a_halt_runs_destructors, a_reader_blocks_no_flush,
                    memory_limit_interrupts_a_call, limited_cgroups_are_found, a_full_cgroup_ends_only_a_growing_worker,
                    dropped_handles_do_not_pile_up, an_idle_worker_shrinks, max_memory_spares_a_fresh_worker];
         beam -> []
@@ -63,6 +63,18 @@ a_stop_runs_destructors(_) ->
     put(journal, memory_nif:journal(path("stopped"))),
     stop(),
     ?assertEqual({ok, <<"begin end">>}, file:read_file(path("stopped"))).
+
+a_reader_blocks_no_flush(_) ->
+    case os:getenv("HERMOD_VARIANT") of
+        "portable" ->
+            {skip, "only glibc lists its open files"};
+        _ ->
+            load([]),
+            put(journal, memory_nif:journal(path("beside_a_reader"))),
+            ok = memory_nif:lock_input(),
+            stop(),
+            ?assertEqual({ok, <<"begin end">>}, file:read_file(path("beside_a_reader")))
+    end.
 
 a_halt_runs_destructors(_) ->
     _ = file:delete(path("halted")),

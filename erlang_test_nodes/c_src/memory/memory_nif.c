@@ -61,6 +61,15 @@ NIF(journal) {
     return give(env, file);
 }
 
+/* Leaves a file locked by this thread, as a blocked fgets does. */
+NIF(lock_input) {
+    FILE *input = fopen("/dev/null", "r");
+    if (!input)
+        abort();
+    flockfile(input);
+    return enif_make_atom(env, "ok");
+}
+
 NIF(os_pid) {
     return enif_make_int(env, getpid());
 }
@@ -73,7 +82,7 @@ static int load(ErlNifEnv *env, UNUSED void **private_data, UNUSED ERL_NIF_TERM 
 
 static ErlNifFunc functions[] = {
     {"frame", 0, frame, 0},     {"alive", 0, alive, 0},   {"leak_and_hang", 0, leak_and_hang, 0},
-    {"journal", 1, journal, 0}, {"os_pid", 0, os_pid, 0},
+    {"journal", 1, journal, 0}, {"os_pid", 0, os_pid, 0}, {"lock_input", 0, lock_input, 0},
 };
 
 ERL_NIF_INIT(memory_nif, functions, load, NULL, NULL, NULL)
