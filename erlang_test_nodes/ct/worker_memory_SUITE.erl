@@ -8,7 +8,8 @@
 
 all() ->
     case target:kind() of
-        hermod -> [sigterm_ends_no_worker, a_stop_runs_destructors, a_halt_runs_destructors, a_reader_blocks_no_flush,
+        hermod -> [sigterm_ends_no_worker, sigterm_fails_no_start,
+                   a_stop_runs_destructors, a_halt_runs_destructors, a_reader_blocks_no_flush,
                    memory_limit_interrupts_a_call, limited_cgroups_are_found, a_full_cgroup_ends_only_a_growing_worker,
                    dropped_handles_do_not_pile_up, an_idle_worker_shrinks, max_memory_spares_a_fresh_worker];
         beam -> []
@@ -57,6 +58,12 @@ sigterm_ends_no_worker(_) ->
          target:wait(fun() -> {status(OsPid, "ShdPnd"), status(OsPid, "State")} =:= {"0000000000000000", "S"} end)
      end || OsPid <- [list_to_integer(status(Worker, "PPid")) || Worker <- Workers] ++ Workers],
     ?assertEqual(Workers, [unruly:os_pid(), memory_nif:os_pid()]).
+
+sigterm_fails_no_start(_) ->
+    unruly:start([{env, [{"TEST_SIGTERM", path("terminate")}]}]),
+    ok = file:write_file(path("terminate"), ""),
+    ?assertEqual({ok, 1}, hermod:isolate(unruly, [{timeout, ?PATIENCE}], fun() -> unruly:call(echo, [1]) end)),
+    ?assertNot(filelib:is_file(path("terminate"))).
 
 a_stop_runs_destructors(_) ->
     load([]),

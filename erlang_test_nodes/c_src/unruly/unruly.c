@@ -1,11 +1,13 @@
 /* The function table, and the slow functions. */
 #include "unruly.h"
 
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-/* Loading waits while the file that $TEST_GATE names exists. $TEST_BROKEN makes loading fail. */
+/* Loading waits while the file that $TEST_GATE names exists. $TEST_BROKEN makes loading fail.
+ * If the file of $TEST_SIGTERM exists, the worker removes it, and dies as if it did not ignore SIGTERM yet. */
 static __attribute__((constructor)) void when_loaded(void) {
     const char *gate = getenv("TEST_GATE"), *broken = getenv("TEST_BROKEN"), *text = getenv("TEST_PRINT");
     if (text)
@@ -14,6 +16,11 @@ static __attribute__((constructor)) void when_loaded(void) {
         usleep(1000);
     if (broken && access(broken, F_OK) == 0)
         exit(3);
+    const char *terminated = getenv("TEST_SIGTERM");
+    if (terminated && unlink(terminated) == 0) {
+        signal(SIGTERM, SIG_DFL);
+        raise(SIGTERM);
+    }
 }
 
 uint64_t number(const struct hm_function_call *call, unsigned n) {

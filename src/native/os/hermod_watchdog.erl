@@ -66,6 +66,7 @@ read({tcp, Port, Line}, Watchdog = #watchdog{port = Port}) ->
 read({tcp_closed, Port}, Watchdog = #watchdog{port = Port, os_pid = 0}) -> {not_forked, Watchdog};
 %% The watchdog itself has failed or was killed. Its worker notices that and kills itself.
 read({Port, {exit_status, Status}}, Watchdog = #watchdog{port = Port}) when Status =< 128 -> {{ended, {exit_status, Status}}, Watchdog};
+read({Port, {exit_status, 128 + 15}}, Watchdog = #watchdog{port = Port}) -> {{ended, {signal, sigterm}}, Watchdog};
 read({Port, {exit_status, _}}, Watchdog = #watchdog{port = Port}) -> {{ended, {signal, sigkill}}, Watchdog};
 read({tcp_closed, Port}, Watchdog = #watchdog{port = Port}) -> {{ended, {signal, sigkill}}, Watchdog};
 read({'EXIT', Port, _}, Watchdog = #watchdog{port = Port}) -> {{ended, {signal, sigkill}}, Watchdog};

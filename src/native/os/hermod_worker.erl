@@ -47,6 +47,7 @@
     connection :: pid() | undefined,
     set_up :: {#route{}, hermod_protocol:loaded()} | undefined,
     servers = #{} :: #{atom() => pid()},
+    retries = 3 :: non_neg_integer(),     % how often its start is still repeated after SIGTERM
     was_ready = false :: boolean(),
     silent_ms = 0 :: non_neg_integer(),
     cancelled :: {CallId :: pos_integer(), Function :: atom(), timeout | caller} | undefined,
@@ -310,6 +311,10 @@ on_watchdog(grown, running, Data = #data{set_up = {Route, _}}) ->
     {keep_state, Data};
 on_watchdog({out_of_memory, Bytes}, State, Data) ->
     kill(out_of_memory, State, Data#data{last_bytes = Bytes});
+%% A deployment sends SIGTERM to all processes. One that has only just begun does not ignore it yet.
+on_watchdog({ended, {signal, sigterm}}, starting, Data = #data{retries = Retries}) when Retries > 0 ->
+    hermod_watchdog:close(Data#data.watchdog),
+    start_without_template(Data#data{retries = Retries - 1});
 on_watchdog({ended, Status}, _, Data = #data{why = disconnected, connection = Connection})
         when Status =/= {signal, sigkill}, is_pid(Connection) -> % it had exited by itself, and the report was late
     ended(Status, Data#data{why = undefined});
