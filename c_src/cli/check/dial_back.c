@@ -107,8 +107,8 @@ static void back_connect(struct check *check) {
         if (hm_is_atom(member->back.value, "true"))
             member->dial_back = BACK_WORKS;
         else if (member->back.probe && member->dial_back != BACK_FAILS)
-            back_fail(member, settings_speak_tls(&check->plan.settings) ? "one side refuses the other's certificate, or the lookup in epmd fails"
-                                                                        : "the lookup in epmd or the handshake fails");
+            back_fail(member, settings_speak_tls(&check->plan.settings) ? "the lookup of the port or TLS fails, as when --tls-cert does not name this host"
+                                                                        : "the lookup of the port or the handshake fails");
     }
 }
 

@@ -160,7 +160,7 @@ struct dist {
     struct dist_counters counters;
 };
 
-/* Whether a worker's VM has made this reference for a call. Its last two words are the call's number (src/native/hermod_link.erl). */
+/* Whether a worker's VM has made this reference for a call. Its last two words are the call's number (hermod_link.erl). */
 bool worker_is_call(const hm_ref *reference);
 uint64_t worker_call_number(const hm_ref *reference);
 

@@ -1,5 +1,5 @@
 /*
- * The connection of a worker to its VM has flow control in two steps. The other end is src/native/hermod_connection.erl.
+ * The connection of a worker to its VM has flow control in two steps. The other end is hermod_connection.erl.
  *
  * Credit is for senders that ask (hm_has_room). The frame <<'C', Offset:64>> allows output up to that byte of the connection. The VM withholds credit while
  * receivers have many unread messages, but still reads the output of senders that do not ask.

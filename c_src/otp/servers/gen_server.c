@@ -94,7 +94,7 @@ int gen_server_send_reply(struct hm_node *node, hm_pid server, const struct hm_f
     return error;
 }
 
-/* A caller in a worker's VM monitors the server's proxy process there, so the VM has to fire that monitor (src/native/hermod_proxy.erl). */
+/* A caller in a worker's VM monitors the server's proxy process there, so the VM has to fire that monitor (hermod_proxy.erl). */
 static void fail_call_of_vm(hm_process *self, const struct hm_from *from, hm_term reason) {
     hm_build *reply = hm_build_new();
     if (reply)
