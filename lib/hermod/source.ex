@@ -16,7 +16,7 @@ defmodule Hermod.Source do
   def new(enumerable) do
     if Enumerable.impl_for(enumerable) do
       :hermod.source(fn
-        :next -> enumerable |> Enumerable.reduce({:cont, []}, fn item, _ -> {:suspend, [item]} end) |> step()
+        :next -> enumerable |> Enumerable.reduce({:cont, []}, &{:suspend, [&1 | &2]}) |> step()
         :close -> :ok
       end)
     else
@@ -24,15 +24,18 @@ defmodule Hermod.Source do
     end
   end
 
-  defp step({:suspended, [item], continue}) do
+  # Stream.take/2 does not suspend at its last item, so one step can bring several items, and the end.
+  defp step({:suspended, items, continue}), do: hand_out(Enum.reverse(items), continue)
+  defp step({_ended, []}), do: :done
+  defp step({_ended, items}), do: hand_out(Enum.reverse(items), fn _ -> {:done, []} end)
+
+  defp hand_out([], continue), do: step(continue.({:cont, []}))
+
+  defp hand_out([item | rest], continue) do
     {item,
      fn
-       :next -> step(continue.({:cont, []}))
+       :next -> hand_out(rest, continue)
        :close -> continue.({:halt, []})
      end}
   end
-
-  # Stream.take/2 ends together with its last item.
-  defp step({_ended, [item]}), do: {item, fn _ -> :done end}
-  defp step({_ended, []}), do: :done
 end

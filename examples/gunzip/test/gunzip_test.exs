@@ -57,6 +57,13 @@ defmodule GunzipTest do
     assert path |> File.open!() |> IO.binstream(1000) |> inflated() == text
     assert inflated(for <<byte <- :zlib.gzip("a") <> :zlib.gzip("b")>>, do: <<byte>>) == "ab"
     assert ["", :zlib.gzip("a")] |> Stream.cycle() |> Stream.take(4) |> inflated() == "aa"
+
+    assert ~w(a b c d)
+           |> Stream.take(3)
+           |> Stream.chunk_by(& &1)
+           |> Stream.map(&:zlib.gzip/1)
+           |> inflated() == "abc"
+
     assert inflated(MapSet.new([:zlib.gzip("a")])) == "a"
   end
 
