@@ -155,11 +155,21 @@ Code.eval_quoted(
            do: unpatched.check(build, action)
     end
 
+    # An alias named release may compile first. Mix does not show the top project's aliases to a dependency.
+    top = Path.join(Path.dirname(Mix.Project.deps_path()), "mix.exs")
+    aliased? = fn -> with {:ok, text} <- File.read(top), do: text =~ ~r/\brelease"?:/ end
+
     case ~c"--no-compile" in :init.get_plain_arguments() && List.first(System.argv()) do
-      "release" -> check.(:refuse)
+      "release" -> if aliased?.() == false, do: check.(:refuse)
       task when task not in [false, "do"] -> check.(:warn)
-      # The tasks of `mix do` or an alias are unknown here, and may still compile.
-      _ -> System.at_exit(&if(&1 == 0 and :erlang.module_loaded(Mix.Release), do: check.(:fail_at_exit)))
+      _ -> :ok
     end
+
+    # The tasks of `mix do` or an alias are unknown here. These modules show that one has made a release.
+    # Mix.Release alone does not, because any code that names its struct loads it.
+    System.at_exit(fn status ->
+      if status == 0 and Enum.all?([Mix.Release, :systools_make], &:erlang.module_loaded/1),
+        do: check.(:fail_at_exit)
+    end)
   end
 )
