@@ -138,6 +138,7 @@ defmodule Hermod.Functions do
   defp wrapped(variable, type, api) do
     case :hermod_signature.wrapper(type, api.types) do
       :callback -> quote do: :hermod.callback(unquote(variable))
+      :void_callback -> quote do: :hermod_callbacks.void_callback(unquote(variable))
       :source -> quote do: Hermod.Source.new(unquote(variable))
       :iodata -> quote do: :hermod_generated.iodata(unquote(variable))
       :none -> variable

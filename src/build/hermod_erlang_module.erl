@@ -94,6 +94,7 @@ wrapped(Variable, Type, #{types := Types}) ->
     case hermod_signature:wrapper(Type, Types) of
         none -> Variable;
         iodata -> ["hermod_generated:iodata(", Variable, ")"];
+        void_callback -> ["hermod_callbacks:void_callback(", Variable, ")"];
         Wrapper -> ["hermod:", atom(Wrapper), "(", Variable, ")"]
     end.
 

@@ -71,8 +71,10 @@ reasons({named, Name}, Text, Types) -> reasons(map_get(Name, Types), Text, Types
 reasons(_, Text, _) -> refuse("HM_FAIL_ENUM needs a type of HM_ENUM: ~ts", [Text]).
 
 %% Returns how a generated function prepares an argument of this type.
--spec wrapper(meaning(), Types :: #{binary() => meaning()}) -> callback | source | iodata | none.
+-spec wrapper(meaning(), Types :: #{binary() => meaning()}) ->
+          callback | void_callback | source | iodata | none.
 wrapper(iodata, _) -> iodata;
+wrapper({callback, void, _}, _) -> void_callback;
 wrapper({callback, _, _}, _) -> callback;
 wrapper({source, _}, _) -> source;
 wrapper({optional, Type}, Types) -> wrapper(Type, Types);
@@ -80,7 +82,8 @@ wrapper({named, Name}, Types) -> wrapper(maps:get(Name, Types, term), maps:remov
 wrapper(_, _) -> none.
 
 check_places(Signature, Text, Types) ->
-    case [Type || Type <- inner_types(Signature), lists:member(wrapper(Type, Types), [callback, source])] of
+    case [Type || Type <- inner_types(Signature),
+                  lists:member(wrapper(Type, Types), [callback, void_callback, source])] of
         [] -> ok;
         _ -> refuse("a callback or a source can only be a whole argument: ~ts", [Text])
     end.

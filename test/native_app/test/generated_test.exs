@@ -74,12 +74,19 @@ defmodule MyApp.GeneratedTest do
     end
   end
 
+  test "the result of a void callback stays in the VM", context do
+    {_, beam} = compile(context, ["CALLBACK(visit, void)", "DEF(int, walk, (optional(visit), f))"])
+    {:ok, {_, imports: imports}} = :beam_lib.chunks(beam, [:imports])
+    assert {:hermod_callbacks, :void_callback, 1} in imports
+  end
+
   test "a type in the wrong place is an error" do
     for {signature, expected} <- [
           {"PACKED(names, string)", "HM_PACKED takes double, float or an integer type, not string"},
           {"FAIL_ENUM(int)", "HM_FAIL_ENUM needs a type of HM_ENUM"},
           {"DEF(items, f)", "can only be a whole argument"},
           {"KEYWORDS(options, (optional(items), from))", "can only be a whole argument"},
+          {"DEF(int, f, (list(function(void)), all))", "can only be a whole argument"},
           {"DEF(int, f, (list(function(int)), all))", "can only be a whole argument"}
         ] do
       assert {:error, message} = :hermod_signature.check(["SOURCE(items, int)", signature])
