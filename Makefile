@@ -57,7 +57,7 @@ upto_watchdog := base worker watchdog
 
 # Selects the files that implement c_src/base/platform.h. They hold all system-specific code. PORTABLE=1 selects the portable implementations.
 HAS_SANDBOX := $(if $(PORTABLE),,$(IS_LINUX))
-PLATFORM := $(if $(IS_LINUX),proc $(if $(PORTABLE),posix poll,linux epoll),macos posix poll) \
+PLATFORM := stdio $(if $(IS_LINUX),proc $(if $(PORTABLE),posix poll,linux epoll),macos posix poll) \
 	$(if $(PORTABLE)$(if $(findstring gnu,$(SYSTEM)),,other),libc,glibc)
 OTHER_PLATFORMS := $(filter-out $(PLATFORM:%=c_src/base/platform_%.c),$(wildcard c_src/base/platform_*.c))
 NO_SANDBOX := $(wildcard c_src/*/sandbox/none.c)
@@ -71,7 +71,7 @@ archives_upto = $(foreach l,$(filter $(HAVE_LAYERS),$(upto_$1)),$(B)/lib$l.a)
 ALL_OBJS := $(foreach l,$(filter $(HAVE_LAYERS),$(PROGRAM_LAYERS)),$(call objs_of,$l))
 LIB_OBJS := $(foreach l,$(filter $(HAVE_LAYERS),$(LIB_LAYERS)),$(call objs_of,$l))
 # hermod-nif and hermod-watchdog need only the C library, so they take just these files of base.
-PLAIN_BASE := $(filter $(addprefix %/,utf8.o $(patsubst %,platform_%.o,proc macos glibc libc epoll poll)),$(call objs_of,base))
+PLAIN_BASE := $(filter $(addprefix %/,utf8.o $(patsubst %,platform_%.o,stdio proc macos glibc libc epoll poll)),$(call objs_of,base))
 NIF_INPUTS := $(call objs_of,nif) $(call objs_of,worker) $(PLAIN_BASE)
 WATCHDOG_INPUTS := $(call objs_of,watchdog) $(call objs_of,worker/sandbox) $(PLAIN_BASE)
 SUPPORT_OBJS := $(patsubst %.c,$(B)/%.o,$(wildcard test/support/*.c))
@@ -295,6 +295,7 @@ check: all ## check exported symbols, includes per layer, generated files and lo
 	@test/checks/links
 	@test/checks/calls
 	@test/checks/defaults
+	@test/checks/flush
 	@test/checks/bootstrap
 	$(if $(wildcard c_src/api/*.c),@test/checks/symbols $(B))
 

@@ -71,10 +71,12 @@ void platform_wake_close(struct platform_wake *wake); /* accepts a zeroed or uno
 /* Hints that all these pages will be used. */
 void platform_huge_pages(void *pages, size_t size);
 
-/* ---- platform_glibc.c, platform_libc.c ---- */
+/* ---- platform_stdio.c, for all C libraries ---- */
 
-/* Like fflush(NULL). With glibc, it does not wait for a thread that is blocked while it reads a FILE. */
+/* Like fflush(NULL), but does not wait for a thread that is blocked while it reads a FILE. */
 void platform_flush_files(void);
+
+/* ---- platform_glibc.c, platform_libc.c ---- */
 
 /* malloc's statistics: the blocks in its arenas, the arenas themselves, and separately mapped blocks. */
 struct platform_heap {

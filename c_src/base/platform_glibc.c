@@ -2,28 +2,11 @@
 #include <limits.h>
 #include <malloc.h>
 #include <pthread.h>
-#include <stdio_ext.h>
 #include <string.h>
 #include <sys/resource.h>
 
 #include "base/lazy.h"
 #include "base/platform.h"
-
-/* ---- files ---- */
-
-/* These are in glibc's ABI since version 2.2, but in none of its headers. */
-void glibc_lock_files(void) __asm__("_IO_list_lock");
-void glibc_unlock_files(void) __asm__("_IO_list_unlock");
-FILE *glibc_first_file(void) __asm__("_IO_iter_begin");
-FILE *glibc_next_file(FILE *file) __asm__("_IO_iter_next");
-
-void platform_flush_files(void) {
-    glibc_lock_files();
-    for (FILE *file = glibc_first_file(); file; file = glibc_next_file(file))
-        if (__fpending(file))
-            fflush(file);
-    glibc_unlock_files();
-}
 
 /* ---- malloc ---- */
 

@@ -1,14 +1,9 @@
 #include <dlfcn.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 #include <unwind.h>
 
 #include "base/platform.h"
-
-void platform_flush_files(void) {
-    fflush(NULL);
-}
 
 /* ---- malloc, which has no statistics here ---- */
 

@@ -72,16 +72,11 @@ a_stop_runs_destructors(_) ->
     ?assertEqual({ok, <<"begin end">>}, file:read_file(path("stopped"))).
 
 a_reader_blocks_no_flush(_) ->
-    case os:getenv("HERMOD_VARIANT") of
-        "portable" ->
-            {skip, "only glibc lists its open files"};
-        _ ->
-            load([]),
-            put(journal, memory_nif:journal(path("beside_a_reader"))),
-            ok = memory_nif:lock_input(),
-            stop(),
-            ?assertEqual({ok, <<"begin end">>}, file:read_file(path("beside_a_reader")))
-    end.
+    load([]),
+    put(journal, memory_nif:journal(path("beside_a_reader"))),
+    ok = memory_nif:lock_input(),
+    stop(),
+    ?assertEqual({ok, <<"begin end">>}, file:read_file(path("beside_a_reader"))).
 
 a_halt_runs_destructors(_) ->
     _ = file:delete(path("halted")),

@@ -10,6 +10,7 @@
 
 #include <hermod/error.h>
 
+#include "base/platform.h"
 #include "worker/child_life.h"
 #include "worker/growth.h"
 #include "worker/template.h"
@@ -105,8 +106,10 @@ int child_begin(const struct settings *settings) {
     parent.is_watchdog = settings->watched;
     int error = child_life_begin(settings->watched, obey);
     parent.is_worker = settings->child && settings->watched;
-    if (parent.is_worker)
+    if (parent.is_worker) {
         child_life_ignore_sigterm();
+        atexit(platform_flush_files); /* musl's exit may wait for a reading thread before it flushes */
+    }
     return error ? give_up(EXIT_FAILED, "--child: cannot start a thread: %s", strerror(error)) : EXIT_FINE;
 }
 

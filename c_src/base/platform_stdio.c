@@ -1,0 +1,90 @@
+/*
+ * Flushes all files. fflush(NULL) takes the lock of each FILE, and a thread that waits in fgets holds one for ever.
+ * So this code visits only the files that have buffered output. Each C library lists its files in its own way.
+ */
+#include <stdio.h>
+
+#include "base/platform.h"
+
+#if defined(__APPLE__)
+
+/* libSystem exports this function, but no header declares it. */
+int macos_walk_files(int (*visit)(FILE *)) __asm__("__fwalk");
+
+static int flush_if_writing(FILE *file) {
+    return file->_flags & __SWR ? fflush(file) : 0;
+}
+
+void platform_flush_files(void) {
+    macos_walk_files(flush_if_writing);
+}
+
+#elif defined(__GLIBC__) && !defined(__UCLIBC__)
+#include <stdio_ext.h>
+
+/* These are in glibc's ABI since version 2.2, but in none of its headers. */
+void glibc_lock_files(void) __asm__("_IO_list_lock");
+void glibc_unlock_files(void) __asm__("_IO_list_unlock");
+FILE *glibc_first_file(void) __asm__("_IO_iter_begin");
+FILE *glibc_next_file(FILE *file) __asm__("_IO_iter_next");
+
+void platform_flush_files(void) {
+    glibc_lock_files();
+    for (FILE *file = glibc_first_file(); file; file = glibc_next_file(file))
+        if (__fpending(file))
+            fflush(file);
+    glibc_unlock_files();
+}
+
+#else
+#include <stdio_ext.h>
+
+/*
+ * musl exports neither its list of files nor the list's lock. But a new file becomes the head of the list, and
+ * fflush(NULL) holds the lock while it calls a file's write function. So we open two files. The write function of the
+ * first flushes the rest of the list, and hides that rest from fflush(NULL). The second file stays open, so no other
+ * thread's fclose changes the hidden link. Only files that are opened during this call are locked as usual.
+ */
+struct musl_file {
+    void *buffers_and_functions[13];
+    struct musl_file *previous, *next;
+};
+
+enum { ATTEMPTS = 100 };
+
+static ssize_t flush_rest(void *cookie, const char *bytes, size_t size) {
+    (void)bytes;
+    struct musl_file *first = *(struct musl_file **)cookie;
+    for (struct musl_file *file = first->next; file; file = file->next)
+        if (__fpending((FILE *)file))
+            fflush((FILE *)file);
+    first->next = NULL;
+    return (ssize_t)size;
+}
+
+/* Fails if FILE has another layout, or if another thread has opened a file between our two. */
+static bool try_flush_list(void) {
+    struct musl_file *first, *second;
+    second = (struct musl_file *)fopencookie(NULL, "w", (cookie_io_functions_t){0});
+    first = (struct musl_file *)fopencookie(&first, "w", (cookie_io_functions_t){.write = flush_rest});
+    bool are_neighbours = first && second && first->next == second && second->previous == first;
+    if (are_neighbours) {
+        fputc(0, (FILE *)first);
+        fflush(NULL);
+        first->next = second;
+    }
+    if (first)
+        fclose((FILE *)first);
+    if (second)
+        fclose((FILE *)second);
+    return are_neighbours;
+}
+
+void platform_flush_files(void) {
+    for (int i = 0; i < ATTEMPTS; i++)
+        if (try_flush_list())
+            return;
+    fflush(NULL);
+}
+
+#endif

@@ -1,0 +1,59 @@
+/* Tests platform_flush_files while other threads read, open and close files. It needs only the C library. */
+#include <pthread.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/platform.h"
+
+static void require(bool condition, const char *what) {
+    if (condition)
+        return;
+    dprintf(STDERR_FILENO, "flush: failed to %s\n", what);
+    _exit(1);
+}
+
+static void *read_for_ever(void *file) {
+    (void)fgetc(file);
+    return NULL;
+}
+
+static void start_reader(void) {
+    int ends[2];
+    pthread_t thread;
+    require(pipe(ends) == 0, "make a pipe");
+    FILE *file = fdopen(ends[0], "r");
+    require(file && pthread_create(&thread, NULL, read_for_ever, file) == 0, "start a reader");
+    while (ftrylockfile(file) == 0) {
+        funlockfile(file);
+        usleep(1000);
+    }
+}
+
+static void *open_and_close(void *path) {
+    for (FILE *file; (file = fopen(path, "w")); fclose(file))
+        fputc('x', file);
+    return NULL;
+}
+
+static bool has_size(FILE *file, off_t size) {
+    struct stat status;
+    return fstat(fileno(file), &status) == 0 && status.st_size == size;
+}
+
+int main(void) {
+    static char null[] = "/dev/null";
+    pthread_t thread;
+    FILE *older = tmpfile();
+    start_reader();
+    FILE *newer = tmpfile();
+    start_reader();
+    require(older && newer && pthread_create(&thread, NULL, open_and_close, null) == 0, "start");
+    for (off_t size = 1; size <= 2000; size++) {
+        fputc('x', older);
+        fputc('x', newer);
+        platform_flush_files();
+        require(has_size(older, size) && has_size(newer, size), "flush both files");
+    }
+    _exit(0);
+}
