@@ -277,7 +277,7 @@ info(Name) ->
 %% @doc Replaces the workers of a child or of a NIF package.
 %%
 %% An old worker accepts calls until its replacement is ready. If the replacement fails to start, the old worker keeps running. Returns when the new
-%% workers are ready, or after 250 ms if they take longer.
+%% workers are ready, or after 250 ms if they take longer. Does nothing if no child or package of that name is running.
 -spec restart(child()) -> ok.
 restart(Name) ->
     lists:foreach(fun(Child) -> hermod_pool:restart(Child, ?RESTART_MS) end, hermod_nif:children_of(Name)).
