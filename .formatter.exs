@@ -1,5 +1,10 @@
 [
-  inputs: ["{mix,.formatter}.exs", "lib/**/*.ex", "test/{bench,native_app,manual}/**/*.{ex,exs}"],
+  inputs: [
+    "{mix,.formatter}.exs",
+    "lib/**/*.ex",
+    "scripts/*.exs",
+    "test/{bench,native_app,manual}/**/*.{ex,exs}"
+  ],
   subdirectories: Enum.map(Path.wildcard("examples/*/mix.exs"), &Path.dirname/1),
   line_length: 110
 ]

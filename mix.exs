@@ -142,34 +142,5 @@ defmodule Hermod.MixProject do
   end
 end
 
-# With --no-compile, this file is the only code of Hermod that Mix runs. So it starts the check for listed NIF
-# modules that `mix deps.compile` has replaced. The check writes nothing.
-# The code is interpreted, because the compiled functions of this file are gone when Mix exits.
-Code.eval_quoted(
-  quote do
-    {build, ebin} = {Mix.Project.build_path(), Mix.Project.compile_path()}
-
-    check = fn action ->
-      with true <- Code.append_path(ebin),
-           {:module, unpatched} <- Code.ensure_loaded(Hermod.Compiler.Unpatched),
-           do: unpatched.check(build, action)
-    end
-
-    # An alias named release may compile first. Mix does not show the top project's aliases to a dependency.
-    top = Path.join(Path.dirname(Mix.Project.deps_path()), "mix.exs")
-    aliased? = fn -> with {:ok, text} <- File.read(top), do: text =~ ~r/\brelease"?:/ end
-
-    case ~c"--no-compile" in :init.get_plain_arguments() && List.first(System.argv()) do
-      "release" -> if aliased?.() == false, do: check.(:refuse)
-      task when task not in [false, "do"] -> check.(:warn)
-      _ -> :ok
-    end
-
-    # The tasks of `mix do` or an alias are unknown here. These modules show that one has made a release.
-    # Mix.Release alone does not, because any code that names its struct loads it.
-    System.at_exit(fn status ->
-      if status == 0 and Enum.all?([Mix.Release, :systools_make], &:erlang.module_loaded/1),
-        do: check.(:fail_at_exit)
-    end)
-  end
-)
+# With --no-compile, this file is the only code of Hermod that Mix runs.
+Code.eval_file("scripts/watch-patches.exs", __DIR__)
