@@ -71,10 +71,12 @@ void platform_wake_close(struct platform_wake *wake); /* accepts a zeroed or uno
 /* Hints that all these pages will be used. */
 void platform_huge_pages(void *pages, size_t size);
 
-/* ---- platform_stdio.c, for all C libraries ---- */
+/* ---- platform_stdio.c, for all C libraries; one caller at a time ---- */
 
 /* Like fflush(NULL), but does not wait for a thread that is blocked while it reads a FILE. */
 void platform_flush_files(void);
+/* Also skips the files that another thread is writing. With musl, it still waits for stdout and stderr. */
+void platform_flush_unlocked_files(void);
 
 /* ---- platform_glibc.c, platform_libc.c ---- */
 

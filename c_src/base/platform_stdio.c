@@ -6,16 +6,21 @@
 
 #include "base/platform.h"
 
+typedef int file_flusher(FILE *file);
+
 #if defined(__APPLE__)
 
 /* libSystem exports this function, but no header declares it. */
 int macos_walk_files(int (*visit)(FILE *)) __asm__("__fwalk");
 
+static _Thread_local file_flusher *walk_flusher;
+
 static int flush_if_writing(FILE *file) {
-    return file->_flags & __SWR ? fflush(file) : 0;
+    return file->_flags & __SWR ? walk_flusher(file) : 0;
 }
 
-void platform_flush_files(void) {
+static void flush_each(file_flusher *flush) {
+    walk_flusher = flush;
     macos_walk_files(flush_if_writing);
 }
 
@@ -28,11 +33,11 @@ void glibc_unlock_files(void) __asm__("_IO_list_unlock");
 FILE *glibc_first_file(void) __asm__("_IO_iter_begin");
 FILE *glibc_next_file(FILE *file) __asm__("_IO_iter_next");
 
-void platform_flush_files(void) {
+static void flush_each(file_flusher *flush) {
     glibc_lock_files();
     for (FILE *file = glibc_first_file(); file; file = glibc_next_file(file))
         if (__fpending(file))
-            fflush(file);
+            flush(file);
     glibc_unlock_files();
 }
 
@@ -50,25 +55,32 @@ struct musl_file {
     struct musl_file *previous, *next;
 };
 
+struct walk {
+    struct musl_file *first;
+    file_flusher *flush;
+};
+
 enum { ATTEMPTS = 100 };
 
 static ssize_t flush_rest(void *cookie, const char *bytes, size_t size) {
     (void)bytes;
-    struct musl_file *first = *(struct musl_file **)cookie;
-    for (struct musl_file *file = first->next; file; file = file->next)
+    struct walk *walk = cookie;
+    for (struct musl_file *file = walk->first->next; file; file = file->next)
         if (__fpending((FILE *)file))
-            fflush((FILE *)file);
-    first->next = NULL;
+            walk->flush((FILE *)file);
+    walk->first->next = NULL;
     return (ssize_t)size;
 }
 
 /* Fails if FILE has another layout, or if another thread has opened a file between our two. */
-static bool try_flush_list(void) {
+static bool try_flush_list(file_flusher *flush) {
+    struct walk walk = {.flush = flush};
     struct musl_file *first, *second;
     second = (struct musl_file *)fopencookie(NULL, "w", (cookie_io_functions_t){0});
-    first = (struct musl_file *)fopencookie(&first, "w", (cookie_io_functions_t){.write = flush_rest});
+    first = (struct musl_file *)fopencookie(&walk, "w", (cookie_io_functions_t){.write = flush_rest});
     bool are_neighbours = first && second && first->next == second && second->previous == first;
     if (are_neighbours) {
+        walk.first = first;
         fputc(0, (FILE *)first);
         fflush(NULL);
         first->next = second;
@@ -80,11 +92,28 @@ static bool try_flush_list(void) {
     return are_neighbours;
 }
 
-void platform_flush_files(void) {
+static void flush_each(file_flusher *flush) {
     for (int i = 0; i < ATTEMPTS; i++)
-        if (try_flush_list())
+        if (try_flush_list(flush))
             return;
     fflush(NULL);
 }
 
 #endif
+
+static int flush_if_unlocked(FILE *file) {
+    if (ftrylockfile(file) != 0)
+        return 0;
+    int result = fflush(file);
+    funlockfile(file);
+    return result;
+}
+
+void platform_flush_unlocked_files(void) {
+    flush_each(flush_if_unlocked);
+}
+
+void platform_flush_files(void) {
+    platform_flush_unlocked_files(); /* a writer that never releases its file must not cost the others */
+    flush_each(fflush);
+}

@@ -1,6 +1,7 @@
 /* Tests platform_flush_files while other threads read, open and close files. It needs only the C library. */
 #include <pthread.h>
 #include <stdio.h>
+#include <stdio_ext.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -36,6 +37,13 @@ static void *open_and_close(void *path) {
     return NULL;
 }
 
+static void *write_and_keep_lock(void *file) {
+    flockfile(file);
+    fputc('x', file);
+    pause();
+    return NULL;
+}
+
 static bool has_size(FILE *file, off_t size) {
     struct stat status;
     return fstat(fileno(file), &status) == 0 && status.st_size == size;
@@ -55,5 +63,12 @@ int main(void) {
         platform_flush_files();
         require(has_size(older, size) && has_size(newer, size), "flush both files");
     }
+
+    require(pthread_create(&thread, NULL, write_and_keep_lock, newer) == 0, "start a writer");
+    while (!__fpending(newer))
+        usleep(1000);
+    fputc('x', older);
+    platform_flush_unlocked_files();
+    require(has_size(older, 2001), "flush a file beside a locked one");
     _exit(0);
 }

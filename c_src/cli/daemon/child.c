@@ -100,16 +100,20 @@ static void *obey(void *arg) {
     return NULL;
 }
 
+/* musl's exit waits for a reading thread before it flushes. It runs this after the destructors of loaded libraries. */
+__attribute__((destructor)) static void flush_at_exit(void) {
+    if (parent.is_worker)
+        platform_flush_unlocked_files();
+}
+
 /* ---- the start ---- */
 
 int child_begin(const struct settings *settings) {
     parent.is_watchdog = settings->watched;
     int error = child_life_begin(settings->watched, obey);
     parent.is_worker = settings->child && settings->watched;
-    if (parent.is_worker) {
+    if (parent.is_worker)
         child_life_ignore_sigterm();
-        atexit(platform_flush_files); /* musl's exit may wait for a reading thread before it flushes */
-    }
     return error ? give_up(EXIT_FAILED, "--child: cannot start a thread: %s", strerror(error)) : EXIT_FINE;
 }
 
