@@ -269,6 +269,7 @@ close(Handle, Timeout) when ?IS_TIMEOUT(Timeout) ->
     end.
 
 %% @doc Returns the number of waiting calls, and a map for each worker. It also takes the name of a NIF package.
+%% Exits with `{noproc, _}' if no child or package of that name is running.
 -spec info(child()) -> info().
 info(Name) ->
     Infos = lists:map(fun hermod_pool:info/1, hermod_nif:children_of(Name)),
@@ -277,10 +278,14 @@ info(Name) ->
 %% @doc Replaces the workers of a child or of a NIF package.
 %%
 %% An old worker accepts calls until its replacement is ready. If the replacement fails to start, the old worker keeps running. Returns when the new
-%% workers are ready, or after 250 ms if they take longer. Does nothing if no child or package of that name is running.
+%% workers are ready, or after 250 ms if they take longer. Logs a warning if no child or package of that name is running.
 -spec restart(child()) -> ok.
 restart(Name) ->
-    lists:foreach(fun(Child) -> hermod_pool:restart(Child, ?RESTART_MS) end, hermod_nif:children_of(Name)).
+    case lists:member(ok, [hermod_pool:restart(Child, ?RESTART_MS) || Child <- hermod_nif:children_of(Name)]) of
+        true -> ok;
+        false -> logger:warning("hermod: ~0tp was not restarted: it is no running child or listed NIF package",
+                                [Name], #{hermod => Name})
+    end.
 
 %% @doc Replaces all workers that have loaded this file. Build tools call it after compiling. Returns when the new workers are ready or have failed to start.
 -spec reload(file:filename_all()) -> ok.

@@ -72,11 +72,9 @@ activate(Pool) -> gen_server:call(Pool, activate, infinity).
 
 -spec info(hermod:child()) -> hermod:info().
 info(Name) ->
-    _ = case hermod_children:where(Name) of
-        undefined when is_atom(Name) -> code:ensure_loaded(Name); % a NIF module starts its child when it is loaded
-        _ -> ok
-    end,
-    Info = gen_server:call(hermod_children:process(Name), info),
+    %% A NIF module starts its child when it is loaded.
+    _ = [code:ensure_loaded(Name) || is_atom(Name), hermod_children:find(Name) =:= undefined],
+    Info = call_by_name(Name, info, 5000),
     maps:map(fun(waiting, Count) -> Count; (_, Workers) -> lists:map(fun with_memory/1, Workers) end, Info).
 
 with_memory(Worker = #{os_pid := undefined}) -> Worker#{memory => 0};
@@ -86,9 +84,22 @@ with_memory(Worker = #{os_pid := OsPid}) -> Worker#{memory => hermod_system:resi
 os_pid(Pool, Worker) -> gen_server:call(Pool, {os_pid, Worker}, infinity).
 
 %% Replaces all workers. Waits at most Timeout for the new ones.
--spec restart(hermod:child(), timeout()) -> ok.
+-spec restart(hermod:child(), timeout()) -> ok | not_started.
 restart(Name, Timeout) ->
-    try gen_server:call(hermod_children:process(Name), restart, Timeout) catch exit:_ -> ok end.
+    try call_by_name(Name, restart, Timeout) catch exit:{noproc, _} -> not_started; exit:_ -> ok end.
+
+%% A wrong name may belong to any process, which an unknown request could crash.
+call_by_name(Name, Request, Timeout) ->
+    case is_other_process(Name) of
+        true -> exit({noproc, {gen_server, call, [Name, Request, Timeout]}});
+        false -> gen_server:call(hermod_children:process(Name), Request, Timeout)
+    end.
+
+is_other_process({Name, Node}) when Name =/= global, is_atom(Node) ->
+    false;
+is_other_process(Name) ->
+    Pid = hermod_children:where(Name),
+    is_pid(Pid) andalso node(Pid) =:= node() andalso proc_lib:translate_initial_call(Pid) =/= {?MODULE, init, 1}.
 
 %% ---- the process
 
