@@ -10,7 +10,8 @@ all() ->
     case target:kind() of
         hermod -> [sigterm_ends_no_worker, sigterm_fails_no_start,
                    a_stop_runs_destructors, a_halt_runs_destructors, a_reader_blocks_no_flush,
-                   memory_limit_interrupts_a_call, limited_cgroups_are_found, a_full_cgroup_ends_only_a_growing_worker,
+                   memory_limit_interrupts_a_call, a_tiny_memory_limit_is_named,
+                   limited_cgroups_are_found, a_full_cgroup_ends_only_a_growing_worker,
                    dropped_handles_do_not_pile_up, an_idle_worker_shrinks, max_memory_spares_a_fresh_worker];
         beam -> []
     end.
@@ -95,6 +96,14 @@ memory_limit_interrupts_a_call(_) ->
     ?assertEqual(out_of_memory, Reason),
     logged("was ended: it had \\d+ bytes of memory, more than its memory_limit of 104857600"),
     ?assertEqual(0, memory_nif:alive()).
+
+a_tiny_memory_limit_is_named(_) ->
+    %% The watchdog may first measure the worker after the library has loaded.
+    try load([{memory_limit, 500}]) of
+        ok -> logged("more than its memory_limit of 500")
+    catch
+        error:{badmatch, {error, {_, Text}}} -> ?assertMatch("the options of memory_nif: memory_limit: " ++ _, Text)
+    end.
 
 limited_cgroups_are_found(_) ->
     Proc = path(target:unique("proc")),

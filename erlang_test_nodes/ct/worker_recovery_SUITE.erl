@@ -24,7 +24,7 @@ groups() ->
             a_restart_lets_running_calls_finish, a_restart_makes_handles_stale,
             one_call_per_worker_does_not_drain,
             a_stop_finishes_running_calls, a_stop_ends_within_shutdown, a_stop_destroys_and_flushes,
-            ignore_stale_names_functions, wrong_values_name_their_option],
+            ignore_stale_names_functions, wrong_values_name_their_option, a_wrong_name_disturbs_no_process],
     OnlyNifs = [a_holder_stays_with_the_old_worker, hung_calls_cost_the_worker,
                 an_abandoned_call_keeps_the_worker, a_retired_worker_ends_with_its_callers,
                 with_size_a_holder_stays, with_size_children_follow, with_size_a_binding_ends,
@@ -181,7 +181,7 @@ a_failed_after_start_is_a_failed_start(Config) ->
     Failures = [Raises, fun() -> {error, no_file} end, fun() -> value(quit, [4]) end],
     start(Config, [after_start([setter(1)] ++ Failures ++ [setter(3)])]),
     crash(),
-    logged("after_start.*no_model"),
+    logged("after_start.*no_model .*worker_recovery_SUITE.erl:\\d+"),
     ?assertEqual([3], first_settings()).
 
 a_hung_after_start_is_a_failed_start(Config) ->
@@ -471,6 +471,19 @@ wrong_values_name_their_option(Config) ->
     [?assertNotEqual(nomatch, string:find(refusal(Config, [{Key, Value}]), [atom_to_list(Key), " cannot be"]),
                      {Key, Value})
      || {Key, Values} <- Wrong, Value <- Values].
+
+a_wrong_name_disturbs_no_process(Config) ->
+    start(Config, []),
+    Other = spawn_link(fun() -> receive stop -> ok end end),
+    register(no_child, Other),
+    [begin
+         ?assertExit({noproc, _}, hermod:info(Name)),
+         ?assertEqual(ok, hermod:restart(Name)),
+         logged("was not restarted")
+     end || Name <- [no_child, Other, nobody, {global, nobody}]],
+    ?assertEqual({messages, []}, process_info(Other, messages)),
+    unregister(no_child),
+    Other ! stop.
 
 refusal(Config, Options) ->
     try stateful:start(?config(kind, Config), Options) of

@@ -90,7 +90,8 @@ the_sandbox_of_runtime_exs(Config) ->
     end.
 
 a_wrong_name_fails_the_boot(_) ->
-    boot(survive, [{replay, [append_digit, {digits, 3}]}], 1, ["replay: the library has no NIF {digits,3}"]).
+    boot(survive, [{replay, [append_digit, {digits, 3}]}], 1, ["replay: the library has no NIF {digits,3}"]),
+    boot(unused, [{after_start, {probe_nif, append_digit, []}}], 1, ["after_start: probe_nif has no function append_digit/0"]).
 
 a_reload_keeps_the_library(_) ->
     boot(reload, [], 0, ["ignore_stale: the library has no NIF load"]).
@@ -110,9 +111,12 @@ set_up(Load, AppendDigit, Box) ->
 
 start(_, _) ->
     false = persistent_term:erase(fail_once),
-    io:format("start: digits ~b, writes ~s~n", [probe_nif:digits(), probe_nif:buffer_line("journal")]),
-    persistent_term:put(box, probe_nif:box(7)),
+    _ = [use_library() || os:getenv("SCENARIO") =/= "unused"],
     supervisor:start_link({local, dep_supervisor}, ?MODULE, []).
+
+use_library() ->
+    io:format("start: digits ~b, writes ~s~n", [probe_nif:digits(), probe_nif:buffer_line("journal")]),
+    persistent_term:put(box, probe_nif:box(7)).
 
 stop(_) -> io:format("stop: writes ~s~n", [try probe_nif:buffer_line("journal") catch error:_ -> false end]).
 

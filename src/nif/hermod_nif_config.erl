@@ -35,13 +35,18 @@ keep_package(Module, {ok, Package}) ->
 
 %% Logs each warning once. An ignored `sandbox' would otherwise go unnoticed.
 -spec warn(hermod_nif:listing()) -> ok.
-warn({Module, App, _}) ->
-    Warnings = lists:append([hermod_options:misspelt(App, Key) || Key <- keys(Module)]) ++ unknown(Module, App) ++ misplaced(Module, App),
+warn(Listing = {Module, App, _}) ->
+    Warnings = lists:append([hermod_options:misspelt(App, Key) || Key <- keys(Module)])
+        ++ unknown(Module, App) ++ misplaced(Module, App) ++ harmful(Listing),
     lists:foreach(fun(Text) -> warn_once(unicode:characters_to_binary([hermod_output:label(Module), ": ", Text])) end, Warnings).
 
 warn_once(Text) ->
     _ = persistent_term:get({?MODULE, Text}, false) orelse logger:warning("~ts", [Text]),
     persistent_term:put({?MODULE, Text}, true).
+
+%% The compiler has warned of the package and of its listed options, but it does not see runtime.exs.
+harmful(Listing = {Module, _, Listed}) ->
+    hermod_known:problems(Module, given(Listing), []) -- hermod_known:problems(Module, Listed, []).
 
 %% An application may keep its own settings under its own modules, but has no reason to do so under a dependency's NIF module.
 unknown(Module, App) ->

@@ -166,9 +166,15 @@ activate_all() ->
     persistent_term:put(?MODULE, configured),
     Listings = listings(),
     lists:foreach(fun hermod_nif_config:warn/1, Listings),
-    Results = [locked(Module, fun() -> configure(Module) end)
-               || {Module, _, _} <- Listings, hermod_nif_on_load:status(Module) =:= done],
+    Results = [check_and_configure(Listing)
+               || Listing = {Module, _, _} <- Listings, hermod_nif_on_load:status(Module) =:= done],
     hd([Error || {error, {_, _}} = Error <- Results] ++ [ok]).
+
+check_and_configure(Listing = {Module, _, _}) ->
+    case hermod_nif_start:check_after_start(Listing) of
+        ok -> locked(Module, fun() -> configure(Module) end);
+        Error -> Error
+    end.
 
 %% runtime.exs, or code that Mix compiles, may call a library before its configuration is complete.
 settle(Module, Pool) ->

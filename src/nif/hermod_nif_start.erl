@@ -1,7 +1,7 @@
 %% @private
 %% Starts a pool for a NIF library, and checks that library, module and options fit together.
 -module(hermod_nif_start).
--export([start/1, stop/1]).
+-export([start/1, stop/1, check_after_start/1]).
 -export_type([library/0, failure/0]).
 
 -type library() :: #{
@@ -31,13 +31,15 @@ start(Library = #{listing := Listing = {Module, App, _}}) ->
 stop(undefined) -> ok;
 stop(#{pool := Pool}) -> try gen_server:stop(Pool) catch exit:_ -> ok end.
 
-start_pool(Library = #{listing := {Module, _, _}, file := File, info := Info}, Options) ->
+start_pool(Library = #{listing := {Module, _, _}, file := File, info := Info}, Options = #{memory_limit := Limit}) ->
     Name = binary_to_atom(<<"hermod_nif_start ", (atom_to_binary(Module))/binary>>),
     All = Options#{name := Module, module := Module, load := [File], nif := #{info => Info},
                    recorded => maps:get(recorded, Library, [])},
     Start = fun() ->
         case hermod_pool:start(Name, All) of
             {ok, Started} -> unregister(Name), {ok, Started};
+            {error, {program, out_of_memory, _}} when is_integer(Limit) ->
+                wrong_options(Module, io_lib:format("memory_limit: the library needs more than ~b bytes to load", [Limit]));
             Failed -> explain(Failed)
         end
     end,
@@ -80,6 +82,21 @@ nifs(Module) ->
     case hermod_nif_libraries:find(Module) of
         #{functions := Functions} -> Functions;
         undefined -> hermod_nif_package:possible_nifs(Module)
+    end.
+
+%% This is no part of start/1, because a library may load before the application's modules exist.
+-spec check_after_start(hermod_nif:listing()) -> ok | failure().
+check_after_start(Listing = {Module, _, _}) ->
+    case proplists:get_value(after_start, hermod_nif_config:given(Listing)) of
+        {M, F, Arguments} when is_atom(M), is_atom(F), length(Arguments) >= 0 ->
+            _ = code:ensure_loaded(M),
+            case erlang:function_exported(M, F, length(Arguments)) of
+                true -> ok;
+                false -> wrong_options(Module, io_lib:format("after_start: ~ts has no function ~tp/~b",
+                                                             [hermod_output:label(M), F, length(Arguments)]))
+            end;
+        _ ->
+            ok
     end.
 
 wrong_options(Module, Text) -> own_failure("the options of ~ts: ~ts", [hermod_output:label(Module), Text]).

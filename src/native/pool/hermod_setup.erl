@@ -171,10 +171,25 @@ replay(Child, {Function, Arguments}) ->
         {error, Why} -> exit({?MODULE, {setup, text("replay of ~tp/~b: ~0tp", [Function, length(Arguments), Why])}})
     end.
 
-after_start({Module, Function, Arguments}) ->
-    case try apply(Module, Function, Arguments) catch _:Reason -> {error, Reason} end of
-        {error, Why} -> exit({?MODULE, {after_start, text("~tp:~tp/~b: ~0tp", [Module, Function, length(Arguments), Why])}});
+after_start(Hook = {Module, Function, Arguments}) ->
+    try apply(Module, Function, Arguments) of
+        {error, Why} -> fail_after_start(Hook, describe(Why));
         _ -> ok
+    catch
+        _:Reason:Stack -> fail_after_start(Hook, [describe(Reason), place(Stack)])
     end.
+
+-spec fail_after_start({module(), atom(), list()}, unicode:chardata()) -> no_return().
+fail_after_start({Module, Function, Arguments}, Text) ->
+    exit({?MODULE, {after_start, text("~tp:~tp/~b: ~ts", [Module, Function, length(Arguments), Text])}}).
+
+describe(Exception = #{'__exception__' := true, '__struct__' := Type}) ->
+    [$(, hermod_output:label(Type), ") ", hermod_text:printable(Type:message(Exception))];
+describe(Reason) ->
+    text("~0tp", [Reason]).
+
+place([{Module, _, _, [{file, File}, {line, Line} | _]} | _]) when Module =/= ?MODULE -> text(" (~ts:~b)", [File, Line]);
+place([_ | Callers]) -> place(Callers);
+place([]) -> "".
 
 text(Format, Arguments) -> hermod_text:printable(unicode:characters_to_binary(io_lib:format(Format, Arguments, [{chars_limit, 2000}]))).

@@ -263,6 +263,13 @@ defmodule MyApp.NifsTest do
     assert :hermod_known.defaults(Pythonx.NIF) == [dependents: [:pythonx]]
   end
 
+  test "the log warns of a harmful option that only the configuration has" do
+    on_exit(fn -> Application.delete_env(:shop, Pythonx.NIF) end)
+    Application.put_env(:shop, Pythonx.NIF, size: 2)
+    log = ExUnit.CaptureLog.capture_log(fn -> :hermod_nif_config.warn({Pythonx.NIF, :shop, []}) end)
+    assert log =~ "Pythonx.NIF: a size above 1"
+  end
+
   test "a script moves a package of Mix.install, and leaves its files unchanged" do
     with_project(fn _ ->
       mix_dependency("vendor/tiny")
