@@ -6,10 +6,22 @@
 command = List.first(System.argv())
 
 check = fn action ->
-  with true <- File.exists?(Path.join(build, ".hermod-nifs")),
-       true <- Code.append_path(ebin),
-       {:module, unpatched} <- Code.ensure_loaded(Hermod.Compiler.Unpatched),
-       do: unpatched.check(build, action)
+  try do
+    if File.exists?(Path.join(build, ".hermod-nifs")) and Code.append_path(ebin) == true,
+      do: Hermod.Compiler.Unpatched.check(build, action)
+  rescue
+    # Hermod's build is missing, or is from another version of Hermod or OTP.
+    UndefinedFunctionError -> :ok
+  end
+end
+
+# A project that is not compiled has no record of its modules yet.
+check_compiled = fn ->
+  project = Mix.Project.config()
+
+  if project[:app] && project[:hermod][:nifs] not in [nil, []] &&
+       not File.exists?(Path.join(Mix.Project.compile_path(project), "#{project[:app]}.app")),
+     do: IO.puts(:stderr, "warning: hermod: the packages in nifs: run in the VM until you run mix compile")
 end
 
 # ---- at the start of the command
@@ -18,19 +30,16 @@ end
 top = Path.join(Path.dirname(Mix.Project.deps_path()), "mix.exs")
 aliased? = fn -> with {:ok, text} <- File.read(top), do: text =~ ~r/\brelease"?:/ end
 
-case ~c"--no-compile" in :init.get_plain_arguments() && command do
-  "release" -> if aliased?.() == false, do: check.(:refuse)
-  task when task not in [false, "do"] -> check.(:warn)
-  _ -> :ok
-end
+if command == "release" and ~c"--no-compile" in :init.get_plain_arguments() and aliased?.() == false,
+  do: check.(:refuse)
 
-# ---- inside `mix do` or an alias
+# ---- before a task runs the project's code
 
 # Mix has no hook between tasks. A meta trace shows when it skips the compilers, and when it has configured the
 # application. Mix waits for the check, because the library may crash the VM as soon as it runs.
 # The wait is limited, because Mix may be in the middle of loading a module that the check needs.
-warn_before = fn mix ->
-  {_, monitor} = spawn_monitor(fn -> check.(:warn) end)
+warn_before = fn mix, checks ->
+  {_, monitor} = spawn_monitor(fn -> Enum.each(checks, & &1.()) end)
 
   try do
     :erlang.suspend_process(mix)
@@ -47,10 +56,15 @@ warn_before = fn mix ->
   end
 end
 
+warn = fn -> check.(:warn) end
+
 watch = fn watch ->
   receive do
-    {:trace_ts, mix, :call, {_, :run, [args]}, _} -> if "--no-compile" in args, do: warn_before.(mix)
-    {:trace_ts, mix, :return_from, _, _, _} -> warn_before.(mix)
+    {:trace_ts, mix, :call, {_, :run, [args]}, _} ->
+      if "--no-compile" in args, do: warn_before.(mix, [warn, check_compiled])
+
+    {:trace_ts, mix, :return_from, _, _, _} ->
+      warn_before.(mix, [warn])
   end
 
   watch.(watch)
@@ -71,7 +85,7 @@ System.at_exit(fn status ->
   cond do
     status != 0 or command == "deps.partition" -> :ok
     Enum.all?([Mix.Release, :systools_make], &:erlang.module_loaded/1) -> check.(:fail_at_exit)
-    :erlang.module_loaded(Mix.Tasks.Deps.Compile) -> check.(:warn)
+    :erlang.module_loaded(Mix.Tasks.Deps.Compile) -> warn.()
     true -> :ok
   end
 end)
