@@ -66,6 +66,7 @@ struct peer {
     bool is_refused; /* the last time */
     bool is_away;    /* the last attempt found no node */
     bool is_named;   /* a candidate that the user has named */
+    bool was_tried;  /* an attempt has failed, or a connection has ended */
     bool holds_posts; /* an attempt for hm_post has failed: further posts wait for the timer */
     enum down_reason logged_reason;
     struct mono up_since, logged_at; /* logged: a failed attempt */
@@ -136,6 +137,14 @@ struct hm_node *peer_node(const struct peer *peer) {
 
 bool peer_is_up(const struct peer *peer) {
     return peer->up != NULL;
+}
+
+bool peer_is_kept(const struct peer *peer) {
+    return is_kept(peer);
+}
+
+bool peer_is_on_first_attempt(const struct peer *peer) {
+    return !peer->was_tried && peer_takes_signals(peer);
 }
 
 bool peer_takes_signals(const struct peer *peer) {
@@ -275,6 +284,7 @@ static int keep_pending(struct peer *peer, const struct control *control, hm_ter
 
 static void give_up(struct peer *peer, int error, const char *text) {
     struct hm_node *node = peer->node;
+    peer->was_tried = true;
     turn_remove(node->turn, &peer->cut);
     drop_pending(peer);
     spawn_out_on_peer_down(node, peer);

@@ -43,6 +43,10 @@ void peers_free(struct hm_node *node);
 const hm_node_name *peer_name(const struct peer *peer);
 struct hm_node *peer_node(const struct peer *peer);
 bool peer_is_up(const struct peer *peer);
+/* By peers_keep or peers_keep_candidate. */
+bool peer_is_kept(const struct peer *peer);
+/* The first attempt to connect is under way, or its connection is still up. */
+bool peer_is_on_first_attempt(const struct peer *peer);
 /* It is up, or being connected to: what is sent now follows what was sent before, and comes to nothing only with all the rest. */
 bool peer_takes_signals(const struct peer *peer);
 /* Whether a message of this size fits into the queue of a peer that is not connected yet. */
