@@ -61,6 +61,8 @@ int registry_add(hm_process *process, const char *text, size_t size) {
         return HM_ESTATE;
     if (size == 0 || size >= HM_ATOM_BYTES || (size == 9 && memcmp(text, "undefined", 9) == 0))
         return HM_ENAME;
+    if (node->before_register)
+        node->before_register(node, bytes_of(text, size));
     if (registry_lookup(node, bytes_of(text, size)))
         return HM_ETAKEN;
     struct registry_entry *entry = calloc(1, sizeof *entry + size + 1);

@@ -42,6 +42,7 @@ struct otp {
     hm_pid net_kernel, rex, global;              /* HM_NO_PID while one is being started again */
     LIST_HEAD(, child) children;                 /* supervisor.c */
     struct child *root;                          /* supervisor.c: hermod_sup */
+    struct child *fallback; /* supervisor_set_fallback, or NULL */
     bool starting;                               /* what is started now is the node's own */
     bool shares_default_scope;                   /* pg/hidden.c */
     struct mfa_entry *functions;                 /* mfa_table.c */

@@ -24,7 +24,7 @@ static const struct service {
     int (*start)(hm_node *node, const struct service_config *config);
 } table[] = {SERVICES(ROW)};
 
-static const char *const names[] = {SERVICES(NAME) NULL};
+static const char *const names[] = {SERVICES(NAME) "message_handler", NULL};
 
 enum { SERVICE_COUNT = sizeof table / sizeof *table };
 
@@ -33,8 +33,8 @@ const char *const *services_names(void) {
 }
 
 static bool is_service(const char *name) {
-    for (size_t i = 0; i < SERVICE_COUNT; i++)
-        if (strcmp(table[i].name, name) == 0)
+    for (size_t i = 0; names[i]; i++)
+        if (strcmp(names[i], name) == 0)
             return true;
     return false;
 }

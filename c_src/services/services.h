@@ -81,6 +81,9 @@ enum {
  * error stays. */
 int services_start(hm_node *node, const struct service_config *config, char *why, size_t capacity);
 
+/* services_start does not start this service. The daemon starts it last, because loaded code may take its name. */
+int message_handler_start(hm_node *node);
+
 /* The names of all services, NULL after the last. */
 const char *const *services_names(void);
 

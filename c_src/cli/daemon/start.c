@@ -38,6 +38,7 @@
 #include "launch/finder.h"
 #include "launch/idle_options.h"
 #include "launch/options/suggest.h"
+#include "otp/servers/supervisor.h"
 #include "services/services.h"
 
 enum { SIGNALS = 3 };
@@ -189,6 +190,17 @@ static int start_services(struct daemon *daemon) {
         return code;
     error = services_start(daemon->node, &daemon->services.config, why, sizeof why);
     return error ? give_up(exit_code_of(error), "%s", *why ? why : hm_strerror(error)) : EXIT_FINE;
+}
+
+/* Loaded code may register its own message_handler, while it loads or at any later time. */
+static int start_message_handler(struct daemon *daemon) {
+    if (!is_on(daemon->settings, "message_handler") || hm_whereis(daemon->node, "message_handler").node)
+        return EXIT_FINE;
+    int error = message_handler_start(daemon->node);
+    if (error)
+        return give_up(exit_code_of(error), "the service message_handler did not start: %s", hm_strerror(error));
+    supervisor_set_fallback(daemon->node, "message_handler");
+    return EXIT_FINE;
 }
 
 /* Where the file ends in FILE.so:ARGUMENT, or NULL. The colon counts only behind ".so": both a path and an argument may have others. A folder may
@@ -466,7 +478,7 @@ static int run_daemon(struct daemon *daemon) {
         return give_up(exit_code_of(error), "%s", why);
     if ((code = start_services(daemon)) || (code = start_task_supervisors(daemon)))
         return code;
-    if ((code = load_all(daemon)))
+    if ((code = load_all(daemon)) || (code = start_message_handler(daemon)))
         return code;
     idle_options_tell(daemon->node, settings);
     if ((code = read_connects(daemon, false)) || (code = open_trace_port(daemon)))

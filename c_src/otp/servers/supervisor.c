@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "node/registry.h"
 #include "otp/otp.h"
 #include "otp/servers/gen_server.h"
 #include "otp/servers/hermod_sup.h"
@@ -26,6 +27,8 @@ struct child {
     hm_pid *told; /* the starter's copy of pid, or NULL */
     enum child_state state;
     bool root, own;
+    bool is_starting;
+    bool is_replaced; /* a fallback whose name another process has taken; it is deleted when it has exited */
     struct event *timer;
     struct mono window_start;
     unsigned restarts; /* in the window */
@@ -55,7 +58,9 @@ static void adopt_children(struct child *root) {
 
 static int run(struct child *child) {
     hm_pid pid;
+    child->is_starting = true;
     int error = gen_server_start(child->node, child->class, &child->start, child->argument, child, &pid);
+    child->is_starting = false;
     if (error != HM_OK)
         return error;
     set_pid(child, pid);
@@ -71,12 +76,19 @@ static void run_later(struct child *child, int64_t ms) {
     event_add(child->timer, &pause);
 }
 
+static void answer_waiters(struct child *child);
+
 static void on_timer(evutil_socket_t fd, short what, void *arg) {
     (void)fd;
     (void)what;
     struct child *child = arg;
     if (child->node->stopping)
         return;
+    if (child->is_replaced) {
+        answer_waiters(child);
+        supervisor_delete(child);
+        return;
+    }
     int error = run(child);
     if (error != HM_OK) {
         log_error(&child->node->log, "supervisor.failed", "%s cannot be started again: %s; trying in %d ms",
@@ -145,7 +157,7 @@ void supervisor_on_end(struct child *child) {
     set_pid(child, HM_NO_PID);
     if (child->node->stopping)
         return;
-    if (child->state == CHILD_ENDING) {
+    if (child->state == CHILD_ENDING && !child->is_replaced) {
         set_terminated(child);
         return;
     }
@@ -210,6 +222,32 @@ bool supervisor_keeps(const struct hm_node *node, const struct hm_server_class *
     return false;
 }
 
+static void supervisor_replace_fallback(struct hm_node *node, struct bytes name) {
+    struct child *child = otp_of(node)->fallback;
+    if (!child || child->is_starting || !bytes_equal(name, bytes_of(child->name, strlen(child->name))))
+        return;
+    hm_process *process = process_lookup(node, child->pid);
+    if (!process) {
+        supervisor_delete(child);
+        return;
+    }
+    otp_of(node)->fallback = NULL;
+    child->is_replaced = true;
+    registry_remove(process);
+    if (process_deliver_exit(process, process->parent, ATOM_TERM("shutdown"), false) != HM_OK)
+        process_deliver_exit(process, process->parent, ATOM_TERM("kill"), true);
+}
+
+void supervisor_set_fallback(struct hm_node *node, const char *name) {
+    struct child *child;
+    LIST_FOREACH (child, &otp_of(node)->children, link)
+        if (child->name && strcmp(child->name, name) == 0) {
+            otp_of(node)->fallback = child;
+            node->before_register = supervisor_replace_fallback;
+            return;
+        }
+}
+
 int supervisor_start_root(struct hm_node *node) {
     struct hm_start start = {.name = HERMOD_SUP, .trap_exit = true};
     struct child *root = new_child(node, &hermod_sup_class, &start, NULL, NULL);
@@ -260,6 +298,8 @@ int supervisor_restart(struct child *child) {
 }
 
 void supervisor_delete(struct child *child) {
+    if (otp_of(child->node)->fallback == child)
+        otp_of(child->node)->fallback = NULL;
     LIST_REMOVE(child, link);
     free_child(child);
 }

@@ -31,6 +31,9 @@ int supervisor_start(struct hm_node *node, const struct hm_server_class *class, 
                      void *argument, hm_pid *pid);
 /* Whether a server of this class is kept running under this name, also while it is being started again. */
 bool supervisor_keeps(const struct hm_node *node, const struct hm_server_class *class, const char *name);
+/* Makes the child with this name the node's fallback server. When another process registers the name, that succeeds, and the
+ * fallback exits with the reason shutdown and is not restarted. */
+void supervisor_set_fallback(struct hm_node *node, const char *name);
 /* The process hermod_sup: once, after the servers of the node. */
 int supervisor_start_root(struct hm_node *node);
 /* From gen_server: this child's process is ending. */

@@ -1,0 +1,84 @@
+%% The daemon's own message_handler, which writes chat messages to the log.
+-module(message_handler_SUITE).
+-include("conformance.hrl").
+-compile([export_all, nowarn_export_all]).
+
+all() ->
+    case target:kind() of
+        beam -> [];
+        hermod -> [logs_nick_and_text, text_stays_text, flood_is_limited, is_supervised,
+                   can_be_left_out, loaded_code_has_the_name, loaded_code_takes_the_name_later]
+    end.
+
+init_per_suite(C) -> [{peer1, target:start_peer()} | C].
+end_per_suite(C) -> given:no_nodes(C).
+
+init_per_testcase(Case, C) -> [{daemon, target:start(options(Case))} | C].
+end_per_testcase(_, C) -> target:stop(daemon(C)).
+
+options(can_be_left_out) -> #{args => ["--without", "message_handler"]};
+options(loaded_code_has_the_name) ->
+    #{subject => false, args => ["--load", os:getenv("TEST_SUBJECT") ++ ":message_handler"]};
+options(loaded_code_takes_the_name_later) -> #{};
+options(_) -> #{subject => false}.
+
+daemon(C) -> proplists:get_value(daemon, C).
+handler(C) -> {message_handler, maps:get(node, daemon(C))}.
+where({Name, Node}) -> erpc:call(Node, erlang, whereis, [Name]).
+
+expect_line(C, Nick, Text, Pattern) ->
+    ?ON(given:peer(C), gen_server:cast(handler(C), {message, Nick, Text})),
+    target:await_line(daemon(C), "info +chat.message +" ++ Pattern ++ "$").
+
+logs_nick_and_text(C) ->
+    expect_line(C, <<"jane">>, <<"hello">>, "jane: hello"),
+    expect_line(C, joe, "grüß dich", "joe: grüß dich"),
+    expect_line(C, 7, {ok, 1}, "7: \\{:ok, 1\\}").
+
+text_stays_text(C) ->
+    expect_line(C, <<"a\nb">>, <<"%s%n\e[2J", 0, "\nend">>, "a b: %s%n end"),
+    expect_line(C, <<"long">>, binary:copy(<<"€"/utf8>>, 100000), "long: €{266}\\.\\.\\."),
+    expect_line(C, binary:copy(<<"n">>, 5000), <<"kept">>, "n{128}\\.\\.\\.: kept").
+
+flood_is_limited(C) ->
+    Say = fun() -> gen_server:cast(handler(C), {message, <<"jane">>, <<"hi">>}) end,
+    ?assertEqual(#{received => 5000}, ?ON(given:peer(C), begin
+        [Say() || _ <- lists:seq(1, 5000)],
+        sys:get_state(handler(C), ?PATIENCE)
+    end)),
+    Lines = fun(Text) -> [L || L <- target:lines(daemon(C)), string:find(L, Text) =/= nomatch] end,
+    target:wait(fun() ->
+        target:on(given:peer(C), Say),
+        Lines("similar lines were dropped") =/= []
+    end),
+    ?assert(length(Lines("chat.message")) < 2500).
+
+is_supervised(C) ->
+    ?ON(given:peer(C), begin
+        Monitor = monitor(process, handler(C)),
+        ?assertMatch({status, _, _, _}, sys:get_status(handler(C))),
+        exit(where(handler(C)), kill),
+        ?EXPECT({'DOWN', Monitor, process, _, killed}),
+        target:wait(fun() -> is_pid(where(handler(C))) end)
+    end),
+    expect_line(C, <<"jane">>, <<"again">>, "jane: again").
+
+can_be_left_out(C) ->
+    ?assertEqual(undefined, ?ON(given:peer(C), where(handler(C)))).
+
+loaded_code_has_the_name(C) ->
+    ?assertEqual(hi, ?ON(given:peer(C), gen_server:call(handler(C), {echo, hi}))).
+
+loaded_code_takes_the_name_later(C) ->
+    {_, Node} = handler(C),
+    ?ON(given:peer(C), begin
+        Monitor = monitor(process, handler(C)),
+        Subject = where({subject, Node}),
+        true = gen_server:call(Subject, {unregister, subject}),
+        ?assert(gen_server:call(Subject, {register, message_handler})),
+        ?EXPECT({'DOWN', Monitor, process, _, shutdown}),
+        target:wait(fun() ->
+            not lists:keymember(message_handler, 1, supervisor:which_children({hermod_sup, Node}))
+        end),
+        ?assertEqual(Subject, where(handler(C)))
+    end).
