@@ -7,6 +7,7 @@
 
 #include <hermod/function.h>
 
+#include "launch/name_mark.h"
 #include "launch/node_argument.h"
 #include "launch/options/log_setting.h"
 #include "launch/options/suggest.h"
@@ -175,5 +176,9 @@ static int explain_listen(const struct settings *settings, int error, char *why,
 
 int apply_start(hm_node *node, const struct settings *settings, hm_node_ready *ready, void *arg, char *why, size_t capacity) {
     int error = hm_node_start(node, ready, arg);
-    return error ? explain_listen(settings, error, why, capacity) : HM_OK;
+    if (error)
+        return explain_listen(settings, error, why, capacity);
+    if (!settings->child)
+        name_mark_set(hm_node_name_of(node));
+    return HM_OK;
 }

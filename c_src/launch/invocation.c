@@ -27,6 +27,7 @@ static const char help[] =
     "                   %s@vm.example.org, as with erl -name. The other nodes must then have long names, too\n"
     "  COOKIE           the cluster's cookie; other users of this machine can read it here. Default: $HERMOD_COOKIE, else ~/.erlang.cookie\n"
     "  --argument TEXT  passed to the program's start function, like the TEXT of `hermod start --load FILE.so:TEXT`\n"
+    "  --with-parent    exit when standard input closes, so that the node never outlives the program that started it\n"
     "  --help           this text\n"
     "\n"
     "It also takes the following options of `hermod start`; `hermod start --help --all` explains them. Each has a variable, such as\n"

@@ -1,6 +1,7 @@
 /* hm_main: the main program around a node. It writes to the terminal and handles signals. It ends the program by returning to main. */
 #include <hermod/hermod.h>
 
+#include <errno.h>
 #include <event2/event.h>
 #include <signal.h>
 #include <stdio.h>
@@ -15,6 +16,7 @@
 #include "launch/idle_options.h"
 #include "launch/invocation.h"
 #include "launch/options/why.h"
+#include "launch/parent.h"
 
 enum { SIGNALS = 2 };
 
@@ -24,6 +26,7 @@ struct program {
     hm_node *node;
     struct finder *finder;
     struct event *signals[SIGNALS];
+    struct parent *parent; /* --with-parent */
     struct outlet log;
     enum main_status status;
 };
@@ -79,7 +82,7 @@ static void forget_signals(struct program *program) {
     memset(program->signals, 0, sizeof program->signals);
 }
 
-static void on_signal(evutil_socket_t number, short what, void *arg) {
+static void on_stop(evutil_socket_t number, short what, void *arg) {
     struct program *program = arg;
     (void)number;
     (void)what;
@@ -91,7 +94,7 @@ static void on_signal(evutil_socket_t number, short what, void *arg) {
 static bool watch_signals(struct program *program) {
     static const int numbers[SIGNALS] = {SIGTERM, SIGINT};
     for (size_t i = 0; i < SIGNALS; i++) {
-        program->signals[i] = evsignal_new(program->base, numbers[i], on_signal, program);
+        program->signals[i] = evsignal_new(program->base, numbers[i], on_stop, program);
         if (!program->signals[i] || event_add(program->signals[i], NULL) != 0)
             return false;
     }
@@ -128,13 +131,17 @@ static int start_node(struct program *program, hm_load_function *start, char *wh
     idle_options_tell(program->node, &program->given.settings);
     if (!watch_signals(program))
         return complain(HM_ESYSTEM, why, capacity, "signals cannot be watched");
+    if (program->parent && event_base_once(program->base, parent_stop_fd(program->parent), EV_READ, on_stop, program, NULL) != 0)
+        return complain(HM_ESYSTEM, why, capacity, "standard input cannot be watched");
     return apply_start(program->node, &program->given.settings, on_ready, program, why, capacity);
 }
 
 static void run_node(struct program *program, hm_load_function *start) {
     char why[WHY_BYTES] = "";
-    program->status = MAIN_FAILED; /* until a signal stops it */
-    if (create_node(program, why, sizeof why) != HM_OK)
+    program->status = MAIN_FAILED; /* until a signal or the parent stops it */
+    if (program->given.settings.with_parent && !(program->parent = parent_open()))
+        fprintf(stderr, "%s: --with-parent: cannot watch standard input: %s\n", program->given.own_name, strerror(errno));
+    else if (create_node(program, why, sizeof why) != HM_OK)
         fprintf(stderr, "%s: %s\n", program->given.own_name, why);
     else if (start_node(program, start, why, sizeof why) != HM_OK)
         fprintf(stderr, "%s cannot start: %s\n", hm_node_name_of(program->node), why);
@@ -146,6 +153,7 @@ static void run_node(struct program *program, hm_load_function *start) {
     if (program->base)
         event_base_free(program->base);
     outlet_close(&program->log);
+    parent_close(program->parent);
 }
 
 int hm_main(int argc, char **argv, hm_load_function *start) {

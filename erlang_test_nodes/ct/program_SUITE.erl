@@ -3,7 +3,8 @@
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
 
-all() -> [short_name, long_name, variables_apply, connects_and_discovers, tls_applies].
+all() -> [short_name, long_name, variables_apply, connects_and_discovers, tls_applies,
+          exits_with_parent, obeys_parent].
 
 init_per_suite(C) ->
     Program = filename:join(os:getenv("HERMOD_BUILD", "."), "examples/counter/counter"),
@@ -72,3 +73,36 @@ tls_applies(C) ->
     {3, _, _} = target:run(target:hermod(), ["ping", atom_to_list(Node), "--cookie", target:cookie()]),
     target:await_line(T, "does not speak TLS, and this node does"),
     counts(T, Node, target:start_peer(#{args => certificates:erl_args(Conf)})).
+
+%% Returns the port and the OS pid of a program that is ready.
+open_with_parent(C) ->
+    Options = [{args, ["--with-parent", target:unique("owned")]},
+               {env, [{"HERMOD_COOKIE", target:cookie()}]},
+               {line, 500},
+               exit_status],
+    Port = open_port({spawn_executable, proplists:get_value(program, C)}, Options),
+    {data, {eol, Line}} = from_port(Port),
+    [_Node, "is ready"] = string:split(Line, " "),
+    {os_pid, OsPid} = erlang:port_info(Port, os_pid),
+    {Port, integer_to_list(OsPid)}.
+
+from_port(Port) ->
+    receive {Port, Message} -> Message
+    after 30000 -> error(the_program_is_silent)
+    end.
+
+exits_with_parent(C) ->
+    {Port, OsPid} = open_with_parent(C),
+    port_close(Port),
+    target:wait(fun() -> os:cmd("kill -0 " ++ OsPid) =/= "" end).
+
+obeys_parent(C) ->
+    {Stopped, _} = open_with_parent(C),
+    port_command(Stopped, "q"),
+    ?assertEqual({exit_status, 0}, from_port(Stopped)),
+    {Killed, _} = open_with_parent(C),
+    port_command(Killed, "k"),
+    ?assertEqual({exit_status, 128 + 9}, from_port(Killed)),
+    {Signalled, OsPid} = open_with_parent(C),
+    os:cmd("kill " ++ OsPid),
+    ?assertEqual({exit_status, 0}, from_port(Signalled)).

@@ -21,6 +21,7 @@
 #include "base/platform.h"
 #include "cli/chat/client.h"
 #include "cli/chat/text.h"
+#include "cli/node/inherited.h"
 #include "cli/node/loop.h"
 #include "cli/program/command.h"
 
@@ -213,8 +214,11 @@ static int run(const struct settings *settings, int count, char **arguments) {
     chat->nick = nick_of(settings);
     int code = !server ? give_up(EXIT_USAGE, "where is the chat? give its node: hermod chat NODE") : check_nick(chat->nick);
     int error = code ? 0 : node_argument_read(&chat->target, server, settings, why, sizeof why);
+    const struct settings beside_daemon = inherited_without_identity(settings);
     if (!code && !error) {
-        node_setup_init(&chat->setup, settings);
+        if (inherited_name_is_taken(settings))
+            chat->settings = &beside_daemon;
+        node_setup_init(&chat->setup, chat->settings);
         chat->setup.options.hidden = true; /* libraries give work to every visible node */
         chat->setup.options.log =
             option_source(settings, "log-level") == SOURCE_DEFAULT ? NULL : log_above_prompt;

@@ -16,6 +16,7 @@
 #include <event2/event.h>
 
 #include "base/platform.h"
+#include "cli/node/inherited.h"
 #include "cli/node/log_lines.h"
 #include "cli/node/loop.h"
 #include "cli/term_argument.h"
@@ -127,8 +128,10 @@ static void on_connected(void *arg, int error, const char *text) {
     if (tool->over)
         return;
     if (error) {
-        tool_finish(tool, give_up(exit_code_of_connection(error), "no connection to %s: %s", tool->target.text,
-                                  text && *text ? text : hm_strerror(error)));
+        bool missed_epmd = error == HM_EEPMD && !tool->setup.options.no_epmd;
+        tool_finish(tool, give_up(exit_code_of_connection(error), "no connection to %s: %s%s", tool->target.text,
+                                  text && *text ? text : hm_strerror(error),
+                                  missed_epmd ? "; for a node without epmd, give --no-epmd --port PORT, or --dial-port PORT" : ""));
         return;
     }
     tool->waiting_for = "answer";
@@ -204,7 +207,7 @@ static int make_node(struct tool *tool, const char *command, char *why, size_t c
     struct node_setup *setup = &tool->setup;
     struct settings nameless = *tool->settings;
     const struct settings *settings = tool->settings;
-    if (is_called_as_target(tool)) {
+    if (is_called_as_target(tool) || (tool->target.host && inherited_name_is_taken(settings))) {
         nameless.name = nameless.sname = NULL;
         settings = &nameless;
     }
@@ -232,6 +235,8 @@ static int run(struct tool *tool, const char *command) {
     struct node_setup *setup = &tool->setup;
     int error;
 
+    if (option_source(settings, "port") == SOURCE_ARGUMENT && !settings->no_epmd)
+        return give_up(EXIT_USAGE, "%s does not listen: to connect to the port of --port, add --no-epmd", command);
     node_setup_init(setup, settings);
     setup->options.hidden = true;
     setup->options.no_listen = true;
@@ -252,6 +257,7 @@ static int run(struct tool *tool, const char *command) {
                               .tv_usec = (suseconds_t)(settings->timeout_ms % 1000 * 1000)};
     event_add(tool->deadline, &timeout);
 
+    setup->options.no_epmd = inherited_skips_epmd(settings, &tool->target);
     error = make_node(tool, command, why, sizeof why);
     if (error)
         return give_up(exit_code_of(error), "%s", why);

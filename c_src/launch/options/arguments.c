@@ -127,7 +127,7 @@ int settings_read_environment(struct settings *settings, unsigned command, char 
         int error = option->kind == KIND_LIST
                         ? read_list(settings, option, value, label, why, capacity)
                         : read_one(settings, option, value, label, why, capacity);
-        if (error)
+        if (error && !(error == HM_EINVAL && option->lenient_in & command))
             return error;
     }
     return 0;

@@ -49,9 +49,9 @@ const struct option option_table[] = {
     {"listen", "ADDRESS", KIND_TEXT, GROUP_NETWORK, IN_DAEMON | IN_MAIN | IN_CHAT, FIELD(listen),
      .help = "Accept connections on this address only, or on a socket of this machine: unix:/run/name, or unix:@name for one without a file. "
              "Without it, on all addresses."},
-    {"port", "PORT[-PORT]", KIND_PORTS, GROUP_NETWORK, IN_DAEMON | IN_MAIN | IN_CHAT, FIELD(port),
+    {"port", "PORT[-PORT]", KIND_PORTS, GROUP_NETWORK, IN_NODES, FIELD(port), .lenient_in = IN_TOOLS | IN_DISCOVER,
      .help = "Accept connections on this port, or on the first free one of a range. Without it, on any "
-             "free port; other nodes learn it from epmd."},
+             "free port; other nodes learn it from epmd. Commands such as ping do not listen: with --no-epmd, they connect to this port."},
     {"family", "FAMILY", KIND_CHOICE, GROUP_NETWORK, IN_NODES, FIELD(family), .fallback = "any",
      .choices = "any|inet|inet6",
      .help = "IPv4 only (inet), IPv6 only (inet6), or both (any)."},
@@ -60,9 +60,9 @@ const struct option option_table[] = {
              "Each change is logged."},
     {"dial-port", "PORT", KIND_NUMBER, GROUP_NETWORK, IN_NODES, FIELD(dial_port), .min = 1, .max = 65535,
      .help = "Do not ask epmd where other nodes are: they all listen on this port."},
-    {"no-epmd", NULL, KIND_FLAG, GROUP_NETWORK, IN_DAEMON | IN_MAIN | IN_CHAT, FIELD(no_epmd),
-     .help = "Do without epmd. Other nodes must know this node's port: set it with --port, or read it from the line printed when the node is ready. "
-             "This node expects other nodes on --dial-port, or else on its own --port if that is a single port."},
+    {"no-epmd", NULL, KIND_FLAG, GROUP_NETWORK, IN_NODES, FIELD(no_epmd), .lenient_in = IN_TOOLS | IN_DISCOVER,
+     .help = "Do without epmd. Other nodes are expected on --dial-port, or else on --port if that is a single port. "
+             "If this node listens, they must know its port: set it with --port, or read it from the line printed when the node is ready."},
     {"start-epmd", "true|false", KIND_BOOL, GROUP_NETWORK, IN_DAEMON | IN_MAIN | IN_CHAT, FIELD(start_epmd),
      .fallback = "true",
      .help = "Start epmd when none is running on this machine."},
@@ -230,7 +230,7 @@ const struct option option_table[] = {
      .help = "Be the private child of the program that starts this one, as an Elixir application does for its native code: hidden, on the loopback "
              "address and any free port, without epmd, services and evaluation. It exits when its standard input closes. The cookie comes from $HERMOD_COOKIE; "
              "all other variables are ignored."},
-    {"with-parent", NULL, KIND_FLAG, GROUP_SERVICES, IN_DAEMON, FIELD(with_parent), .here = true,
+    {"with-parent", NULL, KIND_FLAG, GROUP_SERVICES, IN_DAEMON | IN_MAIN, FIELD(with_parent), .here = true,
      .help = "Exit when standard input closes, so that the node never outlives the program that started it. For nodes that an application starts."},
     {"watched", NULL, KIND_FLAG, GROUP_SERVICES, IN_DAEMON, FIELD(watched), .here = true,
      .help = "Run under the watchdog of an Erlang or Elixir application, which sets this option itself. With --child, be one of its workers."},

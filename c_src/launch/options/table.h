@@ -89,6 +89,7 @@ struct option {
     const char *choices;  /* KIND_CHOICE: "any|inet|inet6" */
     uint64_t min, max;    /* KIND_NUMBER, KIND_SECONDS (in ms) and KIND_BYTES */
     const char *variable; /* environment variable, NULL: HERMOD_ and the name in capitals */
+    unsigned lenient_in;  /* commands that ignore an invalid value of the variable, which may be meant for another program */
     bool names_service;   /* KIND_LIST: each value is a service of the daemon */
     bool secret;          /* wiped from the argument list, never printed */
     bool here;            /* on the command line only, not in the environment or a file */

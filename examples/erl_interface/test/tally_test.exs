@@ -6,18 +6,18 @@ defmodule TallyTest do
     cookie = Base.encode16(:rand.bytes(16))
     settings = [:binary, :exit_status, line: 1000, args: options ++ [name, cookie]]
     port = Port.open({:spawn_executable, Path.expand(program)}, settings)
-    {:os_pid, os_pid} = Port.info(port, :os_pid)
-    on_exit(:stop, fn -> System.cmd("sh", ["-c", "kill #{os_pid}"]) end)
 
     assert_receive {^port, {:data, {:eol, line}}}
     [full_name, "is", "ready"] = String.split(line)
     node = String.to_atom(full_name)
     Node.set_cookie(node, String.to_atom(cookie))
     assert Node.connect(node)
+    # `after` exits when its port closes. The other programs exit when their client disconnects.
+    on_exit(fn -> Node.disconnect(node) end)
     %{node: node, port: port, cookie: cookie}
   end
 
-  for command <- [~w(before), ~w(after --hidden), ~w(own_main)] do
+  for command <- [~w(before), ~w(after --hidden --with-parent), ~w(own_main)] do
     describe hd(command) do
       @describetag command: command
 
@@ -54,7 +54,6 @@ defmodule TallyTest do
       assert Tally.add(node, 1) == {:ok, 1}
       assert Node.disconnect(node)
       assert_receive {^port, {:exit_status, 0}}
-      on_exit(:stop, fn -> :ok end)
     end
   end
 

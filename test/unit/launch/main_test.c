@@ -181,6 +181,14 @@ static void second_signal_ends_it_at_once(void **state) {
     close(registered);
 }
 
+static void is_killed_if_it_hangs_after_its_parent_has_gone(void **state) {
+    struct run program;
+    (void)state;
+    assert_non_null(freopen("/dev/null", "r", stdin));
+    RUN(&program, "shop", "--with-parent", "--no-epmd", "--listen=127.0.0.1", "--argument=hang", "shop@localhost");
+    assert_int_equal(end_of(&program), 128 + SIGKILL);
+}
+
 static void host_with_a_dot_is_a_long_name(void **state) {
     struct run program;
     (void)state;
@@ -290,6 +298,7 @@ int main(void) {
         cmocka_unit_test(host_with_a_dot_is_a_long_name), cmocka_unit_test(is_called_after_its_file),
         cmocka_unit_test(help_is_about_this_program),   cmocka_unit_test(mistakes_have_a_sentence),
         cmocka_unit_test(shares_settings_with_a_daemon),
+        cmocka_unit_test(is_killed_if_it_hangs_after_its_parent_has_gone),
         cmocka_unit_test(outlives_its_log),             cmocka_unit_test(mistakes_in_the_environment),
     };
     return cmocka_run_group_tests(tests, open_epmd, NULL);

@@ -1,0 +1,15 @@
+/*
+ * launch/name_mark: shows the commands on this machine which node names are in use, even without epmd.
+ *
+ * A mark is an abstract socket that receives nothing, and disappears with its process. Only Linux has such sockets.
+ */
+#ifndef HM_LAUNCH_NAME_MARK_H
+#define HM_LAUNCH_NAME_MARK_H
+
+#include <stdbool.h>
+
+/* Marks NAME@HOST until the process exits. A failure is ignored, because a node works without its mark. */
+void name_mark_set(const char *node);
+bool name_mark_exists(const char *node);
+
+#endif

@@ -1,0 +1,19 @@
+/*
+ * launch/parent: --with-parent for hm_main. It reads the parent's orders from standard input.
+ *
+ * `q` asks the program to stop, and `k` kills it. The end of the input means `q`, and `k` two seconds later. A thread
+ * reads the input, because a handler may hang. The daemon takes these orders and those of a worker in cli/daemon/child.
+ */
+#ifndef HM_LAUNCH_PARENT_H
+#define HM_LAUNCH_PARENT_H
+
+struct parent;
+
+/* Takes standard input, and leaves /dev/null in its place. Returns NULL and sets errno on failure. */
+struct parent *parent_open(void);
+/* Lends a descriptor that becomes readable when the program should stop. */
+int parent_stop_fd(const struct parent *parent);
+/* Ends the thread, and gives standard input back. Accepts NULL. */
+void parent_close(struct parent *parent);
+
+#endif
