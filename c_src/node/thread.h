@@ -3,6 +3,7 @@
  *
  * A program may hand its node from one thread to another, and libevent does not tell who runs a loop. So a call on a new thread is refused only with proof
  * that another thread runs the node meanwhile: a handler is running, or the loop answers a wake-up. Without proof, the new thread takes the node over.
+ * A call on the old thread is refused when the loop is waiting for events, because then another thread must be running it.
  */
 #ifndef HM_NODE_THREAD_H
 #define HM_NODE_THREAD_H
@@ -33,9 +34,14 @@ void thread_on_wake(struct hm_node *node);
 /* The slow path of thread_is_wrong. */
 __attribute__((cold)) bool thread_refuses(struct hm_node *node, const char *function);
 
+/* Refuses a call on the last known thread of the node, if the loop has moved away from it. */
+bool thread_refuses_owner(struct hm_node *node, const char *function);
+
 /* Whether the public function with this static name has to fail, without touching the node. Any thread. */
 static inline bool thread_is_wrong(struct hm_node *node, const char *function) {
-    return atomic_load_explicit(&node->thread.owner, memory_order_relaxed) != (uintptr_t)pthread_self() && thread_refuses(node, function);
+    if (atomic_load_explicit(&node->thread.owner, memory_order_relaxed) != (uintptr_t)pthread_self())
+        return thread_refuses(node, function);
+    return !atomic_load_explicit(&node->thread.is_in_handler, memory_order_relaxed) && thread_refuses_owner(node, function);
 }
 
 #endif
