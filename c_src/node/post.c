@@ -13,9 +13,10 @@
 #include "node/thread.h"
 
 enum {
-    BATCH = 256,        /* messages between two looks at the sockets */
+    BATCH = 256,        /* messages of one queue between two looks at the sockets */
     MAX_BACKLOG = 4096, /* a process with this many messages to handle is busy */
     MAX_PAUSE_MS = 16,  /* between two looks at a busy receiver */
+    STALL_MS = 5000,    /* a queue that stands still for this long is logged */
 };
 
 struct posted {
@@ -28,6 +29,19 @@ struct posted {
 
 STAILQ_HEAD(posted_list, posted);
 
+/* The messages for one node. A queue exists only while it has messages. Meanwhile the loop comes back without a further wake-up. */
+struct post_queue {
+    const hm_node_name *destination;
+    /* Under the lock. Other threads insert only at the head, so the node's thread may follow the links without the lock. */
+    SLIST_ENTRY(post_queue) link;
+    struct posted_list incoming;
+    size_t queued_bytes; /* of both lists */
+    /* The node's thread alone: */
+    struct posted_list outgoing;
+    struct mono stalled_since; /* 0 while messages leave */
+    bool has_logged_stall;
+};
+
 struct post {
     struct hm_node *node;
     struct platform_wake wake;
@@ -35,11 +49,9 @@ struct post {
     _Atomic bool breaks_loop;
     pthread_mutex_t lock;
     /* Under the lock: */
-    struct posted_list incoming;
-    size_t queued_bytes; /* of both lists. While it is not 0, the loop comes back without a further wake-up */
+    SLIST_HEAD(, post_queue) queues;
     bool is_stopped;
     /* The node's thread alone: */
-    struct posted_list outgoing;
     struct alarm retry;
     int64_t pause_ms;
 };
@@ -58,18 +70,43 @@ static struct posted *posted_new(hm_address to, hm_term message) {
     return posted;
 }
 
+/* NULL: the receiver is on this node. */
+static const hm_node_name *posted_peer(const struct hm_node *node, const struct posted *posted) {
+    const hm_node_name *name = posted->to.name ? posted->to.node : posted->to.pid.node;
+    return name == node->name ? NULL : name;
+}
+
+/* Under the lock. NULL without memory. */
+static struct post_queue *post_queue_for(struct post *post, const hm_node_name *destination) {
+    struct post_queue *queue;
+    SLIST_FOREACH(queue, &post->queues, link)
+        if (queue->destination == destination)
+            return queue;
+    queue = malloc(sizeof *queue);
+    if (!queue)
+        return NULL;
+    *queue = (struct post_queue){.destination = destination};
+    STAILQ_INIT(&queue->incoming);
+    STAILQ_INIT(&queue->outgoing);
+    SLIST_INSERT_HEAD(&post->queues, queue, link);
+    platform_wake(&post->wake);
+    return queue;
+}
+
 /* Under the lock. An empty queue takes a message of any size. */
 static int post_enqueue(struct post *post, struct posted *posted) {
     if (post->is_stopped)
         return HM_ESTATE;
-    if (post->queued_bytes && post->queued_bytes + posted->total_bytes > post->node->dist.output_high) {
+    const hm_node_name *peer = posted_peer(post->node, posted);
+    struct post_queue *queue = post_queue_for(post, peer ? peer : post->node->name);
+    if (!queue)
+        return HM_ENOMEM;
+    if (queue->queued_bytes && queue->queued_bytes + posted->total_bytes > post->node->dist.output_high) {
         atomic_fetch_add(&post->refusals, 1);
         return HM_ELIMIT;
     }
-    if (!post->queued_bytes)
-        platform_wake(&post->wake);
-    post->queued_bytes += posted->total_bytes;
-    STAILQ_INSERT_TAIL(&post->incoming, posted, link);
+    queue->queued_bytes += posted->total_bytes;
+    STAILQ_INSERT_TAIL(&queue->incoming, posted, link);
     return HM_OK;
 }
 
@@ -100,12 +137,6 @@ void post_break_loop(const struct hm_node *node) {
 
 /* ---- the node's thread ---- */
 
-/* NULL: the receiver is on this node. */
-static const hm_node_name *posted_peer(const struct hm_node *node, const struct posted *posted) {
-    const hm_node_name *name = posted->to.name ? posted->to.node : posted->to.pid.node;
-    return name == node->name ? NULL : name;
-}
-
 /* Half of a mailbox stays free for other senders, whose messages would be dropped. */
 static bool mailbox_is_busy(const struct hm_node *node, hm_address to) {
     const hm_process *process = to.name ? registry_lookup(node, bytes_of(to.name, strlen(to.name))) : process_lookup(node, to.pid);
@@ -131,11 +162,10 @@ static bool posted_must_wait(struct hm_node *node, struct posted *posted) {
 }
 
 /* Returns the bytes that this frees in the queue. */
-static size_t post_send_first(struct post *post) {
-    struct hm_node *node = post->node;
-    struct posted *posted = STAILQ_FIRST(&post->outgoing);
+static size_t post_send_first(struct hm_node *node, struct post_queue *queue) {
+    struct posted *posted = STAILQ_FIRST(&queue->outgoing);
     size_t total_bytes = posted->total_bytes;
-    STAILQ_REMOVE_HEAD(&post->outgoing, link);
+    STAILQ_REMOVE_HEAD(&queue->outgoing, link);
     /* REG_SEND needs a sender, and a connection keeps the order of each sender. No process has the id 0. */
     hm_pid from = posted_peer(node, posted) ? (hm_pid){.node = node->name, .creation = node->dist.creation} : HM_NO_PID;
     int error = route_send(node, from, posted->to, (hm_term){posted->bytes, posted->term_bytes}, NULL);
@@ -145,28 +175,67 @@ static size_t post_send_first(struct post *post) {
     return total_bytes;
 }
 
-static void post_send_batch(struct post *post) {
-    pthread_mutex_lock(&post->lock);
-    STAILQ_CONCAT(&post->outgoing, &post->incoming);
-    pthread_mutex_unlock(&post->lock);
+static void post_note_stall(struct hm_node *node, struct post_queue *queue) {
+    if (!queue->stalled_since.ns) {
+        queue->stalled_since = mono_now();
+        queue->has_logged_stall = false;
+    }
+    if (queue->has_logged_stall || node->dist.is_worker || mono_ms_between(queue->stalled_since, mono_now()) < STALL_MS)
+        return;
+    queue->has_logged_stall = true;
+    log_warn(&node->log, "server.post_stalled", "node=%s has taken no posted message for %d s. When its queue is full, hm_post returns HM_ELIMIT",
+             hm_node_name_text(queue->destination), STALL_MS / 1000);
+}
 
+enum queue_state { QUEUE_FREED, QUEUE_MOVING, QUEUE_STALLED };
+
+static enum queue_state post_send_from(struct post *post, struct post_queue *queue) {
     size_t sent_bytes = 0;
-    for (int i = 0; i < BATCH && !STAILQ_EMPTY(&post->outgoing) && !posted_must_wait(post->node, STAILQ_FIRST(&post->outgoing)); i++)
-        sent_bytes += post_send_first(post);
+    for (int i = 0; i < BATCH && !STAILQ_EMPTY(&queue->outgoing) && !posted_must_wait(post->node, STAILQ_FIRST(&queue->outgoing)); i++)
+        sent_bytes += post_send_first(post->node, queue);
+    if (!sent_bytes) {
+        post_note_stall(post->node, queue);
+        return QUEUE_STALLED;
+    }
+    queue->stalled_since.ns = 0;
+    post->pause_ms = 0;
 
     pthread_mutex_lock(&post->lock);
-    post->queued_bytes -= sent_bytes;
-    bool has_more = post->queued_bytes > 0;
+    queue->queued_bytes -= sent_bytes;
+    bool has_more = queue->queued_bytes > 0;
+    if (!has_more)
+        SLIST_REMOVE(&post->queues, queue, post_queue, link);
     pthread_mutex_unlock(&post->lock);
+    if (has_more)
+        return QUEUE_MOVING;
+    free(queue);
+    return QUEUE_FREED;
+}
 
-    if (sent_bytes || !has_more)
-        post->pause_ms = 0;
-    else if (post->pause_ms < MAX_PAUSE_MS)
-        post->pause_ms++;
-    if (post->pause_ms)
-        alarm_set_ms(post->node->alarms, &post->retry, post->pause_ms);
-    else if (has_more)
+/* Hands the new messages of all queues to the node's thread, and returns the first queue. */
+static struct post_queue *post_take_incoming(struct post *post) {
+    pthread_mutex_lock(&post->lock);
+    struct post_queue *first = SLIST_FIRST(&post->queues);
+    for (struct post_queue *queue = first; queue; queue = SLIST_NEXT(queue, link))
+        STAILQ_CONCAT(&queue->outgoing, &queue->incoming);
+    pthread_mutex_unlock(&post->lock);
+    return first;
+}
+
+static void post_send_batch(struct post *post) {
+    bool has_more = false, has_stalled = false;
+    for (struct post_queue *queue = post_take_incoming(post), *next; queue; queue = next) {
+        next = SLIST_NEXT(queue, link);
+        enum queue_state state = post_send_from(post, queue);
+        has_more = has_more || state == QUEUE_MOVING;
+        has_stalled = has_stalled || state == QUEUE_STALLED;
+    }
+    if (has_more) {
         platform_wake(&post->wake);
+    } else if (has_stalled) {
+        post->pause_ms += post->pause_ms < MAX_PAUSE_MS;
+        alarm_set_ms(post->node->alarms, &post->retry, post->pause_ms);
+    }
 }
 
 static void post_on_retry(struct alarm *alarm) {
@@ -197,8 +266,6 @@ int post_open(struct hm_node *node) {
     post->node = node;
     post->retry.fire = post_on_retry;
     pthread_mutex_init(&post->lock, NULL);
-    STAILQ_INIT(&post->incoming);
-    STAILQ_INIT(&post->outgoing);
     node->post = post;
     post_wake(node); /* the first round of the loop shows which thread runs it */
     return HM_OK;
@@ -218,13 +285,15 @@ void post_stop(struct hm_node *node) {
         return;
     pthread_mutex_lock(&post->lock);
     post->is_stopped = true;
-    post->queued_bytes = 0;
-    STAILQ_CONCAT(&post->outgoing, &post->incoming);
     pthread_mutex_unlock(&post->lock);
     thread_on_wake(node);
     alarm_clear(node->alarms, &post->retry);
-    while (!STAILQ_EMPTY(&post->outgoing))
-        post_send_first(post);
+    for (struct post_queue *queue = post_take_incoming(post); queue; queue = SLIST_FIRST(&post->queues)) {
+        while (!STAILQ_EMPTY(&queue->outgoing))
+            post_send_first(node, queue);
+        SLIST_REMOVE_HEAD(&post->queues, link);
+        free(queue);
+    }
 }
 
 void post_close(struct hm_node *node) {

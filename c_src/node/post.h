@@ -1,8 +1,8 @@
 /*
- * node/post: hm_post, the queue through which any thread sends messages.
+ * node/post: hm_post, the queues through which any thread sends messages.
  *
- * The loop sends the messages in the order in which they were queued. It pauses while the next receiver is busy, so that backpressure reaches the posting
- * threads as a full queue. The queue holds output_high bytes. Node thread only, except where noted.
+ * Each receiving node has a queue of output_high bytes, whose messages leave in order. A queue pauses while its next receiver is busy, so that backpressure
+ * reaches the posting threads as a full queue. The other queues go on. Node thread only, except where noted.
  */
 #ifndef HM_NODE_POST_H
 #define HM_NODE_POST_H

@@ -46,7 +46,7 @@ run_example(Program) ->
 receive_in_order(Count) ->
     lists:foreach(fun(N) -> ?assertEqual(N, ?EXPECT({Got, <<_/binary>>}, Got)) end, lists:seq(1, Count)).
 
-%% The receiver's node is frozen until the queue is full.
+%% The receiver's node is frozen until its queue is full. Meanwhile another node gets its posts.
 post_to_frozen_peer(IsConnected, Count, Size) ->
     #{node := Node} = T = target:start(hermod, #{hidden => true, args => ["--load", unruly:library() ++ ":unruly", "--output-high", "2M", "--output-max", "8M"]}),
     [Caller, Frozen] = [target:start_peer() || _ <- [1, 2]],
@@ -61,7 +61,9 @@ post_to_frozen_peer(IsConnected, Count, Size) ->
         target:wait(fun() ->
             #{hermod_limit_hits_total := Hits} = erpc:call(Node, hermod, metrics, []),
             hd([Value || #{limit := <<"post">>, value := Value} <- Hits]) > 100
-        end)
+        end),
+        ok = erpc:call(Node, unruly, post_many, [self(), 100, 200000]),
+        receive_in_order(100)
     end),
     target:sigcont(Frozen),
     ?ON(Frozen, begin posted ! {report, self()}, ?EXPECT(complete) end),

@@ -183,10 +183,11 @@ HM_API int hm_cast(hm_process *self, hm_address to, hm_term message);
 HM_API int hm_castf(hm_process *self, hm_address to, const char *pattern, ...);
 /*
  * Sends a message from any thread, like enif_send. It copies the message and the name into a queue, and does not wait for the node. The messages of one
- * thread arrive in order. They have no order relative to what processes send. Get pids and node names on the node's thread; they are valid on every thread.
+ * thread to one node arrive in order. They have no order relative to what processes send. Get pids and node names on the node's thread; they are valid on
+ * every thread.
  *
- * HM_ELIMIT: the queue holds output_high bytes, because the node or a receiver is slow. Try again later, or drop the message. Never wait for room in a
- * handler, because the node's thread empties the queue. HM_ESTATE: the node has stopped. HM_EINVAL and HM_ENOMEM as for hm_send.
+ * HM_ELIMIT: the queue for the receiver's node holds output_high bytes, because this node or the receiver is slow. Try again later, or drop the message. Never
+ * wait for room in a handler, because the node's thread empties the queue. HM_ESTATE: the node has stopped. HM_EINVAL and HM_ENOMEM as for hm_send.
  *
  * Every call must have returned before the node is freed. A server's terminate is a good place to join the threads. In a worker, threads may post until
  * the OS process exits.
