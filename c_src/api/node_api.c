@@ -20,6 +20,7 @@
 #include "dist/transport/tls.h"
 #include "etf/ids.h"
 #include "eval/evaluator.h"
+#include "node/last_messages.h"
 #include "node/node_metrics.h"
 #include "node/peers.h"
 #include "node/pool.h"
@@ -337,8 +338,11 @@ void hm_node_stop(hm_node *node) {
     if (node->registration) /* first: who has seen nodedown may start a node of this name */
         registration_close(node->registration);
     node->registration = NULL;
+    struct mono deadline = mono_after_ms(mono_now(), CHANNEL_LEAVE_MS);
+    struct last_messages *unsent = last_messages_take(node);
     peers_free(node);
     dist_close_strangers(&node->dist);
+    last_messages_deliver(node, unsent, deadline);
 }
 
 static void end_names_queries(struct hm_node *node) {

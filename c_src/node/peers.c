@@ -34,14 +34,6 @@ static unsigned hash_address(const void *address) {
 enum { BACKOFF_FIRST_MS = 500, BACKOFF_NAMED_MS = 2000, BACKOFF_LAST_MS = 30000, BACKOFF_REFUSED_MS = 600000, AGAIN_MS = 50 };
 enum { POST_PAUSE_MS = 250 };
 
-/* A control message that waits for the connection. */
-struct pending {
-    STAILQ_ENTRY(pending) link;
-    struct control control;
-    struct block *payload;
-    unsigned char borrowed[]; /* what control.name, mfa and options point to */
-};
-
 struct waiter { /* of hm_connect; answered from the turn, never on the caller's stack */
     struct turn_task task;
     STAILQ_ENTRY(waiter) link;
@@ -56,7 +48,7 @@ struct peer {
     struct hm_node *node;
     const hm_node_name *name;
     struct channel *up, *dialing, *accepting;
-    STAILQ_HEAD(, pending) pending;
+    struct pending_list pending;
     size_t pending_bytes;
     STAILQ_HEAD(, waiter) waiters;
     struct peer_relations relations;
@@ -190,12 +182,17 @@ static void answer_waiters(struct peer *peer, int error, const char *text) {
 }
 
 static void drop_pending(struct peer *peer) {
-    struct pending *pending;
+    struct pending_signal *pending;
     while ((pending = STAILQ_FIRST(&peer->pending))) {
         STAILQ_REMOVE_HEAD(&peer->pending, link);
         block_release(pending->payload);
         free(pending);
     }
+    peer->pending_bytes = 0;
+}
+
+void peer_take_pending(struct peer *peer, struct pending_list *list) {
+    STAILQ_CONCAT(list, &peer->pending);
     peer->pending_bytes = 0;
 }
 
@@ -221,7 +218,7 @@ static bool is_posted(const struct control *control) {
 }
 
 static bool has_pending_post(const struct peer *peer) {
-    const struct pending *pending;
+    const struct pending_signal *pending;
     STAILQ_FOREACH(pending, &peer->pending, link)
         if (is_posted(&pending->control))
             return true;
@@ -229,7 +226,7 @@ static bool has_pending_post(const struct peer *peer) {
 }
 
 static void send_pending(struct peer *peer) {
-    struct pending *pending;
+    struct pending_signal *pending;
     STAILQ_FOREACH(pending, &peer->pending, link) {
         hm_term payload = {0};
         if (pending->payload)
@@ -259,10 +256,10 @@ static int keep_pending(struct peer *peer, const struct control *control, hm_ter
                  node_name_bytes(peer->name).at, peer->pending_bytes);
         return HM_ELIMIT;
     }
-    struct pending *pending = malloc(sizeof *pending + control->name.size + control->mfa.size + control->options.size);
+    struct pending_signal *pending = malloc(sizeof *pending + control->name.size + control->mfa.size + control->options.size);
     if (!pending)
         return HM_ENOMEM;
-    *pending = (struct pending){.control = *control};
+    *pending = (struct pending_signal){.control = *control};
     unsigned char *room = pending->borrowed;
     pending->control.name.at = keep_bytes(&room, control->name.at, control->name.size);
     pending->control.mfa.bytes = keep_bytes(&room, control->mfa.bytes, control->mfa.size);
@@ -391,7 +388,8 @@ int peers_send(struct peer *peer, const struct control *control, hm_term payload
     }
     if (!peer_takes_signals(peer) && old_mail_is_left(peer, control->from))
         return HM_ENOCONNECTION;
-    int error = peer->holds_posts && is_posted(control) ? HM_OK : dial(peer);
+    bool dials_later = peer->node->stopping ? !is_signal(control) : peer->holds_posts && is_posted(control); /* node/last_messages.h, or the timer */
+    int error = dials_later ? HM_OK : dial(peer);
     if (error != HM_OK)
         return error == HM_ENOMEM ? error : HM_ENOCONNECTION;
     return keep_pending(peer, control, payload, shared);

@@ -55,6 +55,19 @@ bool peer_is_visible(const struct peer *peer);
 int64_t peer_up_ms(const struct peer *peer); /* since it is up */
 struct channel *peer_channel(const struct peer *peer); /* NULL when not up */
 
+/* A control message that waits for the connection. */
+struct pending_signal {
+    STAILQ_ENTRY(pending_signal) link;
+    struct control control;
+    struct block *payload;
+    unsigned char borrowed[]; /* what control.name, mfa and options point to */
+};
+
+STAILQ_HEAD(pending_list, pending_signal);
+
+/* Moves what waits for the connection to the end of the list. The caller releases each payload, and frees each entry. */
+void peer_take_pending(struct peer *peer, struct pending_list *list);
+
 STAILQ_HEAD(ready_waits, ready_wait);
 
 /* Lists that links.c, monitors.c, spawn_out.c, node_watches.c, old_mail.c and ready.c keep for the peer. */

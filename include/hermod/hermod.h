@@ -154,7 +154,8 @@ HM_API int hm_node_start(hm_node *node, hm_node_ready *ready, void *arg);
 
 /* Ends in order: every process gets the exit reason shutdown and runs its terminate, epmd forgets the name, what was sent is
  * written, and peers see nodedown behind it. It blocks until BEAMs have read that, half a second at most; other nodes get what their sockets take at
- * once. Idempotent. Not from inside a handler. */
+ * once. Within that time it also connects to nodes for which messages still wait. It logs peer.unsent for what it drops. It does not run your event loop.
+ * Idempotent. Not from inside a handler. */
 HM_API void hm_node_stop(hm_node *node);
 
 /* Stops it when it is not stopped, and frees it. NULL is allowed. Not from inside a handler. */

@@ -115,8 +115,11 @@ static void shut(struct channel *channel, enum down_reason reason) {
 /* What the socket takes at once, for a refusal or the last words of an orderly stop. */
 static void write_last(struct channel *channel) {
     size_t written;
-    if (channel->transport.ops && output_pending(&channel->output))
-        output_write(&channel->output, &channel->transport, SIZE_MAX, &written);
+    if (!channel->transport.ops || !output_pending(&channel->output))
+        return;
+    if (output_write(&channel->output, &channel->transport, SIZE_MAX, &written) == OUTPUT_BLOCKED && channel->is_leaving)
+        log_warn(channel->dist->log, "peer.unsent", "node=%s this node stops, and drops %zu bytes: the peer has not read them in time",
+                 hm_node_name_text(channel->peer), output_pending(&channel->output));
 }
 
 void channel_down(struct channel *channel, enum down_reason reason, const char *detail) {

@@ -180,6 +180,8 @@ enum { CHANNEL_LEAVE_MS = 500 };
 /* When the node stops: blocks until those that are BEAMs have read all that was sent, CHANNEL_LEAVE_MS at most for all of them together. They are up;
  * only channel_close may follow. */
 void channels_take_leave(struct channel *const channels[], size_t count);
+/* The same with a deadline. After either, channel_close warns of output that the peer has left unread. */
+void channels_take_leave_by(struct channel *const channels[], size_t count, struct mono end);
 
 /* The peer's name: NULL for an accepted channel that has not told it yet. */
 const hm_node_name *channel_peer(const struct channel *channel);

@@ -39,6 +39,10 @@ static bool leave_step(struct channel *channel, struct pollfd *watch) {
 }
 
 void channels_take_leave(struct channel *const channels[], size_t count) {
+    channels_take_leave_by(channels, count, mono_after_ms(mono_now(), CHANNEL_LEAVE_MS));
+}
+
+void channels_take_leave_by(struct channel *const channels[], size_t count, struct mono end) {
     struct pollfd *watches = count ? calloc(count, sizeof *watches) : NULL;
     size_t left = 0;
     if (!watches)
@@ -47,9 +51,9 @@ void channels_take_leave(struct channel *const channels[], size_t count) {
         bool is_awaited = channels[i]->beam && channels[i]->transport.ops->finish;
         watches[i] = (struct pollfd){.fd = is_awaited ? channels[i]->transport.fd : -1, .events = POLLIN | POLLOUT};
         left += is_awaited;
+        channels[i]->is_leaving = !channels[i]->dist->is_worker;
     }
-    struct mono end = mono_after_ms(mono_now(), CHANNEL_LEAVE_MS);
-    for (int64_t ms = CHANNEL_LEAVE_MS; left && ms > 0; ms = mono_ms_between(mono_now(), end)) {
+    for (int64_t ms = mono_ms_between(mono_now(), end); left && ms > 0; ms = mono_ms_between(mono_now(), end)) {
         int ready = poll(watches, count, (int)ms);
         if (ready < 0 && errno != EINTR)
             break;

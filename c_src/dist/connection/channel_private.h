@@ -94,6 +94,7 @@ struct channel {
     struct alarm wide_end;       /* of read_size */
     struct event coalesce_timer; /* of libevent: 1 ms, and often set anew */
     bool has_events;
+    bool is_leaving; /* the node stops: output that channel_close cannot write is worth a warning */
     struct call_socket *calls; /* of a worker, or NULL */
 
     struct input input;
