@@ -5,7 +5,9 @@
 
 all() ->
     [options_that_fit, settings_are_corrected, a_cluster_without_epmd, a_port_that_leads_to_a_member, members_out_of_reach,
-     one_certificate_for_all, libraries_are_named, names_that_change, no_socket_file_is_left].
+     one_certificate_for_all, libraries_are_named, names_that_change, no_socket_file_is_left,
+     a_member_has_the_port, members_without_client_certificates, a_shell_is_connected,
+     a_member_does_not_answer, a_sidecar_on_each_host].
 
 init_per_suite(C) ->
     case {target:kind(), os:getenv("TEST_TLS")} of
@@ -37,8 +39,15 @@ env() -> [{"HERMOD_COOKIE", target:cookie()}].
 own() -> ["--sname", target:unique("checked")].
 own(Host) -> ["--name", target:unique("checked") ++ "@" ++ Host].
 
+run_beside(#{place := #{netns := Pid, epmd_port := Port}}, Program, Args) ->
+    Namespace = lists:concat(["--net=/proc/", Pid, "/ns/net"]),
+    Env = [{"ERL_EPMD_PORT", integer_to_list(Port)} | env()],
+    target:run(os:find_executable("nsenter"), [Namespace, Program | Args], #{env => Env});
+run_beside(_, Program, Args) ->
+    target:run(Program, Args, #{env => env()}).
+
 run(Peer, Args) ->
-    {Status, Out, Err} = target:run(target:hermod(), ["check", name(Peer) | Args], #{env => env()}),
+    {Status, Out, Err} = run_beside(Peer, target:hermod(), ["check", name(Peer) | Args]),
     io:format("~ts~ts", [Out, Err]),
     ?assertEqual(nomatch, string:find([Out, Err], target:cookie())),
     {Status, Out}.
@@ -54,9 +63,22 @@ column(List, Key, Report) -> [maps:get(atom_to_binary(Key), Item) || Item <- map
 
 has(#{<<"command">> := Command}, Part) -> ?assertNotEqual(nomatch, string:find(Command, Part)).
 
-%% Gives the printed command to a shell, and waits until the peers have the node.
+lacks(#{<<"command">> := Command}, Part) -> ?assertEqual(nomatch, string:find(Command, Part)).
+
+%% The problems whose text contains all parts.
+problems_with(Report, Parts) ->
+    [Text || Text <- column(problems, text, Report),
+             lists:all(fun(Part) -> string:find(Text, Part) =/= nomatch end, Parts)].
+
+passes(#{<<"command">> := <<"hermod start", Options/binary>>}, Peer) ->
+    Script = <<"exec \"$0\" check \"$1\"", Options/binary>>,
+    Outcome = run_beside(Peer, "/bin/sh", ["-c", Script, target:hermod(), name(Peer)]),
+    ?assertMatch({0, _, _}, Outcome).
+
+%% Checks the printed command, gives it to a shell, and waits until the peers have the node.
 joins(Report, Kind, Peers) -> joins(Report, Kind, Peers, fun(_) -> ok end).
-joins(#{<<"command">> := <<"hermod ", Rest/binary>>}, Kind, Peers, Fun) ->
+joins(#{<<"command">> := <<"hermod ", Rest/binary>>} = Report, Kind, Peers, Fun) ->
+    passes(Report, hd(Peers)),
     T = #{node := Node} = target:start(hermod, #{command => {"/bin/sh", ["-c", <<"exec \"$0\" ", Rest/binary>>, target:hermod()]}, env => env()}),
     try
         [target:wait(fun() -> ?ON(P, lists:member(Node, nodes(Kind))) end) || P <- Peers],
@@ -79,7 +101,7 @@ options_that_fit(_) ->
         {2, [start], #{<<"command">> := nil}} = check(A, ["--allow-rpc", "erlang,lists"]),
         {0, [], Secret} = check(A, own() ++ ["--load", "a.so:\e,secret=" ++ target:cookie()]),
         has(Secret, "'$'\\033'',secret='\"$HERMOD_COOKIE\""),
-        {1, [unconnected], Hidden} = check(A, own() ++ ["--hidden", "--connect", name(A)]),
+        {1, [unconnected], Hidden} = check(A, own() ++ ["--hidden", "--connect", name(A), "--pg-scope", "shop"]),
         joins(Hidden, hidden, [A, B]),
         [] = node_events(A) ++ node_events(B),
         joins(Report, visible, [A, B], fun(#{node := Node}) ->
@@ -142,7 +164,7 @@ members_out_of_reach(_) ->
         ok = ?ON(B, net_kernel:allow([Allowed])),
         {1, [dial, visible], Report} = check(A, own("127.0.0.1")),
         [true, false] = column(members, reached, Report),
-        has(Report, "--connect " ++ name(B)),
+        lacks(Report, name(B)),
         joins(Report, hidden, [A])
     end).
 
@@ -158,7 +180,8 @@ one_certificate_for_all(_) ->
     ok = file:write_file(Conf, ["[{server, [", Files, "]}, {client, [", Files, ", ", Match, "]}].\n"]),
     cluster([#{args => certificates:erl_args(Conf)}], fun(A) ->
         {3, [dial], _} = check(A, own() ++ ["--tls-cert", Other, "--tls-ca", Ca]),
-        {1, [dial_back, visible], _} = check(A, own() ++ ["--tls-cert", Other, "--tls-ca", Ca, "--tls-peer-name", "shop.internal"]),
+        {1, [dial_back, visible], Refused} = check(A, own() ++ ["--tls-cert", Other, "--tls-ca", Ca, "--tls-peer-name", "shop.internal"]),
+        [_] = problems_with(Refused, ["accept our certificate"]),
         {4, [dial, tls_name], _} = check(A, own() ++ ["--tls-cert", Shared, "--tls-ca", Ca, "--cookie", "another"]),
         {1, [tls_name], _} = check(A, own() ++ ["--tls-cert", Shared, "--tls-ca", Ca, "--tls-peer-name", "shop"]),
         {1, [epmd, tls_name], _} = check(A, own() ++ ["--tls-cert", Shared, "--tls-ca", Ca, "--no-epmd"]),
@@ -195,3 +218,107 @@ names_that_change(_) ->
         joins(Report, visible, [A])
     end),
     Dns ! stop.
+
+a_member_has_the_port(_) ->
+    Port = integer_to_list(target:free_port()),
+    Peer = #{long => true, host => "127.0.0.1", epmd_port => target:free_port(),
+             args => ["-erl_epmd_port", Port]},
+    Config = filename:join(target:log_dir(), target:unique("port")),
+    ok = file:write_file(Config, ["port = ", Port, "\n"]),
+    cluster([Peer], fun(A) ->
+        {1, [listen], Report} = check(A, own("127.0.0.1") ++ ["--no-epmd", "--port", Port]),
+        lacks(Report, "--listen"),
+        [] = problems_with(Report, ["--listen"]),
+        joins(Report, hidden, [A]),
+        {1, [listen], FromFile} = check(A, own("127.0.0.1") ++ ["--no-epmd", "--config", Config]),
+        joins(FromFile, hidden, [A]),
+        Visible = ["--no-epmd", "--port", Port, "--register-global", "chat=message_server"],
+        {1, [listen], #{<<"command">> := nil}} = check(A, own("127.0.0.1") ++ Visible)
+    end).
+
+%% A shows no client certificate, and B shows one of another authority. Each gets its own reason.
+members_without_client_certificates(_) ->
+    Dir = filename:join(target:log_dir(), target:unique("check")),
+    [Own, Foreign, Ca] = [filename:join(Dir, F) || F <- ["own.pem", "foreign.pem", "ca.pem"]],
+    ok = filelib:ensure_dir(Ca),
+    ok = certificates:issue(certificates:authority(Dir, "ca"), Own, [target:host()]),
+    ok = certificates:issue(certificates:authority(Dir, "other"), Foreign, [target:host()]),
+    Peer = fun(Client) ->
+        Path = filename:join(Dir, target:unique("dist")),
+        Sides = [{server, [{verify, verify_none}, {certfile, Own}]},
+                 {client, [{verify, verify_none} | Client]}],
+        ok = file:write_file(Path, io_lib:format("~p.~n", [Sides])),
+        #{args => certificates:erl_args(Path)}
+    end,
+    cluster([Peer([]), Peer([{certfile, Foreign}])], fun(A, B) ->
+        Args = own() ++ ["--tls-cert", Own, "--tls-ca", Ca],
+        {1, [dial_back, visible], Report} = check(A, Args ++ ["--log-level", "error"]),
+        [_] = problems_with(Report, [name(A), "no client certificate", "--tls-verify dialled"]),
+        [_] = problems_with(Report, [name(B), "a certificate that we do not accept"]),
+        lacks(Report, "--tls-verify"),
+        passes(Report, A),
+        {0, [], Relaxed} = check(A, Args ++ ["--tls-verify", "dialled"]),
+        joins(Relaxed, visible, [A, B])
+    end).
+
+a_shell_is_connected(_) ->
+    cluster([#{}, #{}], fun(A, Shell) ->
+        true = ?ON(Shell, erlang:set_cookie(its_own)),
+        {1, [dial, visible], Report} = check(A, own()),
+        lacks(Report, name(Shell)),
+        joins(Report, hidden, [A]),
+        {1, [connect, dial], Named} = check(A, own() ++ ["--hidden", "--connect", name(A),
+                                                         "--connect", name(Shell)]),
+        passes(Named, A),
+        Groups = own() ++ ["--pg-scope", "shop"],
+        {1, [dial, visible], Sharing} = check(A, Groups),
+        passes(Sharing, A),
+        {ok, _} = ?ON(Shell, pg:start(shop)),
+        {1, [unconnected], #{<<"command">> := nil}} = check(A, ["--hidden" | Groups])
+    end).
+
+a_member_does_not_answer(_) ->
+    cluster([#{}], fun(A = #{node := Member}) ->
+        Options = #{connect => [Member], args => ["--deny-rpc", "erlang"]},
+        Closed = #{node := Node} = target:start(hermod, Options),
+        try
+            target:wait(fun() -> ?ON(A, lists:member(Node, nodes())) end),
+            {1, [unanswered, visible], Report} = check(A, own()),
+            passes(Report, A),
+            {1, [unanswered], #{<<"command">> := nil}} = check(Closed, own())
+        after target:stop(Closed)
+        end
+    end).
+
+a_sidecar_on_each_host(_) ->
+    case netns:start(2) of
+        {ok, Net} ->
+            try sidecars(netns:place(Net, 1), netns:place(Net, 2))
+            after netns:stop(Net)
+            end;
+        Skip -> Skip
+    end.
+
+sidecars(Here, There) ->
+    cluster([Here, There], fun(First, Second = #{node := Member}) ->
+        A = First#{place => Here},
+        B = Second#{place => There},
+        Options = There#{name => "side", host => "127.0.0.1", hidden => true, connect => [Member]},
+        Sidecar = #{node := Node} = target:start(hermod, Options),
+        Args = ["--name", "side@127.0.0.1", "--hidden"],
+        try
+            target:wait(fun() -> ?ON(B, lists:member(Node, nodes(hidden))) end),
+            {0, [], Report} = check(A, Args ++ ["--connect", name(A)]),
+            [<<"unconnected">>] = column(notes, id, Report),
+            has(Report, "side@127.0.0.1"),
+            lacks(Report, name(B)),
+            {0, [], Report} = check(A, Args),
+            {1, [name_taken], _} = check(B, Args),
+            {1, [name_taken], _} = check(A, Args ++ ["--connect", name(B)]),
+            Sharing = Args ++ ["--connect", name(A), "--phoenix-pubsub", "Shop.PubSub"],
+            {1, [name_taken, unconnected], Corrected} = check(A, Sharing),
+            has(Corrected, name(B)),
+            passes(Corrected, A)
+        after target:stop(Sidecar)
+        end
+    end).

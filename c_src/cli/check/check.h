@@ -49,6 +49,8 @@ struct check {
 
 /* Records a finding once. The id is a static string. */
 void check_find(struct check *check, enum severity severity, const char *id, const char *format, ...) __attribute__((format(printf, 4, 5)));
+/* What ends a sentence after this reason: "." or nothing. */
+const char *check_full_stop(const char *why);
 /* Whether a finding is at least this severe. */
 bool check_has(const struct check *check, enum severity severity);
 /* Prints everything, and returns the exit code. */
@@ -63,6 +65,18 @@ void check_identity(struct check *check);
 void check_name_free(struct check *check);
 bool check_open_probe(struct check *check, struct probe *probe, struct answer *outcome);
 
+/* ---- needs.c ---- */
+
+/* Whether the node should be connected to every member. */
+bool check_needs_all(const struct check *check);
+/* Whether the node should be connected to this member, or --discover may lead there. */
+bool check_needs(const struct check *check, const struct member *member);
+/* Whether the node has a loopback name and does not need this member. For such a member, the name may mean a node on its own machine. */
+bool check_is_unrelated(const struct check *check, const struct member *member);
+/* The index of the plan's first --connect for this member, or -1. */
+ssize_t check_connect_index(const struct check *check, const struct member *member);
+void check_remove_connect(struct check *check, size_t index);
+
 /* ---- the other steps, each in the file of its name ---- */
 
 void check_reach(struct check *check);
@@ -71,7 +85,7 @@ void check_dial_back(struct check *check);
 void check_libraries(struct check *check);
 void check_coverage(struct check *check);
 
-/* dial_back.c: makes the node hidden, because a visible one would do harm. */
+/* dial_back.c: makes the node hidden, because a visible one would not work. */
 void check_hide(struct check *check);
 
 /* The libraries of docs/node/cluster.md. An application of NULL ends them. */

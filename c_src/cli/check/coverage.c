@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "cli/check/check.h"
+#include "cli/daemon/hidden_check.h"
 #include "cli/node/tool.h"
 #include "discovery/discovery.h"
 
@@ -40,21 +41,19 @@ static bool coverage_widen_basename(struct check *check) {
 }
 
 static bool coverage_includes(const struct check *check, const struct member *member) {
-    const struct settings *settings = &check->plan.settings;
-    struct node_argument node;
-    char why[WHY_BYTES];
-    for (size_t i = 0; i < settings->connect.count; i++)
-        if (node_argument_read(&node, settings->connect.items[i], settings, why, sizeof why) == HM_OK && strcmp(node.text, member->name) == 0)
-            return true;
-    return member->discovered;
+    return member->discovered || check_connect_index(check, member) >= 0;
 }
 
-/* The first member that the node would not connect to. For a visible node, one member leads to all others. */
-static const struct member *coverage_gap(const struct check *check) {
-    bool one_is_enough = !check->plan.settings.hidden && check->plan.settings.connect_all;
+/* For a visible node, one member leads to all others. */
+static bool coverage_spreads(const struct check *check) {
+    return !check->plan.settings.hidden && check->plan.settings.connect_all;
+}
+
+/* The first member that the node could connect to, but would not. */
+static const struct member *coverage_gap(const struct check *check, bool one_is_enough) {
     const struct member *gap = NULL;
     MEMBERS_EACH(member, &check->members) {
-        if (!member->listed)
+        if (!member->listed || !member->reached)
             continue;
         bool included = coverage_includes(check, member);
         if (included && one_is_enough)
@@ -106,11 +105,41 @@ static void coverage_discover(struct check *check) {
             check_find(check, FINDING_BLOCKER, "start", "The node would not start: --discover: %s", why);
     }
     int64_t deadline_us = tool_now_us() + (int64_t)settings->timeout_ms * 1000;
-    while (!check_has(check, FINDING_BLOCKER) && coverage_gap(check) && probe_poll(&check->caller, deadline_us))
+    while (!check_has(check, FINDING_BLOCKER) && coverage_gap(check, coverage_spreads(check)) && probe_poll(&check->caller, deadline_us))
         continue;
     for (size_t i = 0; i < count; i++)
         discovery_close(running[i]);
     free(running);
+}
+
+static void coverage_drop_unreached(struct check *check) {
+    MEMBERS_EACH(member, &check->members)
+        for (ssize_t index; !member->reached && (index = check_connect_index(check, member)) >= 0;) {
+            check_find(check, FINDING_PROBLEM, "connect", "--connect %s fails. Leave it out, or check again when that node can be reached.", member->name);
+            check_remove_connect(check, (size_t)index);
+        }
+}
+
+static void coverage_close_gaps(struct check *check) {
+    bool one_is_enough = coverage_spreads(check) || !check_needs_all(check);
+    for (const struct member *gap; (gap = coverage_gap(check, one_is_enough)) && plan_set(&check->plan, "connect", "%s", gap->name);)
+        if (check->given->connect.count || check->given->discover.count)
+            check_find(check, FINDING_PROBLEM, "unconnected", "No --connect or --discover leads to %s%s. Use --connect %s.", gap->name,
+                       one_is_enough ? " or another member" : ", so Hermod would miss its broadcasts", gap->name);
+}
+
+static void coverage_judge_unreached(struct check *check) {
+    MEMBERS_EACH(member, &check->members)
+        if (member->listed && !member->reached && member_may_have_groups(member, &check->caller))
+            check_find(check, FINDING_BLOCKER, "unconnected", "Hermod would miss the groups and broadcasts of %s, because it cannot connect to that member.",
+                       member->name);
+}
+
+static void coverage_note_gaps(struct check *check) {
+    MEMBERS_EACH(member, &check->members)
+        if (member->listed && member->reached && !coverage_includes(check, member))
+            check_find(check, FINDING_NOTE, "unconnected", "No --connect or --discover leads to %s. Add one if your code needs its groups or broadcasts.",
+                       member->name);
 }
 
 void check_coverage(struct check *check) {
@@ -125,9 +154,11 @@ void check_coverage(struct check *check) {
                    "The name %s seems to change with each deployment. If so, use --discover 'dns:DNS_NAME,basename=%.*s*' instead of --connect.",
                    check->target.text, stable, check->target.text);
     unsigned changes = check->plan.changes;
-    for (const struct member *gap; (gap = coverage_gap(check)) && plan_set(&check->plan, "connect", "%s", gap->name);)
-        if (given->connect.count || given->discover.count)
-            check_find(check, FINDING_PROBLEM, "unconnected", "No --connect or --discover leads to %s, so Hermod would miss its broadcasts. Use --connect %s.",
-                       gap->name, gap->name);
+    coverage_drop_unreached(check);
+    coverage_close_gaps(check);
+    if (hidden_check_shares_groups(given))
+        coverage_judge_unreached(check);
+    if (!check_needs_all(check))
+        coverage_note_gaps(check);
     check->plan.changes = changes; /* this round has tried these members, so no other round is needed */
 }

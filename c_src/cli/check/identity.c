@@ -71,7 +71,7 @@ static bool identity_is_taken(struct check *check, const char *alive) {
     char name[2 * NODE_NAME_BYTES];
     snprintf(name, sizeof name, "%s@%s", alive, check->host);
     MEMBERS_EACH(member, &check->members)
-        if (member_knows(member, name))
+        if (member_knows(member, name) && !check_is_unrelated(check, member))
             return true;
     return !check->plan.settings.no_epmd && probe_ask_epmd(&check->caller, alive) == HM_ETAKEN;
 }

@@ -1,9 +1,11 @@
 #include "cli/check/machine.h"
 
+#include <arpa/inet.h>
 #include <netdb.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdio.h>
+#include <strings.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -36,6 +38,16 @@ static bool machine_route(const char *host, int family, char address[HOST_BYTES]
 bool machine_address_towards(const char *host, const struct settings *settings, char address[HOST_BYTES]) {
     return (settings->family != HM_FAMILY_INET6 && machine_route(host, AF_INET, address)) ||
            (settings->family != HM_FAMILY_INET && machine_route(host, AF_INET6, address));
+}
+
+bool machine_is_loopback(const char *host) {
+    struct in_addr four;
+    struct in6_addr six;
+    if (inet_pton(AF_INET, host, &four) == 1)
+        return ntohl(four.s_addr) >> IN_CLASSA_NSHIFT == IN_LOOPBACKNET;
+    if (inet_pton(AF_INET6, host, &six) == 1)
+        return IN6_IS_ADDR_LOOPBACK(&six);
+    return strcasecmp(host, "localhost") == 0;
 }
 
 #define FUNCTIONS(entry)                  \

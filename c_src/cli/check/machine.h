@@ -12,6 +12,8 @@ enum { HOST_BYTES = 256 };
 
 /* The address from which this machine reaches a host. Sends nothing to that host. */
 bool machine_address_towards(const char *host, const struct settings *settings, char address[HOST_BYTES]);
+/* Whether a host is localhost or a loopback address. */
+bool machine_is_loopback(const char *host);
 /* The first DNS name of the certificate in a PEM file. */
 bool machine_certificate_name(const char *path, char name[HOST_BYTES]);
 /* Starts epmd as a child process. Returns its pid, or 0. */

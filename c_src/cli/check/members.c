@@ -77,6 +77,17 @@ bool member_knows(const struct member *member, const char *node) {
            list_has_atom(member->answers[ASK_HIDDEN].value, node);
 }
 
+bool member_may_have_groups(const struct member *member, struct probe *probe) {
+    struct answer loaded = {0};
+    if (member->neighbour)
+        probe_call(probe, member->neighbour->name, &loaded, "rpc", "call", "[~a, erlang, module_loaded, [pg], ~u]", member->name,
+                   probe->setup.settings->timeout_ms);
+    probe_wait(probe);
+    bool may_have = !hm_is_atom(loaded.value, "false");
+    answer_clear(&loaded);
+    return may_have;
+}
+
 static unsigned number_or_zero(hm_term term) {
     uint64_t number;
     return hm_get_uint64(term, &number) && number <= UINT32_MAX ? (unsigned)number : 0;
@@ -141,8 +152,11 @@ static void members_add_peers(struct members *members, const struct member *memb
     if (hm_list_begin(member->answers[ASK_NODES].value, &nodes))
         for (hm_term node; hm_list_next(&nodes, &node);) {
             struct member *peer = strchr(text_or(node, "", name, sizeof name), '@') ? members_add(members, name) : NULL;
-            if (peer)
-                peer->listed = true;
+            if (!peer)
+                continue;
+            peer->listed = true;
+            if (!peer->neighbour || !peer->neighbour->has_settings)
+                peer->neighbour = member;
         }
 }
 

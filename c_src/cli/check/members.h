@@ -18,6 +18,7 @@ struct member {
     struct member *next;
     char name[HM_ATOM_BYTES];
     bool listed; /* it is NODE, or a member is connected to it; otherwise only the options name it */
+    const struct member *neighbour; /* a reached member that is connected to it, or NULL */
     bool visited, reached, discovered;
     struct answer dial, back, answers[ASK_COUNT];
     enum dial_back dial_back;
@@ -46,6 +47,8 @@ void members_fini(struct members *members);
 bool member_runs(const struct member *member, const char *application);
 /* Whether the member has this name, or is connected to a node of this name. */
 bool member_knows(const struct member *member, const char *node);
+/* For a member that was not reached. False if its neighbour finds that it has never run pg, like a plain shell. */
+bool member_may_have_groups(const struct member *member, struct probe *probe);
 /* The value of a key in a keyword list. Its size is 0 if there is none. */
 hm_term keyword_value(hm_term list, const char *key);
 

@@ -113,6 +113,8 @@ bool plan_unset(struct plan *plan, const char *name) {
         return false;
     if (option->kind == KIND_NUMBER) {
         *(uint64_t *)field = 0;
+    } else if (option->kind == KIND_PORTS) {
+        *(struct port_range *)field = (struct port_range){0};
     } else {
         free(*(char **)field);
         *(char **)field = NULL;

@@ -19,7 +19,7 @@ void plan_fini(struct plan *plan);
 bool plan_set(struct plan *plan, const char *name, const char *format, ...) __attribute__((format(printf, 3, 4)));
 /* Removes one item of a list. */
 void plan_remove(struct plan *plan, const char *name, size_t index);
-/* Removes a text or number. Returns false unless it came from the command line, since a command cannot unset a variable or a line of a file. */
+/* Removes a text, number or port. Returns false unless it came from the command line, since a command cannot unset a variable or a line of a file. */
 bool plan_unset(struct plan *plan, const char *name);
 
 /* The node's name as it was given, with or without a host. */

@@ -7,6 +7,7 @@
 
 #include <event2/event.h>
 
+#include <hermod/log.h>
 #include <hermod/rpc.h>
 
 #include "cli/node/tool.h"
@@ -46,6 +47,17 @@ static void probe_remove_socket_file(const hm_node *node) {
         unlink(node->listen + prefix);
 }
 
+/* Only the log says why an incoming handshake failed. Those lines begin with "node=NAME ". */
+static void probe_on_log(void *arg, enum hm_log_level level, const char *id, const char *text) {
+    struct probe *probe = arg;
+    bool is_refusal = level == HM_LOG_WARN && strncmp(id, "hs.", strlen("hs.")) == 0;
+    const char *space = strchr(text, ' ');
+    if (is_refusal && space)
+        snprintf(probe->refusal, sizeof probe->refusal, "%s", space + 1);
+    if (probe->prints_log && (!is_refusal || probe->prints_handshakes))
+        log_lines_write(&probe->setup.log, level, id, text);
+}
+
 bool probe_open(struct probe *probe, struct event_base *base, struct answer *outcome) {
     static const struct hm_server_class probe_class = {.module = "hermod_check", .init = probe_init_process};
     const struct settings *settings = probe->setup.settings;
@@ -55,11 +67,15 @@ bool probe_open(struct probe *probe, struct event_base *base, struct answer *out
     options->epmd_start = NULL;
     if (options->setup_ms > settings->timeout_ms)
         options->setup_ms = (uint32_t)settings->timeout_ms;
-    if (option_source(settings, "log-level") != SOURCE_ARGUMENT)
-        options->log = NULL;
+    probe->prints_log = option_source(settings, "log-level") == SOURCE_ARGUMENT;
+    options->log = probe_on_log;
+    options->log_arg = probe;
     outcome->error = node_setup_node(&probe->setup, base, &probe->node, outcome->why, sizeof outcome->why);
     if (outcome->error)
         return false;
+    probe->prints_handshakes = log_wants(probe->node->dist.log, LOG_WARN, "hs.tls");
+    if (!probe->prints_handshakes)
+        hm_log_set_level(probe->node, "hs", HM_LOG_WARN);
     answer_begin(outcome, probe);
     int error = hm_server_start(probe->node, &probe_class, NULL, probe, NULL);
     if (!error)

@@ -15,6 +15,8 @@ struct probe {
     hm_node *node;
     hm_process *self;
     unsigned pending;
+    bool prints_log, prints_handshakes;
+    char refusal[400]; /* why the last handshake failed, as a sentence without its subject; the owner may clear it */
 };
 
 /* Starts zeroed, and must not move until probe_wait returns. */

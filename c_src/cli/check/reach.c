@@ -69,7 +69,7 @@ static bool reach_guess(struct check *check, const struct member *target) {
 
 static void reach_complain(struct check *check, enum severity severity, const struct member *member) {
     const char *why = member->dial.why;
-    check_find(check, severity, "dial", "Hermod cannot connect to %s: %s%s%s", member->name, why, *why && why[strlen(why) - 1] == '?' ? "" : ".",
+    check_find(check, severity, "dial", "Hermod cannot connect to %s: %s%s%s", member->name, why, check_full_stop(why),
                reach_advice(&check->plan.settings, &member->dial));
 }
 
@@ -81,7 +81,7 @@ static void reach_add_connects(struct check *check) {
         if (node_argument_read(&node, settings->connect.items[i], settings, why, sizeof why) || node.long_names != check->target.long_names) {
             check_find(check, FINDING_PROBLEM, "connect", "--connect %s is not a %s node name. Leave it out.", settings->connect.items[i],
                        check->target.long_names ? "long" : "short");
-            plan_remove(&check->plan, "connect", i);
+            check_remove_connect(check, i);
             continue;
         }
         if (strcmp(node.text, check->name) != 0)
@@ -106,8 +106,12 @@ static void reach_judge_answers(struct check *check, const struct member *member
     for (size_t i = 0; i < ASK_COUNT; i++) {
         const struct answer *answer = &member->answers[i];
         if (answer->error && (answer->error != HM_EEXIT || i == ASK_NODES)) {
-            check_find(check, FINDING_PROBLEM, "unanswered", "%s does not answer calls (%s), so the check is incomplete.", member->name, answer->why);
-            check_hide(check);
+            bool is_target = member == check->members.first;
+            enum severity severity = check->given->hidden ? FINDING_NOTE : FINDING_PROBLEM;
+            check_find(check, is_target ? FINDING_BLOCKER : severity, "unanswered", "%s does not answer calls (%s), so the check is incomplete.",
+                       member->name, answer->why);
+            if (!is_target)
+                check_hide(check);
             return;
         }
     }
@@ -134,9 +138,10 @@ void check_reach(struct check *check) {
             reach_judge_answers(check, member);
             continue;
         }
-        if (member->listed && reach_use_epmd(check))
+        if (member->listed && check_needs(check, member) && reach_use_epmd(check))
             return;
-        reach_complain(check, FINDING_PROBLEM, member);
+        bool is_expected = !check->given->hidden || check_connect_index(check, member) >= 0;
+        reach_complain(check, is_expected ? FINDING_PROBLEM : FINDING_NOTE, member);
         if (member->listed)
             check_hide(check);
     }

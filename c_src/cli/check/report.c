@@ -29,6 +29,10 @@ void check_find(struct check *check, enum severity severity, const char *id, con
     strcpy((*place)->text, text);
 }
 
+const char *check_full_stop(const char *why) {
+    return *why && why[strlen(why) - 1] == '?' ? "" : ".";
+}
+
 bool check_has(const struct check *check, enum severity severity) {
     for (const struct finding *finding = check->findings; finding; finding = finding->next)
         if (finding->severity >= severity)

@@ -70,9 +70,11 @@ static int check_init(hm_process *self, void *argument) {
     return hm_monitor_nodes(self, true, true);
 }
 
+bool hidden_check_shares_groups(const struct settings *settings) {
+    return settings->phoenix_pubsub.count || settings->phoenix_presence.count || settings->bus.count || settings->pg_scope.count || settings->pg_join.count;
+}
+
 int hidden_check_start(hm_node *node, const struct settings *settings) {
     static const struct hm_server_class check_class = {.module = "hermod_hidden_check", .init = check_init, .info = check_on_info};
-    bool shares = settings->phoenix_pubsub.count || settings->phoenix_presence.count || settings->bus.count || settings->pg_scope.count ||
-                  settings->pg_join.count;
-    return settings->hidden && shares ? hm_server_start(node, &check_class, NULL, NULL, NULL) : HM_OK;
+    return settings->hidden && hidden_check_shares_groups(settings) ? hm_server_start(node, &check_class, NULL, NULL, NULL) : HM_OK;
 }

@@ -10,6 +10,8 @@
 
 #include "cli/program/options.h"
 
+/* Whether a hidden node with these settings exchanges group members or broadcasts with its peers. */
+bool hidden_check_shares_groups(const struct settings *settings);
 /* Starts the process if the settings call for it. Returns 0 or an enum hm_error. */
 int hidden_check_start(hm_node *node, const struct settings *settings);
 
