@@ -12,6 +12,7 @@
 #ifndef HM_BASE_PLATFORM_H
 #define HM_BASE_PLATFORM_H
 
+#include <pthread.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -133,6 +134,10 @@ void platform_end_first(void);
 socklen_t platform_abstract_address(struct sockaddr_un *address, const char *name);
 
 struct timespec platform_changed(const struct stat *file);
+
+/* A condition variable whose deadlines are on CLOCK_MONOTONIC. The wait returns false when the deadline has passed. */
+void platform_condition_init(pthread_cond_t *condition);
+bool platform_condition_wait(pthread_cond_t *condition, pthread_mutex_t *lock, int64_t deadline_ns);
 
 /* A thread's position when a signal arrived. `context` below is the third argument of the signal handler. */
 struct platform_registers {

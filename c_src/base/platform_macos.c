@@ -153,3 +153,15 @@ void platform_take_back_call(struct platform_registers *registers) {
 bool platform_speaks_utf8(void) {
     return true;
 }
+
+void platform_condition_init(pthread_cond_t *condition) {
+    pthread_cond_init(condition, NULL);
+}
+
+bool platform_condition_wait(pthread_cond_t *condition, pthread_mutex_t *lock, int64_t deadline_ns) {
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    int64_t left_ns = deadline_ns - ((int64_t)now.tv_sec * 1000000000 + now.tv_nsec);
+    struct timespec left = {.tv_sec = left_ns / 1000000000, .tv_nsec = left_ns % 1000000000};
+    return left_ns > 0 && pthread_cond_timedwait_relative_np(condition, lock, &left) == 0;
+}

@@ -189,9 +189,11 @@
     HM_JOIN(HM_JOIN(HM_CALL_, fixed), HM_JOIN(HM_ANY_, HM_COUNT(__VA_ARGS__))(__VA_ARGS__))(function, __VA_ARGS__)
 #define HM_CALL_11(function, ...) (function)(__VA_ARGS__)
 #define HM_CALL_21(function, ...) (function)(__VA_ARGS__)
+#define HM_CALL_41(function, ...) (function)(__VA_ARGS__)
 #define HM_CALL_51(function, ...) (function)(__VA_ARGS__)
 #define HM_CALL_10(function, a, ...) (function)(a, HM_TYPED, HM_TYPES(__VA_ARGS__), __VA_ARGS__)
 #define HM_CALL_20(function, a, b, ...) (function)(a, b, HM_TYPED, HM_TYPES(__VA_ARGS__), __VA_ARGS__)
+#define HM_CALL_40(function, a, b, c, d, ...) (function)(a, b, c, d, HM_TYPED, HM_TYPES(__VA_ARGS__), __VA_ARGS__)
 #define HM_CALL_50(function, a, b, c, d, e, ...) (function)(a, b, c, d, e, HM_TYPED, HM_TYPES(__VA_ARGS__), __VA_ARGS__)
 
 #elif defined(__cplusplus) && __cplusplus >= 201103L && !defined(HM_UNTYPED)

@@ -1,0 +1,152 @@
+/* The public functions that call and send. They check their arguments on the calling thread, and turn them into a question. */
+#include <stdarg.h>
+
+#include "api/client/private.h"
+
+enum { SEND_TIMEOUT_MS = 5000, MAX_ARITY = 255 };
+
+static hm_term name_in(unsigned char room[HM_ATOM_ROOM], const char *name) {
+    return name && hm_is_utf8(name, strlen(name)) ? hm_atom_in(room, name) : (hm_term){0};
+}
+
+static bool is_name(hm_term term) {
+    char text[HM_ATOM_BYTES];
+    size_t size;
+    return term.size && hm_term_type(term) == HM_TYPE_ATOM && hm_get_text(term, text, sizeof text, &size) && size && size == strlen(text);
+}
+
+static bool is_address(hm_term to) {
+    hm_term parts[2];
+    if (hm_tuple_elements(to, 2, parts))
+        return hm_is_atom(parts[0], "global") || (is_name(parts[0]) && is_name(parts[1]));
+    return is_name(to) || (to.size && hm_term_type(to) == HM_TYPE_PID);
+}
+
+static bool is_argument_list(hm_term term) {
+    struct hm_list list;
+    hm_term element;
+    if (!hm_list_begin(term, &list) || hm_list_length(term) > MAX_ARITY)
+        return false;
+    while (hm_list_next(&list, &element))
+        continue;
+    return hm_list_end(&list, NULL);
+}
+
+static int question_check(const struct question *question) {
+    if (!question->body.size)
+        return client_fail(HM_EINVAL, "the term has size 0, like that of a failed builder");
+    if (question->kind != REQUEST_RPC)
+        return is_address(question->to) ? HM_OK : client_fail(HM_EINVAL, "the address must be a pid, a name, {Name, Node} or {global, Name}");
+    if (!question->module || !question->function)
+        return client_fail(HM_EINVAL, "the module or the function is NULL");
+    return is_argument_list(question->body) ? HM_OK : client_fail(HM_EINVAL, "the arguments must be a list of at most 255 terms, such as [] or [~i]");
+}
+
+static int ask_with_term(hm_client *client, const struct question *question, hm_term *answer, struct hm_client_exception *exception) {
+    if (answer)
+        *answer = (hm_term){0};
+    if (exception)
+        *exception = (struct hm_client_exception){.kind = HM_RPC_RETURN};
+    int error = caller_enter(client);
+    if (error)
+        return error;
+    error = question_check(question);
+    if (!error)
+        error = client_ask(client, question, answer, exception);
+    caller_leave(client);
+    return error;
+}
+
+static int question_fill(struct question *question, hm_build *build, const char *pattern, va_list values) {
+    if (!build)
+        return client_fail(HM_ENOMEM, "%s", hm_strerror(HM_ENOMEM));
+    hm_put_vformat(build, pattern, values);
+    int error = hm_build_error(build);
+    if (error)
+        return client_fail(error, "%s", error == HM_EINVAL ? "the pattern and its values do not make a valid term" : hm_strerror(error));
+    question->body = hm_build_term(build);
+    return question_check(question);
+}
+
+static int ask_with_pattern(hm_client *client, struct question question, const char *name, hm_term *answer, const char *pattern, va_list values) {
+    unsigned char room[HM_ATOM_ROOM];
+    if (answer)
+        *answer = (hm_term){0};
+    int error = caller_enter(client);
+    if (error)
+        return error;
+    question.to = name_in(room, name);
+    hm_build *build = hm_build_new();
+    error = question_fill(&question, build, pattern, values);
+    if (!error)
+        error = client_ask(client, &question, answer, NULL);
+    hm_build_free(build);
+    caller_leave(client);
+    return error;
+}
+
+int (hm_client_rpc)(hm_client *client, int64_t timeout_ms, hm_term *answer, const char *module, const char *function, const char *pattern, ...) {
+    struct question question = {.kind = REQUEST_RPC, .module = module, .function = function, .timeout_ms = timeout_ms};
+    va_list values;
+    va_start(values, pattern);
+    int error = ask_with_pattern(client, question, NULL, answer, pattern, values);
+    va_end(values);
+    return error;
+}
+
+int (hm_client_call)(hm_client *client, int64_t timeout_ms, hm_term *answer, const char *name, const char *pattern, ...) {
+    struct question question = {.kind = REQUEST_CALL, .timeout_ms = timeout_ms};
+    va_list values;
+    va_start(values, pattern);
+    int error = ask_with_pattern(client, question, name, answer, pattern, values);
+    va_end(values);
+    return error;
+}
+
+int (hm_client_cast)(hm_client *client, const char *name, const char *pattern, ...) {
+    struct question question = {.kind = REQUEST_CAST, .timeout_ms = SEND_TIMEOUT_MS};
+    va_list values;
+    va_start(values, pattern);
+    int error = ask_with_pattern(client, question, name, NULL, pattern, values);
+    va_end(values);
+    return error;
+}
+
+int (hm_client_send)(hm_client *client, const char *name, const char *pattern, ...) {
+    struct question question = {.kind = REQUEST_SEND, .timeout_ms = SEND_TIMEOUT_MS};
+    va_list values;
+    va_start(values, pattern);
+    int error = ask_with_pattern(client, question, name, NULL, pattern, values);
+    va_end(values);
+    return error;
+}
+
+int hm_client_rpc_term(hm_client *client, int64_t timeout_ms, hm_term *answer, const char *module, const char *function, hm_term arguments,
+                       struct hm_client_exception *exception) {
+    struct question question = {.kind = REQUEST_RPC, .module = module, .function = function, .body = arguments, .timeout_ms = timeout_ms};
+    return ask_with_term(client, &question, answer, exception);
+}
+
+int hm_client_call_term(hm_client *client, int64_t timeout_ms, hm_term *answer, hm_term to, hm_term request) {
+    struct question question = {.kind = REQUEST_CALL, .to = to, .body = request, .timeout_ms = timeout_ms};
+    return ask_with_term(client, &question, answer, NULL);
+}
+
+int hm_client_cast_term(hm_client *client, hm_term to, hm_term message) {
+    struct question question = {.kind = REQUEST_CAST, .to = to, .body = message, .timeout_ms = SEND_TIMEOUT_MS};
+    return ask_with_term(client, &question, NULL, NULL);
+}
+
+int hm_client_send_term(hm_client *client, hm_term to, hm_term message) {
+    struct question question = {.kind = REQUEST_SEND, .to = to, .body = message, .timeout_ms = SEND_TIMEOUT_MS};
+    return ask_with_term(client, &question, NULL, NULL);
+}
+
+int hm_client_register(hm_client *client, const char *name) {
+    unsigned char room[HM_ATOM_ROOM];
+    hm_term atom = name_in(room, name);
+    if (!is_name(atom))
+        return client_fail(HM_ENAME, "a name must have 1 to 255 bytes of UTF-8");
+    struct question question = {.kind = REQUEST_REGISTER, .to = atom, .body = atom, .timeout_ms = -1};
+    return ask_with_term(client, &question, NULL, NULL);
+}

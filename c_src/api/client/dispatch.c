@@ -1,0 +1,267 @@
+/*
+ * The node's half of a request. request_advance takes the next step: it connects, waits for room, looks a name up, or sends.
+ *
+ * A request never waits in the queue of a peer that is being dialled. So its caller learns why connecting failed, and can still withdraw it.
+ */
+#include <stdio.h>
+
+#include <hermod/global.h>
+
+#include "api/client/private.h"
+#include "node/peers.h"
+
+enum { RETRY_MS = 2 }; /* between two looks at a busy peer */
+
+static void request_advance(struct request *request);
+
+static bool dispatch_is_connected(const hm_client *client, const hm_node_name *name) {
+    const struct peer *peer = peers_find(client->node, name);
+    return name == client->node->name || (peer && peer_is_up(peer));
+}
+
+void dispatch_note_room(hm_client *client) {
+    atomic_store(&client->has_room, dispatch_is_connected(client, client->peer) && !hm_is_busy(client->node, client->peer));
+}
+
+/* ---- outcomes ---- */
+
+static void request_forget(struct request *request) {
+    TAILQ_REMOVE(&request->client->active, request, link);
+    request->client = NULL;
+    request_release(request);
+}
+
+static void request_finish(struct request *request, int error) {
+    hm_client *client = request->client;
+    dispatch_note_room(client);
+    if (request->is_awaited) {
+        request->error = error;
+        pthread_mutex_lock(&client->lock);
+        request->is_done = true;
+        pthread_mutex_unlock(&client->lock);
+        pthread_cond_signal(&request->changed);
+    } else if (error) {
+        log_warn(&client->node->log, "server.post", "a client's message of %zu bytes was not sent: %s", request->question.body.size, hm_strerror(error));
+    }
+    request_forget(request);
+}
+
+static enum hm_verdict request_on_reply(hm_process *self, void *arg, int error, hm_term reply) {
+    struct request *request = arg;
+    (void)self;
+    if ((error == HM_OK || error == HM_EEXIT) && reply.size && hm_term_copy(reply, &request->answer) != HM_OK)
+        error = HM_ENOMEM;
+    request_finish(request, error);
+    return HM_CONTINUE;
+}
+
+static enum hm_verdict request_on_result(hm_process *self, void *arg, const struct hm_rpc_result *result) {
+    struct request *request = arg;
+    request->exception.kind = result->kind;
+    bool lacks_memory = result->stack.size && hm_term_copy(result->stack, &request->exception.stack) != HM_OK;
+    return request_on_reply(self, request, lacks_memory ? HM_ENOMEM : result->error, result->value);
+}
+
+/* ---- the steps before sending ---- */
+
+/* Rounded up, so that a call never times out early. */
+static int64_t request_left_ms(const struct request *request) {
+    if (request->deadline.ns == CLIENT_NEVER.ns)
+        return -1;
+    int64_t left_ms = mono_ms_between(mono_now(), request->deadline);
+    return left_ms < 0 ? 0 : left_ms + 1;
+}
+
+static void request_on_connected(void *arg, int error, const char *text) {
+    struct request *request = arg;
+    if (!request->client) {
+        request_release(request);
+        return;
+    }
+    atomic_fetch_sub(&request->holders, 1); /* the list of active requests still holds it */
+    if (!error) {
+        request_advance(request);
+        return;
+    }
+    if (asprintf(&request->detail, "no connection to %s: %s", hm_node_name_text(request->destination), *text ? text : hm_strerror(error)) < 0)
+        request->detail = NULL;
+    /* One code means "the node is away" to a call, whichever step of connecting found that out. */
+    bool keeps_code = error == HM_ENOMEM || error == HM_ECOOKIE || (request->question.kind == REQUEST_CONNECT && error != HM_ENOENT);
+    request_finish(request, keeps_code ? error : HM_ENOCONNECTION);
+}
+
+/* hm_connect cannot be cancelled, so its callback holds the request. */
+static int request_connect(struct request *request) {
+    int error = hm_connect(request->client->node, request->destination, request_on_connected, request);
+    if (!error)
+        atomic_fetch_add(&request->holders, 1);
+    return error;
+}
+
+static int request_wait_for_room(struct request *request) {
+    hm_client *client = request->client;
+    request->needs_room = true;
+    if (!client->retry.is_set)
+        alarm_set_ms(client->node->alarms, &client->retry, RETRY_MS);
+    return HM_OK;
+}
+
+static int request_look_up(struct request *request, const char *module, const char *function, hm_term name, hm_rpc_done *done) {
+    hm_client *client = request->client;
+    hm_build *arguments = hm_build_new();
+    if (!arguments)
+        return HM_ENOMEM;
+    hm_put_format(arguments, "[~t]", name);
+    struct hm_rpc call = HM_RPC(client->peer, module, function, hm_build_term(arguments), request_left_ms(request));
+    int error = hm_build_error(arguments);
+    if (!error)
+        error = hm_rpc_call(client->process, &call, done, request);
+    hm_build_free(arguments);
+    return error;
+}
+
+static enum hm_verdict request_on_global_pid(hm_process *self, void *arg, const struct hm_rpc_result *result) {
+    struct request *request = arg;
+    if (result->error)
+        return request_on_result(self, request, result);
+    if (hm_get_pid(self->node, result->value, &request->global_pid))
+        request_advance(request);
+    else
+        request_finish(request, HM_ENOPROC);
+    return HM_CONTINUE;
+}
+
+/* A BEAM sends a process's log events to the node of its group leader. With the peer's `user`, output and log stay there, as with ei_rpc. */
+static enum hm_verdict request_on_leader(hm_process *self, void *arg, const struct hm_rpc_result *result) {
+    struct request *request = arg;
+    hm_client *client = request->client;
+    if (result->error && result->error != HM_EEXIT)
+        return request_on_result(self, request, result);
+    if (result->error || !hm_get_pid(self->node, result->value, &client->leader))
+        client->leader = HM_NO_PID;
+    client->knows_leader = true;
+    request_advance(request);
+    return HM_CONTINUE;
+}
+
+/* ---- sending ---- */
+
+struct receiver {
+    hm_address address;
+    hm_term global_name; /* not of size 0: the peer has to look this name up first */
+    char name[HM_ATOM_BYTES];
+};
+
+static int request_find_receiver(struct request *request, struct receiver *receiver) {
+    hm_node *node = request->client->node;
+    hm_term to = request->question.to, parts[2];
+    size_t size;
+    receiver->address = hm_to_pid(request->global_pid);
+    receiver->global_name = (hm_term){0};
+    request->destination = request->client->peer;
+    bool is_pair = hm_tuple_elements(to, 2, parts);
+    if (is_pair && hm_is_atom(parts[0], "global")) {
+        if (!receiver->address.pid.node)
+            receiver->address.pid = hm_global_whereis(node, parts[1]);
+        if (!receiver->address.pid.node)
+            receiver->global_name = parts[1];
+    } else if (to.size && hm_term_type(to) == HM_TYPE_PID) {
+        if (!hm_get_pid(node, to, &receiver->address.pid))
+            return HM_ELIMIT;
+    } else if (to.size) {
+        if (is_pair && hm_get_text(parts[1], receiver->name, sizeof receiver->name, &size))
+            request->destination = hm_node_find(node, receiver->name);
+        if (!request->destination || !hm_get_text(is_pair ? parts[0] : to, receiver->name, sizeof receiver->name, &size))
+            return HM_ENAME;
+        receiver->address = hm_to_name_at(receiver->name, request->destination);
+    }
+    if (receiver->address.pid.node)
+        request->destination = receiver->address.pid.node;
+    return HM_OK;
+}
+
+static void request_send(struct request *request, hm_address to) {
+    hm_client *client = request->client;
+    const struct question *question = &request->question;
+    enum request_fate unsent = REQUEST_UNSENT;
+    int error = HM_OK;
+    if (!atomic_compare_exchange_strong(&request->fate, &unsent, REQUEST_SENT)) {
+        error = HM_ETIMEOUT;
+    } else if (question->kind == REQUEST_RPC) {
+        struct hm_rpc call = HM_RPC(client->peer, question->module, question->function, question->body, request_left_ms(request));
+        call.leader = client->leader;
+        error = hm_rpc_call(client->process, &call, request_on_result, request);
+    } else if (question->kind == REQUEST_CALL) {
+        error = hm_call(client->process, to, question->body, request_left_ms(request), request_on_reply, request);
+    } else if (question->kind == REQUEST_CAST) {
+        error = hm_cast(client->process, to, question->body);
+    } else if (question->kind == REQUEST_SEND) {
+        error = hm_send(client->process, to, question->body);
+    }
+    if (error || (question->kind != REQUEST_RPC && question->kind != REQUEST_CALL))
+        request_finish(request, error);
+}
+
+static void request_advance(struct request *request) {
+    hm_client *client = request->client;
+    struct receiver receiver;
+    request->needs_room = false;
+    int error = atomic_load(&request->fate) == REQUEST_WITHDRAWN ? HM_ETIMEOUT : request_find_receiver(request, &receiver);
+    if (error) {
+        request_finish(request, error);
+        return;
+    }
+    if (request->question.kind == REQUEST_REGISTER)
+        request_finish(request, hm_register(client->process, receiver.name));
+    else if (request->is_awaited && !dispatch_is_connected(client, request->destination))
+        error = request_connect(request);
+    else if (request->is_awaited && hm_is_busy(client->node, request->destination))
+        error = request_wait_for_room(request);
+    else if (receiver.global_name.size)
+        error = request_look_up(request, "global", "whereis_name", receiver.global_name, request_on_global_pid);
+    else if (request->question.kind == REQUEST_RPC && !client->knows_leader)
+        error = request_look_up(request, "erlang", "whereis", ATOM_TERM("user"), request_on_leader);
+    else
+        request_send(request, receiver.address);
+    if (error)
+        request_finish(request, error);
+}
+
+/* ---- all requests of a client ---- */
+
+bool dispatch_queue(hm_client *client) {
+    struct request *request, *next;
+    pthread_mutex_lock(&client->lock);
+    bool is_open = !client->closed_because;
+    struct request *first = TAILQ_FIRST(&client->queue);
+    TAILQ_FOREACH(request, &client->queue, link)
+        request->is_queued = false;
+    TAILQ_CONCAT(&client->active, &client->queue, link);
+    client->queue_bytes = 0;
+    client->wakes++;
+    pthread_mutex_unlock(&client->lock);
+
+    for (request = first; request; request = next) {
+        next = TAILQ_NEXT(request, link);
+        if (is_open || !request->is_awaited)
+            request_advance(request);
+    }
+    return is_open;
+}
+
+void dispatch_on_retry(struct alarm *alarm) {
+    hm_client *client = alarm_owner(alarm, hm_client, retry);
+    for (struct request *request = TAILQ_FIRST(&client->active), *next; request; request = next) {
+        next = TAILQ_NEXT(request, link);
+        if (request->needs_room)
+            request_advance(request);
+    }
+}
+
+void dispatch_end(hm_client *client) {
+    alarm_clear(client->node->alarms, &client->retry);
+    for (struct request *request = TAILQ_FIRST(&client->active), *next; request; request = next) {
+        next = TAILQ_NEXT(request, link);
+        request_forget(request);
+    }
+}

@@ -1,0 +1,125 @@
+/* The messages that wait for hm_client_receive. A full inbox drops new messages, and remembers where they are missing. */
+#include <stdlib.h>
+
+#include "api/client/private.h"
+
+struct letter {
+    STAILQ_ENTRY(letter) link;
+    hm_term message;
+    uint64_t gap; /* messages that are missing after this one */
+};
+
+void inbox_init(struct inbox *inbox, size_t max_count, size_t max_bytes) {
+    *inbox = (struct inbox){.max_count = max_count, .max_bytes = max_bytes};
+    STAILQ_INIT(&inbox->letters);
+    platform_condition_init(&inbox->changed);
+}
+
+static hm_term inbox_take(struct inbox *inbox) {
+    struct letter *letter = STAILQ_FIRST(&inbox->letters);
+    hm_term message = letter->message;
+    STAILQ_REMOVE_HEAD(&inbox->letters, link);
+    inbox->count--;
+    inbox->bytes -= message.size;
+    inbox->gap = letter->gap;
+    free(letter);
+    return message;
+}
+
+void inbox_fini(struct inbox *inbox) {
+    while (inbox->count)
+        hm_term_free(inbox_take(inbox));
+    pthread_cond_destroy(&inbox->changed);
+}
+
+static bool inbox_append(struct inbox *inbox, hm_term message) {
+    if (inbox->count >= inbox->max_count || inbox->bytes + message.size > inbox->max_bytes)
+        return false;
+    struct letter *letter = calloc(1, sizeof *letter);
+    if (!letter || hm_term_copy(message, &letter->message) != HM_OK) {
+        free(letter);
+        return false;
+    }
+    STAILQ_INSERT_TAIL(&inbox->letters, letter, link);
+    inbox->newest = letter;
+    inbox->count++;
+    inbox->bytes += message.size;
+    return true;
+}
+
+void inbox_put(hm_client *client, hm_term message) {
+    struct inbox *inbox = &client->inbox;
+    hm_process *process = client->process;
+    uint64_t dropped = 0;
+    if (!process->mailbox.count) { /* a burst can overflow the process's own mailbox first */
+        dropped = process->drops;
+        process->drops = 0;
+    }
+    pthread_mutex_lock(&client->lock);
+    if (!inbox_append(inbox, message)) {
+        dropped++;
+        client->node->counters.mailbox_drops++;
+    }
+    uint64_t *gap = inbox->count ? &inbox->newest->gap : &inbox->gap;
+    bool is_new_gap = dropped && !*gap;
+    *gap += dropped;
+    pthread_mutex_unlock(&client->lock);
+    pthread_cond_broadcast(&inbox->changed);
+    if (is_new_gap)
+        log_warn(&client->node->log, "process.mailbox_full", "the mailbox of a client is full: new messages are dropped until it calls hm_client_receive");
+}
+
+/* A program that begins to receive later has no use for the news of an earlier connection. */
+void inbox_note_connection(hm_client *client, bool is_up) {
+    struct inbox *inbox = &client->inbox;
+    pthread_mutex_lock(&client->lock);
+    if (!is_up || !inbox->was_read)
+        inbox->has_lost_peer = !is_up;
+    pthread_mutex_unlock(&client->lock);
+    pthread_cond_broadcast(&inbox->changed);
+}
+
+static int inbox_await(hm_client *client, int64_t timeout_ms, hm_term *message) {
+    struct inbox *inbox = &client->inbox;
+    struct mono deadline = client_deadline(timeout_ms);
+    bool is_in_time = timeout_ms != 0;
+    inbox->was_read = true;
+    while (is_in_time && !client->closed_because && !inbox->gap && !inbox->count && !inbox->has_lost_peer)
+        is_in_time = client_wait(client, &inbox->changed, deadline);
+    if (client->closed_because)
+        return client_fail(HM_ESTATE, "%s", client->closed_because);
+    if (inbox->gap) {
+        unsigned long long dropped = inbox->gap;
+        inbox->gap = 0;
+        return client_fail(HM_ELIMIT, "the client's mailbox was full, and dropped %llu message%s", dropped, dropped == 1 ? "" : "s");
+    }
+    if (inbox->count) {
+        *message = inbox_take(inbox);
+        return HM_OK;
+    }
+    if (inbox->has_lost_peer) {
+        inbox->has_lost_peer = false;
+        return client_fail(HM_ENOCONNECTION, "the connection to %s was lost", client->peer_text);
+    }
+    return client_fail(HM_ETIMEOUT, "no message within %lld ms", (long long)timeout_ms);
+}
+
+int hm_client_receive(hm_client *client, int64_t timeout_ms, hm_term *answer) {
+    hm_term message = {0};
+    if (answer)
+        *answer = message;
+    int error = caller_enter(client);
+    if (error)
+        return error;
+    pthread_mutex_lock(&client->lock);
+    error = client_check_caller(client);
+    if (!error)
+        error = inbox_await(client, timeout_ms, &message);
+    pthread_mutex_unlock(&client->lock);
+    if (answer)
+        *answer = message;
+    else
+        hm_term_free(message);
+    caller_leave(client);
+    return error;
+}

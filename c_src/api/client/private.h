@@ -1,0 +1,138 @@
+/* api/client/private: what the files of the client share. */
+#ifndef HM_API_CLIENT_PRIVATE_H
+#define HM_API_CLIENT_PRIVATE_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "api/client/client.h"
+#include "base/platform.h"
+#include "node/process.h"
+
+#define CLIENT_NEVER ((struct mono){INT64_MAX})
+
+enum request_kind { REQUEST_CONNECT, REQUEST_REGISTER, REQUEST_RPC, REQUEST_CALL, REQUEST_CAST, REQUEST_SEND };
+
+/* The node's thread and a caller that gives up race to change UNSENT, so the caller knows whether its request has left. */
+enum request_fate { REQUEST_UNSENT, REQUEST_SENT, REQUEST_WITHDRAWN };
+
+/* What a caller asks for. */
+struct question {
+    enum request_kind kind;
+    hm_term to, body;
+    const char *module, *function;
+    int64_t timeout_ms;
+};
+
+struct request {
+    TAILQ_ENTRY(request) link; /* in `queue`, then in `active` */
+    LIST_ENTRY(request) waiting_link;
+    struct question question; /* points into bytes */
+    struct mono deadline;
+    _Atomic unsigned holders;
+    _Atomic enum request_fate fate;
+    bool is_awaited; /* false: a message whose sender has returned already */
+    /* Under the client's lock: */
+    pthread_cond_t changed;
+    bool is_queued, is_done;
+    /* The node's thread, and the caller after is_done: */
+    int error;
+    hm_term answer;
+    struct hm_client_exception exception;
+    char *detail; /* why connecting failed, or NULL */
+    /* The node's thread alone: */
+    hm_client *client; /* NULL when the request is finished */
+    hm_pid global_pid;
+    const hm_node_name *destination;
+    bool needs_room;
+    unsigned char bytes[];
+};
+
+TAILQ_HEAD(request_list, request);
+
+struct inbox {
+    STAILQ_HEAD(, letter) letters;
+    struct letter *newest;
+    size_t count, bytes, max_count, max_bytes;
+    uint64_t gap; /* messages that are missing before the first letter */
+    bool was_read, has_lost_peer;
+    pthread_cond_t changed;
+};
+
+struct hm_client {
+    hm_node *node; /* other threads may read it under the lock, until the client is closed */
+    const hm_node_name *peer;
+    char peer_text[HM_ATOM_BYTES];
+    hm_pid pid;
+    pid_t os_pid;
+    pthread_t creator;
+    struct own_node *own;     /* NULL: attached */
+    _Atomic unsigned holders; /* the user and the process */
+    _Atomic unsigned callers; /* threads inside a function */
+    _Atomic bool has_room;    /* the peer is connected and not busy */
+    _Atomic unsigned wakers;  /* threads that are about to use `wake` outside the lock */
+    struct platform_wake wake;
+    pthread_mutex_t lock;
+    /* Under the lock: */
+    const char *closed_because; /* NULL while it is open */
+    struct request_list queue;
+    size_t queue_bytes;
+    LIST_HEAD(, request) waiting;
+    struct inbox inbox;
+    pthread_cond_t is_unused;
+    uint64_t wakes; /* that the node's thread has handled */
+    /* The node's thread alone: */
+    hm_process *process;
+    struct request_list active;
+    struct alarm retry;
+    hm_pid leader; /* the peer's `user` */
+    bool knows_leader;
+};
+
+/* ---- caller.c: any thread ---- */
+
+/* Counts the thread as a caller, until caller_leave. Don't leave after an error. */
+int caller_enter(hm_client *client);
+void caller_leave(hm_client *client);
+/* Under the lock. Fails if the client is closed, or if this thread runs its node. */
+int client_check_caller(hm_client *client);
+/* Between caller_enter and caller_leave. answer and exception may be NULL. */
+int client_ask(hm_client *client, const struct question *question, hm_term *answer, struct hm_client_exception *exception);
+/* Under the lock. Returns false when the deadline has passed. */
+bool client_wait(hm_client *client, pthread_cond_t *condition, struct mono deadline);
+void request_release(struct request *request);
+
+static inline struct mono client_deadline(int64_t timeout_ms) {
+    return timeout_ms < 0 ? CLIENT_NEVER : mono_after_ms(mono_now(), timeout_ms);
+}
+
+/* ---- why.c: any thread ---- */
+
+/* Explains a failed request, and returns the error. It reads the request's outcome only if is_done. */
+int client_explain(const hm_client *client, const struct request *request, int error, bool is_done);
+
+/* ---- dispatch.c: the node's thread ---- */
+
+/* Starts the queued requests. Returns false if the client is closed. */
+bool dispatch_queue(hm_client *client);
+void dispatch_on_retry(struct alarm *alarm);
+void dispatch_note_room(hm_client *client);
+/* Forgets the active requests of a closed client. */
+void dispatch_end(hm_client *client);
+
+/* ---- inbox.c: the node's thread ---- */
+
+void inbox_init(struct inbox *inbox, size_t max_count, size_t max_bytes);
+void inbox_fini(struct inbox *inbox);
+void inbox_put(hm_client *client, hm_term message);
+void inbox_note_connection(hm_client *client, bool is_up);
+
+/* ---- own_node.c ---- */
+
+bool own_node_is_this_thread(const struct own_node *own);
+/* Waits until the node of a closed client has stopped, and frees it. Returns false if output was left over. */
+bool own_node_close(struct own_node *own);
+/* On the node's thread: the client is closed, so the node stops when its output is written. */
+void own_node_drain(struct own_node *own);
+
+#endif

@@ -1,0 +1,16 @@
+# Builds a standalone program, and a module for `hermod start --load`. Hermod must be installed.
+PKG_CONFIG ?= pkg-config
+CFLAGS ?= -O2 -g -Wall -Wextra
+
+all: client client.so
+
+client: main.c
+	$(CC) $(CFLAGS) -o $@ $< $(shell $(PKG_CONFIG) --cflags --libs hermod)
+
+# The module links no library. It gets Hermod's functions from the program that loads it.
+client.so: server.c
+	$(CC) $(CFLAGS) -fPIC -shared -o $@ $< $(shell $(PKG_CONFIG) --cflags hermod)
+
+clean:
+	rm -f client client.so
+.PHONY: all clean
