@@ -26,6 +26,7 @@ enum {
     GLOBAL_LOCKS,
     GLOBAL_KNOWN,
     GLOBAL_SYNCED,
+    GLOBAL_SUSPENDED,
     PG_GROUPS,
     PG_MEMBERS,
     PG_PEERS,
@@ -50,6 +51,7 @@ static const struct hm_metric METRICS[OTP_METRICS] = {
     [GLOBAL_LOCKS] = {"hermod_global_locks", HM_GAUGE, "Holders of global locks", {0}},
     [GLOBAL_KNOWN] = {"hermod_global_known_nodes", HM_GAUGE, "Nodes that global joined with", {0}},
     [GLOBAL_SYNCED] = {"hermod_global_synced_nodes", HM_GAUGE, "Of these, nodes that are in sync", {0}},
+    [GLOBAL_SUSPENDED] = {"hermod_global_suspended", HM_GAUGE, "1 while this node is outside global for lack of a connection to this member", {"member"}},
     [PG_GROUPS] = {"hermod_pg_groups", HM_GAUGE, "Process groups of a scope", {"scope"}},
     [PG_MEMBERS] = {"hermod_pg_local_members", HM_GAUGE, "Memberships of this node's processes", {"scope"}},
     [PG_PEERS] = {"hermod_pg_peers", HM_GAUGE, "Nodes with the same scope", {"scope"}},
@@ -182,6 +184,11 @@ static void collect(void *arg, size_t metric, hm_metrics_out *out) {
     case PG_PEERS:
     case PG_MONITORS:
         registry_each(node, put_scope, &(struct walk){.metric = metric, .out = out});
+        break;
+    case GLOBAL_SUSPENDED:
+        global = global_stats(node);
+        if (global.missing)
+            put(out, hm_node_name_text(global.missing), 1);
         break;
     case LIMIT:
         global = global_stats(node);

@@ -102,7 +102,7 @@ keep([Message | Rest], Counts, Kept) ->
     case classify(Message) of
         {Way, Kind, Term} ->
             case maps:get({Way, Kind}, Counts, 0) of
-                N when N < 9 ->
+                N when N =:= 0; N < 9, is_tuple(Term) ->
                     keep(Rest, Counts#{{Way, Kind} => N + 1}, [{Way, Kind, N + 1, Term} | Kept]);
                 _ ->
                     keep(Rest, Counts, Kept)
@@ -113,6 +113,7 @@ keep([Message | Rest], Counts, Kept) ->
 
 classify({'$gen_cast', Term}) when is_tuple(Term) -> remote(cast, Term);
 classify({'$gen_call', _, Term}) when is_tuple(Term) -> remote(call, Term);
+classify({'$gen_call', _, get_known}) -> {call, get_known, get_known}; % by its own registrar
 classify(Term) when is_tuple(Term) -> remote(plain, Term);
 classify(_) -> ignore.
 

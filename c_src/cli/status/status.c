@@ -234,6 +234,15 @@ static void put_troubles(hm_term metrics) {
         printf("\nnot registered with epmd now: new connections by name fail\n");
 }
 
+static void put_suspension(void *arg, hm_term sample) {
+    struct hm_text member;
+    char name[CELL_BYTES];
+    (void)arg;
+    if (sample_label(sample, "member", &member))
+        printf("\noutside global now: no connection to the member %s\n  global names are not shared until that node connects or leaves\n",
+               cell(member, name));
+}
+
 /* ---- everything ---- */
 
 /* Pairs of a map in the order of their names. */
@@ -340,6 +349,7 @@ static void put_text(const struct tool *tool, struct numbers *numbers) {
     put_peers(numbers, all);
     if (!numbers->is_hermod)
         return;
+    metrics_each(numbers->metrics, "hermod_global_suspended", put_suspension, NULL);
     put_processes(numbers, all);
     put_services(numbers->metrics);
     put_troubles(numbers->metrics);

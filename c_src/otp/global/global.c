@@ -170,6 +170,31 @@ static bool port_is_connected(void *arg, const hm_node_name *node) {
     return node == global->self->node->name || (peer && peer_is_up(peer));
 }
 
+struct first_joins {
+    const struct global_member *member;
+    bool are_open;
+};
+
+static void note_first_join(void *arg, struct peer *peer) {
+    struct first_joins *joins = arg;
+    if (!peer_is_kept(peer) || !peer_is_on_first_attempt(peer))
+        return;
+    if (!peer_is_up(peer) || (peer_is_visible(peer) && global_member_is_joining(joins->member, peer_name(peer), peer_up_ms(peer))))
+        joins->are_open = true;
+}
+
+static bool port_is_starting(void *arg) {
+    const struct global *global = arg;
+    struct hm_node *node = global->self->node;
+    if (node->hidden || node->global.no_connect_all)
+        return false;
+    if (node->ready)
+        return true; /* programs name their peers in that callback */
+    struct first_joins joins = {.member = global->member};
+    peers_each(node, note_first_join, &joins);
+    return joins.are_open;
+}
+
 static void port_disconnect(void *arg, const hm_node_name *node) {
     struct global *global = arg;
     struct peer *peer = peers_find(global->self->node, node);
@@ -236,6 +261,7 @@ static const struct global_ports ports = {
     .is_alive = port_is_alive,
     .is_watched = port_is_watched,
     .is_connected = port_is_connected,
+    .is_starting = port_is_starting,
     .disconnect = port_disconnect,
     .set_timer = port_set_timer,
     .random = port_random,
@@ -421,6 +447,7 @@ static void on_nodeup(hm_process *self, const hm_node_name *node) {
     if (up)
         global_member_nodeup(global->member, node);
     global_member_set_beam(global->member, node, is_beam);
+    global_member_set_kept(global->member, node, up && peer_is_kept(peers_find(self->node, node)));
 }
 
 static enum hm_verdict on_info(hm_process *self, hm_term message) {

@@ -165,6 +165,7 @@ void session_join(struct global_member *m, struct other *other) {
     session_reset(other);
     add_known(m, other->name, version, false);
     each_known(m, his_known, add_his_known);
+    suspension_on_join(m);
     other->synced = true;
     other->met = false;
     other->owes_ms = 0;

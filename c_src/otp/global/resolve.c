@@ -156,6 +156,40 @@ static void resolve_here(struct global_member *m, struct resolution *resolution)
     hm_build_free(result);
 }
 
+/* ---- yielding ---- */
+
+/*
+ * A node that comes alone to an application should not cost it a process. So it reads the other side's names before it sends its own, and
+ * gives up those that conflict. Only a BEAM is sure to send first: two Hermods would wait for each other.
+ */
+bool resolution_yields(const struct global_member *m, const struct other *other) {
+    return other->is_beam && (other->is_kept || m->suspension.yields_names) && global_member_stats(m).known == 0;
+}
+
+static bool may_lose(const struct global_member *m, const struct global_name *own, const struct global_entry *his) {
+    enum global_method method = global_method_read(own->method);
+    bool is_random = method == GLOBAL_RANDOM_EXIT || method == GLOBAL_RANDOM_NOTIFY;
+    return is_random && method == global_method_read(his->method) && own->pid.node == m->config.self && his->pid.node != m->config.self;
+}
+
+void resolution_yield(struct global_member *m, hm_term names) {
+    struct resolution conflict = {0};
+    if (!hm_list_begin(names, &conflict.at))
+        return;
+    while (global_next_name(m->config.names, &conflict.at, &conflict.his)) {
+        struct global_name *own = global_names_find(&m->names, conflict.his.name);
+        if (!own || !may_lose(m, own, &conflict.his))
+            continue;
+        conflict.own_pid = own->pid;
+        log_outcome(m, &conflict, "the other one keeps it");
+        changes_delete(m, own);
+        if (global_method_read(conflict.his.method) == GLOBAL_RANDOM_EXIT)
+            m->ports->kill(m->arg, conflict.own_pid);
+        else
+            notify(m, conflict.own_pid, conflict.his.name, NULL);
+    }
+}
+
 /* ---- the walk ---- */
 
 static void finish(struct global_member *m, struct other *other) {

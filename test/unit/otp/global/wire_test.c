@@ -35,6 +35,7 @@ static enum global_kind kind_of(const char *kind) {
                  {"cancel_connect", GLOBAL_CANCEL_CONNECT},
                  {"lost_connection", GLOBAL_LOST_CONNECTION},
                  {"remove_connection", GLOBAL_REMOVE_CONNECTION},
+                 {"get_known", GLOBAL_GET_KNOWN},
                  {"set_lock", GLOBAL_SET_LOCK},
                  {"del_lock", GLOBAL_DEL_LOCK},
                  {"register", GLOBAL_REGISTER},
