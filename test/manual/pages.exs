@@ -87,7 +87,8 @@ defmodule Player do
   defp block({"console exits with " <> status, line, lines}, state),
     do: %{block({"console", line, lines}, %{state | status: String.to_integer(status)}) | status: 0}
 
-  defp block({"elixir", line, ["# test/" <> file | _]}, state) do
+  defp block({"elixir", line, ["# test/" <> file | _] = lines}, state) do
+    unless state.native?, do: write("test/#{file}", lines)
     load = ~s[ExUnit.start(autorun: false); Code.require_file("test/#{file}")]
 
     expression(
