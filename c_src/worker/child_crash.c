@@ -16,12 +16,13 @@
 
 #include "base/platform.h"
 
-enum { FRAMES = 32, STACK_BYTES = 64 * 1024 };
+enum { FRAMES = 32, STACK_BYTES = 64 * 1024, REPORTER_SECONDS = 10 };
 
 static const int fatal[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP, SIGSYS};
 
 static int report_fd;
-static const char *report_heading;
+static const char *report_heading; /* NULL: nothing is written to report_fd */
+static child_crash_reporter *reporter;
 static pthread_key_t thread_stack;
 static bool has_thread_stacks;
 
@@ -54,6 +55,20 @@ static void report_sender(void) {
     (void)!write(report_fd, at, (size_t)(digits + sizeof digits - at));
 }
 
+static void end_with(int number) {
+    sigset_t one;
+    sigemptyset(&one);
+    sigaddset(&one, number);
+    signal(number, SIG_DFL);
+    pthread_sigmask(SIG_UNBLOCK, &one, NULL);
+    raise(number);
+}
+
+static void on_reporter_timeout(int number) {
+    (void)number;
+    end_with(first);
+}
+
 static void report(void) {
     int count = 0, begin = 0;
     has_reported = true;
@@ -72,19 +87,17 @@ static void report(void) {
     for (int i = begin; i < count; i++)
         if (i > begin || called)
             frames[i] = (char *)frames[i] - 1;
-    (void)!write(report_fd, report_heading, strlen(report_heading));
-    platform_backtrace_write(frames + begin, count - begin, report_fd);
-    if (sender > 0)
-        report_sender();
-}
-
-static void end_with(int number) {
-    sigset_t one;
-    sigemptyset(&one);
-    sigaddset(&one, number);
-    signal(number, SIG_DFL);
-    pthread_sigmask(SIG_UNBLOCK, &one, NULL);
-    raise(number);
+    if (report_heading) {
+        (void)!write(report_fd, report_heading, strlen(report_heading));
+        platform_backtrace_write(frames + begin, count - begin, report_fd);
+        if (sender > 0)
+            report_sender();
+    }
+    if (reporter) {
+        sigaction(SIGALRM, &(struct sigaction){.sa_handler = on_reporter_timeout}, NULL);
+        alarm(REPORTER_SECONDS);
+        reporter(first, sender, frames + begin, count - begin);
+    }
 }
 
 static void on_crash(int number, siginfo_t *info, void *context) {
@@ -151,4 +164,10 @@ void child_crash_watch(int fd, const char *heading) {
     sigemptyset(&action.sa_mask);
     for (size_t i = 0; i < sizeof fatal / sizeof *fatal; i++)
         sigaction(fatal[i], &action, NULL);
+}
+
+void child_crash_report_to(child_crash_reporter *function) {
+    reporter = function;
+    if (!report_heading)
+        child_crash_watch(-1, NULL);
 }
