@@ -28,6 +28,7 @@ struct monitor {
     struct monitor_down down;
     LIST_HEAD(, monitor_gone) gone;
     bool at_peer, lost;
+    bool is_of_call, is_marked; /* monitors_note_call, monitors_mark_callers */
     bool fired;     /* its 'DOWN' lies in the mailbox of the watcher, with this struct as its tag */
     bool cancelled; /* and is not wanted any more: out of the table */
     bool owed; /* its DOWN could not be sent: it stands among the owed ones of the node (of_peer), and is tried again */
@@ -101,6 +102,26 @@ bool monitors_tell_gone(struct hm_node *node, const hm_ref *ref, struct monitor_
     if (monitor)
         LIST_INSERT_HEAD(&monitor->gone, gone, link);
     return monitor != NULL;
+}
+
+void monitors_note_call(struct hm_node *node, const hm_ref *ref) {
+    struct monitor *monitor = find(node, ref);
+    if (monitor)
+        monitor->is_of_call = true;
+}
+
+void monitors_mark_callers(hm_process *process) {
+    struct monitor *monitor;
+    LIST_FOREACH(monitor, &process->watched_by, of_target)
+        monitor->is_marked = monitor->is_of_call || process->awaited;
+}
+
+bool monitors_has_marked_caller(const hm_process *process) {
+    const struct monitor *monitor;
+    LIST_FOREACH(monitor, &process->watched_by, of_target)
+        if (monitor->is_marked)
+            return true;
+    return false;
 }
 
 /* {'DOWN', Ref, process, Pid | {Name, Node}, Reason} to a local watcher. */

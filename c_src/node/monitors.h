@@ -27,6 +27,12 @@ static inline void monitors_forget_gone(struct monitor_gone *gone) {
     LIST_REMOVE(gone, link);
 }
 
+/* The monitor belongs to a call that a server will answer later. The caller removes it when it has the answer, or gives up. */
+void monitors_note_call(struct hm_node *node, const hm_ref *ref);
+/* Marks the callers that wait for this process now: those of monitors_note_call, or all watchers if the process exists for one call. */
+void monitors_mark_callers(hm_process *process);
+bool monitors_has_marked_caller(const hm_process *process);
+
 /* A local process watches: a pid, or a name on a node. down may be NULL (a 'DOWN' message then). */
 int monitors_add(hm_process *watcher, hm_address target, const struct monitor_down *down, hm_ref *ref);
 /* demonitor with flush. */

@@ -11,13 +11,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/platform.h"
 #include "etf/pattern.h"
 #include "node/monitors.h"
 #include "node/worker.h"
 
-enum { POOL_THREADS = 4 };
+enum { MIN_THREADS = 4 };
 
 struct pool_job {
     STAILQ_ENTRY(pool_job) link;
@@ -32,6 +33,7 @@ struct pool_job {
     void (*work)(void *arg);
     enum hm_verdict (*done)(hm_process *self, void *arg);
     void *arg;
+    uint64_t number;     /* how many jobs the pool had taken before */
     uint64_t call_id;    /* of its owner */
     char *wrong_pattern; /* which work used; of malloc, or NULL */
 };
@@ -44,10 +46,10 @@ struct pool {
     pthread_cond_t wake;
     struct job_list waiting, finished; /* under lock */
     bool stopping;                     /* under lock */
-    unsigned threads;
+    unsigned threads, max_threads;
     uint64_t taken, done; /* the loop's thread alone */
-    pthread_t thread[POOL_THREADS];
     struct platform_wake wake_loop;
+    pthread_t thread[];
 };
 
 /* What this thread works on. Each thread has its own. */
@@ -172,6 +174,14 @@ bool hm_work_cancel(hm_process *self, const void *arg) {
     return found;
 }
 
+bool pool_has_job_before(const hm_process *process, uint64_t taken) {
+    struct pool_job *job;
+    LIST_FOREACH(job, &process->jobs, of_owner)
+        if (job->number < taken && !atomic_load_explicit(&job->unwanted, memory_order_relaxed))
+            return true;
+    return false;
+}
+
 /* ---- the end ---- */
 
 static void hand_over(struct pool_job *job) {
@@ -209,10 +219,18 @@ static void on_finished(int fd, short what, void *arg) {
     }
 }
 
+/* An application uses its processors by starting several workers, and each thread counts against a worker's limits. */
+static unsigned pool_max_threads(const struct hm_node *node) {
+    long processors = node->dist.is_worker ? 0 : sysconf(_SC_NPROCESSORS_ONLN);
+    return processors > MIN_THREADS ? (unsigned)processors : MIN_THREADS;
+}
+
 static struct pool *pool_new(struct hm_node *node) {
-    struct pool *pool = calloc(1, sizeof *pool);
+    unsigned max_threads = pool_max_threads(node);
+    struct pool *pool = calloc(1, sizeof *pool + max_threads * sizeof(pthread_t));
     if (!pool)
         return NULL;
+    pool->max_threads = max_threads;
     pool->node = node;
     STAILQ_INIT(&pool->waiting);
     STAILQ_INIT(&pool->finished);
@@ -230,7 +248,8 @@ static struct pool *pool_new(struct hm_node *node) {
 static void add_thread(struct pool *pool) {
     static const int own[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP, SIGSYS};
     sigset_t all, old;
-    if (pool->threads == POOL_THREADS)
+    bool has_idle_thread = pool->taken - pool->done < pool->threads;
+    if (has_idle_thread || pool->threads == pool->max_threads)
         return;
     sigfillset(&all);
     for (size_t i = 0; i < sizeof own / sizeof *own; i++)
@@ -252,7 +271,7 @@ int pool_work(hm_process *self, const struct pool_caller *caller, void (*work)(v
     struct pool_job *job = malloc(sizeof *job);
     if (!job)
         return HM_ENOMEM;
-    *job = (struct pool_job){.owner = self, .work = work, .done = done, .arg = arg, .call_id = self->call_id};
+    *job = (struct pool_job){.owner = self, .work = work, .done = done, .arg = arg, .number = pool->taken, .call_id = self->call_id};
     atomic_init(&job->unwanted, self->given_up);
     LIST_INSERT_HEAD(&self->jobs, job, of_owner);
     add_thread(pool);

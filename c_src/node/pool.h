@@ -22,6 +22,8 @@ struct pool_caller {
 /* hm_work. caller (may be NULL): the work is unwanted, too, when that one is gone or has given up. Errors are also those of hm_monitor. */
 int pool_work(hm_process *self, const struct pool_caller *caller, void (*work)(void *arg), enum hm_verdict (*done)(hm_process *self, void *arg),
               void *arg);
+/* Whether the process has a wanted, unfinished job from before pool_stats returned this `taken`. */
+bool pool_has_job_before(const hm_process *process, uint64_t taken);
 /* Nobody waits for this process any more: its work, and what work it will have, is unwanted. */
 void pool_give_up(hm_process *process);
 /* The same, and it is gone. */

@@ -25,9 +25,21 @@ static enum hm_outcome toils(struct hm_function_call *call) {
     return HM_VALUE;
 }
 
+static hm_pending *awaiting;
+
+/* Answers at the next rest, without a thread. One caller at a time. */
+static enum hm_outcome await_rest(struct hm_function_call *call) {
+    awaiting = hm_function_later(call, NULL, NULL);
+    atomic_fetch_add(&begun, 1);
+    return HM_LATER;
+}
+
 static enum hm_outcome rest(struct hm_function_call *call) {
     (void)call;
     atomic_fetch_add(&breaks, 1);
+    if (awaiting)
+        hm_finishf(awaiting, HM_VALUE, "tired");
+    awaiting = NULL;
     return HM_VALUE;
 }
 
@@ -36,6 +48,7 @@ int toil_export(hm_node *node) {
         {.module = "callable", .function = "toil", .arity = 0, .handler = toil, .on_pool = true},
         {.module = "callable", .function = "toils", .arity = 0, .handler = toils},
         {.module = "callable", .function = "rest", .arity = 0, .handler = rest},
+        {.module = "callable", .function = "await_rest", .arity = 0, .handler = await_rest},
     };
     return hm_export(node, FUNCTIONS, sizeof FUNCTIONS / sizeof *FUNCTIONS);
 }

@@ -54,7 +54,7 @@ int child_settings(struct settings *settings, char *why, size_t capacity) {
 /* Static, because a process has one parent, and the thread that reads the parent's orders runs until the process exits. */
 static struct {
     bool is_watchdog, is_worker;
-    atomic_bool is_stopping;
+    atomic_bool is_stopping, has_stop_signal;
     hm_node *_Atomic node;    /* of a worker */
     _Atomic pid_t frozen_for; /* the VM that wants this worker as a template, or 0 */
     struct worker_orders orders;
@@ -62,8 +62,17 @@ static struct {
 
 /* Sends SIGTERM only once: a second one would end the program immediately. */
 static void stop_gracefully(void) {
-    if (!atomic_exchange(&parent.is_stopping, true))
+    parent.is_stopping = true;
+    if (!atomic_exchange(&parent.has_stop_signal, true))
         kill(getpid(), SIGTERM);
+}
+
+void child_note_stop_signal(void) {
+    parent.has_stop_signal = true;
+}
+
+bool child_is_ordered_to_stop(void) {
+    return parent.is_stopping;
 }
 
 bool child_ignores_sigterm(void) {

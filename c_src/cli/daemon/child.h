@@ -29,6 +29,10 @@ int child_settings(struct settings *settings, char *why, size_t capacity);
 int child_begin(const struct settings *settings);
 /* Returns true in a worker (--child --watched) until its parent stops it. */
 bool child_ignores_sigterm(void);
+/* A signal is stopping this program. The parent's order to stop then does not count as a second signal. */
+void child_note_stop_signal(void);
+/* Whether the parent has sent `q`, or is gone. */
+bool child_is_ordered_to_stop(void);
 
 /* Removes the cookie from the environment; call it before native code is loaded. Refuses `nocookie`, which a VM without a name reports as its cookie.
  * Returns an exit code, and prints a message on failure. */

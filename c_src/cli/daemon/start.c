@@ -24,6 +24,8 @@
 #include "base/platform.h"
 #include "cli/daemon/channels_setup.h"
 #include "cli/daemon/child.h"
+#include "cli/daemon/crash_log.h"
+#include "cli/daemon/drain.h"
 #include "cli/daemon/hidden_check.h"
 #include "cli/daemon/metrics_http.h"
 #include "cli/daemon/notify.h"
@@ -103,12 +105,13 @@ static void on_signal(evutil_socket_t number, short what, void *arg) {
                         "SIGHUP changes nothing: certificates are read again when they change, options and the cookie when the node starts");
         return;
     }
+    child_note_stop_signal();
+    /* From here on signals do what they do by default: whoever is in a hurry sends a second one. */
+    forget_signals(daemon);
     if (daemon->node) /* else it is being made */
         hm_node_log(daemon->node, HM_LOG_INFO, "node.stop", "stopping on %s; a second signal exits at once",
                     number == SIGTERM ? "SIGTERM" : number == SIGINT ? "SIGINT" : "SIGHUP");
     notify_stopping(daemon->notify);
-    /* From here on signals do what they do by default: whoever is in a hurry sends a second one. */
-    forget_signals(daemon);
     finish(daemon, EXIT_FINE);
 }
 
@@ -252,6 +255,11 @@ static int load_one(struct daemon *daemon, const char *given, int scope) {
             code = give_up(EXIT_FAILED, "--load: hermod_load of %s did not start its servers: %s", path,
                            hm_strerror(error));
     }
+    if (!code && defined > 0 && !(daemon->settings->child && daemon->settings->watched))
+        hm_node_log(daemon->node, HM_LOG_WARN, "native.typed",
+                    "%s has typed functions, which are meant for an application's workers. Here the node answers nobody while one runs. Handles, "
+                    "streams, callbacks and the options of HM_SETUP do not work. For long calls use workers, or HM_FUNCTION with .on_pool",
+                    path);
     free(path);
     return code; /* never closed: handlers of its servers may run until the end */
 }
@@ -472,6 +480,8 @@ static int run_daemon(struct daemon *daemon) {
     error = node_setup_node(&daemon->setup, daemon->base, &daemon->node, why, sizeof why);
     if (error)
         return give_up(exit_code_of(error), "%s", why);
+    if (!settings->child && !settings->watched)
+        crash_log_watch(&daemon->setup.log, settings->load.count > 0);
     if (settings->child && settings->watched && (code = child_become_worker(daemon->node)))
         return code;
     if ((error = apply_rpc_rules(daemon->node, settings, why, sizeof why)))
@@ -495,6 +505,8 @@ static int run_daemon(struct daemon *daemon) {
         if (event_base_loop(daemon->base, 0) < 0)
             return give_up(EXIT_FAILED, "the event loop failed: %s", strerror(errno));
     }
+    if (daemon->code == EXIT_FINE)
+        drain_calls(daemon->node);
     return daemon->code;
 }
 

@@ -19,6 +19,7 @@ struct hm_from {
     hm_ref alias;
     hm_term tag;               /* borrowed from the message, or behind this struct when kept */
     struct gen_server *server; /* whose handler has this call right now (for sys events), or NULL */
+    struct hm_node *node;      /* of that server */
 };
 
 enum gen_kind {

@@ -191,6 +191,9 @@ hm_from *hm_from_keep(const hm_from *from) {
     hm_from *copy = from ? malloc(sizeof *copy + from->tag.size) : NULL;
     if (!copy)
         return NULL;
+    hm_ref monitor;
+    if (from->server && gen_from_monitor(from->node->names, from, &monitor))
+        monitors_note_call(from->node, &monitor);
     *copy = *from;
     copy->server = NULL; /* may be gone when it is used; and gen_server:reply/2 is no event for sys either */
     memcpy(copy + 1, from->tag.bytes, from->tag.size);
@@ -346,6 +349,7 @@ static enum hm_verdict on_timeout(hm_process *self, struct message *message) {
 static enum hm_verdict serve_call(hm_process *self, struct gen_server *server, hm_term request,
                                   struct hm_from *from) {
     from->server = server;
+    from->node = self->node;
     server->handling = true;
     server->calls++;
     enum hm_verdict verdict = HM_UNKNOWN;

@@ -1,6 +1,7 @@
 /* Work on other threads, and how it learns that it was cancelled. The work here returns only when it is unwanted, so a failing test hangs. */
 #include "node_fixture.h"
 
+#include <unistd.h>
 #include <sched.h>
 #include <stdatomic.h>
 
@@ -108,19 +109,22 @@ static void begins_also_when_nobody_wants_it(void **state) {
     (void)state;
     struct hm_node *node = fixture_new();
     struct seen seen;
-    struct errand busy[4] = {0}, waits = {0};
+    long processors = sysconf(_SC_NPROCESSORS_ONLN), threads = processors > 4 ? processors : 4;
+    struct errand *busy = calloc((size_t)threads, sizeof *busy), waits = {0};
     hm_process *server = fixture_process(node, &seen);
-    for (int i = 0; i < 4; i++) {
+    for (int i = 0; i < threads; i++) {
         assert_int_equal(hm_work(server, work_until_unwanted, done, &busy[i]), HM_OK);
         await_begin(&busy[i]);
     }
     assert_int_equal(hm_work(server, look_once, done, &waits), HM_OK);
     assert_true(hm_work_cancel(server, &waits));
-    for (int i = 0; i < 4; i++)
+    for (int i = 0; i < threads; i++)
         hm_work_cancel(server, &busy[i]);
     await_done(&waits, server);
     assert_true(waits.unwanted);
+    assert_int_equal(pool_stats(node->pool).threads, threads);
     free_node(node);
+    free(busy);
     seen_clear(&seen);
 }
 
