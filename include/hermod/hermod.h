@@ -244,6 +244,7 @@ typedef int hm_load_function(hm_node *node, const char *argument);
  * "NAME@HOST is ready" goes to standard output, the log to standard error. It
  * runs until SIGTERM or SIGINT, which end it in order; a second one ends it at once. What it returns is the exit status: 0 after a signal, 1 when it
  * could not start, 2 when the arguments are wrong; a sentence on standard error says why. Reads the environment, so call it from main.
+ * With --with-parent it also stops, with status 0, when standard input closes. It is killed if that stop takes more than two seconds.
  */
 HM_API int hm_main(int argc, char **argv, hm_load_function *start);
 
