@@ -65,6 +65,7 @@ post_to_frozen_peer(IsConnected, Count, Size) ->
         ok = erpc:call(Node, unruly, post_many, [self(), 100, 200000]),
         receive_in_order(100)
     end),
+    _ = IsConnected andalso target:await_line(T, "server.post_stalled"),
     target:sigcont(Frozen),
     ?ON(Frozen, begin posted ! {report, self()}, ?EXPECT(complete) end),
     lists:foreach(fun target:stop/1, [T, Caller, Frozen]).
