@@ -300,20 +300,24 @@ check: all ## check exported symbols, includes per layer, generated files and lo
 	$(if $(wildcard c_src/api/*.c),@test/checks/symbols $(B))
 
 # Only the test and the files that other threads can reach are instrumented. The rest comes from the ordinary archives.
-TSAN_SRCS := test/unit/node/post_test.c $(patsubst %,c_src/%.c,base/log base/turn $(addprefix node/,calls node post process process_api route thread))
+TSAN_SRCS := $(patsubst %,c_src/%.c,base/log base/turn $(addprefix node/,calls node post process process_api route thread))
+TSAN_CLIENT_SRCS := $(wildcard c_src/api/client/*.c) c_src/api/node_api.c c_src/launch/client_open.c c_src/node/pool.c
 $(B)/tsan/%.o: %.c $(B)/.flags
 	$(call say,CC,$<)
 	$(Q)mkdir -p $(@D)
 	$(Q)$(COMPILE) $(TEST_CFLAGS) -O0 -U_FORTIFY_SOURCE -fsanitize=thread -Ic_src -Itest $(EVENT_CFLAGS) -c -o $@ $<
 
-$(B)/tsan/post_test: $(TSAN_SRCS:%.c=$(B)/tsan/%.o) $(call archives_upto,node)
+TSAN_TESTS := $(B)/tsan/post_test $(B)/tsan/client_test
+$(B)/tsan/post_test: $(patsubst %.c,$(B)/tsan/%.o,test/unit/node/post_test.c $(TSAN_SRCS)) $(call archives_upto,node)
+$(B)/tsan/client_test: $(patsubst %.c,$(B)/tsan/%.o,test/unit/launch/client_test.c $(TSAN_SRCS) $(TSAN_CLIENT_SRCS)) $(call archives_upto,launch)
+$(TSAN_TESTS):
 	$(call say,LINK,$@)
 	$(Q)$(CC) $(TEST_LDFLAGS) -fsanitize=thread -o $@ -Wl,--start-group $^ $(EI_LIB) -Wl,--end-group $(CMOCKA_LIBS) $(TLS_LIBS) $(EVENT_LIBS) -ldl
 
 # Older ThreadSanitizers cannot start with the address randomization of newer kernels.
 .PHONY: tsan
-tsan: $(B)/tsan/post_test ## test hm_post and sends from wrong threads with ThreadSanitizer
-	@TSAN_OPTIONS=halt_on_error=1 $$(setarch -R true 2>/dev/null && echo setarch -R) test/unit/run $(B) $<
+tsan: $(TSAN_TESTS) ## test hm_post, the blocking client and sends from wrong threads with ThreadSanitizer
+	@TSAN_OPTIONS=halt_on_error=1 $$(setarch -R true 2>/dev/null && echo setarch -R) test/unit/run $(B) $^
 
 # ---- fuzzing ----
 
@@ -385,8 +389,14 @@ RUN_ENV = HERMOD='$(abspath $(PROGRAM))' HERMOD_BUILD='$(abspath $(B))' HERMOD_V
 # The suites also run against a BEAM peer, which validates the suites themselves. Sanitizer and portable builds skip that run, since it adds nothing.
 BEAM_PEER ?= $(if $(filter asan,$(VARIANT))$(PORTABLE),hermod,all)
 
+# The program that client_SUITE controls.
+CLIENT_DRIVER := $(B)/client_driver
+$(CLIENT_DRIVER): erlang_test_nodes/c_src/client/driver.c $(B)/libhermod.so $(B)/.flags
+	$(call say,LINK,$@)
+	$(Q)$(CC) $(MODULE_CFLAGS) $(HM_LDFLAGS) -o $@ $< -L$(B) -Wl,-rpath,'$$ORIGIN' -lhermod
+
 .PHONY: beam interop bench page-test page-picture test asan portable clang
-beam: all examples ## run the ExUnit and Common Test suites; S=chat runs one, BEAM_PEER=hermod skips the BEAM peer
+beam: all examples $(CLIENT_DRIVER) ## run the ExUnit and Common Test suites; S=chat runs one, BEAM_PEER=hermod skips the BEAM peer
 	@$(RUN_ENV) erlang_test_nodes/run $(BEAM_PEER) $(S)
 
 .PHONY: mix-examples
@@ -395,7 +405,7 @@ mix-examples: all priv ## test the Mix projects in examples/; E=python runs one
 
 # OTP is one or more of 25, 27 and 29.
 OTP ?= 25 27 29
-interop: all ## run the suites with other OTP releases and write docs/interop.md; OTP=27 for one release, S=chat for one suite
+interop: all $(CLIENT_DRIVER) ## run the suites with other OTP releases and write docs/interop.md; OTP=27 for one release, S=chat for one suite
 	@$(RUN_ENV) erlang_test_nodes/interop $(if $(S),--suite $(S)) $(OTP)
 
 page-test: $(PROGRAM) ## test the status page of --metrics in a headless Chromium, which is installed if missing
@@ -425,7 +435,7 @@ clang: ## build everything with clang, with warnings as errors
 	@$(MAKE) --no-print-directory VARIANT=clang CC=clang CFLAGS=-O0 everything
 
 .PHONY: everything
-everything: all unit-build fuzz-replay-build examples
+everything: all unit-build fuzz-replay-build examples $(CLIENT_DRIVER)
 
 # ---- run, install ----
 

@@ -153,6 +153,8 @@ figure(native, _, {Beam, _}) ->
     bench_native:run(all, Beam);
 figure(workers, _, {Beam, _}) ->
     bench_native:run(main, Beam) ++ bench_nifs:run(main);
+figure(client, _, {Beam, _}) ->
+    bench_client:run(Beam);
 figure(typed, _, _) ->
     bench_typed:run();
 figure(blocks, _, _) ->

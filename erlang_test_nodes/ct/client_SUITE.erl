@@ -1,0 +1,301 @@
+%% <hermod/client.h> against a BEAM, through c_src/client/driver.c.
+%% test/unit/launch/client_test.c has the cases on threads, signals, fork and attached clients.
+-module(client_SUITE).
+-include("conformance.hrl").
+-compile([export_all, nowarn_export_all]).
+
+all() ->
+    case target:kind() of
+        hermod ->
+            [defaults, cookies, long_names_without_epmd, exceptions, addresses, bad_arguments,
+             late_answers, output_stays_on_the_peer, mailbox, idle_and_restart, closing,
+             a_frozen_peer, the_example];
+        beam ->
+            []
+    end.
+
+init_per_suite(Config) ->
+    case filelib:is_regular(built("client_driver")) of
+        true -> [{peer, start_peer(#{})} | Config];
+        false -> {skip, "it needs client_driver, which `make beam' builds"}
+    end.
+
+end_per_suite(Config) -> target:stop(?config(peer, Config)).
+
+%% ---- the peer
+
+start_peer(Options) ->
+    Peer = target:start_peer(Options),
+    ?ON(Peer, register(echo, spawn(fun() -> echo([]) end))),
+    Peer.
+
+%% Keeps what it does not answer, until somebody asks for `kept'.
+echo(Kept) ->
+    receive
+        {'$gen_call', From, {echo, Term}} ->
+            gen_server:reply(From, Term),
+            echo(Kept);
+        {'$gen_call', From, kept} ->
+            gen_server:reply(From, lists:reverse(Kept)),
+            echo([]);
+        {Number, <<_/binary>>} ->
+            echo([Number | Kept]);
+        Other ->
+            echo([Other | Kept])
+    end.
+
+await_kept(_, 0) ->
+    [];
+await_kept(Peer, Count) when Count > 0 ->
+    Some = target:wait(fun() ->
+        Kept = ?ON(Peer, gen_server:call(echo, kept, infinity)),
+        Kept =/= [] andalso {true, Kept}
+    end),
+    Some ++ await_kept(Peer, Count - length(Some)).
+
+%% ---- the driver
+
+built(File) -> filename:join(os:getenv("HERMOD_BUILD", "."), File).
+
+driver(Env) ->
+    Options = [{packet, 4}, binary, exit_status, {env, Env}],
+    open_port({spawn_executable, built("client_driver")}, Options).
+
+open(Peer) -> open(Peer, #{}, []).
+
+open(#{node := Node}, Options, Env) ->
+    Client = driver([{"HERMOD_COOKIE", target:cookie()} | Env]),
+    {ok, none} = ask(Client, {open, Node, Options}),
+    Client.
+
+close(Client) ->
+    {ok, none} = ask(Client, close),
+    quit(Client).
+
+quit(Client) ->
+    port_command(Client, <<>>),
+    ?assertEqual(0, ?EXPECT({Client, {exit_status, Status}}, Status)).
+
+ask(Client, Command) -> await(Client, start(Client, Command)).
+
+rpc(Client, Module, Function, Arguments) -> ask(Client, {rpc, -1, Module, Function, Arguments}).
+
+start(Client, Command) ->
+    Id = erlang:unique_integer(),
+    port_command(Client, term_to_binary({Id, Command})),
+    Id.
+
+await(Client, Id) ->
+    receive
+        {Id, 0, Answer, _} ->
+            {ok, Answer};
+        {Id, Error, Answer, Why} ->
+            {error_name(-Error), Answer, Why};
+        {Client, {data, Bytes}} ->
+            self() ! binary_to_term(Bytes),
+            await(Client, Id)
+    after ?PATIENCE -> error({no_answer, given:mailbox()})
+    end.
+
+error_name(Number) ->
+    Names = #{2 => inval, 3 => name, 4 => taken, 6 => limit, 9 => noconnection, 10 => noproc,
+              11 => timeout, 12 => cookie, 16 => exit, 17 => state},
+    maps:get(Number, Names, Number).
+
+%% ---- cases
+
+defaults(Config) ->
+    #{node := Node} = Peer = ?config(peer, Config),
+    Env = [{"HERMOD_SNAME", atom_to_list(Node)}, {"HERMOD_EVAL", "true"}, {"HERMOD_PORT", "1"}],
+    Clients = [open(Peer, #{}, Env) || _ <- [1, 2]],
+    [First, Second] = [node(Pid) || Client <- Clients, {ok, Pid} <- [ask(Client, self)]],
+    ?assertNotEqual(First, Second),
+    ?assertMatch("remsh-hermod-client-" ++ _, atom_to_list(First)),
+    ?assertEqual([], [Name || {"remsh" ++ _ = Name, _} <- target:epmd_names()]),
+    {ok, Hidden} = rpc(hd(Clients), erlang, nodes, [hidden]),
+    ?assert(lists:member(First, Hidden)),
+    ?ON(Peer, begin
+        {value, Fun, _} = erl_eval:expr({'fun', 1, {clauses, [{clause, 1, [], [], [{nil, 1}]}]}}, []),
+        ?assertError({exception, undef, _}, erpc:call(First, Fun))
+    end),
+    lists:foreach(fun close/1, Clients).
+
+cookies(Config) ->
+    #{node := Node} = ?config(peer, Config),
+    Home = ?config(priv_dir, Config),
+    Client = driver([{"HOME", Home}, {"HERMOD_COOKIE", false}, {"XDG_CONFIG_HOME", false}]),
+    {cookie, none, "no cookie" ++ _} = ask(Client, {open, Node, #{}}),
+    File = filename:join(Home, ".erlang.cookie"),
+    ok = file:write_file(File, target:cookie(), [exclusive]),
+    ok = file:change_mode(File, 8#400),
+    {cookie, none, Why} = ask(Client, {open, Node, #{cookie => wrong}}),
+    ?assertNotEqual(nomatch, string:find(Why, "cookies differ")),
+    {noconnection, none, "no connection to absent@" ++ _} = ask(Client, {open, absent, #{}}),
+    {name, none, _} = ask(Client, {open, 'a@b@c', #{}}),
+    {name, none, _} = ask(Client, {open, Node, #{name => Node}}),
+    {inval, none, "the client is NULL"} = rpc(Client, erlang, node, []),
+    {ok, none} = ask(Client, {open, Node, #{}}),
+    close(Client).
+
+long_names_without_epmd(_) ->
+    #{node := Node} = Peer = start_peer(#{long => true, host => "127.0.0.1"}),
+    Env = [{"HERMOD_DIAL_PORT", integer_to_list(target:listen_port(Peer))},
+           {"ERL_EPMD_PORT", integer_to_list(target:free_port())}],
+    Client = open(Peer, #{}, Env),
+    {ok, Node} = rpc(Client, erlang, node, []),
+    close(Client),
+    target:stop(Peer).
+
+exceptions(Config) ->
+    Peer = ?config(peer, Config),
+    Client = open(Peer),
+    {ok, {return, 3}} = ask(Client, {rpc_term, erlang, '+', [1, 2]}),
+    {exit, {throw, ball}, _} = ask(Client, {rpc_term, erlang, throw, [ball]}),
+    {exit, {exit, bye}, _} = ask(Client, {rpc_term, erlang, exit, [bye]}),
+    {exit, {error, undef, [{no, such, [1], _} | _]}, _} = ask(Client, {rpc_term, no, such, [1]}),
+    {exit, 'a\e', "erlang:error/1 on " ++ Why} = rpc(Client, erlang, error, ['a\e']),
+    ?assertNot(lists:member($\e, Why)),
+    Fragile = ?ON(Peer, spawn(fun() -> receive _ -> exit(broken) end end)),
+    {exit, broken, _} = ask(Client, {call_term, Fragile, hello}),
+    {noproc, none, "no process nobody on " ++ _} = ask(Client, {call, -1, nobody, hello}),
+    close(Client).
+
+addresses(Config) ->
+    #{node := Node} = Peer = ?config(peer, Config),
+    #{node := OtherNode} = Other = start_peer(#{}),
+    Client = open(Peer),
+    {ok, Pid} = rpc(Client, erlang, whereis, [echo]),
+    {ok, yes} = rpc(Client, global, register_name, [{any, "term"}, Pid]),
+    lists:foreach(fun(To) ->
+        {ok, none} = ask(Client, {cast_term, To, 1}),
+        {ok, none} = ask(Client, {send_term, To, 2}),
+        ?assertEqual({ok, [{'$gen_cast', 1}, 2]}, ask(Client, {call_term, To, kept}))
+    end, [echo, Pid, {echo, Node}, {global, {any, "term"}}, {echo, OtherNode}]),
+    {noproc, none, _} = ask(Client, {call_term, {global, nobody}, hello}),
+    {noconnection, none, _} = ask(Client, {cast_term, {echo, absent}, hello}),
+    Large = binary:copy(<<"x">>, 10000000),
+    ?assert({ok, Large} =:= ask(Client, {call, -1, echo, {echo, Large}})),
+    close(Client),
+    target:stop(Other).
+
+bad_arguments(Config) ->
+    Client = open(?config(peer, Config)),
+    TooLong = lists:duplicate(256, $a),
+    Commands = [{rpc, -1, erlang, abs, Arguments} || Arguments <- [1, [1 | 2], TooLong]] ++
+               [{rpc, -1, Module, abs, [1]} || Module <- [1, TooLong]] ++
+               [{cast, Name, hello} || Name <- [1, '', TooLong]] ++
+               [{send_term, To, hello} || To <- [1, "echo", {echo, 1}, {via, a, b}, 'echo\0']],
+    [?assertMatch({_, {inval, none, [_ | _]}}, {Bad, ask(Client, Bad)}) || Bad <- Commands],
+    {ok, []} = ask(Client, {call, -1, echo, kept}),
+    close(Client).
+
+late_answers(Config) ->
+    Peer = ?config(peer, Config),
+    Client = open(Peer),
+    target:wait(fun() ->
+        {timeout, none, Why} = ask(Client, {call, 50, echo, slow}),
+        lists:prefix("no answer from echo on ", Why)
+    end),
+    {timeout, none, _} = ask(Client, {rpc, 20, timer, sleep, [infinity]}),
+    [{'$gen_call', {Pid, Tag} = From, slow}] = await_kept(Peer, 1),
+    ?ON(Peer, begin
+        gen_server:reply(From, late),
+        Pid ! {Tag, late},
+        Pid ! last
+    end),
+    {ok, last} = ask(Client, {take, -1}),
+    {ok, fresh} = ask(Client, {call, -1, echo, {echo, fresh}}),
+    close(Client).
+
+output_stays_on_the_peer(Config) ->
+    Peer = ?config(peer, Config),
+    Client = open(Peer),
+    {ok, ok} = rpc(Client, io, format, ["printed for a client~n"]),
+    {ok, ok} = rpc(Client, logger, error, ["logged for a client"]),
+    target:await_line(Peer, "printed for a client"),
+    target:await_line(Peer, "logged for a client"),
+    close(Client).
+
+mailbox(Config) ->
+    Client = open(?config(peer, Config), #{max_mailbox => 3, max_message => 5000}, []),
+    {ok, Pid} = ask(Client, self),
+    {taken, none, _} = ask(Client, {register, rex}),
+    {ok, none} = ask(Client, {register, inbox}),
+    Send = fun(Message) -> {ok, _} = rpc(Client, erlang, send, [{inbox, node(Pid)}, Message]) end,
+    Take = fun() -> ask(Client, {take, 0}) end,
+    lists:foreach(Send, [1, 2, 3, 4, 5]),
+    {ok, 1} = Take(),
+    Send({nodedown, forwarded}),
+    {ok, 2} = Take(),
+    {ok, 3} = Take(),
+    {limit, none, "the client's mailbox was full, and dropped 2 messages"} = Take(),
+    {ok, {nodedown, forwarded}} = Take(),
+    lists:foreach(Send, [<<1:24000>>, <<2:24000>>]),
+    {ok, <<1:24000>>} = Take(),
+    {limit, none, _} = Take(),
+    {timeout, none, _} = Take(),
+    {ok, true} = rpc(Client, erlang, exit, [Pid, crash]),
+    {ok, {'EXIT', _, crash}} = Take(),
+    {state, none, "the client's process was killed"} = rpc(Client, erlang, exit, [Pid, kill]),
+    close(Client).
+
+idle_and_restart(_) ->
+    #{name := Name} = Peer = start_peer(#{ticktime => 4}),
+    Client = open(Peer),
+    {ok, _} = rpc(Client, erlang, node, []),
+    {timeout, none, _} = ask(Client, {take, 5500}), % the peer drops a silent node within 5 s
+    Call = start(Client, {call, -1, echo, once}),
+    [_] = await_kept(Peer, 1),
+    target:kill(Peer),
+    {noconnection, none, "the connection was lost" ++ _} = await(Client, Call),
+    {noconnection, none, _} = ask(Client, {take, -1}),
+    {timeout, none, _} = ask(Client, {take, 0}),
+    {noconnection, none, "no connection to " ++ _} = ask(Client, {cast, echo, lost}),
+    Again = start_peer(#{name => Name}),
+    {ok, ok} = rpc(Client, io, format, ["to the new group leader~n"]),
+    {ok, []} = ask(Client, {call, -1, echo, kept}),
+    close(Client),
+    target:stop(Again).
+
+closing(Config) ->
+    Peer = ?config(peer, Config),
+    Client = open(Peer),
+    Calls = [start(Client, {call, -1, echo, never}) || _ <- [1, 2, 3]],
+    await_kept(Peer, 3),
+    {ok, 20000} = ask(Client, {flood, echo, 20000, <<0:8000>>}),
+    close(Client),
+    [{state, none, "the client was closed"} = await(Client, Call) || Call <- Calls],
+    ?assert(lists:seq(1, 20000) =:= await_kept(Peer, 20000)).
+
+%% What was accepted arrives, and what timed out before it was sent never does.
+a_frozen_peer(Config) ->
+    Peer = ?config(peer, Config),
+    [Patient, Hasty] = [open(Peer) || _ <- [1, 2]],
+    target:sigstop(Peer),
+    Sent = try
+        {ok, 1} = ask(Hasty, {flood, nobody, 1, binary:copy(<<0:8000>>, 50000)}),
+        Close = start(Hasty, close),
+        {timeout, Count, _} = ask(Patient, {flood, echo, 10000, <<0:800000>>}),
+        {timeout, none, "nothing was sent" ++ _} = ask(Patient, {call, 10, echo, withdrawn}),
+        {timeout, none, "some messages were not delivered" ++ _} = await(Hasty, Close),
+        Count
+    after
+        target:sigcont(Peer)
+    end,
+    ?assertEqual({ok, lists:seq(1, Sent)}, ask(Patient, {call, -1, echo, kept})),
+    close(Patient),
+    quit(Hasty).
+
+the_example(Config) ->
+    Program = built("examples/client/client"),
+    case filelib:is_regular(Program) of
+        true -> run_example(Program, ?config(peer, Config));
+        false -> {skip, "it needs the built examples"}
+    end.
+
+run_example(Program, #{name := Name} = Peer) ->
+    Options = #{env => [{"HERMOD_COOKIE", target:cookie()}]},
+    {0, <<"HELLO\nWORLD\n">>, <<>>} = target:run(Program, [Name, "hello", "world"], Options),
+    #{node := Node} = Daemon = target:start(hermod, #{args => ["--load", Program ++ ".so:" ++ Name]}),
+    {ok, <<"HELLO">>} = ?ON(Peer, gen_server:call({upper, Node}, <<"hello">>, ?PATIENCE)),
+    target:stop(Daemon).

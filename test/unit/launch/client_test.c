@@ -1,0 +1,288 @@
+/* The blocking client and threads. Its peer is a node in this process. `make tsan` runs this file too, and client_SUITE has the cases with a BEAM. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <event2/event.h>
+#include <signal.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "api/client/private.h"
+#include "node/post.h"
+
+enum { THREADS = 8, CALLS = 300 };
+
+struct caller {
+    pthread_t thread;
+    hm_client *client;
+    int number, error;
+};
+
+static struct world {
+    struct event_base *base;
+    hm_node *node;
+    pthread_t thread;
+    hm_client *attached, *_Atomic opened;
+    struct hm_options options;
+    struct caller *_Atomic joined_by_terminate;
+    _Atomic int casts, unanswered, error_in_log;
+    _Atomic bool is_stalled;
+} world;
+
+#define AWAIT(condition) \
+    while (!(condition)) \
+    usleep(200)
+
+static enum hm_verdict server_on_call(hm_process *self, hm_term request, const hm_from *from) {
+    if (hm_is_atom(request, "from_handler"))
+        return hm_reply(self, from, "~i", hm_client_call(world.attached, -1, NULL, "server", "1"));
+    if (hm_is_atom(request, "casts"))
+        return hm_reply(self, from, "~i", (int)world.casts);
+    if (!hm_is_atom(request, "never"))
+        return hm_reply(self, from, "~t", request);
+    world.unanswered++;
+    AWAIT(!world.is_stalled);
+    return HM_CONTINUE;
+}
+
+static enum hm_verdict server_on_cast(hm_process *self, hm_term message) {
+    world.casts++;
+    hm_send(self, hm_to_pid(hm_sender(self)), message);
+    return HM_CONTINUE;
+}
+
+static void server_on_terminate(hm_process *self, hm_term reason) {
+    if (world.joined_by_terminate)
+        pthread_join(world.joined_by_terminate->thread, NULL);
+}
+
+static void *world_run(void *arg) {
+    event_base_dispatch(world.base);
+    hm_node_stop(world.node);
+    return NULL;
+}
+
+static void world_make_node(void) {
+    static const struct hm_server_class server = {.module = "server", .call = server_on_call, .cast = server_on_cast, .terminate = server_on_terminate};
+    struct hm_options options = {.size = sizeof options, .name = "peer@127.0.0.1", .long_names = true, .cookie = "c", .listen = "127.0.0.1", .no_epmd = true};
+    world = (struct world){.base = event_base_new()};
+    assert_int_equal(hm_node_new(world.base, &options, &world.node, NULL, 0), HM_OK);
+    assert_int_equal(hm_client_attach(world.node, NULL, &world.attached), HM_OK);
+    assert_int_equal(hm_server_start(world.node, &server, &(struct hm_start){.name = "server"}, NULL, NULL), HM_OK);
+    assert_int_equal(hm_node_start(world.node, NULL, NULL), HM_OK);
+}
+
+static void world_on_log(void *arg, enum hm_log_level level, const char *id, const char *text) {
+    if (world.opened && strcmp(id, "peer.down") == 0)
+        world.error_in_log = hm_client_receive(world.opened, -1, NULL);
+}
+
+static int world_start(void **state) {
+    hm_client *client;
+    world_make_node();
+    world.options = (struct hm_options){.size = sizeof world.options, .cookie = "c", .dial_port = hm_node_port(world.node)};
+    struct hm_options logging = world.options;
+    logging.log = world_on_log;
+    logging.log_level = HM_LOG_DEBUG;
+    assert_int_equal(pthread_create(&world.thread, NULL, world_run, NULL), 0);
+    assert_int_equal(hm_client_open("peer@127.0.0.1", &logging, &client), HM_OK);
+    world.opened = client;
+    return 0;
+}
+
+static void world_free_node(void) {
+    post_break_loop(world.node);
+    pthread_join(world.thread, NULL);
+    hm_node_free(world.node);
+    world.node = NULL;
+}
+
+static int world_stop(void **state) {
+    assert_int_equal(hm_client_close(atomic_exchange(&world.opened, NULL)), HM_OK);
+    assert_int_equal(hm_client_close(world.attached), HM_OK);
+    if (world.node)
+        world_free_node();
+    event_base_free(world.base);
+    return 0;
+}
+
+static int64_t ask_number(hm_client *client, const char *request) {
+    hm_term answer;
+    int64_t number = 0;
+    assert_int_equal(hm_client_call(client, -1, &answer, "server", "~a", request), HM_OK);
+    assert_true(hm_get_int64(answer, &number));
+    hm_term_free(answer);
+    return number;
+}
+
+/* ---- callers ---- */
+
+static void callers_start(struct caller callers[], int count, hm_client *client, void *(*run)(void *arg)) {
+    for (int i = 0; i < count; i++) {
+        callers[i] = (struct caller){.client = client, .number = i};
+        assert_int_equal(pthread_create(&callers[i].thread, NULL, run, &callers[i]), 0);
+    }
+}
+
+static void callers_expect(struct caller callers[], int count, int error) {
+    for (int i = 0; i < count; i++)
+        pthread_join(callers[i].thread, NULL);
+    for (int i = 0; i < count; i++)
+        assert_int_equal(callers[i].error, error);
+}
+
+/* The first call races with its timeout, and its answer must not reach the second. */
+static int caller_take_turn(hm_client *client, int number) {
+    hm_term answer;
+    int64_t echoed;
+    hm_client_call(client, number % 2, NULL, "server", "hasty");
+    int error = hm_client_call(client, -1, &answer, "server", "~i", number);
+    if (!error && (!hm_get_int64(answer, &echoed) || echoed != number))
+        error = HM_EBADTERM;
+    hm_term_free(answer);
+    if (!error)
+        error = hm_client_cast(client, "server", "hello");
+    return error ? error : hm_client_receive(client, -1, NULL);
+}
+
+static void *caller_work(void *arg) {
+    struct caller *caller = arg;
+    for (int i = 0; i < CALLS && !caller->error; i++)
+        caller->error = caller_take_turn(caller->client, caller->number * CALLS + i);
+    return NULL;
+}
+
+static void *caller_block(void *arg) {
+    struct caller *caller = arg;
+    caller->error = caller->number % 2 ? hm_client_receive(caller->client, -1, NULL) : hm_client_call(caller->client, -1, NULL, "server", "never");
+    return NULL;
+}
+
+static void *caller_open(void *arg) {
+    struct caller *caller = arg;
+    for (int i = 0; i < 3 && !caller->error; i++) {
+        caller->error = hm_client_open("peer@127.0.0.1", &world.options, &caller->client);
+        if (!caller->error)
+            caller->error = caller_take_turn(caller->client, i);
+        hm_client_close(caller->client);
+    }
+    return NULL;
+}
+
+/* ---- tests ---- */
+
+static void each_thread_gets_its_own_answers(void **state) {
+    struct caller remote[THREADS], local[THREADS];
+    callers_start(remote, THREADS, world.opened, caller_work);
+    callers_start(local, THREADS, world.attached, caller_work);
+    callers_expect(remote, THREADS, HM_OK);
+    callers_expect(local, THREADS, HM_OK);
+    assert_int_equal(ask_number(world.opened, "casts"), 2 * THREADS * CALLS);
+    assert_int_equal(hm_client_receive(world.opened, 0, NULL), HM_ETIMEOUT);
+}
+
+static void threads_open_clients_at_once(void **state) {
+    struct caller callers[THREADS];
+    callers_start(callers, THREADS, NULL, caller_open);
+    callers_expect(callers, THREADS, HM_OK);
+}
+
+static void close_with_blocked_callers(hm_client *client) {
+    struct caller callers[THREADS];
+    callers_start(callers, THREADS, client, caller_block);
+    AWAIT(client->callers == THREADS);
+    assert_int_equal(hm_client_close(client), HM_OK);
+    callers_expect(callers, THREADS, HM_ESTATE);
+}
+
+static void closing_wakes_blocked_calls(void **state) {
+    close_with_blocked_callers(atomic_exchange(&world.opened, NULL));
+    close_with_blocked_callers(world.attached);
+    world.attached = NULL;
+}
+
+static void terminate_can_join_a_blocked_caller(void **state) {
+    static struct caller caller;
+    callers_start(&caller, 1, world.attached, caller_block);
+    world.joined_by_terminate = &caller;
+    AWAIT(world.unanswered);
+    world_free_node();
+    assert_int_equal(caller.error, HM_ESTATE);
+    assert_int_equal(hm_client_cast(world.attached, "server", "late"), HM_ESTATE);
+    assert_string_equal(hm_client_why(), "the client's node has stopped");
+    AWAIT(world.error_in_log);
+}
+
+static void a_timeout_holds_while_a_handler_blocks(void **state) {
+    struct caller caller;
+    world.is_stalled = true;
+    callers_start(&caller, 1, world.opened, caller_block);
+    AWAIT(world.unanswered);
+    int error = hm_client_call(world.attached, 10, NULL, "server", "never");
+    world.is_stalled = false;
+    assert_int_equal(error, HM_ETIMEOUT);
+    ask_number(world.attached, "casts");
+    assert_int_equal(world.unanswered, 1);
+    hm_client_close(atomic_exchange(&world.opened, NULL));
+    callers_expect(&caller, 1, HM_ESTATE);
+}
+
+static void the_nodes_thread_cannot_call(void **state) {
+    assert_int_equal(ask_number(world.opened, "from_handler"), HM_ETHREAD);
+    world_free_node();
+    AWAIT(world.error_in_log);
+    assert_int_equal(world.error_in_log, HM_ETHREAD);
+}
+
+static void a_call_before_the_loop_runs_fails(void **state) {
+    world_make_node();
+    assert_int_equal(hm_client_call(world.attached, -1, NULL, "server", "1"), HM_ETHREAD);
+    assert_int_equal(hm_client_close(world.attached), HM_OK);
+    hm_node_free(world.node);
+    event_base_free(world.base);
+}
+
+static void a_forked_child_gets_errors(void **state) {
+    int status;
+    pid_t child = fork();
+    if (child == 0)
+        _exit(hm_client_call(world.opened, -1, NULL, "server", "1") != HM_ESTATE || hm_client_receive(world.attached, -1, NULL) != HM_ESTATE ||
+              hm_client_close(world.opened) != HM_ESTATE);
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
+    assert_int_equal(ask_number(world.opened, "casts"), 0);
+}
+
+/* The signal would kill this process if the client's thread accepted it. */
+static void signals_stay_with_the_program(void **state) {
+    sigset_t signals;
+    int number;
+    world_free_node();
+    AWAIT(world.error_in_log);
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGUSR1);
+    pthread_sigmask(SIG_BLOCK, &signals, NULL);
+    kill(getpid(), SIGUSR1);
+    assert_int_equal(sigwait(&signals, &number), 0);
+    pthread_sigmask(SIG_UNBLOCK, &signals, NULL);
+}
+
+#define WITH_WORLD(test) cmocka_unit_test_setup_teardown(test, world_start, world_stop)
+
+int main(void) {
+    const struct CMUnitTest tests[] = {
+        WITH_WORLD(each_thread_gets_its_own_answers),
+        WITH_WORLD(threads_open_clients_at_once),
+        WITH_WORLD(closing_wakes_blocked_calls),
+        WITH_WORLD(a_timeout_holds_while_a_handler_blocks),
+        WITH_WORLD(the_nodes_thread_cannot_call),
+        cmocka_unit_test(a_call_before_the_loop_runs_fails),
+        WITH_WORLD(a_forked_child_gets_errors),
+        WITH_WORLD(signals_stay_with_the_program),
+        WITH_WORLD(terminate_can_join_a_blocked_caller),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
