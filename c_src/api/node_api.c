@@ -15,6 +15,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "api/client/client.h"
 #include "api/node_tls.h"
 #include "dist/lookup/resolve.h"
 #include "dist/transport/tls.h"
@@ -329,6 +330,7 @@ void hm_node_stop(hm_node *node) {
         return;
     node->stopping = true;
     post_stop(node); /* first, because terminate may join a thread that waits for room in the queue */
+    client_stop_all(node);
     if (node->listener)
         listener_close(node->listener);
     node->listener = NULL;

@@ -267,8 +267,8 @@ HM_API bool hm_cancel_timer(hm_process *self, uint64_t timer);
 
 /* ---- long work --------------------------------------------------------------------------------------------- */
 
-/* Runs work(arg) on a pool of threads, then done(self, arg) as a message of this process. work may use term.h, hm_post and hm_work_is_wanted, no more of
- * Hermod. When the process ends before, done is called with self NULL, so that arg can be freed. Keeps nothing but the pointers. HM_ENOMEM,
+/* Runs work(arg) on a pool of threads, then done(self, arg) as a message of this process. Of Hermod, work may use only term.h, client.h, hm_post and
+ * hm_work_is_wanted. When the process ends before, done is called with self NULL, so that arg can be freed. Keeps nothing but the pointers. HM_ENOMEM,
  * HM_ESYSTEM (no thread can be started): neither function is called then. */
 HM_API int hm_work(hm_process *self, void (*work)(void *arg), enum hm_verdict (*done)(hm_process *self, void *arg),
                    void *arg);
