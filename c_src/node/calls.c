@@ -18,6 +18,7 @@
 
 enum call_kind {
     CALL_GEN,
+    CALL_UNMONITORED,
     CALL_SYSTEM, /* as CALL_GEN, under another label (gen:call/4) */
     CALL_IO,     /* an io_request: another shape, and its answer comes to the pid only */
 };
@@ -160,7 +161,7 @@ static int start(hm_process *self, enum call_kind kind, hm_address to, hm_ref re
     LIST_INSERT_HEAD(&self->calls, call, link);
     /* The request first leaves when the monitor is on its way; a monitor that fails at once finishes the call. */
     struct monitor_down down = {on_down, call};
-    if ((error = monitors_add(self, to, &down, &ref)) != HM_OK) {
+    if (kind != CALL_UNMONITORED && (error = monitors_add(self, to, &down, &ref)) != HM_OK) {
         forget(call);
         free(call);
         return error;
@@ -206,18 +207,39 @@ int hm_call(hm_process *self, hm_address to, hm_term request, int64_t timeout_ms
     return ask_term(self, CALL_GEN, to, request, timeout_ms, done, arg);
 }
 
+static int ask_pattern(hm_process *self, enum call_kind kind, hm_address to, int64_t timeout_ms, hm_call_done *done, void *arg, const char *pattern,
+                       va_list arguments) {
+    hm_ref ref = node_make_ref(self->node);
+    hm_build *message = begin_request(self, kind, &ref);
+    if (message)
+        hm_put_vformat(message, pattern, arguments);
+    return ask(self, kind, to, ref, message, timeout_ms, done, arg);
+}
+
 int (hm_callf)(hm_process *self, hm_address to, int64_t timeout_ms, hm_call_done *done, void *arg, const char *pattern, ...) {
     if (thread_is_wrong(self->node, __func__))
         return HM_ETHREAD;
-    hm_ref ref = node_make_ref(self->node);
-    hm_build *message = begin_request(self, CALL_GEN, &ref);
-    if (message) {
-        va_list arguments;
-        va_start(arguments, pattern);
-        hm_put_vformat(message, pattern, arguments);
-        va_end(arguments);
+    va_list arguments;
+    va_start(arguments, pattern);
+    int error = ask_pattern(self, CALL_GEN, to, timeout_ms, done, arg, pattern, arguments);
+    va_end(arguments);
+    return error;
+}
+
+int calls_ask_unmonitored(hm_process *self, hm_address to, int64_t timeout_ms, hm_call_done *done, void *arg, const char *pattern, ...) {
+    va_list arguments;
+    va_start(arguments, pattern);
+    int error = ask_pattern(self, CALL_UNMONITORED, to, timeout_ms, done, arg, pattern, arguments);
+    va_end(arguments);
+    return error;
+}
+
+void calls_fail_unmonitored(hm_process *self, hm_term reason) {
+    for (struct call *call = LIST_FIRST(&self->calls), *next; call; call = next) {
+        next = LIST_NEXT(call, link);
+        if (call->kind == CALL_UNMONITORED)
+            on_down(call, reason);
     }
-    return ask(self, CALL_GEN, to, ref, message, timeout_ms, done, arg);
 }
 
 int hm_system_call(hm_process *self, hm_address to, hm_term request, int64_t timeout_ms, hm_call_done *done, void *arg) {

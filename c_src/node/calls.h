@@ -9,6 +9,9 @@ bool calls_take(hm_process *self, hm_term message);
 /* The same as hm_call with an io_request instead of a $gen_call (for otp/io/client): reply is what io_reply brings. done may be NULL. */
 int calls_io_request(hm_process *self, hm_address to, hm_term request, int64_t timeout_ms, hm_call_done *done,
                      void *arg);
+/* hm_callf for a process that keeps one monitor on one server, and calls calls_fail_unmonitored when that fires. */
+int calls_ask_unmonitored(hm_process *self, hm_address to, int64_t timeout_ms, hm_call_done *done, void *arg, const char *pattern, ...);
+void calls_fail_unmonitored(hm_process *self, hm_term reason);
 /* The process ends: its calls are forgotten, without done. */
 void calls_on_end(hm_process *process);
 

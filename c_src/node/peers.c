@@ -695,6 +695,7 @@ const struct channel_events peers_events = {
     .on_down = on_down,
     .on_traffic = on_traffic,
     .on_room = on_room,
+    .on_dropped = signals_on_dropped,
 };
 
 /* Without memory they are closed as they are. */

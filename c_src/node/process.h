@@ -24,6 +24,7 @@ struct process_class {
     /* The process ends with this reason; may still send. Frees self->state. */
     void (*ended)(hm_process *self, hm_term reason);
     const char *(*programmed_as)(const hm_process *self); /* what its programmer knows it by; NULL: module */
+    bool wants_drops; /* it receives the atom LEFT_OUT in place of a message that is too large or too deep */
 };
 
 /* Something that waits in a process: it sees each message before the class does, and hears of the end. Each function may be NULL and may call

@@ -4,6 +4,7 @@
  */
 #include "node/signals.h"
 
+#include "dist/wire/left_out.h"
 #include "node/aliases.h"
 #include "node/links.h"
 #include "node/monitors.h"
@@ -80,6 +81,16 @@ static void on_monitor(struct hm_node *node, struct peer *peer, const struct con
     if (!process)
         report_unknown_name(node, peer, control->name);
     monitors_on_monitor(node, peer, control->from, control->to, control->name, process, &control->ref);
+}
+
+void signals_on_dropped(void *node, const struct control *control) {
+    hm_process *process = NULL;
+    if (control->kind == CONTROL_SEND)
+        process = process_lookup(node, control->to);
+    else if (control->kind == CONTROL_SEND_NAME)
+        process = registry_lookup(node, control->name);
+    if (process && process->class->wants_drops)
+        process_deliver_term(process, ATOM_TERM(LEFT_OUT), NULL);
 }
 
 void signals_handle(struct hm_node *node, struct peer *peer, const struct control *control, hm_term payload,

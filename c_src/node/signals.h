@@ -7,5 +7,7 @@
 /* That it speaks for its own processes only was checked by the channel. */
 void signals_handle(struct hm_node *node, struct peer *peer, const struct control *control, hm_term payload,
                     struct block *shared);
+/* on_dropped of struct channel_events. */
+void signals_on_dropped(void *node, const struct control *control);
 
 #endif

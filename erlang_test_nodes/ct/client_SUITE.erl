@@ -9,7 +9,7 @@ all() ->
         hermod ->
             [defaults, cookies, long_names_without_epmd, exceptions, addresses, bad_arguments,
              late_answers, output_stays_on_the_peer, mailbox, idle_and_restart, closing,
-             a_frozen_peer, the_example];
+             too_deep, a_frozen_peer, the_example];
         beam ->
             []
     end.
@@ -155,6 +155,11 @@ exceptions(Config) ->
     {exit, {error, undef, [{no, such, [1], _} | _]}, _} = ask(Client, {rpc_term, no, such, [1]}),
     {exit, 'a\e', "erlang:error/1 on " ++ Why} = rpc(Client, erlang, error, ['a\e']),
     ?assertNot(lists:member($\e, Why)),
+    {ok, {return, {badrpc, x}}} = ask(Client, {rpc_term, erlang, hd, [[{badrpc, x}]]}),
+    Kill = fun() -> exit(self(), kill) end,
+    {exit, {signal, killed}, _} = ask(Client, {rpc_term, erlang, apply, [Kill, []]}),
+    {exit, undef, Hint} = rpc(Client, 'String', upcase, [<<"a">>]),
+    ?assertNotEqual(nomatch, string:find(Hint, "Elixir.")),
     Fragile = ?ON(Peer, spawn(fun() -> receive _ -> exit(broken) end end)),
     {exit, broken, _} = ask(Client, {call_term, Fragile, hello}),
     {noproc, none, "no process nobody on " ++ _} = ask(Client, {call, -1, nobody, hello}),
@@ -228,7 +233,7 @@ mailbox(Config) ->
     Send({nodedown, forwarded}),
     {ok, 2} = Take(),
     {ok, 3} = Take(),
-    {limit, none, "the client's mailbox was full, and dropped 2 messages"} = Take(),
+    {limit, none, "2 messages were dropped" ++ _} = Take(),
     {ok, {nodedown, forwarded}} = Take(),
     lists:foreach(Send, [<<1:24000>>, <<2:24000>>]),
     {ok, <<1:24000>>} = Take(),
@@ -239,21 +244,38 @@ mailbox(Config) ->
     {state, none, "the client's process was killed"} = rpc(Client, erlang, exit, [Pid, kill]),
     close(Client).
 
+too_deep(Config) ->
+    Peer = ?config(peer, Config),
+    Client = open(Peer),
+    {ok, Pid} = ask(Client, self),
+    Deep = lists:foldl(fun(_, Inner) -> {Inner} end, leaf, lists:seq(1, 2000)),
+    ?ON(Peer, [Pid ! Message || Message <- [first, Deep, {make_ref(), Deep}, last]]),
+    {limit, none, "the answer of " ++ _} = rpc(Client, erlang, binary_to_term, [term_to_binary(Deep)]),
+    {ok, first} = ask(Client, {take, -1}),
+    {limit, none, "2 messages were dropped" ++ _} = ask(Client, {take, -1}),
+    {ok, last} = ask(Client, {take, -1}),
+    close(Client).
+
 idle_and_restart(_) ->
     #{name := Name} = Peer = start_peer(#{ticktime => 4}),
     Client = open(Peer),
     {ok, _} = rpc(Client, erlang, node, []),
     {timeout, none, _} = ask(Client, {take, 5500}), % the peer drops a silent node within 5 s
     Call = start(Client, {call, -1, echo, once}),
-    [_] = await_kept(Peer, 1),
+    Rpc = start(Client, {rpc, -1, gen_server, call, [echo, once, infinity]}),
+    [_, _] = await_kept(Peer, 2),
     target:kill(Peer),
     {noconnection, none, "the connection was lost" ++ _} = await(Client, Call),
-    {noconnection, none, _} = ask(Client, {take, -1}),
-    {timeout, none, _} = ask(Client, {take, 0}),
+    {noconnection, none, _} = await(Client, Rpc),
     {noconnection, none, "no connection to " ++ _} = ask(Client, {cast, echo, lost}),
     Again = start_peer(#{name => Name}),
-    {ok, ok} = rpc(Client, io, format, ["to the new group leader~n"]),
+    {ok, Pid} = ask(Client, self),
+    {ok, new} = rpc(Client, erlang, send, [Pid, new]),
+    {noconnection, none, _} = ask(Client, {take, -1}),
+    {ok, new} = ask(Client, {take, -1}),
     {ok, []} = ask(Client, {call, -1, echo, kept}),
+    {noconnection, none, _} = rpc(Client, erlang, halt, []),
+    {noconnection, none, _} = ask(Client, {take, -1}),
     close(Client),
     target:stop(Again).
 

@@ -16,7 +16,7 @@
  * - *answer is always set, with size 0 if there is none. Free it with hm_term_free, also after an error. answer may be NULL.
  * - A negative timeout waits for ever. The timeout includes connecting. An answer that comes too late is dropped.
  * - A call or a send connects again if the connection was lost. Nothing is sent twice.
- * - Patterns are those of hm_put_format. Strings and terms are borrowed until the function returns.
+ * - Patterns are those of hm_put_format, and a wrong one gives HM_EINVAL. Strings and terms are borrowed until the function returns.
  * - HM_ETHREAD: the calling thread runs the client's node. HM_ESTATE: the client is closing, its node has stopped, or it was opened before a fork.
  */
 #ifndef HERMOD_CLIENT_H
@@ -35,7 +35,7 @@ typedef struct hm_client hm_client;
  *
  * options may be NULL. The cookie, TLS and ports that they leave unset come from the environment and ~/.erlang.cookie, as for `hermod call`. Without a
  * name, the client chooses one. It listens only if `listen` or `port_first` is set. `hidden`, `no_eval` and `long_names` are ignored. `log` runs on the
- * node's thread.
+ * node's thread. `linger_us` limits how long the client polls for the answer of a quick peer on this machine, and defaults to 500.
  *
  * Errors include HM_ENAME, HM_ECOOKIE, HM_EEPMD and HM_ENOCONNECTION.
  */
@@ -80,8 +80,8 @@ HM_API int hm_client_send(hm_client *client, const char *name, const char *patte
 /*
  * Takes the oldest message from the client's mailbox. The exit of a linked process is the message {'EXIT', Pid, Reason}.
  *
- * HM_ELIMIT: messages are missing at this point, because the mailbox held max_mailbox messages or max_message bytes. HM_ENOCONNECTION: the mailbox is empty
- * and the connection to the peer was lost, so subscribe again. Each gap and each loss is reported once.
+ * HM_ELIMIT: messages are missing at this point, because they were too large or too deep, or the mailbox held max_mailbox messages or max_message bytes.
+ * HM_ENOCONNECTION: the connection to the peer was lost at this point, so subscribe again. Each is reported once.
  */
 HM_API int hm_client_receive(hm_client *client, int64_t timeout_ms, hm_term *answer);
 

@@ -3,9 +3,11 @@
 #include <unistd.h>
 
 #include "api/client/private.h"
+#include "etf/build.h"
 
 enum {
     MAX_QUEUE_BYTES = 256 * 1024, /* beyond this, a sender waits for the node's thread */
+    LARGE_BYTES = 64 * 1024,      /* from here on, a body is shared instead of copied */
     PROBE_MS = 500,               /* a loop that is silent for this long counts as not running */
 };
 
@@ -81,15 +83,25 @@ static const void *request_keep(unsigned char **room, const void *bytes, size_t 
 static struct request *request_new(hm_client *client, const struct question *question) {
     size_t module_bytes = question->module ? strlen(question->module) + 1 : 0;
     size_t function_bytes = question->function ? strlen(question->function) + 1 : 0;
-    struct request *request = malloc(sizeof *request + question->to.size + question->body.size + module_bytes + function_bytes);
+    size_t body_bytes = question->body.size < LARGE_BYTES ? question->body.size : 0;
+    struct request *request = malloc(sizeof *request + question->to.size + body_bytes + module_bytes + function_bytes);
     if (!request)
         return NULL;
-    *request = (struct request){.question = *question, .deadline = client_deadline(question->timeout_ms), .holders = 1, .client = client};
+    *request = (struct request){.question = *question, .asked = mono_now(), .deadline = client_deadline(question->timeout_ms), .holders = 1, .client = client};
     unsigned char *room = request->bytes;
     request->question.to.bytes = request_keep(&room, question->to.bytes, question->to.size);
-    request->question.body.bytes = request_keep(&room, question->body.bytes, question->body.size);
+    request->question.body.bytes = request_keep(&room, question->body.bytes, body_bytes);
     request->question.module = request_keep(&room, question->module, module_bytes);
     request->question.function = request_keep(&room, question->function, function_bytes);
+    request->arity = question->kind == REQUEST_RPC ? hm_list_length(question->body) : 0;
+    if (body_bytes < question->body.size) {
+        request->large_body = question->build ? build_take(question->build) : block_copy(bytes_of(question->body.bytes, question->body.size));
+        if (!request->large_body) {
+            free(request);
+            return NULL;
+        }
+        request->question.body.bytes = request->large_body->at;
+    }
     platform_condition_init(&request->changed);
     return request;
 }
@@ -98,6 +110,7 @@ void request_release(struct request *request) {
     if (atomic_fetch_sub(&request->holders, 1) != 1)
         return;
     pthread_cond_destroy(&request->changed);
+    block_release(request->large_body);
     hm_term_free(request->answer);
     hm_term_free(request->exception.stack);
     free(request->detail);
@@ -155,6 +168,9 @@ static void term_move(hm_term *from, hm_term *to) {
 }
 
 static int request_await(hm_client *client, struct request *request, hm_term *answer, struct hm_client_exception *exception) {
+    struct mono spin_end = spin_deadline(&client->spin, request->asked);
+    while (!request->is_done && spin_continues(&client->spin, spin_end))
+        continue;
     pthread_mutex_lock(&client->lock);
     LIST_INSERT_HEAD(&client->waiting, request, waiting_link);
     while (!request->is_done && !client->closed_because && client_wait(client, &request->changed, request->deadline))

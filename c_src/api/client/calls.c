@@ -2,6 +2,8 @@
 #include <stdarg.h>
 
 #include "api/client/private.h"
+#include "etf/build.h"
+#include "etf/pattern.h"
 
 enum { SEND_TIMEOUT_MS = 5000, MAX_ARITY = 255 };
 
@@ -60,10 +62,19 @@ static int ask_with_term(hm_client *client, const struct question *question, hm_
 static int question_fill(struct question *question, hm_build *build, const char *pattern, va_list values) {
     if (!build)
         return client_fail(HM_ENOMEM, "%s", hm_strerror(HM_ENOMEM));
+    struct pattern_trouble outer = pattern_trouble; /* of the work that makes this call */
+    pattern_trouble.is_asked = true;
+    pattern_trouble.any = false;
     hm_put_vformat(build, pattern, values);
     int error = hm_build_error(build);
+    if (pattern_trouble.any)
+        error = client_fail(HM_EINVAL, "bad pattern %s", pattern_trouble.text);
+    else if (error)
+        client_fail(error, "cannot build the term: %s", error == HM_EINVAL ? build_problem(build) : hm_strerror(error));
+    pattern_trouble = outer;
     if (error)
-        return client_fail(error, "%s", error == HM_EINVAL ? "the pattern and its values do not make a valid term" : hm_strerror(error));
+        return error;
+    question->build = build;
     question->body = hm_build_term(build);
     return question_check(question);
 }

@@ -9,6 +9,7 @@
 
 #include "api/client/private.h"
 #include "node/peers.h"
+#include "node/route.h"
 
 enum { RETRY_MS = 2 }; /* between two looks at a busy peer */
 
@@ -48,7 +49,10 @@ static void request_finish(struct request *request, int error) {
 
 static enum hm_verdict request_on_reply(hm_process *self, void *arg, int error, hm_term reply) {
     struct request *request = arg;
-    (void)self;
+    const struct peer *peer = peers_find(self->node, request->destination);
+    bool is_near = peer && peer_is_up(peer) && channel_is_near(peer_channel(peer));
+    bool is_last = TAILQ_FIRST(&request->client->active) == request && !TAILQ_NEXT(request, link);
+    spin_note_answer(&request->client->spin, request->asked, is_near, is_last);
     if ((error == HM_OK || error == HM_EEXIT) && reply.size && hm_term_copy(reply, &request->answer) != HM_OK)
         error = HM_ENOMEM;
     request_finish(request, error);
@@ -60,6 +64,11 @@ static enum hm_verdict request_on_result(hm_process *self, void *arg, const stru
     request->exception.kind = result->kind;
     bool lacks_memory = result->stack.size && hm_term_copy(result->stack, &request->exception.stack) != HM_OK;
     return request_on_reply(self, request, lacks_memory ? HM_ENOMEM : result->error, result->value);
+}
+
+static enum hm_verdict request_on_rex_reply(hm_process *self, void *arg, int error, hm_term reply) {
+    struct hm_rpc_result result = rex_read_reply(error, reply);
+    return request_on_result(self, arg, &result);
 }
 
 /* ---- the steps before sending ---- */
@@ -80,6 +89,7 @@ static void request_on_connected(void *arg, int error, const char *text) {
     }
     atomic_fetch_sub(&request->holders, 1); /* the list of active requests still holds it */
     if (!error) {
+        request->needs_connection = false;
         request_advance(request);
         return;
     }
@@ -92,32 +102,16 @@ static void request_on_connected(void *arg, int error, const char *text) {
 
 /* hm_connect cannot be cancelled, so its callback holds the request. */
 static int request_connect(struct request *request) {
+    request->needs_connection = true;
     int error = hm_connect(request->client->node, request->destination, request_on_connected, request);
     if (!error)
         atomic_fetch_add(&request->holders, 1);
     return error;
 }
 
-static int request_wait_for_room(struct request *request) {
-    hm_client *client = request->client;
-    request->needs_room = true;
+static void dispatch_retry_soon(hm_client *client) {
     if (!client->retry.is_set)
         alarm_set_ms(client->node->alarms, &client->retry, RETRY_MS);
-    return HM_OK;
-}
-
-static int request_look_up(struct request *request, const char *module, const char *function, hm_term name, hm_rpc_done *done) {
-    hm_client *client = request->client;
-    hm_build *arguments = hm_build_new();
-    if (!arguments)
-        return HM_ENOMEM;
-    hm_put_format(arguments, "[~t]", name);
-    struct hm_rpc call = HM_RPC(client->peer, module, function, hm_build_term(arguments), request_left_ms(request));
-    int error = hm_build_error(arguments);
-    if (!error)
-        error = hm_rpc_call(client->process, &call, done, request);
-    hm_build_free(arguments);
-    return error;
 }
 
 static enum hm_verdict request_on_global_pid(hm_process *self, void *arg, const struct hm_rpc_result *result) {
@@ -131,17 +125,18 @@ static enum hm_verdict request_on_global_pid(hm_process *self, void *arg, const 
     return HM_CONTINUE;
 }
 
-/* A BEAM sends a process's log events to the node of its group leader. With the peer's `user`, output and log stay there, as with ei_rpc. */
-static enum hm_verdict request_on_leader(hm_process *self, void *arg, const struct hm_rpc_result *result) {
-    struct request *request = arg;
+static int request_look_up(struct request *request, hm_term name) {
     hm_client *client = request->client;
-    if (result->error && result->error != HM_EEXIT)
-        return request_on_result(self, request, result);
-    if (result->error || !hm_get_pid(self->node, result->value, &client->leader))
-        client->leader = HM_NO_PID;
-    client->knows_leader = true;
-    request_advance(request);
-    return HM_CONTINUE;
+    hm_build *arguments = hm_build_new();
+    if (!arguments)
+        return HM_ENOMEM;
+    hm_put_format(arguments, "[~t]", name);
+    struct hm_rpc call = HM_RPC(client->peer, "global", "whereis_name", hm_build_term(arguments), request_left_ms(request));
+    int error = hm_build_error(arguments);
+    if (!error)
+        error = hm_rpc_call(client->process, &call, request_on_global_pid, request);
+    hm_build_free(arguments);
+    return error;
 }
 
 /* ---- sending ---- */
@@ -187,40 +182,43 @@ static void request_send(struct request *request, hm_address to) {
     int error = HM_OK;
     if (!atomic_compare_exchange_strong(&request->fate, &unsent, REQUEST_SENT)) {
         error = HM_ETIMEOUT;
+    } else if (question->kind == REQUEST_RPC && rex_is_usable(client)) {
+        error = rex_call(client, question, request_left_ms(request), request_on_rex_reply, request);
     } else if (question->kind == REQUEST_RPC) {
         struct hm_rpc call = HM_RPC(client->peer, question->module, question->function, question->body, request_left_ms(request));
-        call.leader = client->leader;
         error = hm_rpc_call(client->process, &call, request_on_result, request);
     } else if (question->kind == REQUEST_CALL) {
         error = hm_call(client->process, to, question->body, request_left_ms(request), request_on_reply, request);
     } else if (question->kind == REQUEST_CAST) {
         error = hm_cast(client->process, to, question->body);
     } else if (question->kind == REQUEST_SEND) {
-        error = hm_send(client->process, to, question->body);
+        error = route_send(client->node, client->pid, to, question->body, request->large_body);
     }
+    block_release(request->large_body);
+    request->large_body = NULL;
     if (error || (question->kind != REQUEST_RPC && question->kind != REQUEST_CALL))
         request_finish(request, error);
+    else
+        client->spin.node_deadline = spin_deadline(&client->spin, request->asked);
 }
 
 static void request_advance(struct request *request) {
     hm_client *client = request->client;
     struct receiver receiver;
-    request->needs_room = false;
     int error = atomic_load(&request->fate) == REQUEST_WITHDRAWN ? HM_ETIMEOUT : request_find_receiver(request, &receiver);
     if (error) {
         request_finish(request, error);
         return;
     }
+    request->needs_room = request->is_awaited && hm_is_busy(client->node, request->destination);
     if (request->question.kind == REQUEST_REGISTER)
         request_finish(request, hm_register(client->process, receiver.name));
     else if (request->is_awaited && !dispatch_is_connected(client, request->destination))
         error = request_connect(request);
-    else if (request->is_awaited && hm_is_busy(client->node, request->destination))
-        error = request_wait_for_room(request);
+    else if (request->needs_room)
+        dispatch_retry_soon(client);
     else if (receiver.global_name.size)
-        error = request_look_up(request, "global", "whereis_name", receiver.global_name, request_on_global_pid);
-    else if (request->question.kind == REQUEST_RPC && !client->knows_leader)
-        error = request_look_up(request, "erlang", "whereis", ATOM_TERM("user"), request_on_leader);
+        error = request_look_up(request, receiver.global_name);
     else
         request_send(request, receiver.address);
     if (error)

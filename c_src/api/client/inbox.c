@@ -2,11 +2,12 @@
 #include <stdlib.h>
 
 #include "api/client/private.h"
+#include "dist/wire/left_out.h"
 
 struct letter {
     STAILQ_ENTRY(letter) link;
     hm_term message;
-    uint64_t gap; /* messages that are missing after this one */
+    struct gap gap; /* after this message */
 };
 
 void inbox_init(struct inbox *inbox, size_t max_count, size_t max_bytes) {
@@ -47,6 +48,16 @@ static bool inbox_append(struct inbox *inbox, hm_term message) {
     return true;
 }
 
+static struct gap *inbox_last_gap(struct inbox *inbox) {
+    return inbox->count ? &inbox->newest->gap : &inbox->gap;
+}
+
+/* dist/wire/left_out.h also replaces the second element of a pair that looks like an answer. */
+static bool inbox_is_placeholder(hm_term message) {
+    hm_term parts[2];
+    return hm_is_atom(hm_tuple_elements(message, 2, parts) ? parts[1] : message, LEFT_OUT);
+}
+
 void inbox_put(hm_client *client, hm_term message) {
     struct inbox *inbox = &client->inbox;
     hm_process *process = client->process;
@@ -55,14 +66,13 @@ void inbox_put(hm_client *client, hm_term message) {
         dropped = process->drops;
         process->drops = 0;
     }
+    bool is_placeholder = inbox_is_placeholder(message);
     pthread_mutex_lock(&client->lock);
-    if (!inbox_append(inbox, message)) {
-        dropped++;
-        client->node->counters.mailbox_drops++;
-    }
-    uint64_t *gap = inbox->count ? &inbox->newest->gap : &inbox->gap;
-    bool is_new_gap = dropped && !*gap;
-    *gap += dropped;
+    bool is_full = !is_placeholder && !inbox_append(inbox, message);
+    struct gap *gap = inbox_last_gap(inbox);
+    bool is_new_gap = is_full && !gap->dropped;
+    gap->dropped += dropped + (is_full || is_placeholder);
+    client->node->counters.mailbox_drops += is_full;
     pthread_mutex_unlock(&client->lock);
     pthread_cond_broadcast(&inbox->changed);
     if (is_new_gap)
@@ -74,7 +84,7 @@ void inbox_note_connection(hm_client *client, bool is_up) {
     struct inbox *inbox = &client->inbox;
     pthread_mutex_lock(&client->lock);
     if (!is_up || !inbox->was_read)
-        inbox->has_lost_peer = !is_up;
+        inbox_last_gap(inbox)->has_lost_peer = !is_up;
     pthread_mutex_unlock(&client->lock);
     pthread_cond_broadcast(&inbox->changed);
 }
@@ -84,22 +94,23 @@ static int inbox_await(hm_client *client, int64_t timeout_ms, hm_term *message) 
     struct mono deadline = client_deadline(timeout_ms);
     bool is_in_time = timeout_ms != 0;
     inbox->was_read = true;
-    while (is_in_time && !client->closed_because && !inbox->gap && !inbox->count && !inbox->has_lost_peer)
+    while (is_in_time && !client->closed_because && !inbox->count && !inbox->gap.dropped && !inbox->gap.has_lost_peer)
         is_in_time = client_wait(client, &inbox->changed, deadline);
     if (client->closed_because)
         return client_fail(HM_ESTATE, "%s", client->closed_because);
-    if (inbox->gap) {
-        unsigned long long dropped = inbox->gap;
-        inbox->gap = 0;
-        return client_fail(HM_ELIMIT, "the client's mailbox was full, and dropped %llu message%s", dropped, dropped == 1 ? "" : "s");
+    if (inbox->gap.dropped) {
+        unsigned long long dropped = inbox->gap.dropped;
+        inbox->gap.dropped = 0;
+        return client_fail(HM_ELIMIT, "%llu %s dropped: the mailbox was full, or a message was too large or too deep", dropped,
+                           dropped == 1 ? "message was" : "messages were");
+    }
+    if (inbox->gap.has_lost_peer) {
+        inbox->gap.has_lost_peer = false;
+        return client_fail(HM_ENOCONNECTION, "the connection to %s was lost", client->peer_text);
     }
     if (inbox->count) {
         *message = inbox_take(inbox);
         return HM_OK;
-    }
-    if (inbox->has_lost_peer) {
-        inbox->has_lost_peer = false;
-        return client_fail(HM_ENOCONNECTION, "the connection to %s was lost", client->peer_text);
     }
     return client_fail(HM_ETIMEOUT, "no message within %lld ms", (long long)timeout_ms);
 }

@@ -47,7 +47,6 @@ static bool client_takes_node_news(hm_client *client, hm_term message) {
     if (!is_up && !hm_is_atom(parts[0], "nodedown"))
         return false;
     if (hm_is_atom(parts[1], client->peer_text)) {
-        client->knows_leader = false;
         dispatch_note_room(client);
         inbox_note_connection(client, is_up);
     }
@@ -75,7 +74,7 @@ static void client_on_exit(hm_process *self, hm_term reason) {
     client_release(client);
 }
 
-static const struct process_class client_class = {.module = "hermod_client", .receive = client_on_message, .ended = client_on_exit};
+static const struct process_class client_class = {.module = "hermod_client", .receive = client_on_message, .ended = client_on_exit, .wants_drops = true};
 
 static void client_on_wake(int fd, short what, void *arg) {
     hm_client *client = arg;

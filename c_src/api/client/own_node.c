@@ -12,6 +12,7 @@
 enum {
     DRAIN_MS = 4400, /* hm_node_stop may take another half second, and the close promises five */
     DRAIN_STEP_MS = 2,
+    DEFAULT_SPIN_US = 500,
     STACK_BYTES = 8 * 1024 * 1024, /* the default of musl and macOS is too small for deep terms */
 };
 
@@ -22,7 +23,8 @@ struct own_node {
     int held_fd;
     struct alarm drain;
     struct mono drain_end;
-    bool has_output;
+    struct spin *spin;
+    bool has_output, is_over;
 };
 
 static _Thread_local const struct own_node *running_here;
@@ -49,7 +51,7 @@ static void own_node_on_drain(struct alarm *alarm) {
     if (own->has_output && mono_now().ns < own->drain_end.ns)
         alarm_set_ms(own->node->alarms, alarm, DRAIN_STEP_MS);
     else
-        event_base_loopbreak(own->base);
+        own->is_over = true;
 }
 
 void own_node_drain(struct own_node *own) {
@@ -61,7 +63,11 @@ static void *own_node_run(void *arg) {
     struct own_node *own = arg;
     running_here = own;
     thread_claim(own->node);
-    event_base_dispatch(own->base);
+    while (!own->is_over) {
+        bool polls = spin_continues(own->spin, own->spin->node_deadline);
+        if (event_base_loop(own->base, polls ? EVLOOP_ONCE | EVLOOP_NONBLOCK : EVLOOP_ONCE) < 0)
+            break;
+    }
     hm_node_stop(own->node);
     return NULL;
 }
@@ -121,6 +127,7 @@ static int own_node_prepare(struct own_node *own, struct hm_options options) {
     if (!own->base)
         return client_fail(HM_ESYSTEM, "cannot create an event loop");
     options.max_mailbox = 0; /* it is meant for the inbox, and must not cost the node's other processes a message */
+    options.linger_us = 0;   /* it is meant for spin.c */
     int error = hm_node_new(own->base, &options, &own->node, why, sizeof why);
     if (error)
         return client_fail(error, "%s", why);
@@ -141,6 +148,8 @@ static int own_node_open(const char *peer, const struct hm_options *options, hm_
     if (!error) {
         if (options->max_mailbox)
             (*client)->inbox.max_count = options->max_mailbox;
+        own->spin = &(*client)->spin;
+        own->spin->limit_ns = (int64_t)(options->linger_us ? options->linger_us : DEFAULT_SPIN_US) * 1000;
         (*client)->own = own;
         error = own_node_start_thread(own);
         if (error)

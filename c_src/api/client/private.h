@@ -20,6 +20,7 @@ enum request_fate { REQUEST_UNSENT, REQUEST_SENT, REQUEST_WITHDRAWN };
 struct question {
     enum request_kind kind;
     hm_term to, body;
+    hm_build *build; /* holds the body, and a request may take its memory; or NULL */
     const char *module, *function;
     int64_t timeout_ms;
 };
@@ -27,14 +28,18 @@ struct question {
 struct request {
     TAILQ_ENTRY(request) link; /* in `queue`, then in `active` */
     LIST_ENTRY(request) waiting_link;
-    struct question question; /* points into bytes */
-    struct mono deadline;
+    struct question question; /* points into bytes, and into large_body */
+    struct block *large_body; /* or NULL. The node's thread releases it when the request is sent */
+    long arity;
+    _Atomic bool needs_room, needs_connection;
+    struct mono asked, deadline;
     _Atomic unsigned holders;
     _Atomic enum request_fate fate;
     bool is_awaited; /* false: a message whose sender has returned already */
     /* Under the client's lock: */
     pthread_cond_t changed;
-    bool is_queued, is_done;
+    bool is_queued;
+    _Atomic bool is_done; /* a caller that polls reads it without the lock */
     /* The node's thread, and the caller after is_done: */
     int error;
     hm_term answer;
@@ -44,19 +49,31 @@ struct request {
     hm_client *client; /* NULL when the request is finished */
     hm_pid global_pid;
     const hm_node_name *destination;
-    bool needs_room;
     unsigned char bytes[];
 };
 
 TAILQ_HEAD(request_list, request);
 
+/* What happened between two messages of an inbox. */
+struct gap {
+    uint64_t dropped;
+    bool has_lost_peer;
+};
+
 struct inbox {
     STAILQ_HEAD(, letter) letters;
     struct letter *newest;
     size_t count, bytes, max_count, max_bytes;
-    uint64_t gap; /* messages that are missing before the first letter */
-    bool was_read, has_lost_peer;
+    struct gap gap; /* before the first letter */
+    bool was_read;
     pthread_cond_t changed;
+};
+
+struct spin {
+    int64_t limit_ns;      /* 0: the client never polls */
+    _Atomic bool is_quick; /* the last answer came within the limit */
+    _Atomic int64_t paused_until_ns;
+    struct mono node_deadline; /* the node's thread polls until then */
 };
 
 struct hm_client {
@@ -72,6 +89,7 @@ struct hm_client {
     _Atomic bool has_room;    /* the peer is connected and not busy */
     _Atomic unsigned wakers;  /* threads that are about to use `wake` outside the lock */
     struct platform_wake wake;
+    struct spin spin;
     pthread_mutex_t lock;
     /* Under the lock: */
     const char *closed_because; /* NULL while it is open */
@@ -85,8 +103,7 @@ struct hm_client {
     hm_process *process;
     struct request_list active;
     struct alarm retry;
-    hm_pid leader; /* the peer's `user` */
-    bool knows_leader;
+    bool monitors_rex;
 };
 
 /* ---- caller.c: any thread ---- */
@@ -106,6 +123,15 @@ static inline struct mono client_deadline(int64_t timeout_ms) {
     return timeout_ms < 0 ? CLIENT_NEVER : mono_after_ms(mono_now(), timeout_ms);
 }
 
+/* ---- spin.c ---- */
+
+/* Until when a thread may poll for the answer to a request. */
+struct mono spin_deadline(const struct spin *spin, struct mono asked);
+/* Yields the processor. Returns false if the thread should sleep now. */
+bool spin_continues(struct spin *spin, struct mono deadline);
+/* On the node's thread. is_near: the answer came from this machine. is_last: no other request is active. */
+void spin_note_answer(struct spin *spin, struct mono asked, bool is_near, bool is_last);
+
 /* ---- why.c: any thread ---- */
 
 /* Explains a failed request, and returns the error. It reads the request's outcome only if is_done. */
@@ -119,6 +145,14 @@ void dispatch_on_retry(struct alarm *alarm);
 void dispatch_note_room(hm_client *client);
 /* Forgets the active requests of a closed client. */
 void dispatch_end(hm_client *client);
+
+/* ---- rex.c: the node's thread ---- */
+
+/* Whether the peer is a connected BEAM. */
+bool rex_is_usable(const hm_client *client);
+/* Like hm_call. Pass what `done` gets to rex_read_reply, whose result borrows from the reply. */
+int rex_call(hm_client *client, const struct question *question, int64_t timeout_ms, hm_call_done *done, void *arg);
+struct hm_rpc_result rex_read_reply(int error, hm_term reply);
 
 /* ---- inbox.c: the node's thread ---- */
 

@@ -28,7 +28,8 @@ static void why_print(hm_term term, char *text, size_t capacity) {
     free(printed);
 }
 
-static void why_name_subject(const hm_client *client, const struct question *question, char subject[SUBJECT_BYTES]) {
+static void why_name_subject(const hm_client *client, const struct request *request, char subject[SUBJECT_BYTES]) {
+    const struct question *question = &request->question;
     char address[SUBJECT_BYTES / 2];
     why_print(question->to, address, sizeof address);
     if (question->kind == REQUEST_CONNECT)
@@ -36,12 +37,29 @@ static void why_name_subject(const hm_client *client, const struct question *que
     else if (question->kind == REQUEST_REGISTER)
         snprintf(subject, SUBJECT_BYTES, "cannot register the client as %s", address);
     else if (question->kind == REQUEST_RPC)
-        snprintf(subject, SUBJECT_BYTES, "%.100s:%.100s/%ld on %.150s", question->module, question->function, hm_list_length(question->body),
-                 client->peer_text);
+        snprintf(subject, SUBJECT_BYTES, "%.100s:%.100s/%ld on %.150s", question->module, question->function, request->arity, client->peer_text);
     else if (hm_term_type(question->to) == HM_TYPE_ATOM)
         snprintf(subject, SUBJECT_BYTES, "%s on %.150s", address, client->peer_text);
     else
         snprintf(subject, SUBJECT_BYTES, "%s", address);
+}
+
+static const char *why_prefix_hint(const char *name) {
+    bool lacks_prefix = name && *name >= 'A' && *name <= 'Z' && strncmp(name, "Elixir.", strlen("Elixir.")) != 0;
+    return lacks_prefix ? "; the name of an Elixir module begins with \"Elixir.\"" : "";
+}
+
+static int why_explain_noproc(const struct request *request, const char *subject) {
+    char name[HM_ATOM_BYTES];
+    size_t size;
+    bool has_name = hm_get_text(request->question.to, name, sizeof name, &size);
+    return client_fail(HM_ENOPROC, "no process %s%s", subject, has_name ? why_prefix_hint(name) : "");
+}
+
+static const char *why_unsent(const struct request *request) {
+    if (request->needs_connection)
+        return "the client was still connecting";
+    return request->needs_room ? "its node has not read the earlier messages" : "the time was over before its turn";
 }
 
 static int why_explain_exit(const struct request *request, const char *subject) {
@@ -55,7 +73,8 @@ static int why_explain_exit(const struct request *request, const char *subject) 
     };
     char reason[TERM_BYTES];
     why_print(request->answer, reason, sizeof reason);
-    return client_fail(HM_EEXIT, "%s %s: %s", subject, verbs[request->exception.kind], reason);
+    const char *hint = hm_is_atom(request->answer, "undef") ? why_prefix_hint(request->question.module) : "";
+    return client_fail(HM_EEXIT, "%s %s: %s%s", subject, verbs[request->exception.kind], reason, hint);
 }
 
 int client_explain(const hm_client *client, const struct request *request, int error, bool is_done) {
@@ -63,19 +82,21 @@ int client_explain(const hm_client *client, const struct request *request, int e
     long long timeout_ms = request->question.timeout_ms;
     if (is_done && request->detail)
         return client_fail(error, "%s", request->detail);
-    why_name_subject(client, &request->question, subject);
+    why_name_subject(client, request, subject);
     switch (error) {
     case HM_ETIMEOUT:
         if (atomic_load(&request->fate) == REQUEST_SENT)
             return client_fail(error, "no answer from %s within %lld ms", subject, timeout_ms);
-        return client_fail(error, "nothing was sent to %s within %lld ms: the node is busy or cannot be reached", subject, timeout_ms);
+        return client_fail(error, "nothing was sent to %s within %lld ms: %s", subject, timeout_ms, why_unsent(request));
     case HM_ENOPROC:
-        return client_fail(error, "no process %s", subject);
+        return why_explain_noproc(request, subject);
     case HM_ENOCONNECTION:
         return client_fail(error, "the connection was lost before %s answered", subject);
     case HM_EEXIT:
         return why_explain_exit(request, subject);
     default:
+        if (error == HM_ELIMIT && atomic_load(&request->fate) == REQUEST_SENT)
+            return client_fail(error, "the answer of %s is too large or too deep: see the options max_message, max_frame and max_depth", subject);
         return client_fail(error, "%s: %s", subject, hm_strerror(error));
     }
 }

@@ -474,6 +474,10 @@ bool channel_is_visible(const struct channel *channel) {
     return channel->handshake ? channel->dist->flags & channel->handshake->flags & FLAG_PUBLISHED : channel->visible;
 }
 
+bool channel_is_near(const struct channel *channel) {
+    return channel->transport.is_near;
+}
+
 bool channel_is_beam(const struct channel *channel) {
     return channel->beam;
 }

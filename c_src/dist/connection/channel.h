@@ -97,6 +97,8 @@ struct channel_events {
     void (*on_traffic)(void *arg, struct channel *channel, enum traffic_news news);
     /* Once after channel_want_room, unless it goes down first. */
     void (*on_room)(void *arg, struct channel *channel);
+    /* A message was over a limit, and nothing replaces it (dist/wire/left_out.h). May be NULL. */
+    void (*on_dropped)(void *arg, const struct control *control);
 };
 
 /* Events since the beginning, of all channels. */
@@ -190,6 +192,7 @@ bool channel_is_dialled(const struct channel *channel);
 uint64_t channel_flags(const struct channel *channel);     /* negotiated, valid when up */
 uint32_t channel_creation(const struct channel *channel);  /* the peer's */
 bool channel_is_visible(const struct channel *channel);    /* both sides are PUBLISHED, as far as they have said so */
+bool channel_is_near(const struct channel *channel);       /* the peer is on this machine */
 bool channel_is_beam(const struct channel *channel);       /* the peer runs Erlang code, when up */
 bool channel_is_busy(const struct channel *channel);
 /* For a process that sends much and can wait (dist/flow/channel_pace.c). */

@@ -158,6 +158,8 @@ static __attribute__((cold)) void leave_out(struct channel *channel, const struc
     log_left_out(channel, excess, answered);
     if (answered)
         tell(channel, control, instead.term, NULL);
+    else if (channel->dist->events->on_dropped)
+        channel->dist->events->on_dropped(channel->dist->arg, control);
 }
 
 /* ---- messages ---- */

@@ -26,7 +26,8 @@ static void tcp_settle(struct transport *transport) {
     if (!transport->owed)
         return;
     /* tcp(7): with MSG_TRUNC bytes are thrown away. They are there, so all of them go. */
-    ssize_t n = recv(transport->fd, NULL, transport->owed, MSG_TRUNC | MSG_DONTWAIT);
+    char unused[TALK_BYTES]; /* with NULL, ThreadSanitizer reports a race between two nodes of a program */
+    ssize_t n = recv(transport->fd, unused, transport->owed, MSG_TRUNC | MSG_DONTWAIT);
     if (n > 0)
         transport->owed -= (size_t)n;
 }

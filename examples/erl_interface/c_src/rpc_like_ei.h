@@ -1,4 +1,4 @@
-/* A replacement for ei_rpc, for programs that are clients. */
+/* Replacements for ei_rpc and ei_send, for programs that are clients. */
 #ifndef RPC_LIKE_EI_H
 #define RPC_LIKE_EI_H
 
@@ -28,6 +28,16 @@ static inline int rpc_like_ei(hm_client *app, const char *module, const char *fu
     hm_term_free(answer);
     hm_term_free(exception.stack);
     return status;
+}
+
+static inline int send_like_ei(hm_client *app, const erlang_pid *pid, const ei_x_buff *message) {
+    ei_x_buff to;
+    if (ei_x_new(&to) != 0)
+        return -1;
+    bool is_sent = ei_x_encode_pid(&to, pid) == 0 &&
+                   hm_client_send_term(app, term_from_ei(&to), term_from_ei(message)) == HM_OK;
+    ei_x_free(&to);
+    return is_sent ? 0 : -1;
 }
 
 #endif

@@ -184,6 +184,19 @@ static void each_thread_gets_its_own_answers(void **state) {
     assert_int_equal(hm_client_receive(world.opened, 0, NULL), HM_ETIMEOUT);
 }
 
+static void a_function_of_a_hermod_node_can_be_called(void **state) {
+    hm_client *clients[] = {world.opened, world.attached};
+    for (size_t i = 0; i < 2; i++) {
+        hm_term answer;
+        assert_int_equal(hm_client_rpc(clients[i], -1, &answer, "erlang", "node", "[]"), HM_OK);
+        assert_true(hm_is_atom(answer, "peer@127.0.0.1"));
+        hm_term_free(answer);
+        assert_int_equal(hm_client_rpc(clients[i], -1, &answer, "erlang", "abs", "[~d]", 1), HM_EINVAL);
+        assert_int_equal(answer.size, 0);
+        assert_non_null(strstr(hm_client_why(), "bad pattern \"[~d]\""));
+    }
+}
+
 static void threads_open_clients_at_once(void **state) {
     struct caller callers[THREADS];
     callers_start(callers, THREADS, NULL, caller_open);
@@ -275,6 +288,7 @@ static void signals_stay_with_the_program(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         WITH_WORLD(each_thread_gets_its_own_answers),
+        WITH_WORLD(a_function_of_a_hermod_node_can_be_called),
         WITH_WORLD(threads_open_clients_at_once),
         WITH_WORLD(closing_wakes_blocked_calls),
         WITH_WORLD(a_timeout_holds_while_a_handler_blocks),
