@@ -117,7 +117,7 @@ defmodule Hermod do
   """
   @spec isolate(child(), [:hermod.isolate_option()], (() -> value)) :: value when value: term()
   def isolate(library, options \\ [], fun) when is_list(options) and is_function(fun, 0) do
-    case :hermod_isolate.run(library, options, fun) do
+    case :hermod_package_block.run(library, options, fun) do
       {:ok, value} -> value
       {:error, reason} -> raise Hermod.Error, name: library, function: :isolate, reason: reason
       {:bad_option, text} -> raise ArgumentError, text

@@ -161,35 +161,10 @@ call(Name, Function, Arguments) ->
 %% The timeout is in milliseconds, and includes the wait for a free worker. The call is cancelled when it times out, or when the calling process exits.
 -spec call(child(), atom(), [term()], timeout() | default) -> {ok, term()} | {error, reason()}.
 call(Name, Function, Arguments, Timeout) when is_atom(Function), is_list(Arguments), ?IS_TIMEOUT(Timeout) ->
-    case hermod_children:find(Name) of
-        Child = #{telemetry := false} ->
-            element(1, run(Child, Function, Arguments, Timeout));
-        Child = #{name := Registered} ->
-            hermod_telemetry:call(Registered, Function, length(Arguments), fun() -> run(Child, Function, Arguments, Timeout) end);
-        undefined ->
-            no_child()
-    end.
-
-run(Child = #{replay := Replay, ignore_stale := IgnoreStale}, Function, Arguments, Timeout) ->
-    case hermod_replay:is_listed(Function, Arguments, Replay) orelse hermod_call:run(Child, Function, Arguments, Timeout) of
-        true ->
-            {hermod_replay:call(Child, Function, Arguments, Timeout), undefined};
-        {{error, Reason}, StartedAt} = Failed ->
-            case hermod_replay:is_listed(Function, Arguments, IgnoreStale) andalso is_gone(Reason, Child) of
-                true -> {{ok, ok}, StartedAt}; % the object has gone with its worker
-                false -> Failed
-            end;
-        Outcome ->
-            Outcome
-    end.
-
-is_gone(busy, #{pool := Pool}) -> hermod_children:find(Pool) =:= undefined; % the child is stopping
-is_gone(Reason, _) -> not lists:member(Reason, [timeout, different_workers, reentrant]).
+    hermod_caller:call(Name, Function, Arguments, Timeout).
 
 timeout(default, #{timeout := Timeout}) -> Timeout;
 timeout(Timeout, _) -> Timeout.
-
-no_child() -> {error, case hermod_system:is_supported() of true -> not_started; false -> unsupported end}.
 
 %% @doc Wraps a fun as an argument of {@link call/4} or {@link stream/4}. It runs in the calling process whenever C
 %% <a href="callbacks.md">calls it</a>. Generated functions wrap their arguments by themselves.
@@ -213,7 +188,7 @@ isolate(Name, Fun) ->
 %% Raises `{hermod, Reason}' if the fun gets no worker, and `badarg' for invalid options.
 -spec isolate(child(), [isolate_option()], fun(() -> Value)) -> Value.
 isolate(Name, Options, Fun) when length(Options) >= 0, is_function(Fun, 0) ->
-    case hermod_isolate:run(Name, Options, Fun) of
+    case hermod_package_block:run(Name, Options, Fun) of
         {ok, Value} -> Value;
         {error, Reason} -> erlang:error({hermod, Reason});
         {bad_option, Text} -> erlang:error(badarg, [Name, Options, Fun], [{error_info, #{cause => #{2 => Text}}}])
@@ -230,7 +205,7 @@ stream(Name, Function, Arguments) ->
 -spec stream(child(), atom(), [term()], timeout() | default) -> {ok, stream()} | {error, reason()}.
 stream(Name, Function, Arguments, Timeout) when is_atom(Function), is_list(Arguments), ?IS_TIMEOUT(Timeout) ->
     case hermod_children:find(Name) of
-        undefined -> no_child();
+        undefined -> {error, hermod_children:why_missing()};
         Child -> hermod_stream:open(Child, Function, Arguments, Timeout)
     end.
 

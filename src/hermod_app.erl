@@ -9,7 +9,7 @@
 -spec start(application:start_type(), term()) -> {ok, pid()} | {error, term()}.
 start(_, _) ->
     warn_of_mix_project(),
-    case {hermod_nif_guard:check_all(), hermod_nif_libraries:activate_all()} of
+    case {hermod_nif_reloads:check_all(), hermod_nif_libraries:activate_all()} of
         {ok, ok} -> {ok, _} = supervisor:start_link(?MODULE, []);
         {ok, Error} -> Error;
         {Error, _} -> Error

@@ -86,12 +86,12 @@ restore(Term, Format) ->
 find_child(#{kind := nif, module := Module}, #{child := undefined}) ->
     case hermod_nif_libraries:find(Module) =/= undefined orelse is_listed(Module) of
         true -> ready(Module);
-        false -> refuse("~ts is not listed under nifs in this project", [hermod_output:label(Module)])
+        false -> refuse("~ts is not listed under nifs in this project", [hermod_text:label(Module)])
     end;
 find_child(#{child := Label, module := Module}, #{child := undefined}) ->
     Alike = [Child || {Pool, _} <- hermod_children:running(),
                       Child = #{is_nif := false, module := Own} <- [hermod_children:find(Pool)], Own =:= Module],
-    case {[Child || Child = #{name := Name} <- Alike, hermod_output:label(Name) =:= Label], Alike} of
+    case {[Child || Child = #{name := Name} <- Alike, hermod_text:label(Name) =:= Label], Alike} of
         {[Child], _} -> Child;
         {_, [Child]} when Module =/= native -> Child; % any child without a module has that one
         _ -> refuse("the child ~ts is not running; start it, or name another with the option child", [Label])
@@ -114,7 +114,7 @@ ready(Name) ->
 setup(_, #{options := #{setup := Setup}}, #{own_setup := true}) ->
     {Setup, []};
 setup(#{setup := Setup, replay := Replay}, #{pool := Pool}, _) ->
-    restore({Setup, without_prefix(hermod_pool:recorded(Pool), Replay)}, "the saved set-up has ~s" ?OWN_SETUP).
+    restore({Setup, without_prefix(hermod_children:recorded(Pool), Replay)}, "the saved set-up has ~s" ?OWN_SETUP).
 
 %% The worker gets this VM's recorded calls anyway, such as those of on_load.
 without_prefix([Call | Recorded], [Call | Saved]) -> without_prefix(Recorded, Saved);
@@ -132,7 +132,7 @@ sandbox(_, _, #{sandbox := false}) ->
     false;
 sandbox(#{sandbox := true}, #{sandbox := false, name := Name}, _) ->
     refuse("the call ran in a sandbox, but here ~ts has none; give it the option sandbox, "
-           "or pass --no-sandbox ({sandbox, false} in Erlang) if you trust the input", [hermod_output:label(Name)]);
+           "or pass --no-sandbox ({sandbox, false} in Erlang) if you trust the input", [hermod_text:label(Name)]);
 sandbox(_, #{sandbox := Sandbox}, _) ->
     Sandbox.
 

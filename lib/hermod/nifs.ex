@@ -51,7 +51,7 @@ defmodule Hermod.Nifs do
     running = running_users(Enum.map(changes, & &1.app))
     Enum.each(running, &Application.stop/1)
     Enum.each(changes, &load/1)
-    :hermod_nif_guard.add(for {module, _, options} <- listed, do: {module, :hermod, options})
+    :hermod_nif_reloads.add(for {module, _, options} <- listed, do: {module, :hermod, options})
     Enum.each(running, &start/1)
   end
 

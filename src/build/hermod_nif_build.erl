@@ -88,8 +88,8 @@ is_installed(Name) ->
 %% Returns a text for each known problem of the listed modules.
 -spec warnings([listed()], project()) -> [unicode:chardata()].
 warnings(Listed, #{apps := Apps}) ->
-    [[hermod_output:label(Module), ": ", Text]
-     || {Module, _, Options} <- Listed, Text <- hermod_known:problems(Module, Options, proplists:get_keys(Apps))].
+    [[hermod_text:label(Module), ": ", Text]
+     || {Module, _, Options} <- Listed, Text <- hermod_packages:problems(Module, Options, proplists:get_keys(Apps))].
 
 %% ---- the files
 

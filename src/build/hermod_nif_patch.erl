@@ -129,7 +129,7 @@ has_load_nif_fun(Literal) ->
 key(Module, Function, Arity) ->
     Length = iolist_size([atom_to_binary(Module), $:, atom_to_binary(Function), $/, integer_to_binary(Arity)]),
     Length > 255 andalso throw({long_name, Function, Arity}),
-    hermod_nif:key(Module, Function, Arity).
+    hermod_nif_key:new(Module, Function, Arity).
 
 %% ---- the code
 

@@ -11,7 +11,7 @@
     is_setup = false :: boolean(),          % calls of a set-up come first, and count towards no limit
     class = 0 :: hermod_claims:class(),
     timeout :: timeout(),
-    deadline :: hermod_exchange:deadline()
+    deadline :: hermod_deadline:deadline()
 }).
 
 %% What a caller needs to know of a worker. The worker's connection creates it, and owns its tables.

@@ -4,7 +4,7 @@
 %% A library is unsettled while on_load runs, and while its configuration may still change. Calls then take a
 %% slow path. Afterwards, a call only looks up its pool.
 -module(hermod_nif).
--export([load_nif/3, call/2, key/3, children/1, children_of/1, find_ready/1]).
+-export([load_nif/3, call/2, children/1, children_of/1, find_ready/1]).
 -export_type([place/0, listing/0, own/0]).
 
 %% The value under a NIF's key in persistent_term. The pool of a settled library is stored under its name.
@@ -13,11 +13,6 @@
 -type listing() :: {module(), App :: atom(), [{atom(), term()}]}.
 %% All functions of the module, and whether each may be a NIF. The VM cannot list them while on_load runs.
 -type own() :: #{{atom(), arity()} => boolean()}.
-
-%% Returns the persistent_term key that a patched function looks up.
--spec key(module(), atom(), arity()) -> atom().
-key(Module, Function, Arity) ->
-    binary_to_atom(<<(atom_to_binary(Module))/binary, $:, (atom_to_binary(Function))/binary, $/, (integer_to_binary(Arity))/binary>>).
 
 %% Returns the listed modules of a package, and loads them if necessary.
 -spec children(hermod:child()) -> [module()].
@@ -54,7 +49,7 @@ find_ready(Name) ->
     Activated = IsSettled orelse hermod_nif_libraries:activate(Name),
     case {Activated, hermod_children:find(Name)} of
         {{error, _}, _} -> {error, load_failed};
-        {_, undefined} -> {error, case hermod_system:is_supported() of true -> not_started; false -> unsupported end};
+        {_, undefined} -> {error, hermod_children:why_missing()};
         {_, Child} -> {ok, Child}
     end.
 
@@ -91,7 +86,7 @@ call(Place = {Module, Function, PoolName}, Arguments) ->
 
 %% A call that never started is repeated if its pool was killed or replaced.
 call_pool(Pool, Place = {Module, Function, _}, Arguments) ->
-    case hermod:call(Pool, Function, Arguments) of
+    case hermod_caller:call(Pool, Function, Arguments, default) of
         {error, Reason} = Error when Reason =:= not_started; Reason =:= busy ->
             case hermod_children:where(Module) =/= Pool of
                 true -> call_unsettled(Place, Arguments);

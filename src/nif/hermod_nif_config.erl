@@ -8,7 +8,7 @@
 
 -spec options(hermod_nif:listing()) -> [{atom(), term()}].
 options(Listing = {Module, _, _}) ->
-    maps:to_list(maps:from_list(hermod_known:defaults(Module) ++ given(Listing))).
+    maps:to_list(maps:from_list(hermod_packages:defaults(Module) ++ given(Listing))).
 
 %% Like options/1, without the defaults of known packages.
 -spec given(hermod_nif:listing()) -> [{atom(), term()}].
@@ -38,7 +38,7 @@ keep_package(Module, {ok, Package}) ->
 warn(Listing = {Module, App, _}) ->
     Warnings = lists:append([hermod_options:misspelt(App, Key) || Key <- keys(Module)])
         ++ unknown(Module, App) ++ misplaced(Module, App) ++ harmful(Listing),
-    lists:foreach(fun(Text) -> warn_once(unicode:characters_to_binary([hermod_output:label(Module), ": ", Text])) end, Warnings).
+    lists:foreach(fun(Text) -> warn_once(unicode:characters_to_binary([hermod_text:label(Module), ": ", Text])) end, Warnings).
 
 warn_once(Text) ->
     _ = persistent_term:get({?MODULE, Text}, false) orelse logger:warning("~ts", [Text]),
@@ -46,7 +46,7 @@ warn_once(Text) ->
 
 %% The compiler has warned of the package and of its listed options, but it does not see runtime.exs.
 harmful(Listing = {Module, _, Listed}) ->
-    hermod_known:problems(Module, given(Listing), []) -- hermod_known:problems(Module, Listed, []).
+    hermod_packages:problems(Module, given(Listing), []) -- hermod_packages:problems(Module, Listed, []).
 
 %% An application may keep its own settings under its own modules, but has no reason to do so under a dependency's NIF module.
 unknown(Module, App) ->

@@ -41,7 +41,7 @@ replace(Module, Library) ->
         Old = find(Module),
         install(Module, with_recorded(Library)),
         _ = spawn(fun hermod_nif_shutdown:ensure_started/0), % its supervisor may be waiting for on_load
-        _ = spawn(fun hermod_nif_guard:ensure_started/0),
+        _ = spawn(fun hermod_nif_reloads:ensure_started/0),
         case {Old, Library} of
             {undefined, _} -> ok;
             {#{pool := Pool}, #{pool := Pool}} -> ok;
@@ -85,7 +85,7 @@ retire(Library = #{listing := {Module, _, _}, given := Given}) ->
 with_recorded(undefined) ->
     undefined;
 with_recorded(Library = #{pool := Pool}) ->
-    try Library#{recorded => hermod_pool:recorded(Pool)} catch exit:_ -> Library end.
+    try Library#{recorded => hermod_children:recorded(Pool)} catch exit:_ -> Library end.
 
 install(Module, Library) ->
     Old = find(Module),
@@ -106,11 +106,11 @@ move_name(Name, Library) ->
 
 put_keys(Module, Library) ->
     PoolName = pool_name(Module),
-    Put = fun({Name, Arity}) -> persistent_term:put(hermod_nif:key(Module, Name, Arity), {Module, Name, PoolName}) end,
+    Put = fun({Name, Arity}) -> persistent_term:put(hermod_nif_key:new(Module, Name, Arity), {Module, Name, PoolName}) end,
     lists:foreach(Put, functions(Library)).
 
 erase_keys(Module, Library, Kept) ->
-    Erase = fun({Name, Arity}) -> persistent_term:erase(hermod_nif:key(Module, Name, Arity)) end,
+    Erase = fun({Name, Arity}) -> persistent_term:erase(hermod_nif_key:new(Module, Name, Arity)) end,
     lists:foreach(Erase, functions(Library) -- functions(Kept)).
 
 functions(undefined) -> [];
@@ -216,7 +216,7 @@ restart(Old = #{listing := {Module, _, _}}, Why) ->
 
 warn_of_stale(#{has_resources := true, listing := {Module, _, _}}, Why) ->
     logger:warning("~ts: the resources from on_load are stale; the worker was replaced because ~s",
-                   [hermod_output:label(Module), Why]);
+                   [hermod_text:label(Module), Why]);
 warn_of_stale(_, _) ->
     ok.
 

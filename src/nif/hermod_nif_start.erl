@@ -93,13 +93,13 @@ check_after_start(Listing = {Module, _, _}) ->
             case erlang:function_exported(M, F, length(Arguments)) of
                 true -> ok;
                 false -> wrong_options(Module, io_lib:format("after_start: ~ts has no function ~tp/~b",
-                                                             [hermod_output:label(M), F, length(Arguments)]))
+                                                             [hermod_text:label(M), F, length(Arguments)]))
             end;
         _ ->
             ok
     end.
 
-wrong_options(Module, Text) -> own_failure("the options of ~ts: ~ts", [hermod_output:label(Module), Text]).
+wrong_options(Module, Text) -> own_failure("the options of ~ts: ~ts", [hermod_text:label(Module), Text]).
 
 explain({error, {load_nif, Reason, Text}}) -> failure(Reason, "~ts", [Text]);
 explain({error, {sandbox, Text}}) -> own_failure("~ts", [Text]);

@@ -13,7 +13,7 @@ defmodule Hermod.Compiler.Nifs do
 
   def patch(entries) do
     update(entries)
-    :hermod_nif_guard.ensure_started()
+    :hermod_nif_reloads.ensure_started()
     run = make_ref()
     Application.put_env(:hermod, :patching, Map.put(runs(), Mix.Project.config()[:app], run))
     for compiler <- [:erlang, :elixir], do: keep_patched(compiler, entries, run)
@@ -100,7 +100,7 @@ defmodule Hermod.Compiler.Nifs do
     |> :hermod_nif_patch.is_patched()
   end
 
-  defp update(entries), do: :hermod_nif_guard.exclusively(fn -> update_files(entries) end)
+  defp update(entries), do: :hermod_nif_reloads.exclusively(fn -> update_files(entries) end)
 
   defp update_files(entries) do
     project = project()

@@ -44,9 +44,9 @@ defmodule Mix.Tasks.Hermod.Nifs do
   end
 
   defp notes(module) do
-    defaults = for {key, value} <- :hermod_known.defaults(module), do: "default #{key}: #{inspect(value)}"
+    defaults = for {key, value} <- :hermod_packages.defaults(module), do: "default #{key}: #{inspect(value)}"
 
     defaults ++
-      for text <- :hermod_known.problems(module, [], Mix.Project.deps_apps()), do: "warning: #{text}"
+      for text <- :hermod_packages.problems(module, [], Mix.Project.deps_apps()), do: "warning: #{text}"
   end
 end

@@ -69,7 +69,7 @@ run_uncancelled(Child = #{module := Module, pool := Pool}, Function, Arguments, 
     receive {Alias, has_place} -> ok end,
     receive
         {'DOWN', Monitor, _, _, {answer, Answer}} -> hermod_result:of_answer(Answer, Module, Function, Arguments)
-    after hermod_exchange:time_left(hermod_exchange:deadline(if Call#call.is_nested -> 0; true -> Timeout end)) ->
+    after hermod_deadline:time_left(hermod_deadline:new(if Call#call.is_nested -> 0; true -> Timeout end)) ->
         erlang:demonitor(Monitor, [flush]),
         try gen_server:call(Pool, info, 100) of _ -> later catch exit:_ -> later end % the pool has seen the call by then
     end.
@@ -86,7 +86,7 @@ prepare(Child = #{module := Module, number := Number, classes := Classes}, Funct
         Found -> Found
     end,
     Timeout = timeout(Given, Pin, Child),
-    Deadline = hermod_exchange:deadline(Timeout),
+    Deadline = hermod_deadline:new(Timeout),
     HasIds = hermod_terms:has_ids(Arguments),
     {Wire, Owners} = if HasIds -> hermod_handles:to_wire(Arguments, Number); true -> {Arguments, []} end,
     case choose_worker(Owners, Pin, Child) of
@@ -180,7 +180,7 @@ ask_pool(Message, Request = #request{child = #{pool := Pool}}) ->
         {Alias, Reply} -> Reply;
         {'DOWN', Alias, _, _, noproc} when element(1, Message) =:= wait -> {error, not_started};
         {'DOWN', Alias, _, _, _} -> {error, stopped}
-    after hermod_exchange:time_left(deadline(Request)) ->
+    after hermod_deadline:time_left(deadline(Request)) ->
         erlang:demonitor(Alias, [flush]),
         receive {Alias, _} -> timeout after 0 -> timeout end
     end.
@@ -364,7 +364,7 @@ take(#signal{control = refusal, payload = {ok, Reason}}, <<>>, _, _) when is_ato
     {complete, {refused, Reason}};
 take(#signal{control = yield, payload = {ok, Class}}, <<>>, _, Request = #request{child = #{is_nif := true}})
         when Class =:= 0; Class =:= 1; Class =:= 2 ->
-    case hermod_exchange:time_left(deadline(Request)) of
+    case hermod_deadline:time_left(deadline(Request)) of
         0 -> {incomplete, {error, timeout}};
         _ -> {yield, Class}
     end;
@@ -377,7 +377,7 @@ call_back(Question, Loan = #loan{route = #route{shared = Shared}}, Request = #re
             atomics:put(Shared, ?IN_CALLBACK, Id),
             Reply = case report({callback, Question}, Request) of ok -> error; Given -> Given end,
             _ = atomics:compare_exchange(Shared, ?IN_CALLBACK, Id, 0), % after a timeout, the worker may run another call
-            case hermod_exchange:time_left(deadline(Request)) of
+            case hermod_deadline:time_left(deadline(Request)) of
                 0 -> timeout;
                 _ -> reply(Reply, Loan, Request)
             end;

@@ -27,7 +27,7 @@ raise(Reason, _, _, _, _) ->
 %% A worker sees the handle of another child as an ordinary reference.
 other_child(Position, Text, Arguments) when Position >= 1, Position =< length(Arguments) ->
     case {hermod_handles:child_of(lists:nth(Position, Arguments)), binary:match(Text, <<"got a handle">>)} of
-        {{ok, Child}, nomatch} -> [", which is a handle of the child ", hermod_output:label(Child)];
+        {{ok, Child}, nomatch} -> [", which is a handle of the child ", hermod_text:label(Child)];
         _ -> []
     end;
 other_child(_, _, _) ->
@@ -51,7 +51,7 @@ explained(Reason, Info, Module, Function, Arguments) ->
 -spec no_function(module(), atom(), [term()]) -> no_return().
 no_function(Module, Function, Arguments) ->
     Cause = io_lib:format("the C code of ~ts exports no ~ts/~b: is it in HM_NATIVE, or defined with HM_DEF, HM_STREAM or HM_EXPORT?",
-                          [hermod_output:label(Module), Function, length(Arguments)]),
+                          [hermod_text:label(Module), Function, length(Arguments)]),
     erlang:error(badarg, [Module, Function, Arguments], [{error_info, #{cause => #{2 => Cause}}}]).
 
 -spec blame_result(term(), unicode:chardata(), module(), atom(), [term()]) -> no_return().
@@ -74,7 +74,7 @@ blame_limit(Text, Module, Function, Arguments) ->
 callers() ->
     {current_stacktrace, Stack} = process_info(self(), current_stacktrace),
     Own = [?MODULE, hermod_nif, hermod_call, hermod_replay, hermod_result, hermod_stream, hermod, hermod_generated, hermod_telemetry,
-           'Elixir.Hermod', 'Elixir.Hermod.Call'],
+           hermod_caller, 'Elixir.Hermod', 'Elixir.Hermod.Call'],
     [Frame || Frame = {Module, _, _, _} <- Stack, not lists:member(Module, Own)].
 
 -spec format_error(term(), erlang:stacktrace()) -> #{pos_integer() | general | reason => unicode:chardata()}.

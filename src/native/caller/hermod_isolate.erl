@@ -1,33 +1,15 @@
 %% @private
 %% The caller's side of a block: a function whose calls all go to one fresh worker. hermod_blocks is the pool's side.
 -module(hermod_isolate).
--export([run/3, enter/3, block/1, why_ended/2]).
+-export([enter/3, block/1, why_ended/2]).
 
 -include("../hermod_call.hrl").
-
-%% Returns an error if the block got no worker. A package with several NIF modules gets a worker for each.
--spec run(hermod:child(), [hermod:isolate_option()], fun(() -> Value)) -> {ok, Value} | {error, hermod:reason()} | {bad_option, binary()}.
-run(Name, Given, Fun) ->
-    run_with(hermod_nif:children_of(Name), Given, Fun).
-
-run_with([], _, Fun) ->
-    {ok, Fun()};
-run_with([Name | Others], Given, Fun) ->
-    case hermod_nif:find_ready(Name) of
-        {ok, Child = #{options := Options}} ->
-            case hermod_options:read_block(Given, Options) of
-                {ok, Own} -> enter(Child, Own, fun() -> run_with(Others, Given, Fun) end);
-                {error, Problem} -> {bad_option, unicode:characters_to_binary(hermod_options:explain(Problem))}
-            end;
-        Error ->
-            Error
-    end.
 
 %% Returns the fun's value, or an error if the block got no worker.
 -spec enter(hermod_children:child(), hermod_options:options(), fun(() -> Value)) -> Value | {error, hermod:reason()}.
 enter(#{pool := Pool, bindings := Bindings}, Options = #{timeout := Timeout}, Fun) ->
     Id = erlang:unique_integer([positive, monotonic]),
-    Deadline = hermod_exchange:deadline(Timeout),
+    Deadline = hermod_deadline:new(Timeout),
     Outer = case hermod_bindings:find_pin(Bindings) of {block, Number} -> Number; _ -> any end,
     Call = #call{position = Id, id = Id, caller = self(), function = isolate, worker = Outer, timeout = Timeout, deadline = Deadline},
     case ask(Pool, {enter, Call, Options}, Deadline, {error, busy}) of
@@ -54,7 +36,7 @@ block(Name) ->
 
 %% Returns why the worker of a block takes no more calls.
 -spec why_ended(pid(), Worker :: pos_integer()) -> {error, hermod:reason()}.
-why_ended(Pool, Worker) -> ask(Pool, {why_ended, Worker}, hermod_exchange:deadline(1000), {error, stale_handle}).
+why_ended(Pool, Worker) -> ask(Pool, {why_ended, Worker}, hermod_deadline:new(1000), {error, stale_handle}).
 
 ask(Pool, Request, Deadline, Late) ->
     Alias = erlang:monitor(process, Pool, [{alias, reply_demonitor}]),
@@ -62,7 +44,7 @@ ask(Pool, Request, Deadline, Late) ->
     receive
         {Alias, Reply} -> Reply;
         {'DOWN', Alias, _, _, _} -> {error, stopped}
-    after hermod_exchange:time_left(Deadline) ->
+    after hermod_deadline:time_left(Deadline) ->
         erlang:demonitor(Alias, [flush]),
         receive {Alias, _} -> Late after 0 -> Late end
     end.

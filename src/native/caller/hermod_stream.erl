@@ -40,7 +40,7 @@ next(#stream{consumer = Consumer} = Stream) when Consumer =/= self() ->
     Cause = #{1 => "another process has opened this stream"},
     erlang:error(badarg, [Stream], [{error_info, #{module => hermod_failure, cause => Cause}}]);
 next(Stream = #stream{timeout = Timeout}) ->
-    next(hermod_exchange:deadline(Timeout), Stream).
+    next(hermod_deadline:new(Timeout), Stream).
 
 next(Deadline, Stream = #stream{buffer = Buffer}) ->
     case hermod_stream_buffer:next(Buffer, Deadline) of
@@ -56,7 +56,7 @@ take({item, Item}, _, Stream = #stream{callbacks = Callbacks}) ->
 take({callback, Question, From}, Deadline, Stream = #stream{callbacks = Callbacks}) ->
     IsSource = hermod_callbacks:is_source(Question, Callbacks),
     gen_server:reply(From, hermod_callbacks:run(Question, Callbacks)),
-    case hermod_exchange:time_left(Deadline) of
+    case hermod_deadline:time_left(Deadline) of
         _ when IsSource -> next(Stream); % reading input is progress, so the timeout starts again
         0 -> cancel({error, timeout}, Stream);
         _ -> next(Deadline, Stream)

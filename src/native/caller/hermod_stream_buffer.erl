@@ -20,7 +20,7 @@
     answers = queue:new() :: queue:queue({entry(), Bytes :: non_neg_integer()}),
     bytes = 0 :: non_neg_integer(),
     taken = 0 :: non_neg_integer(),
-    consumer :: {gen_server:from(), hermod_exchange:deadline()} | undefined, % the consumer, while it waits
+    consumer :: {gen_server:from(), hermod_deadline:deadline()} | undefined, % the consumer, while it waits
     paused :: gen_server:from() | undefined                                  % the reader, while it waits
 }).
 
@@ -37,7 +37,7 @@ start(Request, MaxBytes) ->
     Buffer.
 
 %% The buffer stops after an entry that ends the call. StartedAt is the time at which the call got its worker.
--spec next(pid(), hermod_exchange:deadline()) -> {entry(), StartedAt :: integer() | undefined} | closed.
+-spec next(pid(), hermod_deadline:deadline()) -> {entry(), StartedAt :: integer() | undefined} | closed.
 next(Buffer, Deadline) ->
     try
         gen_server:call(Buffer, {next, Deadline}, infinity)
@@ -61,7 +61,7 @@ init({Consumer, Request, MaxBytes}) ->
     receive First -> self() ! First end,
     {ok, #state{reader = Reader, max_bytes = MaxBytes}}.
 
--spec handle_call(hermod_call:event() | {next, hermod_exchange:deadline()}, gen_server:from(), #state{}) -> reply().
+-spec handle_call(hermod_call:event() | {next, hermod_deadline:deadline()}, gen_server:from(), #state{}) -> reply().
 handle_call({next, Deadline}, From, State) -> pass_on(State#state{consumer = {From, Deadline}});
 handle_call({item, Item, Bytes}, From, State) -> pass_on(add({item, Item}, Bytes, State#state{paused = From}));
 handle_call({started, Worker, Id}, From, State) ->
@@ -101,7 +101,7 @@ pass_on(State = #state{consumer = {From, Deadline}, answers = Answers, bytes = B
             gen_server:reply(From, {Last, State#state.started_at}),
             {stop, normal, State};
         {empty, _} ->
-            {noreply, resume_reader(State), hermod_exchange:time_left(Deadline)}
+            {noreply, resume_reader(State), hermod_deadline:time_left(Deadline)}
     end.
 
 demand(State = #state{taken = Taken, call = {Worker, Id}}) when Taken rem ?DEMAND =:= 0 ->

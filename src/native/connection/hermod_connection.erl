@@ -69,10 +69,10 @@ start_link(Context, OsPid, Listener) ->
     {ok, _} = gen_server:start_link(?MODULE, {Context, self(), OsPid, Listener}, [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
 
 %% The frames that the question has caused are sent when this returns, so the next call follows them.
--spec ask(#route{}, question(), hermod_exchange:deadline()) -> {ok, term()} | timeout | closed.
+-spec ask(#route{}, question(), hermod_deadline:deadline()) -> {ok, term()} | timeout | closed.
 ask(#route{connection = Connection}, Question, Deadline) ->
     try
-        {ok, gen_server:call(Connection, Question, hermod_exchange:time_left(Deadline))}
+        {ok, gen_server:call(Connection, Question, hermod_deadline:time_left(Deadline))}
     catch
         exit:{timeout, _} -> timeout;
         exit:_ -> closed

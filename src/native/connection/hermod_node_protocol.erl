@@ -72,7 +72,7 @@ close(Signals) -> hermod_signals:close(Signals).
 
 %% ---- calls
 
--spec before_call(hermod_children:child(), #loan{}, hermod_exchange:deadline()) -> ok.
+-spec before_call(hermod_children:child(), #loan{}, hermod_deadline:deadline()) -> ok.
 before_call(#{servers := Servers}, #loan{route = Route}, Deadline) -> hermod_order:await_messages(Servers, Route, Deadline).
 
 %% Builds a spawn request for erpc:execute_call/4 from the encoded list of its arguments.

@@ -32,7 +32,7 @@
 -callback close(State :: term()) -> ok.
 
 %% These two run in the caller.
--callback before_call(hermod_children:child(), #loan{}, hermod_exchange:deadline()) -> ok.
+-callback before_call(hermod_children:child(), #loan{}, hermod_deadline:deadline()) -> ok.
 -callback request(Id :: pos_integer(), Caller :: pid(), Encoded :: iodata()) -> iodata().
 
 %% These two translate the pids in a call's arguments and in its result.

@@ -29,7 +29,7 @@ save(_, #call{is_setup = IsSetup}, _, Reason, _)
         when IsSetup; Reason =:= stopped; Reason =:= timeout; Reason =:= stale_handle ->
     ok;
 save(Child, Call = #call{kind = Kind, deadline = Deadline}, Arguments, Reason, OsPid) ->
-    Ms = if Kind =:= stream -> ?SAVE_MS; true -> min(?SAVE_MS, hermod_exchange:time_left(Deadline)) end,
+    Ms = if Kind =:= stream -> ?SAVE_MS; true -> min(?SAVE_MS, hermod_deadline:time_left(Deadline)) end,
     try spawn_monitor(fun() -> write(Child, describe(Child, Call, Arguments, Reason, OsPid)) end) of
         {_, Monitor} -> receive {'DOWN', Monitor, _, _, _} -> ok after Ms -> demonitor(Monitor, [flush]), ok end
     catch
@@ -39,8 +39,8 @@ save(Child, Call = #call{kind = Kind, deadline = Deadline}, Arguments, Reason, O
 describe(Child = #{name := Name, pool := Pool, options := Options}, Call, Arguments, Reason, OsPid) ->
     #{module := Module, setup := Setup, sandbox := Sandbox, memory_limit := Limit} = Options,
     {Kind, Function} = function(Child, Call),
-    #{child => hermod_output:label(Name), module => Module, kind => Kind, function => Function,
-      arguments => Arguments, setup => Setup, replay => try hermod_pool:recorded(Pool) catch exit:_ -> [] end,
+    #{child => hermod_text:label(Name), module => Module, kind => Kind, function => Function,
+      arguments => Arguments, setup => Setup, replay => try hermod_children:recorded(Pool) catch exit:_ -> [] end,
       sandbox => Sandbox =/= false, memory_limit => if is_integer(Limit) -> Limit; true -> infinity end,
       reason => Reason, os_pid => OsPid, time => os:system_time(second)}.
 

@@ -118,7 +118,7 @@ outer(Id, #blocks{blocks = All}) -> (map_get(Id, All))#block.call#call.worker.
 
 start(Id, Blocks = #blocks{blocks = All, running = Running}) ->
     Block = #block{call = #call{deadline = Deadline}, options = Options} = map_get(Id, All),
-    Timer = case hermod_exchange:time_left(Deadline) of
+    Timer = case hermod_deadline:time_left(Deadline) of
         infinity -> undefined;
         Ms -> erlang:send_after(Ms, self(), {?MODULE, {timeout, Id}})
     end,

@@ -90,7 +90,7 @@ applications(Kind) ->
     try proplists:get_value(Kind, application:info()) catch exit:_ -> [] end.
 
 log(Name, Format, Arguments, #state{output = Output}) ->
-    hermod_output:event(Output, 0, error, "dependents: ~ts " ++ Format, [hermod_output:label(Name) | Arguments]).
+    hermod_output:event(Output, 0, error, "dependents: ~ts " ++ Format, [hermod_text:label(Name) | Arguments]).
 
 %% ---- finding
 

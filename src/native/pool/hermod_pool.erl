@@ -7,7 +7,7 @@
 -module(hermod_pool).
 -behaviour(gen_server).
 
--export([start_link/1, start/2, loaded/1, recorded/1, activate/1, info/1, os_pid/2, restart/2]).
+-export([start_link/1, start/2, loaded/1, activate/1, info/1, os_pid/2, restart/2]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export_type([context/0]).
 
@@ -62,9 +62,6 @@ start(Registered, Options) ->
 loaded(Pool) ->
     {Module, Functions} = gen_server:call(Pool, loaded, infinity),
     {ok, Module, maps:keys(Functions)}.
-
--spec recorded(pid()) -> [hermod_setup:call()].
-recorded(Pool) -> gen_server:call(Pool, recorded, infinity).
 
 %% Lets a NIF library's after_start run. From now on, other calls wait until it has.
 -spec activate(pid()) -> ok.
@@ -303,7 +300,7 @@ on_worker({started, OsPid}, Number, Worker, State) ->
     store(Number, Worker#worker{os_pid = OsPid}, State);
 on_worker({connected, Route, Listener, Servers, Loaded}, Number, Worker = #worker{status = starting}, State) ->
     case hermod_children:find(self()) of
-        undefined -> hermod_children:publish(State#state.context, Loaded); % the set-up makes calls
+        undefined -> hermod_children:publish(State#state.context, hermod_protocol:of_options(map_get(options, State#state.context)), Loaded); % the set-up makes calls
         _ -> ok
     end,
     Added = lending(fun(L) -> hermod_lending:add(Route, Listener, L) end, State#state{loaded = Loaded}),

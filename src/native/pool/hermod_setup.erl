@@ -184,7 +184,7 @@ fail_after_start({Module, Function, Arguments}, Text) ->
     exit({?MODULE, {after_start, text("~tp:~tp/~b: ~ts", [Module, Function, length(Arguments), Text])}}).
 
 describe(Exception = #{'__exception__' := true, '__struct__' := Type}) ->
-    [$(, hermod_output:label(Type), ") ", hermod_text:printable(Type:message(Exception))];
+    [$(, hermod_text:label(Type), ") ", hermod_text:printable(Type:message(Exception))];
 describe(Reason) ->
     text("~0tp", [Reason]).
 

@@ -260,7 +260,7 @@ defmodule MyApp.NifsTest do
 
     on_exit(fn -> Application.delete_env(:pythonx, :uv_init) end)
     Application.put_env(:pythonx, :uv_init, pyproject_toml: "")
-    assert :hermod_known.defaults(Pythonx.NIF) == [dependents: [:pythonx]]
+    assert :hermod_packages.defaults(Pythonx.NIF) == [dependents: [:pythonx]]
   end
 
   test "the log warns of a harmful option that only the configuration has" do

@@ -19,7 +19,7 @@
     claims :: hermod_claims:claims(),
     bindings :: hermod_bindings:bindings(),
     waiting :: hermod_waiting:waiting(),
-    sockets :: hermod_sockets:sockets(),
+    sockets :: hermod_call_sockets:sockets(),
     workers = #{} :: #{pos_integer() => #worker{}},
     refusal = keep :: hermod:reason() | keep,
     is_finishing = false :: boolean(),

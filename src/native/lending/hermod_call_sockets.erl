@@ -1,11 +1,11 @@
 %% @private
 %% The call sockets of a pool's workers, and which of them are offered to callers. hermod_lending keeps this state.
--module(hermod_sockets).
+-module(hermod_call_sockets).
 -export([new/2, find/2, of_worker/2, claimed/2, set_status/3, open/5, take/2, close/3, close_all/1, offer/3]).
 -export_type([sockets/0]).
 
 -include("../hermod_call.hrl").
--include("hermod_sockets.hrl").
+-include("hermod_call_sockets.hrl").
 
 -record(sockets, {
     claims :: hermod_claims:claims(),

@@ -46,7 +46,7 @@ cause({exit_status, Status}) -> ["exit status ", integer_to_list(Status)].
 -spec describe_calls([call()]) -> unicode:chardata().
 describe_calls(Calls) ->
     [["\n  during ", text(atom_to_binary(Function)), ", called by ", pid_to_list(Pid),
-      [[" (", text(hermod_output:label(Name)), ")"] || #{name := Name} <- [Call]],
+      [[" (", text(hermod_text:label(Name)), ")"] || #{name := Name} <- [Call]],
       [[" with request_id ", text(Id)] || #{request_id := Id} <- [Call]]]
      || Call = #{function := Function, caller := Pid} <- Calls].
 

@@ -1,7 +1,7 @@
 %% @private
 %% Text for the log and for exceptions.
 -module(hermod_text).
--export([printable/1, explain/1]).
+-export([printable/1, label/1, explain/1]).
 
 %% Converts a worker's output to UTF-8 without control characters, since the log may be read on a terminal.
 -spec printable(binary()) -> binary().
@@ -12,6 +12,18 @@ printable(<<>>, Text) -> Text;
 printable(<<C/utf8, Rest/binary>>, Text) when C =:= $\t; C >= 16#20, C < 16#7f; C >= 16#a0 -> printable(Rest, <<Text/binary, C/utf8>>);
 printable(<<Latin1, Rest/binary>>, Text) when Latin1 >= 16#a0, Latin1 =/= 16#c2 -> printable(Rest, <<Text/binary, Latin1/utf8>>);
 printable(<<Byte, Rest/binary>>, Text) -> printable(Rest, <<Text/binary, "\\x", (binary:encode_hex(<<Byte>>))/binary>>).
+
+%% Returns a child's name as the log shows it, such as MyApp.Text.
+-spec label(hermod:name()) -> binary().
+label({via, _, Name}) ->
+    label({global, Name});
+label({global, Name}) ->
+    unicode:characters_to_binary(io_lib:format("~0tp", [Name], [{chars_limit, 200}]));
+label(Name) ->
+    case atom_to_binary(Name) of
+        <<"Elixir.", Rest/binary>> -> Rest;
+        Whole -> Whole
+    end.
 
 %% Explains why a result or a message was refused.
 -spec explain(hermod_guard:excess() | monitors | spawned_bytes) -> unicode:chardata().

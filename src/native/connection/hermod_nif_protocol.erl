@@ -7,8 +7,8 @@
 -export([receivers/2, signal/3, info/2, release_frame/1, take_back_frame/2, credit_frame/1]).
 -export([resume/1, schedulers/0]).
 
--include("../native/hermod_call.hrl").
--include("../native/hermod_dist.hrl").
+-include("../hermod_call.hrl").
+-include("../hermod_dist.hrl").
 
 -record(state, {
     home = node() :: node(),
@@ -61,7 +61,7 @@ close(_) -> ok.
 
 %% ---- calls
 
--spec before_call(hermod_children:child(), #loan{}, hermod_exchange:deadline()) -> ok.
+-spec before_call(hermod_children:child(), #loan{}, hermod_deadline:deadline()) -> ok.
 before_call(#{claims := Claims}, Loan, Deadline) -> hermod_order:await_library(Claims, Loan, Deadline).
 
 -spec request(pos_integer(), pid(), iodata()) -> iodata().

@@ -21,7 +21,7 @@
                                set_socket/3, set_status/3, refusal/2, notify/2, drop_steps/2]).
 
 -include("../hermod_call.hrl").
--include("hermod_sockets.hrl").
+-include("hermod_call_sockets.hrl").
 -include("hermod_lending.hrl").
 
 %% How many calls of each class a worker runs at a time.
@@ -56,7 +56,7 @@ new(#{options := Options = #{size := Size, nif := Nif, is_concurrent := IsConcur
     end,
     Waiting = hermod_waiting:new(Size, if IsConcurrent -> Capacity; true -> maps:from_keys(maps:keys(Capacity), 1) end),
     #lending{options = Options, capacity = Capacity, claims = Claims, bindings = Bindings, waiting = Waiting,
-             sockets = hermod_sockets:new(Options, Claims)}.
+             sockets = hermod_call_sockets:new(Options, Claims)}.
 
 %% ---- workers
 
@@ -114,7 +114,7 @@ cancel_all(Lending = #lending{workers = Workers, claims = Claims}) ->
     Ended.
 
 -spec close(lending()) -> ok.
-close(#lending{sockets = Sockets}) -> hermod_sockets:close_all(Sockets).
+close(#lending{sockets = Sockets}) -> hermod_call_sockets:close_all(Sockets).
 
 -spec status(pos_integer(), lending()) -> status().
 status(Number, Lending) -> hermod_lending_state:status(Number, Lending).
@@ -200,7 +200,7 @@ handle({{lost, Key}, Alias}, Lending) ->
             Lending
     end;
 handle({opened, Owner, Loan}, Lending = #lending{sockets = Sockets}) ->
-    case hermod_sockets:take(Owner, Sockets) of
+    case hermod_call_sockets:take(Owner, Sockets) of
         {Socket, Ended, Rest} ->
             Opened = set_socket(Socket#socket{loan = Loan}, open, Lending#lending{sockets = Rest}),
             note_opened(Socket, Opened),
@@ -209,7 +209,7 @@ handle({opened, Owner, Loan}, Lending = #lending{sockets = Sockets}) ->
             Lending
     end;
 handle({owner_exited, Owner, Reason}, Lending = #lending{sockets = Sockets}) ->
-    case hermod_sockets:take(Owner, Sockets) of
+    case hermod_call_sockets:take(Owner, Sockets) of
         {_, _, Rest} when Reason =:= normal ->
             settle(Lending#lending{sockets = Rest});
         {#socket{worker = Number}, _, Rest} -> % nobody knows what the socket's thread is doing

@@ -75,7 +75,7 @@ bound(Pid, Before, Bindings = #bindings{applies = Applies, holders = Holders, wo
                     [any];
                 [{_, {draining, Route}}] ->
                     garbage_collect(Pid),
-                    _ = hermod_connection:ask(Route, {sweep_holder, Pid}, hermod_exchange:deadline(?SWEEP_MS)),
+                    _ = hermod_connection:ask(Route, {sweep_holder, Pid}, hermod_deadline:new(?SWEEP_MS)),
                     case ets:member(Holders, Key) of true -> [Worker]; false -> bound(Pid, Worker, Bindings) end;
                 _ ->
                     bound(Pid, Worker, Bindings)

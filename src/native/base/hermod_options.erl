@@ -139,7 +139,7 @@ config(_, _) ->
 -spec warn_of_config([{atom(), term()}] | #{atom() => term()}) -> ok.
 warn_of_config(Given) ->
     #{otp_app := App, name := Name} = maps:merge(defaults(), to_map(Given)),
-    lists:foreach(fun(Text) -> logger:warning("~ts: ~ts", [hermod_output:label(Name), Text]) end, misspelt(App, Name)).
+    lists:foreach(fun(Text) -> logger:warning("~ts: ~ts", [hermod_text:label(Name), Text]) end, misspelt(App, Name)).
 
 %% Returns a warning for each key of the configuration that looks like a misspelt option.
 -spec misspelt(App :: term(), Key :: term()) -> [unicode:chardata()].

@@ -4,16 +4,13 @@
 %% Waking a sleeping process takes longer than a small call. So the caller polls briefly before it waits, and
 %% yields to other processes meanwhile. It stops polling when that has not helped lately.
 -module(hermod_exchange).
--export([deadline/1, time_left/1, max_pollers/0, send/5, poll/1, read/4]).
--export_type([deadline/0]).
+-export([send/5, poll/1, read/4]).
 
 -include("../hermod_call.hrl").
 -include("../hermod_dist.hrl").
 
-%% A monotonic time in milliseconds.
--type deadline() :: integer() | infinity.
+-type deadline() :: hermod_deadline:deadline().
 
--define(MAX_WAIT_MS, 16#ffffffff). % the longest timeout of a receive
 -define(HEAD_BYTES, 9).            % of a request, without its length
 -define(MERGED_BYTES, 65536).
 -define(PIECE_BYTES, 131072).      % each read allocates this much, however little has arrived
@@ -21,26 +18,6 @@
 -define(MISS_COST, 2).             % a poll in vain costs as much as this many successful ones save
 -define(MAX_DEBT, 8).
 -define(SKIPPED_POLLS, 16).
-
--spec deadline(timeout()) -> deadline().
-deadline(infinity) -> infinity;
-deadline(Timeout) -> erlang:monotonic_time(millisecond) + Timeout.
-
--spec time_left(deadline()) -> timeout().
-time_left(infinity) -> infinity;
-time_left(Deadline) -> min(?MAX_WAIT_MS, max(0, Deadline - erlang:monotonic_time(millisecond))).
-
-%% Returns how many calls may poll at a time. Each needs two processors, and polling would use up a CPU quota.
--spec max_pollers() -> non_neg_integer().
-max_pollers() ->
-    Processors = case erlang:system_info(logical_processors_available) of
-        unknown -> erlang:system_info(schedulers_online);
-        Count -> Count
-    end,
-    case erlang:system_info(cpu_quota) of
-        Quota when is_integer(Quota), Quota < Processors -> 0; % OTP 29 may report all processors as a quota
-        _ -> Processors div 2
-    end.
 
 %% ---- writing
 
@@ -67,7 +44,7 @@ merge_small(Rest, Merged, _) -> [Merged | merge_small(Rest, [], 0)].
 send_parts(_, [], _, _) ->
     ok;
 send_parts(Socket, [Part | Parts], Deadline, Failure) ->
-    case socket:send(Socket, Part, [], max(1, time_left(Deadline))) of
+    case socket:send(Socket, Part, [], max(1, hermod_deadline:time_left(Deadline))) of
         ok -> send_parts(Socket, Parts, Deadline, closed);
         {ok, Rest} -> send_parts(Socket, [Rest | Parts], Deadline, closed);
         {error, Reason} when is_atom(Reason), Reason =/= timeout -> Failure;
@@ -137,7 +114,7 @@ read_rest(_, 0, oversized, _) ->
 read_rest(_, 0, Pieces, _) ->
     {ok, iolist_to_binary(Pieces)};
 read_rest(Socket, Left, Pieces, Deadline) ->
-    case time_left(Deadline) > 0 andalso receive_bytes(Socket, min(Left, ?PIECE_BYTES), [], Deadline) of
+    case hermod_deadline:time_left(Deadline) > 0 andalso receive_bytes(Socket, min(Left, ?PIECE_BYTES), [], Deadline) of
         {ok, Piece} when Pieces =:= oversized -> read_rest(Socket, Left - iolist_size(Piece), oversized, Deadline);
         {ok, Piece} -> read_rest(Socket, Left - iolist_size(Piece), [Pieces, Piece], Deadline);
         false -> timeout;
@@ -157,7 +134,7 @@ receive_bytes(Socket, Length, Before, Deadline) ->
                 {'$socket', _, select, Ref} when Bytes =:= [] -> receive_bytes(Socket, Length, Before, Deadline);
                 {'$socket', _, select, Ref} -> receive_bytes(Socket, max(0, Length - byte_size(Bytes)), [Before, Bytes], Deadline);
                 {'$socket', _, abort, {Ref, _}} -> closed
-            after time_left(Deadline) ->
+            after hermod_deadline:time_left(Deadline) ->
                 _ = socket:cancel(Socket, Info),
                 receive {'$socket', _, select, Ref} -> timeout after 0 -> timeout end
             end;

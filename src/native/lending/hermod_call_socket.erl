@@ -93,10 +93,10 @@ discard_input(Socket) ->
 
 -spec handle_continue(open, #state{}) -> {noreply, #state{}} | {stop, normal, #state{}}.
 handle_continue(open, State = #state{patience_ms = optional}) -> open(infinity, State);
-handle_continue(open, State = #state{patience_ms = Ms}) -> open(hermod_exchange:deadline(Ms), State).
+handle_continue(open, State = #state{patience_ms = Ms}) -> open(hermod_deadline:new(Ms), State).
 
 open(Deadline, State = #state{pool = Pool, route = Route}) ->
-    case {connect(Deadline, State), hermod_exchange:time_left(Deadline)} of
+    case {connect(Deadline, State), hermod_deadline:time_left(Deadline)} of
         {{ok, Socket}, _} ->
             Loan = #loan{key = erlang:unique_integer([positive, monotonic]), socket = Socket, route = Route},
             hermod_connection:tell(Route, {opened, Loan#loan.key}),
@@ -136,8 +136,8 @@ shake_hands(Socket, Deadline, #state{listener = Listener, index = Index}) ->
     {Address, Cookie} = reveal(Listener),
     {Ours, Theirs} = split_binary(Cookie, byte_size(Cookie) div 2),
     {local, Path} = hermod_system:socket_address(Address),
-    ok = socket:connect(Socket, #{family => local, path => hermod_system:file_bytes(Path)}, hermod_exchange:time_left(Deadline)),
+    ok = socket:connect(Socket, #{family => local, path => hermod_system:file_bytes(Path)}, hermod_deadline:time_left(Deadline)),
     _ = socket:setopt(Socket, {socket, sndbuf}, ?SEND_BUFFER_BYTES),
     ok = socket:setopt(Socket, {otp, rcvbuf}, {1, ?READ_BYTES}), % one read, so a flood can't make recv collect without end
     ok = socket:send(Socket, <<(2 + byte_size(Ours)):16, Index:16, Ours/binary>>),
-    {ok, <<_:16, Theirs/binary>>} = socket:recv(Socket, 2 + byte_size(Theirs), hermod_exchange:time_left(Deadline)).
+    {ok, <<_:16, Theirs/binary>>} = socket:recv(Socket, 2 + byte_size(Theirs), hermod_deadline:time_left(Deadline)).

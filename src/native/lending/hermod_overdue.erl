@@ -8,7 +8,7 @@
                                set_socket/3, set_status/3, notify/2]).
 
 -include("../hermod_call.hrl").
--include("hermod_sockets.hrl").
+-include("hermod_call_sockets.hrl").
 -include("hermod_lending.hrl").
 
 -define(STUCK_MS, 50).  % how long a cancelled call may take to return before its worker counts as stuck

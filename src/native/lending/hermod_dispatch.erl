@@ -7,7 +7,7 @@
                                now_ms/0, store/2, set_socket/3, set_status/3, notify/2, drop_steps/2]).
 
 -include("../hermod_call.hrl").
--include("hermod_sockets.hrl").
+-include("hermod_call_sockets.hrl").
 -include("hermod_lending.hrl").
 
 -define(MAX_DRAINING, 4). % for each slot
@@ -99,7 +99,7 @@ update_offers(Awaited, Lending = #lending{workers = Workers, capacity = Capacity
     Offering = [{Number, {Takes =:= all, if Worker#worker.is_concurrent -> own; true -> maps:keys(Capacity) end}}
                 || {Number, Worker = #worker{calls_left = infinity}} <- maps:to_list(Workers),
                    Takes <- [takes(Worker)], Takes =:= all orelse Takes =:= own],
-    Lending#lending{sockets = hermod_sockets:offer(maps:from_list(Offering), Awaited, Sockets)}.
+    Lending#lending{sockets = hermod_call_sockets:offer(maps:from_list(Offering), Awaited, Sockets)}.
 
 lend(Socket = #socket{worker = Number, class = Class, loan = Loan = #loan{key = Key}}, Lending = #lending{claims = Claims}) ->
     Call = next_call(Number, Class, Lending),
@@ -128,7 +128,7 @@ count_call(_, Worker = #worker{calls_left = Left}, Lending) ->
     store(Worker#worker{calls_left = Left - 1}, Lending).
 
 settle_worker(#worker{status = {ended, Reason}, route = #route{number = Number}}, _, Lending = #lending{sockets = Sockets}) ->
-    Closed = Lending#lending{sockets = hermod_sockets:close(Number, Reason, Sockets)},
+    Closed = Lending#lending{sockets = hermod_call_sockets:close(Number, Reason, Sockets)},
     case sockets(Number, Closed) of
         [] -> Closed#lending{workers = maps:remove(Number, Closed#lending.workers),
                              waiting = hermod_waiting:forget_worker(Number, Closed#lending.waiting)};
@@ -136,7 +136,7 @@ settle_worker(#worker{status = {ended, Reason}, route = #route{number = Number}}
     end;
 settle_worker(Worker = #worker{status = Status, route = Route = #route{number = Number}}, Awaited, Lending) ->
     Capacity = capacity(Worker, Lending),
-    Open = fun({Class, Max}, Sockets) -> hermod_sockets:open(Route, Worker#worker.listener, Class, Max, Sockets) end,
+    Open = fun({Class, Max}, Sockets) -> hermod_call_sockets:open(Route, Worker#worker.listener, Class, Max, Sockets) end,
     First = [{Class, 1} || Status =:= starting, Class <- maps:keys(Capacity)], % later the worker may have run out of threads
     case Status =:= retired andalso Awaited =:= [] andalso is_idle(Number, Lending) of
         true ->

@@ -5,7 +5,7 @@
          set_socket/3, set_status/3, review_queue/2, refusal/2, notify/2, drop_steps/2]).
 
 -include("../hermod_call.hrl").
--include("hermod_sockets.hrl").
+-include("hermod_call_sockets.hrl").
 -include("hermod_lending.hrl").
 
 -spec status(pos_integer(), #lending{}) -> hermod_lending:status().
@@ -25,13 +25,13 @@ worker(Number, #lending{workers = Workers}) -> map_get(Number, Workers).
 route(Number, Lending) -> (worker(Number, Lending))#worker.route.
 
 -spec sockets(pos_integer() | all, #lending{}) -> [#socket{}].
-sockets(Number, #lending{sockets = Sockets}) -> hermod_sockets:of_worker(Number, Sockets).
+sockets(Number, #lending{sockets = Sockets}) -> hermod_call_sockets:of_worker(Number, Sockets).
 
 -spec claimed(pos_integer(), #lending{}) -> [#socket{}].
-claimed(Number, #lending{sockets = Sockets}) -> hermod_sockets:claimed(Number, Sockets).
+claimed(Number, #lending{sockets = Sockets}) -> hermod_call_sockets:claimed(Number, Sockets).
 
 -spec socket(hermod_claims:key(), #lending{}) -> #socket{} | undefined.
-socket(Key, #lending{sockets = Sockets}) -> hermod_sockets:find(Key, Sockets).
+socket(Key, #lending{sockets = Sockets}) -> hermod_call_sockets:find(Key, Sockets).
 
 -spec handles(pos_integer(), #lending{}) -> non_neg_integer().
 handles(Number, Lending) -> hermod_handles:count((route(Number, Lending))#route.handles).
@@ -45,7 +45,7 @@ store(Worker = #worker{route = #route{number = Number}}, Lending = #lending{work
 
 -spec set_socket(#socket{}, socket_status(), #lending{}) -> #lending{}.
 set_socket(Socket, Status, Lending = #lending{sockets = Sockets}) ->
-    Lending#lending{sockets = hermod_sockets:set_status(Socket, Status, Sockets)}.
+    Lending#lending{sockets = hermod_call_sockets:set_status(Socket, Status, Sockets)}.
 
 -spec set_status(pos_integer(), hermod_lending:status(), #lending{}) -> #lending{}.
 set_status(Number, Status, Lending = #lending{options = Options, bindings = Bindings}) ->

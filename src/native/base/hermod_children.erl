@@ -1,7 +1,8 @@
 %% @private
 %% Finds a running child by its name. Each pool publishes in persistent_term what its callers need.
 -module(hermod_children).
--export([find/1, where/1, process/1, running/0, name_library/1, publish/2, withdraw/0]).
+-export([find/1, where/1, process/1, running/0, name_library/1, publish/3, withdraw/0]).
+-export([why_missing/0, recorded/1]).
 -export_type([child/0]).
 
 -type child() :: #{
@@ -17,6 +18,18 @@
 -spec find(hermod:child()) -> child() | undefined.
 find(Name) ->
     persistent_term:get({?MODULE, where(Name)}, undefined).
+
+%% Returns the error for a call of a child that find/1 does not know.
+-spec why_missing() -> not_started | unsupported.
+why_missing() ->
+    case hermod_system:is_supported() of
+        true -> not_started;
+        false -> unsupported
+    end.
+
+%% Returns the calls that the child's pool repeats in each new worker.
+-spec recorded(Pool :: pid()) -> [hermod_setup:call()].
+recorded(Pool) -> gen_server:call(Pool, recorded, infinity).
 
 %% Returns the pid of the child's pool.
 -spec where(hermod:child()) -> pid() | undefined.
@@ -43,12 +56,13 @@ running() ->
     [{Pool, Files} || {{?MODULE, Pool}, #{load := Files}} <- persistent_term:get(), is_process_alive(Pool)].
 
 %% Publishes the calling pool's entry. Also removes the entries that killed pools have left behind.
--spec publish(hermod_pool:context(), hermod_protocol:loaded()) -> ok.
-publish(#{options := Options, child_number := Number, claims := Claims, bindings := Bindings, output := Output}, Loaded) ->
+-spec publish(hermod_pool:context(), Protocol :: module(), hermod_protocol:loaded()) -> ok.
+publish(Context = #{options := Options, child_number := Number}, Protocol, Loaded) ->
+    #{claims := Claims, bindings := Bindings, output := Output} = Context,
     Child = (maps:with([name, module, load, timeout, grace, max_unread, servers, is_concurrent, replay, ignore_stale], Options))#{
         pool => self(), options => Options, number => Number, claims => Claims, telemetry => hermod_telemetry:is_wanted(),
-        protocol => hermod_protocol:of_options(Options), is_nif => Loaded =/= none, bindings => Bindings, output => Output,
-        max_pollers => case Options of #{busy_wait := true} -> hermod_exchange:max_pollers(); _ -> 0 end,
+        protocol => Protocol, is_nif => Loaded =/= none, bindings => Bindings, output => Output,
+        max_pollers => case Options of #{busy_wait := true} -> hermod_system:max_pollers(); _ -> 0 end,
         classes => case Loaded of {_, Classes} -> Classes; none -> #{} end
     },
     _ = [persistent_term:erase(Key) || {Key = {?MODULE, Pool}, _} <- persistent_term:get(), not is_process_alive(Pool)],

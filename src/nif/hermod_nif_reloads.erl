@@ -3,7 +3,7 @@
 %%
 %% The VM has no hook for loading code, and erlang:load_nif/2 is an instruction that can't be traced. So this
 %% process has a meta trace on the functions that every code loader calls. It learns of a load only afterwards.
--module(hermod_nif_guard).
+-module(hermod_nif_reloads).
 -behaviour(gen_server).
 -export([ensure_started/0, add/1, check_all/0, exclusively/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
@@ -184,4 +184,4 @@ warn_of_cover(Module) -> warn(Module, "runs in the VM, because it was compiled a
 warn(Module, Problem) -> logger:warning("~ts", [text(Module, Problem)]).
 
 text(Module, Problem) ->
-    unicode:characters_to_binary(["hermod: ", hermod_output:label(Module), " is listed in nifs:, but ", Problem]).
+    unicode:characters_to_binary(["hermod: ", hermod_text:label(Module), " is listed in nifs:, but ", Problem]).

@@ -9,7 +9,7 @@
 -module(hermod_output).
 -behaviour(gen_server).
 
--export([start_link/3, stop/1, flush/1, write/3, event/5, label/1]).
+-export([start_link/3, stop/1, flush/1, write/3, event/5]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export_type([output/0, item/0]).
 
@@ -83,18 +83,6 @@ write(#output{pid = Pid, counts = Counts, max_waiting = Max}, OsPid, Item) ->
 -spec event(output(), OsPid :: non_neg_integer(), logger:level(), io:format(), [term()]) -> ok.
 event(Output, OsPid, Level, Format, Arguments) ->
     write(Output, OsPid, {event, Level, Format, Arguments}).
-
-%% Returns a child's name as the log shows it, such as MyApp.Text.
--spec label(hermod:name()) -> binary().
-label({via, _, Name}) ->
-    label({global, Name});
-label({global, Name}) ->
-    unicode:characters_to_binary(io_lib:format("~0tp", [Name], [{chars_limit, 200}]));
-label(Name) ->
-    case atom_to_binary(Name) of
-        <<"Elixir.", Rest/binary>> -> Rest;
-        Whole -> Whole
-    end.
 
 drop({line, _}, Counts) -> atomics:add(Counts, ?DROPPED_LINES, 1);
 drop({dropped, Count}, Counts) -> atomics:add(Counts, ?DROPPED_LINES, Count);
@@ -197,4 +185,4 @@ log_dropped(State = #state{counts = Counts, max_lines = Max}) ->
 log(Level, Format, Arguments, State) -> log(Level, Format, Arguments, #{}, State).
 
 log(Level, Format, Arguments, Metadata, #state{name = Name, os_pid = OsPid}) ->
-    logger:log(Level, "~ts: " ++ Format, [label(Name) | Arguments], Metadata#{hermod => Name, os_pid => OsPid}).
+    logger:log(Level, "~ts: " ++ Format, [hermod_text:label(Name) | Arguments], Metadata#{hermod => Name, os_pid => OsPid}).

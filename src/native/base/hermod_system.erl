@@ -2,7 +2,7 @@
 %% The parts of running a worker that depend on the operating system.
 -module(hermod_system).
 -export([is_supported/0, program/0, nif_program/0, watchdog/0, new_secret/0, new_address/0, socket_address/1, forget_address/1, resident_bytes/1]).
--export([supports_nifs/0, program_file/0, os_text/1, file_bytes/1, load_modules/0]).
+-export([supports_nifs/0, program_file/0, os_text/1, file_bytes/1, max_pollers/0, load_modules/0]).
 
 %% In a project with only `nifs', a test or a shell may be the first to start a child. The program is then
 %% built here. If that fails, the caller finds the file missing.
@@ -102,6 +102,18 @@ os_text(Text) ->
 -spec file_bytes(string()) -> binary().
 file_bytes(Name) ->
     unicode:characters_to_binary(Name, unicode, file:native_name_encoding()).
+
+%% Returns how many calls may poll at a time. Each needs two processors, and polling would use up a CPU quota.
+-spec max_pollers() -> non_neg_integer().
+max_pollers() ->
+    Processors = case erlang:system_info(logical_processors_available) of
+        unknown -> erlang:system_info(schedulers_online);
+        Count -> Count
+    end,
+    case erlang:system_info(cpu_quota) of
+        Quota when is_integer(Quota), Quota < Processors -> 0; % OTP 29 may report all processors as a quota
+        _ -> Processors div 2
+    end.
 
 %% Loads the code that handles a worker's exit in advance. Loading takes a file descriptor, and the VM may have none left at that time.
 -spec load_modules() -> ok.

@@ -9,12 +9,12 @@
 -define(DEAD_CALL_US, 1000000). % an ordinary NIF should take a millisecond, and one that hangs must not block all calls
 
 %% Waits until the connection has sent the caller's earlier messages to the worker's servers.
--spec await_messages(Servers :: [atom()], #route{}, hermod_exchange:deadline()) -> ok.
+-spec await_messages(Servers :: [atom()], #route{}, hermod_deadline:deadline()) -> ok.
 await_messages([], _, _) ->
     ok;
 await_messages(Servers, Route = #route{connection = Connection}, Deadline) ->
     Busy = [Proxy || Name <- Servers, Proxy <- [whereis(Name)], is_pid(Proxy), not is_idle(Proxy)],
-    lists:foreach(fun(Proxy) -> hermod_proxy:flush(Proxy, hermod_exchange:time_left(Deadline)) end, Busy),
+    lists:foreach(fun(Proxy) -> hermod_proxy:flush(Proxy, hermod_deadline:time_left(Deadline)) end, Busy),
     case is_idle(Connection) of
         true -> ok;
         false -> _ = hermod_connection:ask(Route, flush, Deadline), ok
@@ -24,7 +24,7 @@ is_idle(Pid) -> process_info(Pid, [message_queue_len, status]) =:= [{message_que
 
 %% Waits for what code that was written for the VM relies on. There the destructor of a collected resource runs
 %% before the next call, and no process exits inside an ordinary NIF.
--spec await_library(hermod_claims:claims(), #loan{}, hermod_exchange:deadline()) -> ok.
+-spec await_library(hermod_claims:claims(), #loan{}, hermod_deadline:deadline()) -> ok.
 await_library(Claims, Loan = #loan{route = Route = #route{handles = Handles}}, Deadline) ->
     case other_calls(Claims, Loan) of
         [] ->
@@ -47,7 +47,7 @@ await_ends([], _, _) ->
     ok;
 await_ends(Dead = [Claim = #claim{since_us = Since} | Others], Claims, Deadline) ->
     IsRecent = erlang:monotonic_time(microsecond) < Since + ?DEAD_CALL_US,
-    case IsRecent andalso hermod_exchange:time_left(Deadline) > 0 andalso lists:member(Claim, hermod_claims:all(Claims)) of
+    case IsRecent andalso hermod_deadline:time_left(Deadline) > 0 andalso lists:member(Claim, hermod_claims:all(Claims)) of
         true -> pause(), await_ends(Dead, Claims, Deadline);
         false -> await_ends(Others, Claims, Deadline)
     end.
