@@ -115,7 +115,8 @@ defaults(Config) ->
     {ok, Hidden} = rpc(hd(Clients), erlang, nodes, [hidden]),
     ?assert(lists:member(First, Hidden)),
     ?ON(Peer, begin
-        {value, Fun, _} = erl_eval:expr({'fun', 1, {clauses, [{clause, 1, [], [], [{nil, 1}]}]}}, []),
+        Form = {'fun', 1, {clauses, [{clause, 1, [], [], [{nil, 1}]}]}},
+        {value, Fun, _} = erl_eval:expr(Form, []),
         ?assertError({exception, undef, _}, erpc:call(First, Fun))
     end),
     lists:foreach(fun close/1, Clients).
@@ -250,7 +251,8 @@ too_deep(Config) ->
     {ok, Pid} = ask(Client, self),
     Deep = lists:foldl(fun(_, Inner) -> {Inner} end, leaf, lists:seq(1, 2000)),
     ?ON(Peer, [Pid ! Message || Message <- [first, Deep, {make_ref(), Deep}, last]]),
-    {limit, none, "the answer of " ++ _} = rpc(Client, erlang, binary_to_term, [term_to_binary(Deep)]),
+    Encoded = term_to_binary(Deep),
+    {limit, none, "the answer of " ++ _} = rpc(Client, erlang, binary_to_term, [Encoded]),
     {ok, first} = ask(Client, {take, -1}),
     {limit, none, "2 messages were dropped" ++ _} = ask(Client, {take, -1}),
     {ok, last} = ask(Client, {take, -1}),
@@ -318,6 +320,7 @@ the_example(Config) ->
 run_example(Program, #{name := Name} = Peer) ->
     Options = #{env => [{"HERMOD_COOKIE", target:cookie()}]},
     {0, <<"HELLO\nWORLD\n">>, <<>>} = target:run(Program, [Name, "hello", "world"], Options),
-    #{node := Node} = Daemon = target:start(hermod, #{args => ["--load", Program ++ ".so:" ++ Name]}),
+    Arguments = ["--load", Program ++ ".so:" ++ Name],
+    #{node := Node} = Daemon = target:start(hermod, #{args => Arguments}),
     {ok, <<"HELLO">>} = ?ON(Peer, gen_server:call({upper, Node}, <<"hello">>, ?PATIENCE)),
     target:stop(Daemon).
