@@ -3,6 +3,7 @@
 # Sources are found by wildcard. A new file in c_src/<layer>/ or test/unit/<layer>/, or in a subfolder of these, needs no line here.
 # All output goes to build/$(VARIANT), so the variants (gcc, clang, asan, fuzz) can exist side by side.
 # Each layer is a separate archive. A unit test links its own layer and those below, so a call into a higher layer fails to link.
+# Building and installing must work with the tools of macOS: GNU make 3.81 and BSD commands.
 
 MAKEFLAGS += --no-builtin-rules
 .SUFFIXES:
@@ -42,6 +43,7 @@ ABI := 0
 
 SYSTEM := $(shell $(CC) -dumpmachine)
 IS_LINUX := $(findstring linux,$(SYSTEM))
+IS_MAC := $(findstring darwin,$(SYSTEM))$(findstring macos,$(SYSTEM))
 
 PROGRAM_LAYERS := base worker etf dist node otp eval api discovery launch services http channels cli
 # nif and watchdog are the programs hermod-nif and hermod-watchdog.
@@ -90,14 +92,26 @@ FUZZ := $(if $(F),$(filter $(F),$(FUZZ_NAMES)),$(FUZZ_NAMES))
 
 # ---- libraries ----
 
+# Apple's compiler does not search Homebrew's folders.
+ifneq ($(IS_MAC),)
+BREW := $(or $(HOMEBREW_PREFIX),$(shell brew --prefix 2>/dev/null))
+endif
+
 # erl_interface ships with Erlang and has no pkg-config file. EI_DIR=/path names another installation.
-EI_DIR ?= $(firstword $(patsubst %/include/ei.h,%,$(wildcard $(addsuffix /include/ei.h, \
+find_ei = $(firstword $(patsubst %/include/ei.h,%,$(wildcard $(addsuffix /include/ei.h,$1))))
+USUAL_EI_DIRS := $(BREW:%=%/opt/erlang/lib/erlang/usr) \
 	/usr/lib/erlang/usr /usr/local/lib/erlang/usr /usr/lib64/erlang/usr /opt/erlang/usr /usr/local/erlang/usr \
-	/usr/lib/erlang/lib/erl_interface-* /usr/local/lib/erlang/lib/erl_interface-*))))
+	/usr/lib/erlang/lib/erl_interface-* /usr/local/lib/erlang/lib/erl_interface-*
+# The user's flags may name a node that is already running.
+NO_ERL_FLAGS := ERL_FLAGS= ERL_AFLAGS= ERL_ZFLAGS=
+ERL_USR = $(shell $(NO_ERL_FLAGS) erl -noinput -boot no_dot_erlang -eval 'io:put_chars([code:root_dir(), "/usr"]), halt().' 2>/dev/null)
+EI_DIR ?= $(or $(call find_ei,$(USUAL_EI_DIRS)),$(call find_ei,$(ERL_USR)))
 EI_LIB = $(EI_DIR)/lib/libei.a
+# PATH comes first, because in a cross build EI_DIR belongs to the other machine.
+ESCRIPT = $(NO_ERL_FLAGS) PATH="$$PATH:$(EI_DIR)/../bin:$(EI_DIR)/../../bin" escript
 
 # pkg-config runs when a recipe needs these flags, not when the Makefile is read: `make run` may have to install the libraries first.
-EVENT_CFLAGS = $(shell $(PKG_CONFIG) --cflags libevent_core libmd libcares libutf8proc)
+EVENT_CFLAGS = $(shell $(PKG_CONFIG) --cflags libevent_core libmd libcares libutf8proc) $(BREW:%=-isystem %/include)
 $(sort $(NIF_INPUTS) $(WATCHDOG_INPUTS)): EVENT_CFLAGS =
 EVENT_LIBS = $(shell $(PKG_CONFIG) --libs libevent_extra libevent_core libcares libutf8proc libmd libtommath)
 EDIT_CFLAGS = $(shell $(PKG_CONFIG) --cflags libedit)
@@ -113,7 +127,8 @@ CMOCKA_LIBS = -lcmocka
 # ---- flags ----
 
 # Warnings are not errors when an application builds Hermod as a dependency, because its compiler may have warnings that we have not seen.
-WERROR ?= $(if $(filter priv priv-nifs,$(MAKECMDGOALS)),0,1)
+# The same holds for Apple's compiler.
+WERROR ?= $(if $(filter priv priv-nifs,$(MAKECMDGOALS))$(IS_MAC),0,1)
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition -Wpointer-arith \
 	-Wwrite-strings -Wformat-security -Wvla $(if $(filter 1,$(WERROR)),-Werror)
 
@@ -133,14 +148,11 @@ CFLAGS ?= $(or $(flags_$(VARIANT)),$(flags_gcc))
 HM_CFLAGS = -std=gnu11 $(DEFS) $(WARN) -fPIC -fno-plt -fvisibility=hidden -fno-semantic-interposition -ffunction-sections -pthread \
 	-Iinclude -MMD -MP $(CFLAGS)
 # ccache is used if it is installed. Objects hold relative source paths, so clones in different folders share the cache.
-CCACHE ?= $(if $(findstring ccache,$(CC)),,$(shell command -v ccache))
+CCACHE ?= $(if $(findstring ccache,$(CC)),,$(shell command -v ccache 2>/dev/null))
 COMPILE = $(if $(CCACHE),CCACHE_BASEDIR='$(CURDIR)' CCACHE_NOHASHDIR=1 $(CCACHE)) $(CC) -ffile-prefix-map='$(CURDIR)'=.
-# Packs the relocation table, which is read at every start, from 60 KB to 1 KB. This needs glibc 2.36 or later.
-RELR := $(shell getconf GNU_LIBC_VERSION 2>/dev/null | awk '{ split($$2, v, "."); if (v[1] > 2 || v[2] >= 36) print "-Wl,-z,pack-relative-relocs" }')
-HM_LDFLAGS = $(ldflags_$(VARIANT)) -pthread -Wl,--as-needed -Wl,-z,relro,-z,now $(RELR) $(LDFLAGS)
 
-# clang before 18 warns about this option, and -Werror makes the warning fatal.
-ifneq ($(findstring clang,$(notdir $(CC))),)
+# clang before 18 warns about this option, and -Werror makes the warning fatal. On macOS, gcc is clang too.
+ifneq ($(findstring clang,$(notdir $(CC)))$(IS_MAC),)
 HM_CFLAGS := $(filter-out -fno-semantic-interposition,$(HM_CFLAGS))
 endif
 
@@ -149,16 +161,17 @@ layer_cflags_etf = $(if $(EI_DIR),-isystem $(EI_DIR)/include,$(error ei.h was no
 layer_cflags_cli = $(EDIT_CFLAGS)
 layer_cflags_eval = $(shell $(PKG_CONFIG) --cflags libtommath)
 
-# Like -rdynamic, but exports only hm_*. A module given to --load finds the API in the program.
-EXE_EXPORT := -Wl,--dynamic-list=scripts/hermod.dynlist
-LIB_EXPORT := -Wl,--version-script=scripts/libhermod.map
-# Reports the library's undefined symbols now, not when a user links it. Sanitizer builds skip this, because the program provides their runtime.
-ifeq ($(findstring -fsanitize,$(HM_LDFLAGS)),)
-LIB_EXPORT += -Wl,-z,defs
-endif
-
 # page.c embeds the status page in the program, unchanged.
 $(B)/c_src/http/page.o: c_src/http/page.html
+
+# library.c embeds the evaluator's Erlang functions. The folder is a prerequisite, so that make notices a deleted file.
+LIBRARY_FORMS := $(B)/generated/eval/library_forms.inc
+$(B)/c_src/eval/library.o: $(LIBRARY_FORMS)
+$(B)/c_src/eval/library.o: layer_cflags_eval += -I$(B)/generated
+$(LIBRARY_FORMS): scripts/make-library c_src/eval/library $(wildcard c_src/eval/library/*.[eh]rl)
+	$(call say,GEN,$@)
+	$(Q)mkdir -p $(@D)
+	$(Q)$(ESCRIPT) scripts/make-library c_src/eval/library $@
 
 # The allocation-failure tests replace the allocator with the one in test/support.
 WRAP_ALLOC := -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=aligned_alloc,--wrap=strdup
@@ -170,14 +183,73 @@ export UBSAN_OPTIONS ?= abort_on_error=1:halt_on_error=1:print_stacktrace=1
 Q := $(if $(V),,@)
 
 # Uses every core unless -j was given. It is meant for targets that people run without options, such as `make run`, and works only in a recipe.
-jobs = $(if $(filter -j%,$(MAKEFLAGS)),,-j$(shell nproc))
+jobs = $(if $(filter -j%,$(MAKEFLAGS)),,-j$(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN))
 # Runs several targets in parallel. Each target's output is printed in one piece when it finishes. A failed target does not stop the others.
-side_by_side = $(MAKE) --no-print-directory --keep-going --output-sync=target $(jobs)
+side_by_side = $(MAKE) --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES)),--output-sync=target) $(jobs)
 say = $(if $(V),,@printf '  %-8s %s\n' '$1' '$2')
+
+# ---- link options of each system ----
+
+# scripts/prebuilt uses these rules too. It sets LINK to a cross linker, and SYSTEM_LIBS to the target's C library.
+LINK = $(CC)
+HM_LDFLAGS = $(ldflags_$(VARIANT)) -pthread $(SYSTEM_LDFLAGS) $(LDFLAGS)
+
+ifneq ($(IS_MAC),)
+SYSTEM_LDFLAGS :=
+SYSTEM_LIBS :=
+DROP_UNUSED := -Wl,-dead_strip
+PRIV_LDFLAGS := -Wl,-S
+MODULE_LDFLAGS := -shared -undefined dynamic_lookup
+whole_archive = $(patsubst %.a,-Xlinker -force_load -Xlinker %.a,$1)
+
+# A Mach-O program exports every symbol that is not hidden, unless the linker gets a list.
+EXE_EXPORT :=
+PRIV_EXPORT :=
+NIF_SYMBOLS := $(B)/nif.exports
+NIF_EXPORT := -Wl,-exported_symbols_list,$(NIF_SYMBOLS)
+LIB_SYMBOLS := $(B)/hermod.exports
+
+SO := libhermod.dylib
+SO_ABI := libhermod.$(ABI).dylib
+SO_FULL := libhermod.$(ABI).$(VERSION).dylib
+SO_LDFLAGS = -dynamiclib -install_name "$(LIBDIR)/$(SO_ABI)" -Wl,-exported_symbols_list,$(LIB_SYMBOLS)
+keep_only_api = $(LINK) -r -nostdlib -Wl,-exported_symbols_list,$(LIB_SYMBOLS) -o $2 $1
+else
+# Packs the relocation table, which is read at every start, from 60 KB to 1 KB. This needs glibc 2.36 or later.
+RELR := $(shell getconf GNU_LIBC_VERSION 2>/dev/null | awk '{ split($$2, v, "."); if (v[1] > 2 || v[2] >= 36) print "-Wl,-z,pack-relative-relocs" }')
+SYSTEM_LDFLAGS := -Wl,--as-needed -Wl,-z,relro,-z,now $(RELR)
+SYSTEM_LIBS := -ldl
+DROP_UNUSED := -Wl,--gc-sections
+PRIV_LDFLAGS := -s -static-libgcc $(DROP_UNUSED)
+MODULE_LDFLAGS := -shared
+whole_archive = -Wl,--whole-archive $1 -Wl,--no-whole-archive
+
+# Like -rdynamic, but exports only the listed symbols. A module given to --load finds the API in the program.
+EXE_EXPORT := -Wl,--dynamic-list=scripts/hermod.dynlist
+PRIV_EXPORT := -Wl,--dynamic-list=scripts/priv.dynlist
+NIF_SYMBOLS := scripts/nif.dynlist scripts/nif.map
+NIF_EXPORT := -Wl,--dynamic-list=scripts/nif.dynlist -Wl,--version-script=scripts/nif.map
+LIB_SYMBOLS := scripts/libhermod.map
+
+SO := libhermod.so
+SO_ABI := $(SO).$(ABI)
+SO_FULL := $(SO_ABI).$(VERSION)
+SO_LDFLAGS := -shared -Wl,-soname,$(SO_ABI) -Wl,--version-script=$(LIB_SYMBOLS)
+# Reports the library's undefined symbols now, not when a user links it. Sanitizer builds skip this, because the program provides their runtime.
+ifeq ($(findstring -fsanitize,$(HM_LDFLAGS)),)
+SO_LDFLAGS += -Wl,-z,defs
+endif
+keep_only_api = $(OBJCOPY) --localize-hidden --wildcard --keep-global-symbol='hm_*' $1 $2
+endif
+
+# In Mach-O, C symbols begin with an underscore.
+$(B)/%.exports: scripts/%.dynlist
+	$(Q)mkdir -p $(@D)
+	$(Q)grep -o '[[:alnum:]_*][[:alnum:]_*]*' $< | sed 's/^/_/' >$@
 
 # ---- all ----
 
-LIBS := $(B)/libhermod.a $(B)/libhermod.so
+LIBS := $(B)/libhermod.a $(B)/$(SO)
 PROGRAM := $(B)/hermod
 NIF_PROGRAM := $(B)/hermod-nif
 WATCHDOG := $(B)/hermod-watchdog
@@ -197,7 +269,8 @@ $1: FORCE
 	@printf '%s\n' '$2' | cmp -s - $$@ || printf '%s\n' '$2' >$$@
 endef
 $(eval $(call stamp,$(B)/.flags,$(CC) $(filter-out -Werror,$(HM_CFLAGS))))
-$(eval $(call stamp,$(B)/.ldflags,$(CC) $(HM_LDFLAGS)))
+$(eval $(call stamp,$(B)/.ldflags,$(LINK) $(HM_LDFLAGS)))
+$(eval $(call stamp,$(B)/.soflags,$(SO_LDFLAGS)))
 $(eval $(call stamp,$(B)/.libobjs,$(LIB_OBJS)))
 $(eval $(call stamp,$(B)/.allobjs,$(ALL_OBJS)))
 $(eval $(call stamp,$(B)/.supportobjs,$(SUPPORT_OBJS)))
@@ -217,36 +290,36 @@ $(foreach l,$(HAVE_LAYERS),$(eval $(call layer,$l)))
 
 $(PROGRAM): $(ALL_OBJS) $(B)/.allobjs $(B)/.ldflags scripts/hermod.dynlist
 	$(call say,LINK,$@)
-	$(Q)$(CC) $(HM_LDFLAGS) $(EXE_EXPORT) -o $@ $(ALL_OBJS) $(EI_LIB) $(EVENT_LIBS) $(CRYPTO_LIBS) -ldl
+	$(Q)$(LINK) $(HM_LDFLAGS) $(EXE_EXPORT) -o $@ $(ALL_OBJS) $(EI_LIB) $(EVENT_LIBS) $(SYSTEM_LIBS)
 
 # hermod-nif links no shared library except libc, because that library's symbols would override a NIF library's own.
-NIF_LINK = $(CC) $(HM_LDFLAGS) -Wl,--gc-sections -Wl,--dynamic-list=scripts/nif.dynlist $(NIF_INPUTS) -ldl
-$(NIF_PROGRAM): $(NIF_INPUTS) $(B)/.objs_nif $(B)/.ldflags scripts/nif.dynlist
+NIF_LINK = $(LINK) $(HM_LDFLAGS) $(DROP_UNUSED) $(NIF_EXPORT) $(NIF_INPUTS) $(SYSTEM_LIBS)
+$(NIF_PROGRAM): $(NIF_INPUTS) $(B)/.objs_nif $(B)/.ldflags $(NIF_SYMBOLS)
 	$(call say,LINK,$@)
 	$(Q)$(NIF_LINK) -o $@
 
-WATCHDOG_LINK = $(CC) $(HM_LDFLAGS) -Wl,--gc-sections $(WATCHDOG_INPUTS) -ldl
+WATCHDOG_LINK = $(LINK) $(HM_LDFLAGS) $(DROP_UNUSED) $(WATCHDOG_INPUTS) $(SYSTEM_LIBS)
 $(WATCHDOG): $(WATCHDOG_INPUTS) $(B)/.objs_watchdog $(B)/.ldflags
 	$(call say,LINK,$@)
 	$(Q)$(WATCHDOG_LINK) -o $@
 
 # The library is one relocatable object that includes erl_interface's members. Every symbol except hm_* is made local, so a program can link libhermod.a
 # together with its own list.o, ei and uthash tables.
-$(B)/libhermod.o: $(LIB_OBJS) $(B)/.libobjs
+$(B)/libhermod.o: $(LIB_OBJS) $(B)/.libobjs $(LIB_SYMBOLS)
 	$(call say,LINK,$@)
-	$(Q)$(CC) -r -nostdlib -o $@.tmp $(LIB_OBJS) $(EI_LIB)
-	$(Q)$(OBJCOPY) --localize-hidden --wildcard --keep-global-symbol='hm_*' $@.tmp $@
+	$(Q)$(LINK) -r -nostdlib -o $@.tmp $(LIB_OBJS) $(EI_LIB)
+	$(Q)$(call keep_only_api,$@.tmp,$@)
 	$(Q)rm -f $@.tmp
 
 $(B)/libhermod.a: $(B)/libhermod.o
 	$(Q)rm -f $@
 	$(Q)$(AR) rcs $@ $<
 
-$(B)/libhermod.so.$(ABI): $(B)/libhermod.o $(B)/.ldflags scripts/libhermod.map
+$(B)/$(SO_ABI): $(B)/libhermod.o $(B)/.ldflags $(B)/.soflags $(LIB_SYMBOLS)
 	$(call say,LINK,$@)
-	$(Q)$(CC) -shared $(HM_LDFLAGS) -Wl,-soname,libhermod.so.$(ABI) $(LIB_EXPORT) -o $@ $< $(EVENT_LIBS) -ldl
+	$(Q)$(LINK) $(HM_LDFLAGS) $(SO_LDFLAGS) -o $@ $< $(EVENT_LIBS) $(SYSTEM_LIBS)
 
-$(B)/libhermod.so: $(B)/libhermod.so.$(ABI)
+$(B)/$(SO): $(B)/$(SO_ABI)
 	$(Q)ln -sf $(<F) $@
 
 # ---- unit tests ----
@@ -261,7 +334,7 @@ $(B)/test/%.o: test/%.c $(B)/.flags
 	$(Q)$(COMPILE) $(TEST_CFLAGS) -Ic_src -Itest $(EVENT_CFLAGS) -c -o $@ $<
 
 # lld links the many test programs in half the time. Older versions don't know $(RELR).
-TEST_LDFLAGS := $(if $(shell command -v ld.lld),-fuse-ld=lld $(filter-out $(RELR),$(HM_LDFLAGS)),$(HM_LDFLAGS))
+TEST_LDFLAGS := $(if $(shell command -v ld.lld 2>/dev/null),-fuse-ld=lld $(filter-out $(RELR),$(HM_LDFLAGS)),$(HM_LDFLAGS))
 
 # The helpers are an archive, so that a test links only those that it uses. A helper may need a higher layer than the test links.
 $(B)/libsupport.a: $(SUPPORT_OBJS) $(B)/.supportobjs
@@ -285,10 +358,9 @@ unit: unit-build $(if $(T),,check) ## build and run the unit tests; T=etf/check 
 	$(if $(UNIT),,$(error no unit test matches T=$(T)))
 	@test/unit/run $(B)/test/unit $(UNIT)
 
-check: all ## check exported symbols, includes per layer, generated files and log ids, and run the linters
+check: all ## check exported symbols, includes per layer and log ids, and run the linters
 	@test/checks/includes
 	@test/checks/style
-	@test/checks/library
 	@test/checks/log-ids
 	@test/lint build/lint
 	@CC='$(CC)' test/checks/docs
@@ -374,7 +446,7 @@ $(B)/examples/$1/$1: $(patsubst %.c,$(B)/%.o,$(wildcard examples/$1/*.c)) $(B)/l
 
 $(B)/examples/$1/$1.so: $(patsubst %.c,$(B)/%.o,$(wildcard examples/$1/*.c)) $(B)/.ldflags
 	$$(call say,LINK,$$@)
-	$$(Q)$$(CC) -shared $$(HM_LDFLAGS) -o $$@ $$(filter %.o,$$^)
+	$$(Q)$$(CC) $$(MODULE_LDFLAGS) $$(HM_LDFLAGS) -o $$@ $$(filter %.o,$$^)
 endef
 $(foreach e,$(EXAMPLES),$(eval $(call example,$e)))
 
@@ -391,7 +463,7 @@ BEAM_PEER ?= $(if $(filter asan,$(VARIANT))$(PORTABLE),hermod,all)
 
 # The program that client_SUITE controls.
 CLIENT_DRIVER := $(B)/client_driver
-$(CLIENT_DRIVER): erlang_test_nodes/c_src/client/driver.c $(B)/libhermod.so $(B)/.flags
+$(CLIENT_DRIVER): erlang_test_nodes/c_src/client/driver.c $(B)/$(SO) $(B)/.flags
 	$(call say,LINK,$@)
 	$(Q)$(CC) $(MODULE_CFLAGS) $(HM_LDFLAGS) -o $@ $< -L$(B) -Wl,-rpath,'$$ORIGIN' -lhermod
 
@@ -460,26 +532,27 @@ $(B)/hermod.service: scripts/hermod.service.in FORCE
 	@mkdir -p $(@D)
 	@sed -e 's|@BINDIR@|$(BINDIR)|' $< >$@
 
-SO_FULL := libhermod.so.$(ABI).$(VERSION)
+# BSD's install does not create folders.
+install_file = (umask 022 && mkdir -p "$$(dirname $3)") && $(INSTALL) -m $1 $2 $3
 install: all $(B)/hermod.1 $(COMPLETIONS) $(B)/hermod.pc $(B)/hermod.service ## program, libraries, headers, hermod.pc, man page, completions, systemd unit; PREFIX= DESTDIR=
-	$(INSTALL) -D -m 755 $(PROGRAM) "$(DESTDIR)$(BINDIR)/hermod"
-	$(INSTALL) -D -m 644 $(B)/libhermod.a "$(DESTDIR)$(LIBDIR)/libhermod.a"
-	$(INSTALL) -D -m 644 $(B)/libhermod.so.$(ABI) "$(DESTDIR)$(LIBDIR)/$(SO_FULL)"
-	ln -sf $(SO_FULL) "$(DESTDIR)$(LIBDIR)/libhermod.so.$(ABI)"
-	ln -sf libhermod.so.$(ABI) "$(DESTDIR)$(LIBDIR)/libhermod.so"
+	$(call install_file,755,$(PROGRAM),"$(DESTDIR)$(BINDIR)/hermod")
+	$(call install_file,644,$(B)/libhermod.a,"$(DESTDIR)$(LIBDIR)/libhermod.a")
+	$(call install_file,644,$(B)/$(SO_ABI),"$(DESTDIR)$(LIBDIR)/$(SO_FULL)")
+	ln -sf $(SO_FULL) "$(DESTDIR)$(LIBDIR)/$(SO_ABI)"
+	ln -sf $(SO_ABI) "$(DESTDIR)$(LIBDIR)/$(SO)"
 	$(INSTALL) -d "$(DESTDIR)$(INCLUDEDIR)/hermod"
 	$(INSTALL) -m 644 $(HEADERS) "$(DESTDIR)$(INCLUDEDIR)/hermod/"
-	$(INSTALL) -D -m 644 $(B)/hermod.pc "$(DESTDIR)$(LIBDIR)/pkgconfig/hermod.pc"
-	$(INSTALL) -D -m 644 $(B)/hermod.1 "$(DESTDIR)$(MANDIR)/man1/hermod.1"
-	$(INSTALL) -D -m 644 $(B)/hermod.bash "$(DESTDIR)$(COMPLETIONDIR)/hermod"
-	$(INSTALL) -D -m 644 $(B)/hermod.fish "$(DESTDIR)$(FISHDIR)/hermod.fish"
-	$(INSTALL) -D -m 644 $(B)/hermod.zsh "$(DESTDIR)$(ZSHDIR)/_hermod"
-	$(INSTALL) -D -m 644 $(B)/hermod.service "$(DESTDIR)$(UNITDIR)/hermod.service"
-	$(if $(DESTDIR),,@BINDIR="$(BINDIR)" LIBDIR="$(LIBDIR)" UNITDIR="$(UNITDIR)" LIBRARY=libhermod.so.$(ABI) LDCONFIG='$(LDCONFIG)' PKG_CONFIG='$(PKG_CONFIG)' \
+	$(call install_file,644,$(B)/hermod.pc,"$(DESTDIR)$(LIBDIR)/pkgconfig/hermod.pc")
+	$(call install_file,644,$(B)/hermod.1,"$(DESTDIR)$(MANDIR)/man1/hermod.1")
+	$(call install_file,644,$(B)/hermod.bash,"$(DESTDIR)$(COMPLETIONDIR)/hermod")
+	$(call install_file,644,$(B)/hermod.fish,"$(DESTDIR)$(FISHDIR)/hermod.fish")
+	$(call install_file,644,$(B)/hermod.zsh,"$(DESTDIR)$(ZSHDIR)/_hermod")
+	$(call install_file,644,$(B)/hermod.service,"$(DESTDIR)$(UNITDIR)/hermod.service")
+	$(if $(DESTDIR),,@BINDIR="$(BINDIR)" LIBDIR="$(LIBDIR)" UNITDIR="$(UNITDIR)" LIBRARY=$(SO_ABI) LDCONFIG='$(LDCONFIG)' PKG_CONFIG='$(PKG_CONFIG)' \
 		scripts/after-install)
 
 uninstall: ## remove the installed files
-	rm -f "$(DESTDIR)$(BINDIR)/hermod" "$(DESTDIR)$(LIBDIR)/libhermod.a" "$(DESTDIR)$(LIBDIR)/libhermod.so"* \
+	rm -f "$(DESTDIR)$(BINDIR)/hermod" "$(DESTDIR)$(LIBDIR)/libhermod.a" "$(DESTDIR)$(LIBDIR)/$(SO)"* "$(DESTDIR)$(LIBDIR)/libhermod."*.dylib \
 		"$(DESTDIR)$(LIBDIR)/pkgconfig/hermod.pc" "$(DESTDIR)$(MANDIR)/man1/hermod.1" "$(DESTDIR)$(COMPLETIONDIR)/hermod" \
 		"$(DESTDIR)$(FISHDIR)/hermod.fish" "$(DESTDIR)$(ZSHDIR)/_hermod" "$(DESTDIR)$(UNITDIR)/hermod.service"
 	rm -rf "$(DESTDIR)$(INCLUDEDIR)/hermod"
@@ -488,46 +561,38 @@ check-install: all examples priv ## install into a temporary directory, build th
 	@test/checks/install '$(MAKE)'
 	@test/checks/rebar3
 
-.PHONY: library
-library: ## generate c_src/eval/library_forms.inc from its Erlang sources (needs Erlang)
-	scripts/make-library c_src/eval/library c_src/eval/library_forms.inc
-
 # priv/hermod is linked statically, for machines that have only glibc. It contains all of libevent's core: otherwise a module with its own events would use a
 # second copy of libevent. A library that has no static archive is linked dynamically.
 STATIC_DIRS = $(patsubst -L%,%,$(shell PKG_CONFIG_ALLOW_SYSTEM_LIBS=1 $(PKG_CONFIG) --libs-only-L libevent_extra libevent_core libcares libutf8proc libmd libtommath))
 static = $(or $(firstword $(wildcard $(STATIC_DIRS:%=%/lib$1.a))),-l$1)
-PRIV_LIBS = $(call static,event_extra) -Wl,--whole-archive $(call static,event_core) -Wl,--no-whole-archive \
+PRIV_LIBS = $(call static,event_extra) $(call whole_archive,$(call static,event_core)) \
 	$(foreach l,cares utf8proc md tommath,$(call static,$l))
 
-.PHONY: priv priv-nifs version objects prebuilt check-prebuilt
-priv-nifs: priv/hermod-nif priv/hermod-watchdog ## build only the programs that NIF packages need, in priv/
-priv: priv-nifs priv/hermod ## build the self-contained programs that an Erlang or Elixir application needs, in priv/
+PRIV := priv
+.PHONY: priv priv-nifs version prebuilt check-prebuilt
+priv-nifs: $(PRIV)/hermod-nif $(PRIV)/hermod-watchdog ## build only the programs that NIF packages need, in priv/
+priv: priv-nifs $(PRIV)/hermod ## build the self-contained programs that an Erlang or Elixir application needs, in priv/
 
-priv/hermod: $(ALL_OBJS) $(B)/.allobjs $(B)/.ldflags scripts/priv.dynlist
+$(PRIV)/hermod: $(ALL_OBJS) $(B)/.allobjs $(B)/.ldflags scripts/priv.dynlist
 	$(call say,LINK,$@)
 	$(Q)mkdir -p $(@D)
-	$(Q)$(CC) $(HM_LDFLAGS) -s -static-libgcc -Wl,--dynamic-list=scripts/priv.dynlist -o $(B)/hermod.priv $(ALL_OBJS) $(EI_LIB) $(PRIV_LIBS) $(CRYPTO_LIBS)
+	$(Q)$(LINK) $(HM_LDFLAGS) $(PRIV_LDFLAGS) $(PRIV_EXPORT) -o $(B)/hermod.priv $(ALL_OBJS) $(EI_LIB) $(PRIV_LIBS) $(SYSTEM_LIBS)
 	$(Q)mv -f $(B)/hermod.priv $@
 
-priv/hermod-nif: $(NIF_INPUTS) $(B)/.objs_nif $(B)/.ldflags scripts/nif.dynlist
+$(PRIV)/hermod-nif: $(NIF_INPUTS) $(B)/.objs_nif $(B)/.ldflags $(NIF_SYMBOLS)
 	$(call say,LINK,$@)
 	$(Q)mkdir -p $(@D)
-	$(Q)$(NIF_LINK) -s -static-libgcc -o $(B)/hermod-nif.priv
+	$(Q)$(NIF_LINK) $(PRIV_LDFLAGS) -o $(B)/hermod-nif.priv
 	$(Q)mv -f $(B)/hermod-nif.priv $@
 
-priv/hermod-watchdog: $(WATCHDOG_INPUTS) $(B)/.objs_watchdog $(B)/.ldflags
+$(PRIV)/hermod-watchdog: $(WATCHDOG_INPUTS) $(B)/.objs_watchdog $(B)/.ldflags
 	$(call say,LINK,$@)
 	$(Q)mkdir -p $(@D)
-	$(Q)$(WATCHDOG_LINK) -s -static-libgcc -o $(WATCHDOG).priv
+	$(Q)$(WATCHDOG_LINK) $(PRIV_LDFLAGS) -o $(WATCHDOG).priv
 	$(Q)mv -f $(WATCHDOG).priv $@
 
 version:
 	@echo $(VERSION)
-
-# The objects that scripts/prebuilt links for other machines.
-$(eval $(call stamp,$(B)/.nifinputs,$(NIF_INPUTS)))
-$(eval $(call stamp,$(B)/.watchdoginputs,$(WATCHDOG_INPUTS)))
-objects: $(WATCHDOG_INPUTS) $(B)/.watchdoginputs $(NIF_INPUTS) $(B)/.nifinputs $(ALL_OBJS) $(B)/.allobjs
 
 prebuilt: ## cross-build the programs of priv/ in build/prebuilt/; TARGET=x86_64-linux-musl for one
 	@scripts/prebuilt $(TARGET)
