@@ -1,130 +1,89 @@
-# Builds what the suites need into OUT, a directory outside the tree that the caller names. ./run uses this file.
-#   ebin/                           every BEAM module
-#   subject.so                      the subject in C, for `hermod start --load'
-#   native.so, unruly.so, typed.so  the native code of applications
-#   probe_nif.so                    an ordinary NIF library
-#   stateful.so, stateful_nif.so    one library with state, as typed functions and as NIFs
-#   refused_*.so                    NIF libraries that cannot be loaded
-#   cxx.so                          native code in C++; it takes longer, so it has a target of its own
+# Builds what the suites need into OUT, a directory that the caller names. ./run uses this file.
+#   make beams     ebin/ and lib/hermod/ebin/, with the Common Test suites that SUITES names (default: all)
+#   make subject   the fixtures in C
+#   make cxx       the fixtures in C++, which need another compiler
 OUT ?= $(error say where to build: make OUT=dir)
 ROOT := $(abspath $(dir $(lastword $(MAKEFILE_LIST)))/..)
 HERE := $(ROOT)/erlang_test_nodes
-CC ?= gcc
 CFLAGS ?= -O2 -g
+SUITES ?= $(basename $(notdir $(wildcard $(HERE)/ct/*.erl)))
 
-.PHONY: beams subject cxx
-beams: $(OUT)/ebin/.erlang $(OUT)/ebin/.elixir $(OUT)/lib/hermod/ebin/.erlang
-cxx: $(OUT)/cxx.so
-subject: $(OUT)/subject.so $(OUT)/native.so $(OUT)/unruly.so $(OUT)/typed.so $(OUT)/probe_nif.so $(patsubst %,$(OUT)/refused_%.so,version symbol duplicate function size)
+MAKEFLAGS += --no-builtin-rules
+.DELETE_ON_ERROR:
+.PHONY: beams erlang subject cxx FORCE
+beams: erlang $(OUT)/ebin/.elixir
 
-# Compiles the modules that changed, or all of them when a header changed.
-$(OUT)/ebin/.erlang: $(wildcard $(HERE)/src/*.erl $(HERE)/src/*.hrl $(HERE)/ct/*.erl $(ROOT)/src/native/*.hrl $(ROOT)/src/native/*/*.hrl)
-	@mkdir -p $(OUT)/ebin
-	erlc -Werror +nowarn_deprecated_catch +debug_info -I $(HERE)/src -o $(OUT)/ebin $(if $(filter %.hrl,$?),$(filter %.erl,$^),$(filter %.erl,$?))
-	@touch $@
+erlang:
+	$(HERE)/compile $(OUT) $(SUITES)
 
-# This tree's Erlang code, as an application gets it from its dependency.
-$(OUT)/lib/hermod/ebin/.erlang: $(wildcard $(ROOT)/src/*.erl $(ROOT)/src/*/*.[eh]rl $(ROOT)/src/*/*/*.[eh]rl)
+# The folder is a prerequisite, because it changes when a file is removed.
+$(OUT)/ebin/.elixir: $(HERE)/lib $(wildcard $(HERE)/lib/*.ex) $(ROOT)/examples/user_list/user_list.ex
 	@mkdir -p $(@D)
-	rm -f $(@D)/*.beam
-	erlc -Werror +debug_info -pa $(@D) -o $(@D) $(filter %/hermod_protocol.erl,$^) $(filter %.erl,$^)
+	rm -f $(@D)/Elixir.*.beam
+	elixirc --warnings-as-errors -o $(@D) $(filter %.ex,$^)
 	@touch $@
 
-$(OUT)/ebin/.elixir: $(wildcard $(HERE)/lib/*.ex) $(ROOT)/examples/user_list/user_list.ex
-	@mkdir -p $(OUT)/ebin
-	elixirc --warnings-as-errors -o $(OUT)/ebin $^
-	@touch $@
+# ---- fixtures ----
+
+# Objects hold relative source paths, so clones in different folders share ccache's results.
+CCACHE ?= $(if $(findstring ccache,$(CC)),,$(shell command -v ccache))
+ERL_INCLUDE := $(or $(wildcard $(dir $(realpath $(shell command -v erl)))../usr/include), \
+	$(shell erl -noinput -eval 'io:put_chars(code:root_dir()), halt().')/usr/include)
+HEADERS := $(wildcard $(ROOT)/include/hermod/*.h* $(HERE)/c_src/*.h $(HERE)/c_src/*/*.h)
 
 # The compiler warnings are those of the tree, because the subject is also an example of a user's server.
-$(OUT)/subject.so: $(wildcard $(HERE)/c_src/*.c $(HERE)/c_src/*.h) $(wildcard $(ROOT)/include/hermod/*.h)
-	@mkdir -p $(OUT)
-	$(CC) -std=gnu11 $(CFLAGS) -Wall -Wextra -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $(wildcard $(HERE)/c_src/*.c)
+COMMON = -Wall -Wextra -Werror -fPIC -pthread
+NATIVE = $(CC) -std=gnu11 $(CFLAGS) $(COMMON) -fvisibility=hidden -Iinclude
+NIF = $(CC) -std=gnu11 $(CFLAGS) $(COMMON) -isystem $(ERL_INCLUDE)
+# Without optimization, compiling C++ takes a third of the time.
+NATIVE_CXX = $(CXX) -std=c++17 -O0 -g1 -pedantic $(COMMON) -fvisibility=hidden -Iinclude -ffunction-sections -fdata-sections
+link_subject = $(CC) $(CFLAGS)
+# The C++ runtime is linked statically, since ./interop may run where there is none.
+link_cxx = $(CXX) -static-libstdc++ -static-libgcc -Wl,--exclude-libs,ALL -Wl,--gc-sections
 
-$(OUT)/native.so: $(HERE)/c_src/native/native.c $(wildcard $(ROOT)/include/hermod/*.h)
-	@mkdir -p $(OUT)
-	$(CC) -std=gnu11 $(CFLAGS) -Wall -Wextra -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $<
+# A change of the compilers, the flags or the list of sources rebuilds the fixtures.
+SETTINGS = $(NIF) $(CXX) $(subst $(HERE)/,,$(wildcard $(HERE)/c_src/*.c $(HERE)/c_src/*/*.c*))
+$(OUT)/.objects/settings: FORCE
+	@mkdir -p $(@D)
+	@echo '$(SETTINGS)' | cmp -s - $@ || echo '$(SETTINGS)' >$@
 
-$(OUT)/unruly.so: $(wildcard $(HERE)/c_src/unruly/*.[ch]) $(wildcard $(ROOT)/include/hermod/*.h)
-	@mkdir -p $(OUT)
-	$(CC) -std=gnu11 $(CFLAGS) -Wall -Wextra -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $(filter %.c,$^)
+# Adds a fixture to a goal: $(call fixture,GOAL,FILE,SOURCES IN c_src,COMPILER WITH FLAGS)
+fixture = $(eval $(fixture_rules))
+define fixture_rules
+$1: $(OUT)/$2
+$(OUT)/$2: $(patsubst $(HERE)/c_src/%,$(OUT)/.objects/$2/%.o,$(wildcard $(addprefix $(HERE)/c_src/,$3)))
+	$(link_$1) $(if $(filter %.so,$2),-shared) -pthread -o $$@ $$^
+$(OUT)/.objects/$2/%.o: $(HERE)/c_src/% $(HEADERS) $(HERE)/Makefile $(OUT)/.objects/settings
+	@mkdir -p $$(@D)
+	cd $(ROOT) && CCACHE_NOHASHDIR=1 $$(CCACHE) $4 -ffile-prefix-map=$(ROOT)=. -c -o $$(abspath $$@) erlang_test_nodes/c_src/$$*
+endef
 
-$(OUT)/typed.so: $(wildcard $(HERE)/c_src/typed/*.[ch]) $(wildcard $(ROOT)/include/hermod/*.h)
-	@mkdir -p $(OUT)
-	$(CC) -std=gnu11 $(CFLAGS) -Wall -Wextra -pedantic -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $(filter %.c,$^)
+# The subject, for `hermod start --load'
+$(call fixture,subject,subject.so,*.c,$(NATIVE))
 
-NIF_CFLAGS = -std=gnu11 $(CFLAGS) -Wall -Wextra -Werror -fPIC -shared -isystem $(ERL_INCLUDE)
-ERL_INCLUDE = $(or $(wildcard $(dir $(realpath $(shell command -v erl)))../usr/include), \
-	$(shell erl -noinput -eval 'io:put_chars(code:root_dir()), halt().')/usr/include)
+# The native code of applications
+$(call fixture,subject,native.so,native/native.c,$(NATIVE))
+$(call fixture,subject,unruly.so,unruly/*.c,$(NATIVE))
+$(call fixture,subject,typed.so,typed/*.c,$(NATIVE) -pedantic)
+$(call fixture,subject,forked.so,fork/forked.c,$(NATIVE) -O0)
+$(call fixture,subject,stateful.so,stateful/as_typed.c stateful/stateful.c,$(NATIVE) -O0)
+$(call fixture,subject,callback.so,callback/callback.c,$(NATIVE) -O0 -pedantic)
+$(call fixture,cxx,cxx.so,cxx/cxx.cpp,$(NATIVE_CXX))
+$(call fixture,cxx,callback_cxx.so,callback/callback.cpp,$(NATIVE_CXX))
 
-$(OUT)/probe_nif.so: $(HERE)/c_src/nif/probe_nif.c
-	@mkdir -p $(OUT)
-	$(CC) $(NIF_CFLAGS) -o $@ $<
+# NIF libraries
+$(call fixture,subject,probe_nif.so,nif/probe_nif.c,$(NIF))
+$(call fixture,subject,memory_nif.so,memory/memory_nif.c,$(NIF))
+$(call fixture,subject,forked_nif.so,fork/forked.c,$(NIF) -DAS_NIF -O0 -Wno-unused-parameter)
+$(call fixture,subject,terms_nif.so,nif_terms/*.c,$(NIF) -O0 -Wno-unused-parameter -Wno-enum-conversion)
+$(call fixture,subject,stateful_nif.so,stateful/as_nif.c stateful/stateful.c,$(NIF) -O0 -Wno-unused-parameter)
 
-subject: $(OUT)/memory_nif.so
-$(OUT)/memory_nif.so: $(HERE)/c_src/memory/memory_nif.c
-	@mkdir -p $(OUT)
-	$(CC) $(NIF_CFLAGS) -o $@ $<
+# NIF libraries that cannot be loaded
+$(foreach r,version symbol duplicate function size,$(call fixture,subject,refused_$r.so,nif/refused.c,$(NIF) -DREFUSED_$r))
 
-$(OUT)/refused_%.so: $(HERE)/c_src/nif/refused.c
-	@mkdir -p $(OUT)
-	$(CC) $(NIF_CFLAGS) -DREFUSED_$* -o $@ $<
-
-# The C++ runtime is linked statically, since ./interop may run where there is none. Without optimization, compiling takes a third of the time.
-$(OUT)/cxx.so: $(HERE)/c_src/cxx/cxx.cpp $(wildcard $(ROOT)/include/hermod/*.h*)
-	@mkdir -p $(OUT)
-	$(CXX) -std=c++17 -O0 -g1 -Wall -Wextra -pedantic -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $< \
-	    -ffunction-sections -fdata-sections -static-libstdc++ -static-libgcc -Wl,--exclude-libs,ALL -Wl,--gc-sections
-
-subject: $(OUT)/forked.so $(OUT)/forked_nif.so
-$(OUT)/forked.so: $(HERE)/c_src/fork/forked.c $(wildcard $(ROOT)/include/hermod/*.h)
-	@mkdir -p $(OUT)
-	$(CC) -std=gnu11 $(CFLAGS) -O0 -Wall -Wextra -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $<
-
-$(OUT)/forked_nif.so: $(HERE)/c_src/fork/forked.c
-	@mkdir -p $(OUT)
-	$(CC) $(NIF_CFLAGS) -DAS_NIF -O0 -Wno-unused-parameter -o $@ $<
-
-subject: $(OUT)/terms_nif.so
-$(OUT)/terms_nif.so: $(wildcard $(HERE)/c_src/nif_terms/*.[ch])
-	@mkdir -p $(OUT)
-	$(CC) $(NIF_CFLAGS) -O0 -Wno-unused-parameter -Wno-enum-conversion -o $@ $(filter %.c,$^)
-
-subject: $(OUT)/stateful.so $(OUT)/stateful_nif.so
-STATEFUL := $(wildcard $(HERE)/c_src/stateful/stateful.[ch])
-
-$(OUT)/stateful.so: $(HERE)/c_src/stateful/as_typed.c $(STATEFUL) $(wildcard $(ROOT)/include/hermod/*.h)
-	@mkdir -p $(OUT)
-	$(CC) -std=gnu11 $(CFLAGS) -O0 -Wall -Wextra -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $(filter %.c,$^)
-
-$(OUT)/stateful_nif.so: $(HERE)/c_src/stateful/as_nif.c $(STATEFUL)
-	@mkdir -p $(OUT)
-	$(CC) $(NIF_CFLAGS) -O0 -Wno-unused-parameter -o $@ $(filter %.c,$^)
-
+# The sandbox
 ifeq ($(shell uname -s),Linux)
-subject: $(OUT)/attempts.so $(OUT)/attempts_nif.so $(OUT)/without
+$(call fixture,subject,attempts.so,sandbox/as_native.c sandbox/attempts.c,$(NATIVE) -D_GNU_SOURCE -O0)
+$(call fixture,subject,attempts_nif.so,sandbox/as_nif.c sandbox/attempts.c,$(NIF) -D_GNU_SOURCE -O0)
+$(call fixture,subject,without,sandbox/without.c,$(NATIVE) -O0)
 endif
-ATTEMPTS := $(wildcard $(HERE)/c_src/sandbox/attempts.[ch])
-
-$(OUT)/attempts.so: $(HERE)/c_src/sandbox/as_native.c $(ATTEMPTS) $(wildcard $(ROOT)/include/hermod/*.h)
-	@mkdir -p $(OUT)
-	$(CC) -std=gnu11 -D_GNU_SOURCE $(CFLAGS) -O0 -Wall -Wextra -Werror -fPIC -shared -fvisibility=hidden -I$(ROOT)/include -o $@ $(filter %.c,$^)
-
-$(OUT)/attempts_nif.so: $(HERE)/c_src/sandbox/as_nif.c $(ATTEMPTS)
-	@mkdir -p $(OUT)
-	$(CC) $(NIF_CFLAGS) -D_GNU_SOURCE -O0 -o $@ $(filter %.c,$^)
-
-$(OUT)/without: $(HERE)/c_src/sandbox/without.c
-	@mkdir -p $(OUT)
-	$(CC) -std=gnu11 -Wall -Wextra -Werror -o $@ $<
-
-subject: $(OUT)/callback.so
-cxx: $(OUT)/callback_cxx.so
-
-$(OUT)/callback.so: $(HERE)/c_src/callback/callback.c $(wildcard $(ROOT)/include/hermod/*.h)
-	@mkdir -p $(OUT)
-	$(CC) -std=gnu11 $(CFLAGS) -O0 -Wall -Wextra -pedantic -Werror -fPIC -shared -fvisibility=hidden -pthread -I$(ROOT)/include -o $@ $<
-
-$(OUT)/callback_cxx.so: $(HERE)/c_src/callback/callback.cpp $(wildcard $(ROOT)/include/hermod/*.h*)
-	@mkdir -p $(OUT)
-	$(CXX) -std=c++17 -O0 -g1 -Wall -Wextra -pedantic -Werror -fPIC -shared -fvisibility=hidden -pthread -I$(ROOT)/include -o $@ $< \
-	    -ffunction-sections -fdata-sections -static-libstdc++ -static-libgcc -Wl,--exclude-libs,ALL -Wl,--gc-sections
