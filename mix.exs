@@ -3,42 +3,27 @@ defmodule Mix.Tasks.Compile.HermodProgram do
   # Unpacks or builds the executables in priv/. This module is not in lib/, because it has to run before lib/ is compiled.
   use Mix.Task.Compiler
 
-  @sources ["Makefile", "c_src/**/*.{c,h,inc,html}", "include/**/*.{h,hpp}", "scripts/*"]
+  @sources ["Makefile", "c_src/**/*.{c,h,inc,html,erl,hrl}", "include/**/*.{h,hpp}", "scripts/*"]
 
   @impl true
   def run(_args) do
-    wanted = System.get_env("HERMOD_PROGRAMS") || if(lists_nifs?(), do: "nifs", else: "all")
-    program = if wanted == "nifs", do: "priv/hermod-watchdog", else: "priv/hermod"
-    if Mix.Utils.stale?(Enum.flat_map(@sources, &Path.wildcard/1), [program]), do: get(wanted), else: :noop
+    if Mix.Utils.stale?(Enum.flat_map(@sources, &Path.wildcard/1), [program()]), do: get(), else: :noop
   end
 
-  # Whether the top project plainly has `nifs:` and the compiler :hermod, which builds priv/hermod if that is
-  # needed. Mix does not show that project's configuration to a dependency.
-  defp lists_nifs? do
-    with {:ok, text} <- File.read(Path.join(Path.dirname(Mix.Project.deps_path()), "mix.exs")),
-         {:ok, code} <- Code.string_to_quoted(text) do
-      pairs = for {key, value} when is_atom(key) <- Macro.prewalker(code), do: {key, value}
-      pairs[:nifs] != nil and pairs[:apps_path] == nil and has_hermod?(pairs[:compilers])
-    else
-      _ -> false
-    end
+  # Mix compiles a path dependency for each command. Only a new build tries again to make a missing priv/hermod.
+  defp program do
+    compiled? = File.exists?(Path.join(Mix.Project.compile_path(), "hermod.app"))
+    required? = System.get_env("HERMOD_PROGRAMS") == "all" or File.exists?("priv/hermod")
+    if compiled? and not required?, do: "priv/hermod-watchdog", else: "priv/hermod"
   end
-
-  defp has_hermod?({operator, _, parts}) when operator in [:++, :|], do: has_hermod?(parts)
-  defp has_hermod?(list) when is_list(list), do: Enum.any?(list, &has_hermod?/1)
-  defp has_hermod?(compiler), do: compiler == :hermod
 
   # rebar3 runs the same script.
-  defp get(wanted) do
+  defp get do
     escript = Path.join(:code.root_dir(), "bin/escript")
     place = Application.get_env(:hermod, :prebuilt) |> List.wrap() |> Enum.map(&absolute/1)
 
     {_, status} =
-      System.cmd(escript, ["scripts/get-program" | place],
-        env: [{"HERMOD_PROGRAMS", wanted}],
-        into: IO.stream(),
-        stderr_to_stdout: true
-      )
+      System.cmd(escript, ["scripts/get-program" | place], into: IO.stream(), stderr_to_stdout: true)
 
     if status == 0 do
       # Mix links priv/ into _build only if the folder exists, so it has to look again.
@@ -78,6 +63,7 @@ defmodule Hermod.MixProject do
       compilers: [:hermod_program] ++ Mix.compilers(),
       deps: deps(Mix.env()),
       package: package(),
+      test_paths: ["test/lib"],
       name: "Hermod",
       docs: &docs/0,
       aliases: [docs: ["compile --no-prune-code-paths", &prepare_docs/1, "docs"]]

@@ -107,7 +107,10 @@ $(NATIVE): $(OBJECTS) $(HERMOD_WORK)/link.flags
 $(HERMOD_WORK)/link.flags: hermod-always
 	@$(call remember,$(OBJECTS) $(SHARED) $(LDFLAGS) $(HERMOD_LDLIBS) $(if $(ARCHIVES),$(shell cksum $(ARCHIVES))))
 
+# scripts/get-program leaves hermod.missing if it cannot build the program that loads this library.
 $(HERMOD_WORK)/compile.flags: hermod-always
+	@program=$(call quote,$(HERMOD)/priv/hermod); [ -f "$$program" ] || [ ! -f "$$program.missing" ] || \
+		{ printf 'hermod: %s\n' "$$(cat "$$program.missing")" >&2; exit 1; }
 	@$(call remember,$(CC) $(CFLAGS) $(CXX) $(CXXFLAGS))
 
 $(OBJECTS): $(HERMOD_WORK)/compile.flags

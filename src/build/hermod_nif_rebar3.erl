@@ -35,21 +35,11 @@ patch({ok, Entries}, Project) ->
             {Listed, NotFound} = hermod_nif_build:resolve(Entries, Project),
             {_, Failed} = hermod_nif_build:update(Listed, Project),
             lists:foreach(fun warn/1, hermod_nif_build:warnings(Listed, Project)),
-            explain(NotFound ++ Failed, Project) ++ provide_program(Project);
+            explain(NotFound ++ Failed, Project);
         false ->
             Names = hermod_nif_fallback:names(Entries, Project),
             Files = filelib:wildcard("config/**/*.config{,.src}") ++ filelib:wildcard("sys.config{,.src}"),
             fall_back(hermod_nif_fallback:judge(Entries, [File || File <- Files, asks_for_sandbox(File, Names)]))
-    end.
-
-provide_program(#{build := Build, apps := Apps}) ->
-    Ebins = [filename:join([Build, Folder, "ebin"]) || {App, Folder} <- Apps, App =/= hermod],
-    IsNeeded = hermod_program:is_pending() andalso
-        (filelib:wildcard("priv/native{,-*}.so") =/= [] orelse hermod_program:is_child_in_files([])
-         orelse lists:any(fun hermod_program:starts_child/1, Ebins)),
-    case IsNeeded andalso hermod_program:build(linked) of
-        error -> ["the program that runs C code and children cannot be built"];
-        _ -> []
     end.
 
 fall_back(ok) ->

@@ -3,16 +3,18 @@
 %%
 %% The VM has no hook for loading code, and erlang:load_nif/2 is an instruction that can't be traced. So this
 %% process has a meta trace on the functions that every code loader calls. It learns of a load only afterwards.
+%% It does not run in embedded mode, which is the default of a release.
 -module(hermod_nif_reloads).
 -behaviour(gen_server).
--export([ensure_started/0, add/1, check_all/0, exclusively/1]).
+-export([ensure_started/0, add/1, check_all/0, exclusively/1, expect_hook/1, compilation_failed/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
--define(MIX_COMPILER, 'Elixir.Mix.Tasks.Compile.Elixir').
--define(HOOK_MS, 1000). % from the end of that compiler to the start of Hermod's hook
+-define(HOOK_MS, 1000). % how long a compiled file may wait for the hook of Hermod's compiler
 
-%% `pending' has unpatched code that is being loaded. A trace session lasts as long as a process holds it.
--type state() :: #{pending := #{module() => Beam :: binary()}, compilers := [{pid(), Monitor :: reference()}],
+%% `pending' has unpatched code that is being loaded. `deferred' has loaded code that the hook is
+%% expected to unload. A trace session lasts as long as a process holds it.
+-type state() :: #{pending := #{module() => Beam :: binary()},
+                   deferred := #{module() => {Beam :: binary(), Timer :: reference()}},
                    session := term()}.
 
 %% Starts nothing if no module is listed. A rebar3 project need not start the application hermod, so the
@@ -34,6 +36,17 @@ listings() -> lists:ukeysort(1, persistent_term:get(?MODULE, []) ++ hermod_nif_b
 %% Runs a function that loads or unloads listed modules.
 -spec exclusively(fun(() -> Value)) -> Value.
 exclusively(Fun) -> global:trans({?MODULE, self()}, Fun, [node()]).
+
+%% Announces that a hook patches and unloads the modules that Mix compiles into this folder. They
+%% must not move during the compilation, which may hold resources of their libraries.
+-spec expect_hook(Build :: binary()) -> ok.
+expect_hook(Build) ->
+    persistent_term:put({?MODULE, build}, filename:split(hermod_system:os_text(Build))),
+    ensure_started().
+
+%% A failed compilation may leave modules loaded, but writes no files that the hook could patch.
+-spec compilation_failed() -> ok.
+compilation_failed() -> gen_server:cast(?MODULE, compilation_failed).
 
 %% ---- at the start of the application
 
@@ -76,14 +89,10 @@ init([]) ->
     Patterns = [{{erlang, prepare_loading, 2}, true},
                 {{erlang, finish_loading, 1}, OnReturn},
                 {{erlang, finish_after_on_load, 2}, OnReturn}],
-    case listings() of
-        [] -> ignore;
-        _ -> {ok, #{pending => #{}, compilers => [], session => trace(Patterns ++ mix_patterns())}}
+    case code:get_mode() =:= interactive andalso listings() =/= [] of
+        true -> {ok, #{pending => #{}, deferred => #{}, session => trace(Patterns)}};
+        false -> ignore
     end.
-
-mix_patterns() ->
-    [{{?MIX_COMPILER, run, 1}, [{'_', [], [{exception_trace}]}]}
-     || whereis('Elixir.Mix.ProjectStack') =/= undefined, {module, _} <- [code:ensure_loaded(?MIX_COMPILER)]].
 
 %% Since OTP 27, a session keeps the patterns apart from those of debugging tools.
 -if(?OTP_RELEASE >= 27).
@@ -100,7 +109,11 @@ trace(Patterns) ->
 handle_call(_, _, State) -> {reply, {error, unknown_call}, State}.
 
 -spec handle_cast(term(), state()) -> {noreply, state()}.
-handle_cast(_, State) -> {noreply, State}.
+handle_cast(compilation_failed, State = #{deferred := Deferred}) ->
+    maps:foreach(fun(Module, {Beam, _}) -> move_back(Module, Beam) end, Deferred),
+    {noreply, State#{deferred := #{}}};
+handle_cast(_, State) ->
+    {noreply, State}.
 
 -spec handle_info(term(), state()) -> {noreply, state()}.
 handle_info({trace_ts, _, call, {erlang, prepare_loading, [Module, Beam]}, _}, State = #{pending := Pending})
@@ -109,37 +122,54 @@ handle_info({trace_ts, _, call, {erlang, prepare_loading, [Module, Beam]}, _}, S
         true -> review(State#{pending := Pending#{Module => Beam}});
         false -> review(State)
     end;
-handle_info({trace_ts, Pid, call, {?MIX_COMPILER, _, _}, _}, State = #{compilers := Compilers}) ->
-    {noreply, State#{compilers := [{Pid, monitor(process, Pid)} | Compilers]}};
-handle_info({trace_ts, Pid, _ReturnOrException, {?MIX_COMPILER, _, _}, _, _}, State) ->
-    _ = erlang:send_after(?HOOK_MS, self(), {compiled, Pid}),
-    {noreply, State};
-handle_info({compiled, Pid}, State = #{compilers := Compilers}) ->
-    case lists:keytake(Pid, 1, Compilers) of
-        {value, {_, Monitor}, Others} -> demonitor(Monitor), review(State#{compilers := Others});
-        false -> {noreply, State}
+handle_info({timeout, Timer, {Module, WasWritten}}, State = #{deferred := Deferred}) ->
+    case maps:take(Module, Deferred) of
+        {{Beam, Timer}, Others} when WasWritten ->
+            move_back(Module, Beam),
+            {noreply, State#{deferred := Others}};
+        {{Beam, Timer}, Others} ->
+            {noreply, move_or_defer(Module, Beam, State#{deferred := Others})};
+        _ ->
+            {noreply, State}
     end;
-handle_info({'DOWN', Monitor, _, _, _}, State = #{compilers := Compilers}) ->
-    review(State#{compilers := lists:keydelete(Monitor, 2, Compilers)});
 handle_info(_, State) ->
     review(State).
 
-%% Code that Mix compiles may hold resources of the library. Hermod's hook unloads the module afterwards.
-review(State = #{compilers := [_ | _]}) ->
-    {noreply, State};
 review(State = #{pending := Pending}) ->
     Loaded = maps:filter(fun is_current/2, Pending),
-    maps:foreach(fun(Module, Beam) -> exclusively(fun() -> move_back(Module, Beam) end) end, Loaded),
-    {noreply, State#{pending := maps:without(maps:keys(Loaded), Pending)}}.
+    Loading = maps:without(maps:keys(Loaded), Pending),
+    {noreply, maps:fold(fun move_or_defer/3, State#{pending := Loading}, Loaded)}.
+
+%% Mix writes a module's file at the end of the compilation. The timer is for tools that then run
+%% no hook.
+move_or_defer(Module, Beam, State = #{deferred := Deferred}) ->
+    File = loaded_file(Module),
+    case is_current(Module, Beam) andalso has_hook(File) of
+        true ->
+            Timer = erlang:start_timer(?HOOK_MS, self(), {Module, filelib:is_regular(File)}),
+            State#{deferred := Deferred#{Module => {Beam, Timer}}};
+        false ->
+            move_back(Module, Beam),
+            State
+    end.
+
+has_hook(File) ->
+    Build = persistent_term:get({?MODULE, build}, none),
+    is_list(Build) andalso is_list(File) andalso lists:prefix(Build, filename:split(File)).
+
+loaded_file(Module) ->
+    _ = code:get_path(), % waits until the code server has noted the file
+    code:which(Module).
 
 move_back(Module, Beam) ->
-    %% listings/0 calls the code server, which has therefore noted the module's file before code:which/1 asks.
-    Listing = is_current(Module, Beam) andalso lists:keyfind(Module, 1, listings()),
-    case {Listing, code:which(Module)} of
-        {false, _} -> ok;
-        {_, cover_compiled} -> warn_of_cover(Module);
-        {_, File} -> report(Listing, move(Listing, File, Beam))
-    end.
+    exclusively(fun() ->
+        Listing = is_current(Module, Beam) andalso lists:keyfind(Module, 1, listings()),
+        case {Listing, loaded_file(Module)} of
+            {false, _} -> ok;
+            {_, cover_compiled} -> warn_of_cover(Module);
+            {_, File} -> report(Listing, move(Listing, File, Beam))
+        end
+    end).
 
 report({Module, _, _}, ok) ->
     warn(Module, "was loaded into the VM without Hermod; it has been moved into a worker");

@@ -13,7 +13,7 @@ defmodule Hermod.Compiler.Nifs do
 
   def patch(entries) do
     update(entries)
-    :hermod_nif_reloads.ensure_started()
+    :hermod_nif_reloads.expect_hook(Mix.Project.build_path())
     run = make_ref()
     Application.put_env(:hermod, :patching, Map.put(runs(), Mix.Project.config()[:app], run))
     for compiler <- [:erlang, :elixir], do: keep_patched(compiler, entries, run)
@@ -42,6 +42,7 @@ defmodule Hermod.Compiler.Nifs do
       if run in Map.values(runs()) do
         keep_patched(compiler, entries, run)
         if status == :ok or unpatched?(), do: patch_again(entries)
+        if status == :error, do: :hermod_nif_reloads.compilation_failed()
       end
 
       result

@@ -3,7 +3,7 @@ defmodule Hermod.Compiler.Unpatched do
   # Reports listed modules whose files have lost their patch, as after `mix deps.compile`.
   # scripts/watch-patches.exs calls this module, and may find the build of an earlier version.
 
-  @doc "Takes the action if the build directory has such modules. A warning is not repeated."
+  @doc "Takes the action if the build directory has such modules."
   @spec check(Path.t(), :warn | :refuse | :fail_at_exit) :: :ok
   def check(build, action),
     do: report(for({module, _, :original} <- :hermod_nif_build.recorded(build), do: module), action)
@@ -11,12 +11,8 @@ defmodule Hermod.Compiler.Unpatched do
   defp report([], _), do: :ok
   defp report(modules, :refuse), do: Mix.raise(text(modules, "the release would run it in the VM"))
 
-  defp report(modules, :warn) do
-    if :persistent_term.get(__MODULE__, []) != modules,
-      do: IO.puts(:stderr, "warning: " <> text(modules, "it runs in the VM unless :hermod starts first"))
-
-    :persistent_term.put(__MODULE__, modules)
-  end
+  defp report(modules, :warn),
+    do: IO.puts(:stderr, "warning: " <> text(modules, "it runs in the VM unless :hermod starts first"))
 
   defp report(modules, :fail_at_exit) do
     IO.puts(:stderr, "error: " <> text(modules, "the release runs it in the VM"))

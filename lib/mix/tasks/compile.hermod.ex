@@ -44,7 +44,7 @@ defmodule Mix.Tasks.Compile.Hermod do
   use Mix.Task.Compiler
 
   alias Hermod.Compiler
-  alias Hermod.Compiler.{Manifest, Nifs, Options, Output, Program, Sanitizer, Unsupported}
+  alias Hermod.Compiler.{Manifest, Nifs, Options, Output, Sanitizer, Unsupported}
 
   @recursive true
 
@@ -54,7 +54,6 @@ defmodule Mix.Tasks.Compile.Hermod do
     Mix.Task.reenable("compile.hermod")
 
     options = Options.read(Mix.Project.config()[:hermod] || [])
-    Program.provide(options)
     warnings = move_nifs(options.nifs)
     {status, diagnostics} = build(options, arguments)
     strict({status, warnings ++ diagnostics}, "--warnings-as-errors" in arguments)
@@ -95,6 +94,8 @@ defmodule Mix.Tasks.Compile.Hermod do
   end
 
   defp compile(libraries, arguments) do
+    with {:ok, text} <- :hermod_system.build_failure(), do: Mix.raise("hermod: #{text}")
+
     # Links priv/ into _build, where the loader looks for shared libraries. An earlier compiler may just have made that folder.
     Mix.Project.build_structure()
     Output.record_origin()

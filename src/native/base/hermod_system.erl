@@ -2,21 +2,31 @@
 %% The parts of running a worker that depend on the operating system.
 -module(hermod_system).
 -export([is_supported/0, program/0, nif_program/0, watchdog/0, new_secret/0, new_address/0, socket_address/1, forget_address/1, resident_bytes/1]).
--export([supports_nifs/0, program_file/0, os_text/1, file_bytes/1, max_pollers/0, load_modules/0]).
+-export([supports_nifs/0, os_text/1, file_bytes/1, max_pollers/0, load_modules/0]).
+-export([check_program/0, build_failure/0]).
 
-%% In a project with only `nifs', a test or a shell may be the first to start a child. The program is then
-%% built here. If that fails, the caller finds the file missing.
 -spec program() -> file:filename().
 program() ->
-    _ = case hermod_program:is_pending() of
-        true -> hermod_program:build(linked);
-        false -> ok
-    end,
-    program_file().
-
--spec program_file() -> file:filename().
-program_file() ->
     filename:join(code:priv_dir(hermod), "hermod").
+
+%% Returns the error for a child that cannot start because program/0 is missing.
+-spec check_program() -> ok | {error, {no_program, file:filename(), Advice :: string()}}.
+check_program() ->
+    case filelib:is_regular(program()) of
+        true -> ok;
+        false -> {error, {no_program, program(), advice(build_failure())}}
+    end.
+
+advice({ok, Text}) -> lists:flatten(io_lib:format("~ts", [Text]));
+advice(none) -> "compile the dependency hermod again, with HERMOD_PROGRAMS=all".
+
+%% Returns the explanation of scripts/get-program, if that could not build program/0.
+-spec build_failure() -> {ok, binary()} | none.
+build_failure() ->
+    case filelib:is_regular(program()) orelse file:read_file(program() ++ ".missing") of
+        {ok, Text} -> {ok, Text};
+        _ -> none
+    end.
 
 -spec nif_program() -> file:filename().
 nif_program() ->
@@ -44,7 +54,7 @@ system_random(Size) ->
 %% Linux is always supported, so a missing executable is an error there. Other systems may have no executable; scripts/get-program has reported that.
 -spec is_supported() -> boolean().
 is_supported() ->
-    os:type() =:= {unix, linux} orelse filelib:is_regular(program_file()).
+    os:type() =:= {unix, linux} orelse filelib:is_regular(program()).
 
 -spec supports_nifs() -> boolean().
 supports_nifs() ->
@@ -115,11 +125,18 @@ max_pollers() ->
         _ -> Processors div 2
     end.
 
-%% Loads the code that handles a worker's exit in advance. Loading takes a file descriptor, and the VM may have none left at that time.
+%% Loads Hermod's Erlang modules in advance, and those of OTP that handle a worker's exit. Loading
+%% takes a file descriptor, and the VM may have none left when a worker exits.
 -spec load_modules() -> ok.
 load_modules() ->
-    _ = code:ensure_modules_loaded([hermod_backtrace, hermod_call, hermod_drain, hermod_ending, hermod_failure, hermod_order, hermod_proxies, hermod_proxy,
-                                    hermod_queue, hermod_result, hermod_sandbox, hermod_terms, hermod_text,
-                                    hermod_alignment, hermod_callbacks, hermod_crash, hermod_deadlock, hermod_overdue, hermod_report,
-                                    gb_trees, io_lib, io_lib_format, io_lib_pretty, queue, re, sys, timer]),
+    load_modules(code:get_mode()).
+
+%% The boot script loads all modules before it runs any on_load function.
+load_modules(embedded) ->
+    ok;
+load_modules(interactive) ->
+    Files = filelib:wildcard("hermod*.beam", filename:join(code:lib_dir(hermod), "ebin")),
+    Own = [list_to_atom(filename:rootname(File)) || File <- Files],
+    Otp = [gb_trees, io_lib, io_lib_format, io_lib_pretty, queue, re, sys, timer],
+    _ = code:ensure_modules_loaded(Own ++ Otp),
     ok.

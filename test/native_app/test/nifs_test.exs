@@ -223,18 +223,33 @@ defmodule MyApp.NifsTest do
     end)
   end
 
-  test "a child in the configuration or a script needs the large program" do
-    with_project(fn _ ->
-      for {file, text, child?} <- [
-            {"config/config.exs", "# Hermod\nconfig :hermod, ignored: Hermod.Error", false},
-            {"config/prod/more.exs", "config :shop, children: [%{module: Hermod}]", true},
-            {"config/sys.config.src", "[{shop, [{start, {hermod, start_link, []}}]}].", true},
-            {"priv/seeds.exs", "Hermod.start_link(options)", true}
-          ] do
-        write(file, text)
-        assert :hermod_program.is_child_in_files([]) == child?, file
-        File.rm!(file)
+  test "a module stays in the VM while Mix compiles, and moves afterwards even if no hook runs" do
+    with_project(fn app ->
+      elixir_nif(".", app, Own.Nif)
+      project(app, [Own.Nif], [])
+
+      write("lib/user.ex", """
+      defmodule Own.User do
+        before = Own.Nif.os_pid()
+        for _ <- 1..2, watcher = Process.whereis(:hermod_nif_reloads), do: :sys.get_state(watcher, :infinity)
+        ^before = Own.Nif.os_pid()
+        if System.get_env("BROKEN"), do: raise("broken")
       end
+      """)
+
+      run("""
+      #{@logged}
+      {:ok, _} = Application.ensure_all_started(:hermod)
+      {:ok, _} = Mix.Task.rerun("compile.elixir", ["--force"])
+      logged.("Own.Nif is listed in nifs:, but was loaded into the VM")
+      true = Own.Nif.os_pid() != vm
+
+      System.put_env("BROKEN", "true")
+      {:error, _} = result = Mix.Task.rerun("compile.elixir", ["--force"])
+      Enum.each(Mix.ProjectStack.pop_after_compiler(:elixir), & &1.(result))
+      :sys.get_state(:hermod_nif_reloads, :infinity)
+      false = :erlang.module_loaded(Own.Nif) and Own.Nif.os_pid() == vm
+      """)
     end)
   end
 
@@ -378,6 +393,7 @@ defmodule MyApp.NifsTest do
         def show do
           #{@helpers}
           where = place.(Tiny.Nif, :tiny)
+          nil = Process.whereis(:hermod_nif_reloads)
           IO.inspect({:code.get_mode(), where, where == :worker and length(Hermod.info(Tiny.Nif).programs)})
           Logger.flush()
           System.halt()
