@@ -32,7 +32,10 @@ name(Options) -> proplists:get_value(sname, Options, proplists:get_value(name, O
 %% Returns when the node can be reached.
 -spec start_link([{atom(), term()}]) -> {ok, pid()} | {error, term()}.
 start_link(Options) ->
-    gen_server:start_link(?MODULE, Options, []).
+    case hermod_system:check_program() of
+        ok -> gen_server:start_link(?MODULE, Options, []);
+        Error -> Error
+    end.
 
 %% Descendants that leave the node's process group are not killed, since one of them may be epmd.
 -spec init([{atom(), term()}]) -> {ok, #state{}} | {stop, term()}.
