@@ -1,4 +1,4 @@
-# This workflow has not run yet: only actionlint has checked it. Nobody has run Hermod on a Mac, so expect that job to need changes.
+# This workflow has not run yet: only actionlint has checked it. Nobody has run Hermod on a Mac, so expect those jobs to need changes.
 name: test
 
 on:
@@ -23,9 +23,19 @@ jobs:
           - name: Linux
             runner: ubuntu-24.04
             command: make test
+          - name: Linux, all tests
+            runner: ubuntu-24.04
+            command: make test-all
+          - name: Linux, OTP 29
+            runner: ubuntu-24.04
+            command: scripts/bootstrap test-all && make -j4 all examples priv && make interop OTP=29
+          - name: Linux, sanitizers
+            runner: ubuntu-24.04
+            # Debian 12's sanitizers cannot start with the address randomization of newer kernels.
+            command: scripts/bootstrap test-all && setarch -R make asan && make -j4 tsan
           - name: Linux on ARM, native suites
             runner: ubuntu-24.04-arm
-            command: scripts/bootstrap test && make -j4 all && make beam mix-examples BEAM_PEER=hermod S=worker_
+            command: scripts/bootstrap test-all && make -j4 all && make beam mix-examples BEAM_PEER=hermod S=worker_
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     container:
@@ -38,7 +48,19 @@ jobs:
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - run: ${{ matrix.command }}
 
-  # The program for Macs is built on Debian, as it is for a release.
+  # Builds a clone with Apple's make and compiler, as docs/node/install.md describes.
+  macos-source:
+    name: macOS, from source
+    runs-on: macos-15
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+      - run: brew install pkgconf erlang libevent c-ares utf8proc libmd libtommath openssl@3 jansson wslay libbsd uthash
+      - run: scripts/bootstrap run
+      - run: make -j3 all priv examples
+      - run: make install PREFIX="$RUNNER_TEMP/hermod" && "$RUNNER_TEMP/hermod/bin/hermod" --version
+
+  # The archive for Macs is built on Debian, as it is for a release.
   macos-archive:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
@@ -59,21 +81,25 @@ jobs:
 
   # The runner of the Common Test suites needs /proc, so a Mac runs the native tests that Mix runs by itself.
   macos:
-    name: macOS, ${{ matrix.project }}
+    name: macOS, ${{ matrix.project }}, from ${{ matrix.programs }}
     needs: macos-archive
     strategy:
       fail-fast: false
       matrix:
         project: [test/native_app, examples/gunzip, examples/sqlite]
-    runs-on: macos-14
+        programs: [source, archive]
+    runs-on: macos-15
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - if: matrix.programs == 'archive'
+        uses: actions/download-artifact@v4
         with:
           name: macos-archive
           path: prebuilt
       - run: brew install elixir pkgconf cmake
+      - if: matrix.programs == 'source'
+        run: brew install libevent c-ares utf8proc libmd libtommath openssl@3 jansson wslay libbsd uthash
       - working-directory: ${{ matrix.project }}
         env:
           HERMOD_GIT: ${{ github.workspace }}
@@ -81,5 +107,7 @@ jobs:
         run: |
           git -C "$HERMOD_GIT" checkout -B main
           mix deps.get
-          escript deps/hermod/scripts/get-program "$HERMOD_GIT/prebuilt"
+          if [ -d "$HERMOD_GIT/prebuilt" ]; then
+            escript deps/hermod/scripts/get-program "$HERMOD_GIT/prebuilt"
+          fi
           mix test
