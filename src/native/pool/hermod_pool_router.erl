@@ -1,0 +1,282 @@
+%% @private
+%% Holds the parts of a pool, and passes each request and message to the part that it concerns.
+%% All parts run in the pool's process. Each calls only parts that come later in this list:
+%%
+%%   hermod_pool_slots        the shared workers, and their replacement
+%%   hermod_pool_dependents   when `dependents' stop and start
+%%   hermod_pool_blocks       the workers of hermod:isolate/3
+%%   hermod_pool_setup        `replay' and `after_start'
+%%   hermod_pool_origin       new processes and forks
+%%   hermod_pool_workers      the table of all workers
+-module(hermod_pool_router).
+-export([new/1, workers/1, is_serving/1, is_in_slot/2, end_first_start/1, request/3, handle/2]).
+-export([remove_worker/3, finish/1, cancel_calls/1, close/1]).
+-export_type([pool/0]).
+
+-record(pool, {
+    workers :: hermod_pool_workers:workers(),
+    slots :: hermod_pool_slots:slots(),
+    blocks :: hermod_blocks:blocks(),
+    output_pid :: pid(),
+    is_collecting = false :: boolean()
+}).
+-opaque pool() :: #pool{}.
+
+-define(WAITING_PER_MS, 50).
+
+%% ---- the start
+
+%% Starts the pool's own processes, and a worker for each slot.
+-spec new(hermod_options:options()) -> pool().
+new(Options = #{name := Name}) ->
+    {OutputPid, Output} = start_output(Options),
+    Credit = start_credit(Options),
+    Bindings = hermod_bindings:new(Options),
+    Context = #{pool => self(), options => Options, guard => hermod_guard:new(Options),
+                credit => Credit, output => Output, claims => hermod_claims:new(),
+                bindings => Bindings, is_first_start => true,
+                child_number => hermod_handles:child_number(Name)},
+    Pool = #pool{workers = hermod_pool_workers:new(Context),
+                 slots = hermod_pool_slots:new(Context),
+                 blocks = hermod_blocks:new(Options, Bindings),
+                 output_pid = OutputPid},
+    tell_slots({all, fill}, Pool).
+
+start_output(#{name := Name, load := Files, max_lines := MaxLines}) ->
+    hermod_output:start_link(Name, Files, MaxLines).
+
+start_credit(#{max_unread := MaxUnread}) ->
+    {ok, Credit} = hermod_credit:start_link(MaxUnread),
+    Credit.
+
+-spec workers(pool()) -> hermod_pool_workers:workers().
+workers(#pool{workers = Workers}) -> Workers.
+
+%% Returns true if each slot has a worker that serves.
+-spec is_serving(pool()) -> boolean().
+is_serving(#pool{workers = Workers}) ->
+    #{size := Size} = hermod_pool_workers:options(Workers),
+    length(hermod_pool_workers:with_status(serving, Workers)) >= Size.
+
+-spec is_in_slot(pid(), pool()) -> boolean().
+is_in_slot(Pid, #pool{workers = Workers}) ->
+    Id = hermod_pool_workers:find(Pid, Workers),
+    Id =/= undefined andalso is_integer(hermod_pool_workers:slot(Id, Workers)).
+
+-spec end_first_start(pool()) -> pool().
+end_first_start(Pool) -> update_context(#{is_first_start => false}, Pool).
+
+%% ---- requests
+
+-spec request(term(), gen_statem:from(), pool()) -> {reply, term(), pool()} | {noreply, pool()}.
+request(info, _, Pool) ->
+    {reply, info(Pool), Pool};
+request({os_pid, Id}, _, Pool = #pool{workers = Workers}) ->
+    #{os_pid := OsPid} = hermod_pool_workers:describe(Id, Workers),
+    {reply, OsPid, Pool};
+request(loaded, _, Pool = #pool{workers = Workers}) ->
+    {reply, hermod_pool_workers:loaded(Workers), Pool};
+request(recorded, _, Pool = #pool{workers = Workers}) ->
+    {reply, hermod_setup:recorded(hermod_pool_workers:setup(Workers)), Pool};
+request(activate, _, Pool = #pool{workers = Workers}) ->
+    {reply, ok, after_setup(hermod_pool_setup:activate(Workers), Pool)};
+request({hermod_replay, Request}, _, Pool = #pool{workers = Workers}) ->
+    {Reply, Result} = hermod_pool_setup:replay(Request, Workers),
+    {reply, Reply, after_setup(Result, Pool)};
+request(restart, From, Pool) ->
+    {noreply, tell_slots({restart, From}, Pool)};
+request(_, _, Pool) -> % users easily mistake the child for one of its servers
+    {reply, {error, unknown_call}, Pool}.
+
+info(#pool{workers = Workers, slots = Slots, blocks = Blocks}) ->
+    Describe = fun(Id) -> hermod_pool_workers:describe(Id, Workers) end,
+    Current = hermod_pool_slots:current(Slots),
+    Replaced = hermod_pool_workers:with_status(retired, Workers) -- Current,
+    #{programs => lists:map(Describe, Current),
+      draining => lists:map(Describe, Replaced),
+      isolated => lists:map(Describe, hermod_blocks:workers(Blocks)),
+      waiting => waiting_calls(Workers) + hermod_blocks:waiting(Blocks)}.
+
+waiting_calls(Workers) -> hermod_lending:waiting(hermod_pool_workers:lending(Workers)).
+
+%% ---- messages
+
+-spec handle(Message :: term(), pool()) -> pool().
+handle(Message, Pool) ->
+    Changed = #pool{slots = Slots} = route(Message, Pool),
+    Changed#pool{slots = hermod_pool_slots:answer_restarts(Slots)}.
+
+route({hermod_lending, Message}, Pool) ->
+    tell_lending(Message, Pool);
+route({caller_exited, _, process, Pid, Reason}, Pool) ->
+    tell_lending({caller_exited, Pid, Reason}, collect_soon(Reason, Pool));
+route({?MODULE, collect}, Pool) ->
+    garbage_collect(),
+    Pool#pool{is_collecting = false};
+route({Source, Id, Event}, Pool = #pool{workers = Workers})
+        when Source =:= hermod_worker; Source =:= hermod_lending ->
+    case hermod_pool_workers:exists(Id, Workers) of
+        true -> on_worker(Event, Id, Pool);
+        false -> Pool
+    end;
+route({hermod_blocks, Event}, Pool) ->
+    tell_blocks(Event, Pool);
+route({{hermod_blocks, Id}, _, process, _, Reason}, Pool) ->
+    tell_blocks({caller_exited, Id}, collect_soon(Reason, Pool));
+route({hermod_setup, Subject, Event}, Pool = #pool{workers = Workers}) ->
+    after_setup(hermod_pool_setup:handle(Subject, Event, Workers), Pool);
+route({hermod_dependents, Event}, Pool) ->
+    tell_slots({dependents, Event}, Pool);
+route({hermod_slot, Index, fill}, Pool) ->
+    tell_slots({slot, Index, fill}, Pool);
+route({'EXIT', Pid, Reason}, Pool = #pool{workers = Workers}) ->
+    case hermod_pool_workers:find(Pid, Workers) of
+        undefined -> on_other_exit(Pid, Reason, Pool);
+        Id -> forget(Id, on_worker_exit(Id, Reason, Pool))
+    end;
+route(_, Pool) ->
+    Pool.
+
+%% A caller's exit reason may hold handles, which this process would keep alive. A collection takes
+%% longer with more waiting calls, so it is then done less often.
+collect_soon(Reason, Pool = #pool{is_collecting = false}) when not is_atom(Reason) ->
+    Ms = waiting_calls(Pool#pool.workers) div ?WAITING_PER_MS,
+    erlang:send_after(Ms, self(), {?MODULE, collect}),
+    Pool#pool{is_collecting = true};
+collect_soon(_, Pool) ->
+    Pool.
+
+on_worker({started, OsPid}, Id, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:set_os_pid(Id, OsPid, Workers)};
+on_worker({connected, _, _, _, _} = Event, Id, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:connected(Id, Event, Workers)};
+on_worker(opened, Id, Pool = #pool{workers = Workers}) ->
+    after_setup(hermod_pool_setup:opened(Id, Workers), Pool);
+on_worker(left, Id, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_blocks:left(Id, Workers)};
+on_worker(not_forked, Id, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:set_progress(Id, none, Workers)};
+on_worker({template, Template}, Id, Pool = #pool{workers = Workers}) ->
+    tell_origin({frozen, Id, Template, hermod_pool_workers:progress(Id, Workers)}, Pool);
+on_worker({no_template, Why}, Id, Pool = #pool{workers = Workers}) ->
+    Text = ["workers start as new processes, and not as forks, because ", Why],
+    hermod_pool_workers:log_once(Text, Workers),
+    tell_origin({cannot_fork, Id}, Pool);
+on_worker({server, Name, Proxy}, Id, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:set_server(Id, Name, Proxy, Workers)};
+on_worker(hung, Id, Pool = #pool{workers = Workers}) ->
+    Text = "a worker is replaced, because calls of exited processes hold all its threads "
+           "of one kind",
+    hermod_pool_workers:log(warning, Text, [], Id, Workers),
+    tell_slot(unfit, Id, tell_slots({lost, Id}, Pool));
+on_worker(renamed, Id, Pool) ->
+    Lost = #pool{workers = Workers} = tell_slots({lost, Id}, Pool),
+    Retired = Lost#pool{workers = hermod_pool_workers:retire_sockets(Id, Workers)},
+    tell_slot(unfit, Id, tell_origin(outdated, Retired));
+on_worker(last_call, Id, Pool) ->
+    tell_slot(last_call, Id, tell_slots({lost, Id}, Pool));
+on_worker({drain_is_over, Handles}, Id, Pool = #pool{workers = Workers}) ->
+    Format = "a replaced worker can drain no longer, so its ~b handles become stale; "
+             "see the option drain",
+    hermod_pool_workers:log(warning, Format, [Handles], Id, Workers),
+    Pool;
+on_worker(Event, Id, Pool) when Event =:= outdated; Event =:= idle; Event =:= cancelled;
+                                Event =:= stuck; Event =:= recovered ->
+    tell_slot(Event, Id, Pool);
+on_worker(_, _, Pool) ->
+    Pool.
+
+on_worker_exit(Id, Reason, Pool = #pool{workers = Workers}) ->
+    case hermod_pool_workers:slot(Id, Workers) of
+        block ->
+            {Blocks, Ended} = hermod_pool_blocks:exited(Id, Reason, Pool#pool.blocks, Workers),
+            Pool#pool{blocks = Blocks, workers = Ended};
+        template ->
+            Ended = hermod_pool_workers:exited(Id, Reason, Workers),
+            tell_origin({exited, Id}, Pool#pool{workers = Ended});
+        _ ->
+            tell_slots({exited, Id, Reason}, Pool)
+    end.
+
+on_other_exit(Pid, Reason, Pool = #pool{workers = Workers, slots = Slots, output_pid = Writer}) ->
+    #{options := Options, credit := Credit} = hermod_pool_workers:context(Workers),
+    Dependents = hermod_pool_dependents:pid(hermod_pool_slots:dependents(Slots)),
+    case Pid of
+        Writer ->
+            {OutputPid, Output} = start_output(Options),
+            Changed = update_context(#{output => Output}, Pool#pool{output_pid = OutputPid}),
+            tell_slots({all, restart}, Changed);
+        Credit ->
+            Changed = update_context(#{credit => start_credit(Options)}, Pool),
+            tell_slots({all, restart}, Changed);
+        Dependents ->
+            tell_slots({dependents, process_exited}, Pool);
+        _ -> % a set-up, or the owner of a call socket
+            Changed = after_setup(hermod_pool_setup:finished(Pid, Reason, Workers), Pool),
+            tell_lending({owner_exited, Pid, Reason}, Changed)
+    end.
+
+%% ---- the stop
+
+%% Handles an exit without starting another worker.
+-spec remove_worker(pid(), Reason :: term(), pool()) -> pool().
+remove_worker(Pid, Reason, Pool = #pool{workers = Workers}) ->
+    case hermod_pool_workers:find(Pid, Workers) of
+        undefined -> Pool;
+        Id -> forget(Id, Pool#pool{workers = hermod_pool_workers:exited(Id, Reason, Workers)})
+    end.
+
+%% Refuses new calls and blocks, and lets the running calls finish.
+-spec finish(pool()) -> pool().
+finish(Pool = #pool{slots = Slots}) ->
+    _ = hermod_children:withdraw(),
+    Refusing = tell_blocks(stop, Pool#pool{slots = hermod_pool_slots:finish(Slots)}),
+    Refusing#pool{workers = hermod_pool_workers:finish(Refusing#pool.workers)}.
+
+-spec cancel_calls(pool()) -> pool().
+cancel_calls(Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:cancel_calls(Workers)}.
+
+%% Closes the call sockets, and stops the pool's own processes.
+-spec close(pool()) -> ok.
+close(#pool{workers = Workers}) ->
+    #{credit := Credit, output := Output} = hermod_pool_workers:context(Workers),
+    hermod_lending:close(hermod_pool_workers:lending(Workers)),
+    exit(Credit, shutdown),
+    hermod_output:stop(Output).
+
+%% ---- the parts
+
+after_setup({replace, Workers}, Pool) ->
+    tell_slots(replace, Pool#pool{workers = Workers});
+after_setup({Ready, Workers}, Pool) ->
+    lists:foldl(fun on_ready/2, Pool#pool{workers = Workers}, Ready).
+
+on_ready(Id, Pool = #pool{workers = Workers}) ->
+    case hermod_pool_workers:slot(Id, Workers) of
+        block -> tell_blocks({ready, Id}, Pool);
+        _ -> tell_slot(ready, Id, Pool)
+    end.
+
+tell_slot(Event, Id, Pool = #pool{workers = Workers}) ->
+    tell_slots({slot, hermod_pool_workers:slot(Id, Workers), {Event, Id}}, Pool).
+
+tell_slots(Event, Pool) ->
+    {Slots, Workers} = hermod_pool_slots:handle(Event, Pool#pool.slots, Pool#pool.workers),
+    Pool#pool{slots = Slots, workers = Workers}.
+
+tell_blocks(Event, Pool) ->
+    {Blocks, Workers} = hermod_pool_blocks:handle(Event, Pool#pool.blocks, Pool#pool.workers),
+    Pool#pool{blocks = Blocks, workers = Workers}.
+
+tell_origin(Event, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_origin:handle(Event, Workers)}.
+
+tell_lending(Message, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:tell_lending(Message, Workers)}.
+
+update_context(Changes, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:update_context(Changes, Workers)}.
+
+forget(Id, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:forget(Id, Workers)}.

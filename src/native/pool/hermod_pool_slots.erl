@@ -1,0 +1,159 @@
+%% @private
+%% Starts and replaces a pool's shared workers, as hermod_slot decides for each slot.
+-module(hermod_pool_slots).
+-export([new/1, current/1, dependents/1, handle/3, answer_restarts/1, finish/1]).
+-export_type([slots/0, event/0]).
+
+-type id() :: hermod_pool_workers:id().
+-type workers() :: hermod_pool_workers:workers().
+-type event() ::
+    {slot, hermod_pool_workers:slot(), hermod_slot:event()}
+  | {all, fill | restart}
+  | {restart, gen_statem:from()}
+  | replace                         % all current workers are unfit
+  | {lost, id()}                    % the worker can serve no longer
+  | {exited, id(), Reason :: term()}
+  | {dependents, hermod_pool_dependents:event()}.
+
+-record(slots, {
+    table :: #{pos_integer() => hermod_slot:slot()},
+    dependents :: hermod_pool_dependents:dependents(),
+    restarting = [] :: [gen_statem:from()]
+}).
+-opaque slots() :: #slots{}.
+
+-define(PAUSE_MS, 1000).
+
+-spec new(hermod_pool:context()) -> slots().
+new(Context = #{options := Options = #{size := Size}}) ->
+    Empty = hermod_slot:new(overlap(Options)),
+    #slots{table = maps:from_keys(lists:seq(1, Size), Empty),
+           dependents = hermod_pool_dependents:new(Context)}.
+
+overlap(#{dependents := [_ | _]}) -> never;
+overlap(#{servers := [_ | _]}) -> on_restart;
+overlap(#{}) -> always.
+
+%% Returns the worker of each slot.
+-spec current(slots()) -> [id() | undefined].
+current(#slots{table = Table}) ->
+    [hermod_slot:worker(Slot) || {_, Slot} <- lists:keysort(1, maps:to_list(Table))].
+
+-spec dependents(slots()) -> hermod_pool_dependents:dependents().
+dependents(#slots{dependents = Dependents}) -> Dependents.
+
+-spec handle(event(), slots(), workers()) -> {slots(), workers()}.
+handle({slot, Other, _}, Slots, Workers) when Other =:= block; Other =:= template ->
+    {Slots, Workers};
+handle({slot, Index, Event}, Slots = #slots{table = Table}, Workers) ->
+    {Slot, Effects} = hermod_slot:handle(Event, map_get(Index, Table)),
+    Changed = Slots#slots{table = Table#{Index := Slot}},
+    carry_out_all([{Effect, Index} || Effect <- Effects], Changed, Workers);
+handle({all, Event}, Slots = #slots{table = Table}, Workers) ->
+    handle_all([{slot, Index, Event} || Index <- maps:keys(Table)], Slots, Workers);
+handle({restart, From}, Slots = #slots{restarting = Restarting}, Workers) ->
+    Draining = hermod_pool_workers:with_status(retired, Workers),
+    Retired = lists:foldl(fun hermod_pool_workers:retire_sockets/2, Workers, Draining),
+    Outdated = hermod_pool_origin:handle(outdated, Retired),
+    handle({all, restart}, Slots#slots{restarting = [From | Restarting]}, Outdated);
+handle(replace, Slots, Workers) ->
+    Current = lists:enumerate(current(Slots)),
+    Events = [{slot, Index, {unfit, Id}} || {Index, Id} <- Current, Id =/= undefined],
+    handle_all(Events, Slots, Workers);
+handle({lost, Id}, Slots = #slots{dependents = Dependents}, Workers) ->
+    {Stopping, Refusing} = hermod_pool_dependents:lose(Id, Dependents, Workers),
+    {Slots#slots{dependents = Stopping}, Refusing};
+handle({exited, Id, Reason}, Slots, Workers) ->
+    Index = hermod_pool_workers:slot(Id, Workers),
+    Event = {exited, Id, is_bad_start(Id, Reason, Workers), erlang:monotonic_time(millisecond)},
+    {Lost, Refusing} = handle({lost, Id}, Slots, Workers),
+    handle({slot, Index, Event}, Lost, hermod_pool_workers:exited(Id, Reason, Refusing));
+handle({dependents, Event}, Slots = #slots{dependents = Before}, Workers) ->
+    {Due, Dependents, Changed} = hermod_pool_dependents:handle(Event, Before, Workers),
+    carry_out_all(Due, Slots#slots{dependents = Dependents}, Changed).
+
+handle_all([], Slots, Workers) ->
+    {Slots, Workers};
+handle_all([Event | Events], Slots, Workers) ->
+    {NewSlots, NewWorkers} = handle(Event, Slots, Workers),
+    handle_all(Events, NewSlots, NewWorkers).
+
+%% Only a worker that never got a call counts. A call that crashes its worker does not delay the
+%% next one.
+is_bad_start(Id, Reason, Workers) ->
+    #{calls := Calls, busy := IsBusy} = hermod_pool_workers:describe(Id, Workers),
+    Calls =:= 0 andalso not IsBusy andalso not hermod_ending:is_excused(Reason).
+
+carry_out_all([], Slots, Workers) ->
+    {Slots, Workers};
+carry_out_all([{Effect, Index} | Rest], Slots = #slots{dependents = Dependents}, Workers) ->
+    case hermod_pool_dependents:defer(Effect, Index, Dependents, Workers) of
+        {deferred, Stopping} ->
+            carry_out_all(Rest, Slots#slots{dependents = Stopping}, Workers);
+        now ->
+            {NewSlots, NewWorkers} = carry_out(Effect, Index, Slots, Workers),
+            carry_out_all(Rest, NewSlots, NewWorkers)
+    end.
+
+carry_out({start, Role}, Index, Slots, Workers) ->
+    Id = erlang:unique_integer([positive, monotonic]),
+    Options = hermod_pool_workers:options(Workers),
+    case hermod_pool_origin:start_worker(Id, Index, Options, Workers) of
+        {ok, Started} -> handle({slot, Index, {started, Role, Id}}, Slots, Started);
+        error -> carry_out(pause, Index, Slots, Workers)
+    end;
+carry_out(pause, Index, Slots, Workers) ->
+    erlang:send_after(?PAUSE_MS, self(), {hermod_slot, Index, fill}),
+    {Slots, Workers};
+carry_out({serve, Id}, _, Slots = #slots{dependents = Dependents}, Workers) ->
+    case hermod_pool_workers:serve(Id, Workers) of
+        {ok, Serving} ->
+            {Slots#slots{dependents = hermod_pool_dependents:start(Dependents)}, Serving};
+        error ->
+            {Slots, Workers}
+    end;
+carry_out({drain, Id}, _, Slots, Workers) ->
+    {Slots, hermod_pool_workers:drain(Id, Workers)};
+carry_out({retire, Id}, _, Slots, Workers) ->
+    {Slots, hermod_pool_workers:retire(Id, Workers)};
+carry_out({end_grace, Id}, _, Slots, Workers) ->
+    hermod_worker:end_grace(hermod_pool_workers:pid(Id, Workers)),
+    {Slots, Workers};
+carry_out(start_failed, _, Slots, Workers) ->
+    case could_calls_hang(Slots, Workers) of
+        true ->
+            Refused = hermod_pool_workers:refuse(load_failed, Workers),
+            {Slots, hermod_pool_workers:refuse(keep, Refused)};
+        false ->
+            {Slots, Workers}
+    end;
+carry_out({restart_failed, Id}, _, Slots, Workers) ->
+    Text = "the restart has failed, so the old worker stays",
+    hermod_pool_workers:log(error, Text, [], Id, Workers),
+    {Slots, Workers}.
+
+%% Calls of NIFs have no timeout by default.
+could_calls_hang(#slots{dependents = Dependents}, Workers) ->
+    #{nif := Nif} = hermod_pool_workers:options(Workers),
+    Nif =/= undefined
+        andalso not hermod_pool_dependents:is_stopping(Dependents)
+        andalso hermod_pool_workers:with_status(serving, Workers) =:= [].
+
+%% Answers the requests for a restart, unless a slot still waits for its new worker.
+-spec answer_restarts(slots()) -> slots().
+answer_restarts(Slots = #slots{restarting = []}) ->
+    Slots;
+answer_restarts(Slots = #slots{restarting = Restarting, table = Table}) ->
+    case lists:any(fun hermod_slot:is_starting/1, maps:values(Table)) of
+        true ->
+            Slots;
+        false ->
+            lists:foreach(fun(From) -> gen_statem:reply(From, ok) end, Restarting),
+            Slots#slots{restarting = []}
+    end.
+
+%% The pool is stopping. The requests for a restart end when it exits.
+-spec finish(slots()) -> slots().
+finish(Slots = #slots{dependents = Dependents}) ->
+    hermod_pool_dependents:close(Dependents),
+    Slots#slots{restarting = []}.
