@@ -1,7 +1,6 @@
 %% The parts of the VM's side that need no worker: how terms are measured, and which calls get `busy'. $TEST_SEED generates other terms.
 -module(worker_rules_SUITE).
 -include("conformance.hrl").
--include("../../src/native/hermod_call.hrl").
 -include("../../src/native/hermod_dist.hrl").
 -compile([export_all, nowarn_export_all]).
 
@@ -45,7 +44,8 @@ terms_are_never_larger_than_measured(_) ->
     Guard = guard(measured, []),
     [begin
          Term = term(2),
-         #signal{payload = {ok, Decoded}, size = Size} = hermod_guard:signal(message(term_to_binary(Term, [{minor_version, rand:uniform(3) - 1}])), Guard),
+         Encoded = term_to_binary(Term, [{minor_version, rand:uniform(3) - 1}]),
+         #{payload := {ok, Decoded}, size := Size} = hermod_guard:signal(message(Encoded), Guard),
          ?assertEqual(Term, Decoded),
          ?assert(Size >= 8 * erts_debug:flat_size(Decoded), Term)
      end || _ <- lists:seq(1, 1000)].
@@ -56,8 +56,8 @@ mutated_frames_are_judged(_) ->
     Judge = fun() ->
         Frame = lists:foldl(fun(_, Bytes) -> worker_chaos:mutate(<<Bytes/binary, 0>>) end, message(term_to_binary(term(1))), lists:seq(1, rand:uniform(2))),
         case hermod_guard:signal(binary_part(Frame, 0, max(0, byte_size(Frame) - 1)), Guard) of
-            #signal{payload = {refused, _, _}} -> refused;
-            #signal{} -> ok;
+            #{payload := {refused, _, _}} -> refused;
+            #{} -> ok;
             malformed -> malformed
         end
     end,
@@ -73,7 +73,9 @@ new_funs_are_counted(_) ->
     Names = [atom_to_binary(Name) || Name <- lists:sublist(lists:usort([F || {F, _} <- erlang:module_info(exports)]), 60)],
     Verdict = fun(Name) ->
         Funs = << <<(Export(Name, Arity))/binary>> || Arity <- lists:seq(1, 200) >>,
-        element(1, (hermod_guard:signal(message(<<?VERSION, ?SMALL_TUPLE_EXT, 200, Funs/binary>>), Guard))#signal.payload)
+        Frame = message(<<?VERSION, ?SMALL_TUPLE_EXT, 200, Funs/binary>>),
+        #{payload := Payload} = hermod_guard:signal(Frame, Guard),
+        element(1, Payload)
     end,
     ?assertEqual(lists:duplicate(50, ok) ++ lists:duplicate(10, refused), lists:map(Verdict, Names)),
     ?assertEqual(ok, Verdict(hd(Names))).
@@ -82,8 +84,8 @@ new_funs_are_counted(_) ->
 
 call(Function, TimeoutMinutes, WaitedMinutes) ->
     Timeout = TimeoutMinutes * 60000,
-    #call{position = erlang:unique_integer([positive, monotonic]), function = Function, timeout = Timeout,
-          deadline = erlang:monotonic_time(millisecond) + Timeout - WaitedMinutes * 60000}.
+    Deadline = erlang:monotonic_time(millisecond) + Timeout - WaitedMinutes * 60000,
+    hermod_call_info:new(Function, Timeout, Deadline, false).
 
 add(Calls, Queue) -> lists:foldl(fun(Call, Q) -> hermod_queue:add({Call, make_ref()}, Q) end, Queue, Calls).
 
@@ -102,7 +104,7 @@ a_call_without_time_left_does_not_start(_) ->
 rare_slow_calls_count_only_under_overload(_) ->
     Verdict = fun(Queue) ->
         {[], Queue1} = finished(f, 1, 14, element(2, finished(f, 60, 2, Queue))),
-        element(1, hermod_queue:take(add([(call(f, 100, 50))#call{position = 0}], Queue1)))
+        element(1, hermod_queue:take(add([(call(f, 100, 50))#{position := 0}], Queue1)))
     end,
     ?assertEqual([ok, too_late], [Verdict(add(Waiting, hermod_queue:new(1))) || Waiting <- [[], [call(f, 1000, 0)]]]).
 

@@ -131,7 +131,10 @@ a_nif_library_finds_no_names(_) ->
     load_nif([]),
     ?assertMatch({'EXIT', _}, try probe_nif:facts(a, 8.0) catch error:Reason -> {'EXIT', Reason} end),
     logged("looked up the name init"),
-    Lookup = fun(Name) -> hermod_sandbox:judge(#signal{control = {question, 1}, payload = {ok, {whereis, Name}}}, 'Elixir.Vix.Nif', hermod_given:new()) end,
+    Lookup = fun(Name) ->
+        Signal = #{control => {question, 1}, payload => {ok, {whereis, Name}}, ids => []},
+        hermod_sandbox:judge(Signal, 'Elixir.Vix.Nif', hermod_given:new())
+    end,
     ?assertMatch([ok, {forbidden, _}], lists:map(Lookup, ['Elixir.Vix.Nif.Janitor', 'Elixir.Vix.Nifty'])).
 
 old_references_are_forgotten(_) ->

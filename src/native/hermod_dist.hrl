@@ -63,12 +63,5 @@
 -define(HANDLE_NODE, 'handle@hermod').
 -define(HANDLE_REF(Exports, Number), ?NEWER_REFERENCE_EXT, 3:16, ?SMALL_ATOM_UTF8_EXT, 13, "handle@hermod", 1:32, Exports:32, Number:64).
 
-%% A frame from a worker that hermod_guard has accepted.
--record(signal, {
-    control :: hermod_guard:control(),
-    payload = none :: hermod_guard:payload(),
-    size = 0 :: non_neg_integer(),  % the size of the decoded payload, in bytes
-    has_pids = false :: boolean(),  % whether the payload has pids of the worker
-    has_handles = false :: boolean(),
-    ids = [] :: [hermod_given:id()] % the pids, ports and references in a sandboxed worker's payload, except handles
-}).
+%% The id of the call that sets a worker up
+-define(SETUP_ID, 0).

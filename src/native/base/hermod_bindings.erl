@@ -8,16 +8,15 @@
 -export([set_worker/3, pin/3, unpin/2, count/4, note_use/2, heir/2, forget/2]).
 -export_type([bindings/0, pin/0]).
 
--include("../hermod_call.hrl").
-
 -record(bindings, {
     applies :: never | while_draining | always,
     pins :: ets:table(),    % {pid(), [{pin(), Older :: [pid()]}]}, the innermost first
     holders :: ets:table(), % {{pid(), Worker}, the number of its live handles}, and {{pid(), latest}, Worker}
-    workers :: ets:table()  % {Worker, serving | isolated | {draining, #route{}}}, and {draining} if any worker is
+    workers :: ets:table()  % {Worker, status()}, and {draining} if any worker is
 }).
 -opaque bindings() :: #bindings{}.
 
+-type status() :: serving | isolated | {draining, hermod_route:route()}.
 -type pin() :: {setup | block, Worker :: pos_integer()}.
 
 -define(MAX_ANCESTORS, 16).
@@ -75,7 +74,8 @@ bound(Pid, Before, Bindings = #bindings{applies = Applies, holders = Holders, wo
                     [any];
                 [{_, {draining, Route}}] ->
                     garbage_collect(Pid),
-                    _ = hermod_connection:ask(Route, {sweep_holder, Pid}, hermod_deadline:new(?SWEEP_MS)),
+                    Deadline = hermod_deadline:new(?SWEEP_MS),
+                    _ = hermod_route:ask(Route, {sweep_holder, Pid}, Deadline),
                     case ets:member(Holders, Key) of true -> [Worker]; false -> bound(Pid, Worker, Bindings) end;
                 _ ->
                     bound(Pid, Worker, Bindings)
@@ -113,7 +113,7 @@ is_running(Worker, #bindings{workers = Workers}) ->
 
 %% ---- changes
 
--spec set_worker(pos_integer(), serving | isolated | {draining, #route{}} | gone, bindings()) -> true.
+-spec set_worker(pos_integer(), status() | gone, bindings()) -> true.
 set_worker(Worker, Status, #bindings{holders = Holders, workers = Workers}) ->
     case Status of
         gone -> ets:take(Workers, Worker) =:= [] orelse ets:match_delete(Holders, {{'_', Worker}, '_'});
@@ -166,8 +166,10 @@ note_use(Worker, #bindings{holders = Holders}) ->
     ets:insert(Holders, {{self(), latest}, Worker}),
     not ets:member(Holders, {self(), Worker}).
 
-%% Returns the process that inherits the calling process's handles. vix creates results in a short-lived server, for
-%% the process that has started it. A parent that is not bound to the worker only coordinates, and stays free.
+%% Returns the process that counts as the holder of the calling process's handles after its exit.
+%% That is its parent, if the parent already holds handles of this worker. For example, vix creates
+%% an image in a short-lived server, and gives it to the process that has started that server.
+%% A parent without such handles only hands out work, so its calls may still go to any worker.
 -spec heir(Worker :: pos_integer(), bindings()) -> pid() | none.
 heir(_, #bindings{applies = never}) ->
     none;

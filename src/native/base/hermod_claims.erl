@@ -8,19 +8,25 @@
 %% A claim is one row, so the pool can clean up after a caller that was killed between any two steps.
 -module(hermod_claims).
 -export([new/0, claim/2, release/2, count/1, all/1, pass_turn/2]).
+-export([new_loan/2, find/2]).
 -export([list/2, offer/3, insert/3, is_claimed/2, is_offered/2, take/2, forget_caller/2, in_turn/2]).
--export_type([claims/0, key/0, class/0]).
-
--include("../hermod_call.hrl").
+-export_type([claims/0, claim/0, loan/0, key/0, class/0]).
 
 -record(claims, {
     pool = self() :: pid(),
-    offers :: ets:table(),        % {key(), #loan{}}, and {{Worker | any, class()}, [{Worker, key()}]}
-    claims :: ets:table(),        % #claim{}
+    offers :: ets:table(),        % {key(), loan()} and {{Worker | any, class()}, [{Worker, key()}]}
+    claims :: ets:table(),        % {key(), claim()}
     callers :: ets:table(),       % {pid(), the key of its last socket}, for each process that the pool monitors
     turn :: atomics:atomics_ref() % the last worker that has created a handle in a call without handles
 }).
 -opaque claims() :: #claims{}.
+
+%% A call socket, as its borrower sees it.
+-type loan() :: #{key := key(), socket := socket:socket(), route := hermod_route:route()}.
+
+%% A borrowed socket.
+-type claim() :: #{key := key(), worker := pos_integer(), call := hermod_call_info:call(),
+                   since_us := integer()}.
 
 -type key() :: pos_integer().
 %% The flags of a NIF: ordinary, dirty CPU or dirty I/O. A worker with one socket has only the class 0.
@@ -30,14 +36,15 @@
 -spec new() -> claims().
 new() ->
     #claims{offers = ets:new(hermod_offers, [protected]),
-            claims = ets:new(hermod_claims, [public, ordered_set, {keypos, #claim.key}]),
+            claims = ets:new(hermod_claims, [public, ordered_set]),
             callers = ets:new(hermod_callers, [public]), turn = atomics:new(1, [{signed, false}])}.
 
 %% ---- for callers
 
 %% Claims an offered socket. In any case, the pool monitors the caller from now on.
--spec claim(#call{}, claims()) -> {ok, #loan{}} | none.
-claim(Call = #call{worker = Worker, class = Class, kind = Kind}, Claims = #claims{offers = Offers}) ->
+-spec claim(hermod_call_info:call(), claims()) -> {ok, loan()} | none.
+claim(Call = #{worker := Worker, class := Class, kind := Kind},
+      Claims = #claims{offers = Offers}) ->
     try
         Last = last_socket(Claims),
         case ets:lookup(Offers, {Worker, Class}) of
@@ -90,7 +97,7 @@ release(Key, #claims{pool = Pool, offers = Offers, claims = Table}) ->
     try
         Taken = ets:take(Table, Key),
         case {ets:member(Offers, Key), Taken} of
-            {false, [Claim]} -> Pool ! {hermod_lending, {released, Claim}}, ok;
+            {false, [{_, Claim}]} -> Pool ! {hermod_lending, {released, Claim}}, ok;
             _ -> ok
         end
     catch
@@ -100,8 +107,8 @@ release(Key, #claims{pool = Pool, offers = Offers, claims = Table}) ->
 -spec count(claims()) -> non_neg_integer() | undefined.
 count(#claims{claims = Table}) -> ets:info(Table, size).
 
--spec all(claims()) -> [#claim{}].
-all(#claims{claims = Table}) -> ets:tab2list(Table).
+-spec all(claims()) -> [claim()].
+all(#claims{claims = Table}) -> [Claim || {_, Claim} <- ets:tab2list(Table)].
 
 %% Workers take turns at creating handles, or else all calls with handles would wait for one worker.
 -spec pass_turn(Worker :: pos_integer(), claims()) -> ok.
@@ -117,11 +124,17 @@ in_turn(Sockets = [{First, _} | _], Claims = #claims{turn = Turn}) ->
             Sockets;
         _ ->
             Last = atomics:get(Turn, 1),
-            Calls = lists:foldl(fun(#claim{worker = W}, Counts) -> Counts#{W => maps:get(W, Counts, 0) + 1} end, #{}, all(Claims)),
+            Count = fun(#{worker := W}, Counts) -> Counts#{W => maps:get(W, Counts, 0) + 1} end,
+            Calls = lists:foldl(Count, #{}, all(Claims)),
             [Socket || {_, _, Socket} <- lists:sort([{maps:get(W, Calls, 0), W =< Last, Socket} || Socket = {W, _} <- Sockets])]
     end.
 
 %% ---- for the pool
+
+%% No key is ever used for a second socket.
+-spec new_loan(socket:socket(), hermod_route:route()) -> loan().
+new_loan(Socket, Route) ->
+    #{key => erlang:unique_integer([positive, monotonic]), socket => Socket, route => Route}.
 
 %% Sets the sockets that callers try.
 -spec list([{{Target :: pos_integer() | any, class()}, {Worker :: pos_integer(), key()}}], claims()) -> ok.
@@ -131,15 +144,16 @@ list(Listed, #claims{offers = Offers}) ->
     ets:insert(Offers, maps:to_list(Lists)),
     lists:foreach(fun(List) -> ets:delete(Offers, List) end, Gone).
 
--spec offer(Offered :: [#loan{}], Withdrawn :: [key()], claims()) -> ok.
+-spec offer(Offered :: [loan()], Withdrawn :: [key()], claims()) -> ok.
 offer(Loans, Withdrawn, #claims{offers = Offers}) ->
-    ets:insert(Offers, [{Loan#loan.key, Loan} || Loan <- Loans]),
+    ets:insert(Offers, [{Key, Loan} || Loan = #{key := Key} <- Loans]),
     lists:foreach(fun(Key) -> ets:delete(Offers, Key) end, Withdrawn).
 
 %% Returns false if the socket is already claimed.
--spec insert({Worker :: pos_integer(), key()}, #call{}, claims()) -> boolean().
+-spec insert({Worker :: pos_integer(), key()}, hermod_call_info:call(), claims()) -> boolean().
 insert({Worker, Key}, Call, #claims{claims = Table}) ->
-    ets:insert_new(Table, #claim{key = Key, worker = Worker, call = Call, since_us = erlang:monotonic_time(microsecond)}).
+    Now = erlang:monotonic_time(microsecond),
+    ets:insert_new(Table, {Key, #{key => Key, worker => Worker, call => Call, since_us => Now}}).
 
 -spec is_claimed(key(), claims()) -> boolean().
 is_claimed(Key, #claims{claims = Table}) -> ets:member(Table, Key).
@@ -147,8 +161,11 @@ is_claimed(Key, #claims{claims = Table}) -> ets:member(Table, Key).
 -spec is_offered(key(), claims()) -> boolean().
 is_offered(Key, #claims{offers = Offers}) -> ets:member(Offers, Key).
 
--spec take(key(), claims()) -> [#claim{}].
-take(Key, #claims{claims = Table}) -> ets:take(Table, Key).
+-spec take(key(), claims()) -> [claim()].
+take(Key, #claims{claims = Table}) -> [Claim || {_, Claim} <- ets:take(Table, Key)].
+
+-spec find(key(), claims()) -> [claim()].
+find(Key, #claims{claims = Table}) -> [Claim || {_, Claim} <- ets:lookup(Table, Key)].
 
 -spec forget_caller(pid(), claims()) -> true.
 forget_caller(Pid, #claims{callers = Callers}) -> ets:delete(Callers, Pid).

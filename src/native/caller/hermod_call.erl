@@ -8,12 +8,9 @@
 -export([run/4, run_uncancelled/4, prepare/5, timeout/1, perform/2]).
 -export_type([request/0, event/0]).
 
--include("../hermod_call.hrl").
--include("../hermod_dist.hrl").
-
 -record(request, {
     child :: hermod_children:child(),
-    call :: #call{},
+    call :: hermod_call_info:call(),
     chosen_by :: handles | binding | setup | block, % why the call goes to its worker
     owner = self() :: pid(),          % the process on whose behalf the call is made
     arguments :: [term()],
@@ -63,13 +60,14 @@ run(Child = #{module := Module}, Function, Arguments, Timeout, Observer) ->
 -spec run_uncancelled(hermod_children:child(), atom(), [term()], timeout()) -> hermod_result:result() | later.
 run_uncancelled(Child = #{module := Module, pool := Pool}, Function, Arguments, Timeout) ->
     {ok, Prepared = #request{call = Call}} = prepare(Child, Function, Arguments, infinity, call),
-    Request = Prepared#request{call = Call#call{owner = undefined}},
+    Request = Prepared#request{call = Call#{owner := undefined}},
+    Patience = case Call of #{is_nested := true} -> 0; #{} -> Timeout end,
     Alias = alias([reply]),
     {_, Monitor} = spawn_monitor(fun() -> exit({answer, perform(Request, fun(_) -> Alias ! {Alias, has_place} end)}) end),
     receive {Alias, has_place} -> ok end,
     receive
         {'DOWN', Monitor, _, _, {answer, Answer}} -> hermod_result:of_answer(Answer, Module, Function, Arguments)
-    after hermod_deadline:time_left(hermod_deadline:new(if Call#call.is_nested -> 0; true -> Timeout end)) ->
+    after hermod_deadline:time_left(hermod_deadline:new(Patience)) ->
         erlang:demonitor(Monitor, [flush]),
         try gen_server:call(Pool, info, 100) of _ -> later catch exit:_ -> later end % the pool has seen the call by then
     end.
@@ -93,17 +91,17 @@ prepare(Child = #{module := Module, number := Number, classes := Classes}, Funct
         {error, _} = Error ->
             Error;
         {Why, Worker} ->
-            Id = erlang:unique_integer([positive, monotonic]),
-            Call = #call{position = position(Why =:= setup, Id), id = Id, caller = self(), function = Function, kind = Kind,
-                         worker = Worker, is_setup = Why =:= setup, class = maps:get({Function, length(Arguments)}, Classes, 0),
-                         owner = self(), is_nested = hermod_callbacks:is_running(), timeout = Timeout, deadline = Deadline},
+            Class = maps:get({Function, length(Arguments)}, Classes, 0),
+            Ordinary = hermod_call_info:new(Function, Timeout, Deadline, Why =:= setup),
+            Call = Ordinary#{kind := Kind, worker := Worker, class := Class,
+                             is_nested := hermod_callbacks:is_running()},
             Term = [0, Module, Function, Wire],
             {ok, #request{child = Child, call = Call, chosen_by = Why, arguments = Arguments, term = Term, encoded = encode(Term, Child),
                           has_ids = HasIds}}
     end.
 
 -spec timeout(request()) -> timeout().
-timeout(#request{call = #call{timeout = Timeout}}) -> Timeout.
+timeout(#request{call = #{timeout := Timeout}}) -> Timeout.
 
 %% A block and a set-up have a timeout as a whole.
 timeout(default, none, #{timeout := Timeout}) -> Timeout;
@@ -123,9 +121,6 @@ choose_worker(Owners, _, #{is_nif := IsNif, bindings := Bindings}) ->
 foreign_handle(Worker, #{bindings := Bindings}) ->
     {error, case hermod_bindings:is_running(Worker, Bindings) of true -> different_workers; false -> stale_handle end}.
 
-position(_IsSetup = true, Serial) -> Serial - (1 bsl 58);
-position(false, Serial) -> Serial.
-
 encode(Term, #{is_nif := IsNif}) ->
     Encoded = erlang:term_to_iovec(Term),
     case iolist_size(Encoded) > ?MAX_REQUEST_BYTES of
@@ -137,14 +132,14 @@ encode(Term, #{is_nif := IsNif}) ->
 %% Makes a call that another process has prepared. The fun gets its events.
 -spec perform(request(), fun((event()) -> term())) -> hermod_result:answer().
 perform(Request = #request{call = Call}, Observer) ->
-    element(1, borrow(Request#request{call = Call#call{caller = self()}, observer = Observer})).
+    element(1, borrow(Request#request{call = Call#{caller := self()}, observer = Observer})).
 
 report(_, #request{observer = undefined}) -> ok;
 report(Event, #request{observer = Observer}) -> Observer(Event).
 
 %% The consumer of a stream has a timeout for each item.
-deadline(#request{call = #call{kind = stream}}) -> infinity;
-deadline(#request{call = #call{deadline = Deadline}}) -> Deadline.
+deadline(#request{call = #{kind := stream}}) -> infinity;
+deadline(#request{call = #{deadline := Deadline}}) -> Deadline.
 
 %% ---- the socket
 
@@ -155,17 +150,18 @@ borrow(Request = #request{child = #{claims := Claims}, call = Call}) ->
     end.
 
 wait(Message, Request = #request{call = Call, started_at = StartedAt}) ->
+    #{kind := Kind, worker := Worker} = Call,
     case ask_pool(Message, Request) of
         {ok, Loan} -> confirm(Loan, Request);
-        {error, stale_handle} when Request#request.chosen_by =:= binding, Call#call.kind =/= resumed ->
-            borrow(Request#request{call = Call#call{worker = any}});
+        {error, stale_handle} when Request#request.chosen_by =:= binding, Kind =/= resumed ->
+            borrow(Request#request{call = Call#{worker := any}});
         {error, stale_handle} when Request#request.chosen_by =:= block ->
-            {hermod_isolate:why_ended(map_get(pool, Request#request.child), Call#call.worker), StartedAt};
+            {hermod_isolate:why_ended(map_get(pool, Request#request.child), Worker), StartedAt};
         {error, _} = Error -> {Error, StartedAt};
         timeout -> tell_pool({withdraw, Call}, Request), {{error, timeout_reason(Call)}, StartedAt}
     end.
 
-timeout_reason(#call{kind = resumed}) -> timeout;
+timeout_reason(#{kind := resumed}) -> timeout;
 timeout_reason(_) -> busy.
 
 tell_pool(Message, #request{child = #{pool := Pool}}) ->
@@ -186,12 +182,13 @@ ask_pool(Message, Request = #request{child = #{pool := Pool}}) ->
     end.
 
 %% The worker of the caller's handles may have begun to drain since the call was prepared.
-confirm(Loan = #loan{key = Key, route = #route{number = Number}}, Request = #request{call = Call = #call{worker = any}}) ->
+confirm(Loan = #{key := Key, route := #{number := Number}},
+        Request = #request{call = Call = #{worker := any}}) ->
     #{bindings := Bindings, claims := Claims} = Request#request.child,
     case hermod_bindings:is_draining(Bindings) andalso hermod_bindings:find_worker(Bindings) of
         Bound when is_integer(Bound), Bound =/= Number ->
             hermod_claims:release(Key, Claims),
-            borrow(Request#request{call = Call#call{worker = Bound}});
+            borrow(Request#request{call = Call#{worker := Bound}});
         _ ->
             use(Loan, Request)
     end;
@@ -199,9 +196,10 @@ confirm(Loan, Request) ->
     use(Loan, Request).
 
 %% Each outcome ends the loan in its own way.
-use(Loan = #loan{key = Key, route = Route}, Request = #request{child = #{claims := Claims}, call = Call}) ->
+use(Loan = #{key := Key, route := Route},
+    Request = #request{child = #{claims := Claims}, call = Call}) ->
     StartedAt = case Request of #request{started_at = undefined} -> erlang:monotonic_time(); _ -> Request#request.started_at end,
-    case try start(Loan, Request) catch error:badarg -> closed end of % the worker's tables go with its connection
+    case try_start(Loan, Request) of
         {complete, Answer} ->
             hermod_claims:release(Key, Claims),
             {Answer, StartedAt};
@@ -211,9 +209,8 @@ use(Loan = #loan{key = Key, route = Route}, Request = #request{child = #{claims 
         unsent -> % the worker had exited before the call
             _ = ask_pool({lost, Key}, Request),
             wait({wait, Call}, Request);
-        {yield, Class} -> % the call goes to the end of the queue, where `timeout = infinity' keeps it from getting `busy'
-            Next = Call#call{kind = resumed, worker = Route#route.number, class = Class, timeout = infinity,
-                             position = position(Call#call.is_setup, erlang:unique_integer([positive, monotonic]))},
+        {yield, Class} ->
+            Next = hermod_call_info:resumed(Call, map_get(number, Route), Class),
             wait({yield, Key, Next}, Request#request{call = Next, started_at = StartedAt});
         {incomplete, Answer} ->
             tell_pool({abandon, Key, caller}, Request),
@@ -228,91 +225,114 @@ use(Loan = #loan{key = Key, route = Route}, Request = #request{child = #{claims 
             {lost(ask_pool({lost, Key}, Request), Route, Request), StartedAt}
     end.
 
+%% A call uses tables of the connection and of the pool, and ETS raises badarg once their owner has
+%% exited. Any other badarg says nothing about the worker, so it reaches the caller.
+try_start(Loan, Request) ->
+    try
+        start(Loan, Request)
+    catch
+        error:badarg:Stack ->
+            #{key := Key, route := #{connection := Connection}} = Loan,
+            #request{child = #{pool := Pool}} = Request,
+            case is_process_alive(Connection) andalso is_process_alive(Pool) of
+                true ->
+                    tell_pool({abandon, Key, caller}, Request),
+                    erlang:raise(error, badarg, Stack);
+                false ->
+                    closed
+            end
+    end.
+
 lost(timeout, _, _) ->
     {error, timeout};
-lost({error, Reason}, #route{os_pid = OsPid}, #request{child = Child, call = Call, arguments = Arguments}) ->
+lost({error, Reason}, #{os_pid := OsPid},
+     #request{child = Child, call = Call, arguments = Arguments}) ->
     hermod_crash:save(Child, Call, Arguments, Reason, OsPid),
     {lost, Reason, OsPid}.
 
 %% Without a grace period the worker is about to be killed, so the caller's next call must not start there.
-give_up(#loan{key = Key, route = #route{shared = Shared}}, Request = #request{child = #{grace := Grace}}) ->
+give_up(#{key := Key, route := Route}, Request = #request{child = #{grace := Grace}}) ->
     tell_pool({abandon, Key, timeout}, Request),
     case Grace of
-        0 -> atomics:put(Shared, ?IS_UNUSABLE, 1);
+        0 -> hermod_route:set_unusable(Route);
         _ -> ok
     end.
 
 %% ---- sending
 
-start(Loan, Request = #request{call = #call{kind = resumed, id = Id}}) ->
+start(Loan, Request = #request{call = #{kind := resumed, id := Id}}) ->
     send(hermod_nif_protocol:resume(Id), Loan, Request);
-start(Loan = #loan{route = Route = #route{home = Home, shared = Shared}}, Request = #request{call = #call{id = Id}}) ->
-    report({started, Route#route.worker, Id}, Request),
-    case atomics:get(Shared, ?IS_UNUSABLE) of
-        0 when Home =:= node() ->
+start(Loan = #{route := Route = #{home := Home}}, Request = #request{call = #{id := Id}}) ->
+    report({started, map_get(worker, Route), Id}, Request),
+    case hermod_route:is_usable(Route) of
+        true when Home =:= node() ->
             #request{child = Child = #{protocol := Protocol}, owner = Owner} = Request,
             Protocol:before_call(Child, Loan, deadline(Request)),
             case arguments(Route, Request) of
                 {ok, Encoded} ->
                     give(Route, Request),
                     bind(Route, Request),
-                    atomics:add(Shared, ?CALLS, if Request#request.chosen_by =:= setup -> 0; true -> 1 end),
+                    Request#request.chosen_by =:= setup orelse hermod_route:count_call(Route),
                     send(Protocol:request(Id, Owner, Encoded), Loan, Request);
                 timeout -> {complete, {error, busy}};
                 closed -> unusable(Route)
             end;
-        0 ->
-            hermod_connection:tell(Route, renamed),
+        true ->
+            hermod_route:tell(Route, renamed),
             unusable(Route);
-        _ ->
+        false ->
             not_started
     end.
 
-unusable(#route{shared = Shared}) ->
-    atomics:put(Shared, ?IS_UNUSABLE, 1),
+unusable(Route) ->
+    hermod_route:set_unusable(Route),
     not_started.
 
 %% Only the connection knows which pids are proxies of the worker's processes.
-arguments(Route = #route{shared = Shared}, Request = #request{term = Term, has_ids = HasIds, home = Home}) ->
-    case HasIds andalso atomics:get(Shared, ?HAS_PROXIES) =:= 1 andalso hermod_terms:any_pid(fun erlang:is_pid/1, Term) of
-        true -> hermod_connection:ask(Route, {encode, Term}, deadline(Request));
+arguments(Route, Request = #request{term = Term, has_ids = HasIds, home = Home}) ->
+    MayHaveProxies = HasIds andalso hermod_route:has_proxies(Route),
+    case MayHaveProxies andalso hermod_terms:any_pid(fun erlang:is_pid/1, Term) of
+        true -> hermod_route:ask(Route, {encode, Term}, deadline(Request));
         false when Home =:= node() -> {ok, Request#request.encoded};
         false -> {ok, erlang:term_to_iovec(Term)}
     end.
 
-bind(Route = #route{number = Worker}, #request{chosen_by = handles, child = #{bindings := Bindings}, arguments = Arguments}) ->
+bind(Route = #{number := Worker},
+     #request{chosen_by = handles, child = #{bindings := Bindings}, arguments = Arguments}) ->
     case hermod_bindings:note_use(Worker, Bindings) of
         true ->
-            Numbers = hermod_handles:numbers(lists:filter(fun erlang:is_reference/1, hermod_terms:ids(Arguments)), Route#route.handles),
+            References = lists:filter(fun erlang:is_reference/1, hermod_terms:ids(Arguments)),
+            Numbers = hermod_handles:numbers(References, map_get(handles, Route)),
             hermod_bindings:count(self(), Worker, length(Numbers), Bindings),
-            hermod_connection:tell(Route, {used, self(), Numbers});
+            hermod_route:tell(Route, {used, self(), Numbers});
         false ->
             ok
     end;
 bind(_, _) ->
     ok.
 
-give(#route{given = undefined}, _) -> ok;
-give(#route{given = Given}, #request{owner = Owner, has_ids = HasIds, arguments = Arguments}) ->
+give(#{given := undefined}, _) -> ok;
+give(#{given := Given}, #request{owner = Owner, has_ids = HasIds, arguments = Arguments}) ->
     hermod_given:add(hermod_given:keys(if HasIds -> [Owner | Arguments]; true -> Owner end), Given).
 
-send(Body, Loan = #loan{socket = Socket, route = #route{shared = Shared}}, Request = #request{call = Call}) ->
+send(Body, Loan = #{socket := Socket, route := Route}, Request = #request{call = Call}) ->
     #{claims := Claims, max_pollers := MaxPollers, is_concurrent := IsConcurrent} = Request#request.child,
-    MayYield = IsConcurrent orelse atomics:get(Shared, ?HAD_HANDLES) =:= 1,
+    MayYield = IsConcurrent orelse hermod_route:had_handles(Route),
     MayPoll = hermod_claims:count(Claims) =< MaxPollers,
     Flags = if MayPoll -> ?MAY_POLL; true -> 0 end bor if MayYield -> ?MAY_YIELD; true -> 0 end,
-    case hermod_exchange:send(Socket, Flags, atomics:get(Shared, ?SENT), Body, deadline(Request)) of
+    case hermod_exchange:send(Socket, Flags, hermod_route:sent(Route), Body, deadline(Request)) of
         ok when MayPoll -> read(hermod_exchange:poll(Loan), Loan, Request);
         ok -> read(<<>>, Loan, Request);
         timeout when Request#request.answers > 0 -> timeout;
         timeout -> {incomplete, {error, timeout_reason(Call)}};
-        unsent when Call#call.kind =/= resumed, Request#request.answers =:= 0 -> unsent;
+        unsent when map_get(kind, Call) =/= resumed, Request#request.answers =:= 0 -> unsent;
         _ -> closed
     end.
 
 %% ---- the answers
 
-read(Buffer, Loan = #loan{route = Route}, Request = #request{child = #{module := Module}, call = #call{id = Id}}) ->
+read(Buffer, Loan = #{route := Route},
+     Request = #request{child = #{module := Module}, call = #{id := Id}}) ->
     case hermod_exchange:read(Loan, Id, Buffer, deadline(Request)) of
         {Signal, After, Rest} ->
             case hermod_connection:judge(Signal, Module, Route) of
@@ -331,20 +351,23 @@ read(Buffer, Loan = #loan{route = Route}, Request = #request{child = #{module :=
     end.
 
 %% What the call has sent over the connection arrives before its answer.
-await_connection(After, #loan{key = Key, route = Route = #route{shared = Shared}}, Request) ->
-    case atomics:get(Shared, ?HANDLED) >= After orelse hermod_connection:ask(Route, {await, Key, After}, deadline(Request)) of
+await_connection(After, #{key := Key, route := Route}, Request) ->
+    IsHandled = hermod_route:handled(Route) >= After,
+    case IsHandled orelse hermod_route:ask(Route, {await, Key, After}, deadline(Request)) of
         true -> {ok, ok};
-        closed -> case atomics:get(Shared, ?HANDLED) >= After of true -> {ok, ok}; false -> closed end;
+        closed ->
+            case hermod_route:handled(Route) >= After of true -> {ok, ok}; false -> closed end;
         Reply -> Reply
     end.
 
-take(Signal = #signal{control = {result, _}}, <<>>, Loan, Request) ->
+take(Signal = #{control := {result, _}}, <<>>, Loan, Request) ->
     case localize(Signal, Loan, Request) of
         {ok, {ok, Outcome}} -> {complete, {done, Outcome}};
         {ok, {refused, Excess, _}} -> take_back(too_much(Excess, Loan, Request), Loan, Request);
         Failure -> Failure
     end;
-take(Signal = #signal{control = item, size = Size}, Rest, Loan, Request = #request{call = #call{kind = stream}}) ->
+take(Signal = #{control := item, size := Size}, Rest, Loan,
+     Request = #request{call = #{kind := stream}}) ->
     case localize(Signal, Loan, Request) of
         {ok, {ok, Item}} ->
             report({item, Item, Size}, Request),
@@ -354,15 +377,17 @@ take(Signal = #signal{control = item, size = Size}, Rest, Loan, Request = #reque
         Failure ->
             Failure
     end;
-take(Signal = #signal{control = callback}, <<>>, Loan, Request = #request{child = #{is_nif := false}, answers = Answers}) ->
+take(Signal = #{control := callback}, <<>>, Loan,
+     Request = #request{child = #{is_nif := false}, answers = Answers}) ->
     case localize(Signal, Loan, Request) of
         {ok, {ok, Question}} -> call_back(Question, Loan, Request#request{answers = Answers + 1});
         {ok, {refused, Excess, _}} -> {incomplete, too_much(Excess, Loan, Request)};
         Failure -> Failure
     end;
-take(#signal{control = refusal, payload = {ok, Reason}}, <<>>, _, _) when is_atom(Reason) ->
+take(#{control := refusal, payload := {ok, Reason}}, <<>>, _, _) when is_atom(Reason) ->
     {complete, {refused, Reason}};
-take(#signal{control = yield, payload = {ok, Class}}, <<>>, _, Request = #request{child = #{is_nif := true}})
+take(#{control := yield, payload := {ok, Class}}, <<>>, _,
+     Request = #request{child = #{is_nif := true}})
         when Class =:= 0; Class =:= 1; Class =:= 2 ->
     case hermod_deadline:time_left(deadline(Request)) of
         0 -> {incomplete, {error, timeout}};
@@ -371,12 +396,12 @@ take(#signal{control = yield, payload = {ok, Class}}, <<>>, _, Request = #reques
 take(_, _, _, _) ->
     {broken, protocol_error}.
 
-call_back(Question, Loan = #loan{route = #route{shared = Shared}}, Request = #request{call = #call{id = Id}}) ->
+call_back(Question, Loan = #{route := Route}, Request = #request{call = #{id := Id}}) ->
     case hermod_callbacks:is_offered(Question, Request#request.arguments) of
         true ->
-            atomics:put(Shared, ?IN_CALLBACK, Id),
+            hermod_route:enter_callback(Route, Id),
             Reply = case report({callback, Question}, Request) of ok -> error; Given -> Given end,
-            _ = atomics:compare_exchange(Shared, ?IN_CALLBACK, Id, 0), % after a timeout, the worker may run another call
+            hermod_route:leave_callback(Route, Id),
             case hermod_deadline:time_left(deadline(Request)) of
                 0 -> timeout;
                 _ -> reply(Reply, Loan, Request)
@@ -386,7 +411,7 @@ call_back(Question, Loan = #loan{route = #route{shared = Shared}}, Request = #re
     end.
 
 %% A callback's result is converted like the arguments of a call.
-reply(Reply, Loan = #loan{route = Route = #route{number = Worker}}, Request = #request{child = Child}) ->
+reply(Reply, Loan = #{route := Route = #{number := Worker}}, Request = #request{child = Child}) ->
     HasIds = hermod_terms:has_ids(Reply),
     {Wire, Owners} = if HasIds -> hermod_handles:to_wire(Reply, map_get(number, Child)); true -> {Reply, []} end,
     Sent = Request#request{arguments = [Reply], term = Wire, encoded = erlang:term_to_iovec(Wire), has_ids = HasIds},
@@ -397,32 +422,34 @@ reply(Reply, Loan = #loan{route = Route = #route{number = Worker}}, Request = #r
         {[Other | _], _} -> {incomplete, foreign_handle(Other, Child)}
     end.
 
-too_much(Excess, #loan{route = Route}, #request{call = #call{function = Function}}) ->
-    hermod_connection:tell(Route, {refused, Function, Excess}),
+too_much(Excess, #{route := Route}, #request{call = #{function := Function}}) ->
+    hermod_route:tell(Route, {refused, Function, Excess}),
     {too_much, Excess}.
 
 %% The worker destroys the objects of a result that nobody gets, before the socket's next call.
-take_back(Answer, #loan{key = Key, route = Route}, Request = #request{call = #call{id = Id}}) ->
-    case hermod_connection:ask(Route, {take_back, Key, Id}, deadline(Request)) of
+take_back(Answer, #{key := Key, route := Route}, Request = #request{call = #{id := Id}}) ->
+    case hermod_route:ask(Route, {take_back, Key, Id}, deadline(Request)) of
         timeout -> {incomplete, Answer};
         _ -> {complete, Answer}
     end.
 
 %% Turns the worker's objects into handles, and its pids into proxies.
-localize(Signal = #signal{has_handles = true, payload = {ok, Term}}, Loan = #loan{key = Key, route = Route}, Request) ->
+localize(Signal = #{has_handles := true, payload := {ok, Term}},
+         Loan = #{key := Key, route := Route}, Request) ->
     #request{child = #{claims := Claims, bindings := Bindings}, call = Call, owner = Owner, answers = Answers} = Request,
-    atomics:put(Route#route.shared, ?HAD_HANDLES, 1),
-    {Local, Exports} = hermod_handles:from_wire(Term, Route#route.handles),
-    hermod_bindings:count(Owner, Route#route.number, length(Exports), Bindings),
-    Holder = {Owner, hermod_bindings:heir(Route#route.number, Bindings)},
-    hermod_connection:tell(Route, {imported, Key, {Call#call.id, Answers + 1}, Holder, Exports}),
-    hermod_handles:note_holder(Owner, Route#route.handles),
+    #{number := Worker, handles := Handles} = Route,
+    hermod_route:set_had_handles(Route),
+    {Local, Exports} = hermod_handles:from_wire(Term, Handles),
+    hermod_bindings:count(Owner, Worker, length(Exports), Bindings),
+    Holder = {Owner, hermod_bindings:heir(Worker, Bindings)},
+    hermod_route:tell(Route, {imported, Key, {map_get(id, Call), Answers + 1}, Holder, Exports}),
+    hermod_handles:note_holder(Owner, Handles),
     case Call of
-        #call{worker = any} -> hermod_claims:pass_turn(Route#route.number, Claims);
+        #{worker := any} -> hermod_claims:pass_turn(Worker, Claims);
         _ -> ok
     end,
-    localize(Signal#signal{has_handles = false, payload = {ok, Local}}, Loan, Request);
-localize(Signal = #signal{has_pids = true}, #loan{route = Route}, Request) ->
-    hermod_connection:ask(Route, {localize, Signal}, deadline(Request));
-localize(#signal{payload = Payload}, _, _) ->
+    localize(Signal#{has_handles := false, payload := {ok, Local}}, Loan, Request);
+localize(Signal = #{has_pids := true}, #{route := Route}, Request) ->
+    hermod_route:ask(Route, {localize, Signal}, deadline(Request));
+localize(#{payload := Payload}, _, _) ->
     {ok, Payload}.

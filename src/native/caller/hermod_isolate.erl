@@ -3,15 +3,13 @@
 -module(hermod_isolate).
 -export([enter/3, block/1, why_ended/2]).
 
--include("../hermod_call.hrl").
-
 %% Returns the fun's value, or an error if the block got no worker.
 -spec enter(hermod_children:child(), hermod_options:options(), fun(() -> Value)) -> Value | {error, hermod:reason()}.
 enter(#{pool := Pool, bindings := Bindings}, Options = #{timeout := Timeout}, Fun) ->
-    Id = erlang:unique_integer([positive, monotonic]),
     Deadline = hermod_deadline:new(Timeout),
     Outer = case hermod_bindings:find_pin(Bindings) of {block, Number} -> Number; _ -> any end,
-    Call = #call{position = Id, id = Id, caller = self(), function = isolate, worker = Outer, timeout = Timeout, deadline = Deadline},
+    Ordinary = #{id := Id} = hermod_call_info:new(isolate, Timeout, Deadline, false),
+    Call = Ordinary#{worker := Outer},
     case ask(Pool, {enter, Call, Options}, Deadline, {error, busy}) of
         {ok, Worker} ->
             hermod_bindings:pin(self(), {block, Worker}, Bindings),

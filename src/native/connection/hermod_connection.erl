@@ -7,38 +7,21 @@
 -module(hermod_connection).
 -behaviour(gen_server).
 
--export([start_link/3, ask/3, tell/2, judge/3, ping/1, finish/2]).
+-export([start_link/3, judge/3, ping/1, finish/2]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export_type([event/0]).
 
--include("../hermod_call.hrl").
 -include("../hermod_dist.hrl").
 
--type event() :: {set_up, #route{}, hermod_protocol:loaded()} | {server, atom(), pid()} | alive | renamed | closed
+-type event() :: {set_up, hermod_route:route(), hermod_protocol:loaded()}
+               | {server, atom(), pid()} | alive | renamed | closed
                | {broken, hermod_worker:why()}.
 
 -type key() :: hermod_claims:key().
--type question() ::
-    {await, key(), Offset :: non_neg_integer()} % answered when the worker's frames up to this offset are handled
-  | flush
-  | sweep_latest
-  | {sweep_holder, pid()}
-  | {encode, term()}
-  | {localize, #signal{}}
-  | {take_back | closed, key(), CallId :: pos_integer()}.
--type note() ::
-    {opened, key()}
-  | {imported, key(), {CallId :: pos_integer(), Answers :: pos_integer()}, hermod_holders:holder(), hermod_handles:exports()}
-  | {used, pid(), Numbers :: [non_neg_integer()]}
-  | {dropped, CallId :: pos_integer()}          % the caller of a yielding NIF is gone
-  | {refused, Function :: atom(), hermod_guard:excess()}
-  | {no_descriptor, Reason :: term()}
-  | collect_holders
-  | renamed.
 
 -record(state, {
     context :: hermod_pool:context(),
-    route :: #route{},
+    route :: hermod_route:route(),
     protocol :: module(),
     protocol_state :: term(),
     status = open :: open | closed | broken,
@@ -48,7 +31,7 @@
     link :: hermod_link:link() | undefined,
     frames = [] :: iodata(),                    % what is sent after the current message
     flow :: hermod_flow:flow(),
-    held :: #signal{} | undefined,              % the socket is not read until this signal's receivers have capacity
+    held :: hermod_guard:signal() | undefined,  % reading pauses until its receivers have capacity
     was_held = false :: boolean(),              % whether a signal was held since the last ping
     sweeps :: hermod_sweeps:sweeps(),
     holders :: hermod_holders:holders(),
@@ -64,28 +47,17 @@
 -define(MERGED_BYTES, 65536).
 
 %% Called by the hermod_worker process.
--spec start_link(hermod_pool:context(), OsPid :: non_neg_integer(), hermod_call_socket:listener()) -> {ok, pid()}.
+-spec start_link(hermod_pool:context(), OsPid :: non_neg_integer(), hermod_listener:listener()) ->
+          {ok, pid()}.
 start_link(Context, OsPid, Listener) ->
     {ok, _} = gen_server:start_link(?MODULE, {Context, self(), OsPid, Listener}, [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
 
-%% The frames that the question has caused are sent when this returns, so the next call follows them.
--spec ask(#route{}, question(), hermod_deadline:deadline()) -> {ok, term()} | timeout | closed.
-ask(#route{connection = Connection}, Question, Deadline) ->
-    try
-        {ok, gen_server:call(Connection, Question, hermod_deadline:time_left(Deadline))}
-    catch
-        exit:{timeout, _} -> timeout;
-        exit:_ -> closed
-    end.
-
--spec tell(#route{}, note()) -> ok.
-tell(#route{connection = Connection}, Note) -> gen_server:cast(Connection, Note).
-
 %% Returns why the worker has to be killed for sending this. Any process may call it.
--spec judge(#signal{} | malformed, module(), #route{}) -> ok | hermod_worker:why().
+-spec judge(hermod_guard:signal() | malformed, module(), hermod_route:route()) ->
+          ok | hermod_worker:why().
 judge(malformed, _, _) -> protocol_error;
-judge(_, _, #route{given = undefined}) -> ok;
-judge(Signal, Module, #route{given = Given}) -> hermod_sandbox:judge(Signal, Module, Given).
+judge(_, _, #{given := undefined}) -> ok;
+judge(Signal, Module, #{given := Given}) -> hermod_sandbox:judge(Signal, Module, Given).
 
 %% The event `alive' follows as soon as the worker's event loop runs, or if the worker has had to wait for the VM.
 -spec ping(pid()) -> ok.
@@ -98,30 +70,30 @@ finish(Connection, Reason) -> gen_server:cast(Connection, {finish, Reason}).
 
 %% ---- the process
 
--spec init({hermod_pool:context(), pid(), non_neg_integer(), hermod_call_socket:listener()}) -> {ok, #state{}, {continue, term()}}.
+-spec init({hermod_pool:context(), pid(), non_neg_integer(), hermod_listener:listener()}) ->
+          {ok, #state{}, {continue, term()}}.
 init({Context = #{options := Options, child_number := Child, worker_number := Number}, Worker, OsPid, Listener}) ->
     process_flag(trap_exit, true),
     Handles = hermod_handles:new(Child, Number),
-    Route = #route{number = Number, worker = Worker, connection = self(), guard = map_get(guard, Context), handles = Handles,
-                   given = case Options of #{sandbox := false} -> undefined; _ -> hermod_given:new() end,
-                   os_pid = OsPid, shared = atomics:new(?SHARED_SIZE, [])},
+    Given = case Options of #{sandbox := false} -> undefined; _ -> hermod_given:new() end,
+    Route = hermod_route:new(Number, Worker, OsPid, map_get(guard, Context), Given, Handles),
     {ok, #state{context = Context, route = Route, protocol = hermod_protocol:of_options(Options),
                 holders = hermod_holders:new(Number, map_get(bindings, Context)),
                 sweeps = hermod_sweeps:new(Handles), flow = hermod_flow:new(map_get(credit, Context), map_get(max_unread, Options))},
      {continue, Listener}}.
 
--spec handle_continue(hermod_call_socket:listener(), #state{}) -> next().
+-spec handle_continue(hermod_listener:listener(), #state{}) -> next().
 handle_continue(Listener, State = #state{context = Context, route = Route, protocol = Protocol}) ->
-    {Address, Cookie} = hermod_call_socket:reveal(Listener),
-    case hermod_link:connect(Protocol, Address, Cookie, Route#route.guard) of
+    {Address, Cookie} = hermod_listener:reveal(Listener),
+    case hermod_link:connect(Protocol, Address, Cookie, map_get(guard, Route)) of
         {ok, Link, Guard} ->
-            Connected = State#state{link = Link, route = Route#route{guard = Guard}},
+            Connected = State#state{link = Link, route = Route#{guard := Guard}},
             next(read(carry_out(Protocol:init(hermod_guard:peer(Guard), Context), Connected)));
         {error, Reason} ->
             next(break({no_connection, Reason}, State))
     end.
 
--spec handle_call(question(), gen_server:from(), #state{}) -> next().
+-spec handle_call(hermod_route:question(), gen_server:from(), #state{}) -> next().
 handle_call({await, Key, Offset}, From, State = #state{awaiting = Awaiting}) ->
     next(State#state{awaiting = Awaiting#{Key => {Offset, From}}});
 handle_call(Question, From, State) ->
@@ -151,7 +123,7 @@ answer({closed, Key, Id}, State = #state{imported = Imported, awaiting = Awaitin
 answer(_, State) ->
     {{error, unknown_call}, State}.
 
--spec handle_cast(note() | ping | {finish, term()}, #state{}) -> next().
+-spec handle_cast(hermod_route:note() | ping | {finish, term()}, #state{}) -> next().
 handle_cast({opened, Key}, State = #state{imported = Imported}) ->
     next(State#state{imported = Imported#{Key => {?SETUP_ID, 0}}});
 handle_cast({imported, Key, Progress, Holder, Exports}, State = #state{imported = Imported, sweeps = Sweeps})
@@ -225,21 +197,20 @@ next(State) ->
 
 answer_awaiting(State = #state{awaiting = Awaiting}) when map_size(Awaiting) =:= 0 ->
     State;
-answer_awaiting(State = #state{awaiting = Awaiting, route = #route{shared = Shared}}) ->
-    Reached = maps:filter(fun(_, {Offset, _}) -> Offset =< atomics:get(Shared, ?HANDLED) end, Awaiting),
+answer_awaiting(State = #state{awaiting = Awaiting, route = Route}) ->
+    Handled = hermod_route:handled(Route),
+    Reached = maps:filter(fun(_, {Offset, _}) -> Offset =< Handled end, Awaiting),
     maps:foreach(fun(_, {_, From}) -> gen_server:reply(From, ok) end, Reached),
     State#state{awaiting = maps:without(maps:keys(Reached), Awaiting)}.
 
 %% Nothing more from this connection reaches the VM.
 break(Why, State) -> notify({broken, Why}, unusable(State#state{status = broken})).
 
-unusable(State) -> share(?IS_UNUSABLE, 1, State).
-
-share(Index, Value, State = #state{route = #route{shared = Shared}}) ->
-    atomics:put(Shared, Index, Value),
+unusable(State = #state{route = Route}) ->
+    hermod_route:set_unusable(Route),
     State.
 
-notify(Event, State = #state{route = #route{worker = Worker}}) ->
+notify(Event, State = #state{route = #{worker := Worker}}) ->
     Worker ! {?MODULE, Event},
     State.
 
@@ -250,21 +221,22 @@ carry_out({Commands, ProtocolState}, State) ->
 
 command({frame, Frame}, State) ->
     send(Frame, State);
-command({give, _}, State = #state{route = #route{given = undefined}}) ->
+command({give, _}, State = #state{route = #{given := undefined}}) ->
     State;
-command({give, Term}, State = #state{route = #route{given = Given}}) ->
+command({give, Term}, State = #state{route = #{given := Given}}) ->
     hermod_given:add(hermod_given:keys(Term), Given),
     State;
 command({has_proxies, HasProxies}, State) ->
-    share(?HAS_PROXIES, if HasProxies -> 1; true -> 0 end, State);
+    hermod_route:set_has_proxies(State#state.route, HasProxies),
+    State;
 command({sweep_soon, Handles}, State = #state{sweeps = Sweeps}) ->
     State#state{sweeps = hermod_sweeps:sweep_soon(Handles, Sweeps)};
 command({warn, Format, Arguments}, State = #state{context = #{output := Output}, route = Route}) ->
-    hermod_output:event(Output, Route#route.os_pid, warning, Format, Arguments),
+    hermod_output:event(Output, map_get(os_pid, Route), warning, Format, Arguments),
     State;
 command(renamed, State = #state{is_renamed = true}) ->
     State;
-command(renamed, State = #state{route = #route{handles = Handles}}) ->
+command(renamed, State = #state{route = #{handles := Handles}}) ->
     Renamed = notify(renamed, unusable(State#state{is_renamed = true})),
     case hermod_handles:count(Handles) of
         0 -> Renamed;
@@ -279,8 +251,9 @@ command(Event, State) ->
 
 read(State = #state{status = Status, held = Held}) when Status =:= broken; Held =/= undefined ->
     State;
-read(State = #state{link = Link, route = Route = #route{guard = Guard, shared = Shared}, context = #{options := #{module := Module}}}) ->
-    atomics:put(Shared, ?HANDLED, hermod_link:received(Link)),
+read(State = #state{link = Link, route = Route = #{guard := Guard}, context = Context}) ->
+    #{options := #{module := Module}} = Context,
+    hermod_route:set_handled(Route, hermod_link:received(Link)),
     case hermod_link:next(Link, if State#state.is_set_up -> Guard; true -> hermod_guard:for_setup(Guard) end) of
         {more, Link1} ->
             give_credit(State#state{link = Link1});
@@ -298,22 +271,26 @@ admit(Signal, State = #state{protocol = Protocol, flow = Flow}) ->
         {hold, Flow1} -> State#state{flow = Flow1, held = Signal, was_held = true}
     end.
 
-handle(#signal{control = {result, ?SETUP_ID}, payload = Payload}, State = #state{is_set_up = false, protocol = Protocol}) ->
+handle(#{control := {result, ?SETUP_ID}, payload := Payload},
+       State = #state{is_set_up = false, protocol = Protocol}) ->
     case Protocol:setup_result(Payload) of
         {ok, Loaded} -> notify({set_up, State#state.route, Loaded}, State#state{is_set_up = true});
         {error, Why} -> break(Why, State)
     end;
-handle(Signal = #signal{has_handles = true, payload = {ok, Term}}, State = #state{route = Route, sweeps = Sweeps}) ->
-    {Local, Exports} = hermod_handles:from_wire(Term, Route#route.handles),
+handle(Signal = #{has_handles := true, payload := {ok, Term}},
+       State = #state{route = Route, sweeps = Sweeps}) ->
+    {Local, Exports} = hermod_handles:from_wire(Term, map_get(handles, Route)),
     {Receivers, _} = (State#state.protocol):receivers(Signal, State#state.protocol_state),
     Holders = lists:foldl(fun(Pid, H) -> hermod_holders:add_receiver(Pid, Exports, H) end, State#state.holders, Receivers -- [aliases]),
-    Noted = share(?HAD_HANDLES, 1, State#state{sweeps = hermod_sweeps:add(Exports, Sweeps), holders = Holders}),
-    deliver(Signal#signal{payload = {ok, Local}}, Noted);
+    hermod_route:set_had_handles(Route),
+    Noted = State#state{sweeps = hermod_sweeps:add(Exports, Sweeps), holders = Holders},
+    deliver(Signal#{payload := {ok, Local}}, Noted);
 handle(Signal, State) ->
     deliver(Signal, State).
 
 %% The receiver of a new proxy may pass it to a call at once, so callers learn of proxies beforehand.
-deliver(Signal = #signal{size = Size, has_pids = HasPids}, Before = #state{protocol = Protocol, link = Link, flow = Flow}) ->
+deliver(Signal = #{size := Size, has_pids := HasPids},
+        Before = #state{protocol = Protocol, link = Link, flow = Flow}) ->
     State = if HasPids -> command({has_proxies, true}, Before); true -> Before end,
     case hermod_flow:note_signal(Size, Link, Flow) of
         {ok, Flow1} ->
@@ -359,8 +336,8 @@ send(Frame, State = #state{frames = Frames}) -> State#state{frames = [Frames, Fr
 %% Small frames are merged into one binary. Many small pieces would take several times their size while they wait in the socket.
 flush(State = #state{frames = []}) ->
     State;
-flush(State = #state{frames = Frames, link = Link, flow = Flow, route = #route{shared = Shared}}) ->
+flush(State = #state{frames = Frames, link = Link, flow = Flow, route = Route}) ->
     Size = iolist_size(Frames),
-    atomics:add(Shared, ?SENT, Size),
+    hermod_route:add_sent(Route, Size),
     Data = if Size =< ?MERGED_BYTES -> iolist_to_binary(Frames); true -> Frames end,
     State#state{frames = [], link = hermod_link:send(Link, Data), flow = hermod_flow:note_sent(Size, Flow)}.

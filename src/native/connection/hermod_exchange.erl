@@ -6,9 +6,6 @@
 -module(hermod_exchange).
 -export([send/5, poll/1, read/4]).
 
--include("../hermod_call.hrl").
--include("../hermod_dist.hrl").
-
 -type deadline() :: hermod_deadline:deadline().
 
 -define(HEAD_BYTES, 9).            % of a request, without its length
@@ -58,15 +55,15 @@ failure(_) -> closed.
 %% ---- reading
 
 %% Returns the first bytes of an answer that comes quickly, or else an empty binary.
--spec poll(#loan{}) -> binary().
-poll(#loan{socket = Socket, route = #route{shared = Shared}}) ->
-    case atomics:get(Shared, ?POLL_DEBT) of
+-spec poll(hermod_claims:loan()) -> binary().
+poll(#{socket := Socket, route := Route}) ->
+    case hermod_route:poll_debt(Route) of
         Debt when Debt > ?MAX_DEBT ->
-            atomics:put(Shared, ?POLL_DEBT, Debt - 1),
+            hermod_route:set_poll_debt(Route, Debt - 1),
             <<>>;
         Debt ->
             Bytes = poll_until(Socket, erlang:monotonic_time(microsecond) + ?POLL_US),
-            atomics:put(Shared, ?POLL_DEBT, debt(Bytes, Debt)),
+            hermod_route:set_poll_debt(Route, debt(Bytes, Debt)),
             Bytes
     end.
 
@@ -86,9 +83,10 @@ poll_until(Socket, EndUs) ->
     end.
 
 %% Reads and checks the next answer. Buffer has the bytes that were read before, and Rest those after the answer.
--spec read(#loan{}, CallId :: pos_integer(), Buffer :: binary(), deadline()) ->
-          {#signal{} | malformed, After :: non_neg_integer(), Rest :: binary()} | malformed | timeout | closed.
-read(Loan = #loan{socket = Socket, route = #route{guard = Guard}}, Id, Buffer, Deadline) ->
+-spec read(hermod_claims:loan(), CallId :: pos_integer(), Buffer :: binary(), deadline()) ->
+          {hermod_guard:signal() | malformed, After :: non_neg_integer(), Rest :: binary()}
+          | malformed | timeout | closed.
+read(Loan = #{socket := Socket, route := #{guard := Guard}}, Id, Buffer, Deadline) ->
     case hermod_guard:answer_head(Buffer, Id, Guard) of
         {ok, Control, After, Size, Bytes} when byte_size(Bytes) >= Size ->
             <<Payload:Size/binary, Rest/binary>> = Bytes,

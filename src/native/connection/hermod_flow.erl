@@ -9,8 +9,6 @@
 -export([new/2, close/1, admit/3, has_capacity/1, give_credit/2, credit/1, refresh/1, end_poll/4, note_sent/2, note_signal/3]).
 -export_type([flow/0, when_full/0]).
 
--include("../hermod_dist.hrl").
-
 %% What happens to a signal whose receiver is full: it delays all later signals, it waits alone, or it was allowed before.
 -type when_full() :: hold | defer | deliver.
 
@@ -19,7 +17,7 @@
     account :: hermod_credit:account(),
     credit = 0 :: non_neg_integer(),            % the offset up to which the worker may send
     waited_ms :: non_neg_integer() | undefined, % how long the worker has waited for receivers; undefined while no timer runs
-    deferred = #{} :: #{[hermod_credit:receiver()] => queue:queue(#signal{})},
+    deferred = #{} :: #{[hermod_credit:receiver()] => queue:queue(hermod_guard:signal())},
     deferred_weight = 0 :: non_neg_integer(),
     sent = 0 :: non_neg_integer(),              % bytes sent to the worker
     unchecked = 0 :: non_neg_integer(),         % the total weight of the signals since the last check that the worker is reading
@@ -47,10 +45,11 @@ close(#flow{account = Account}) ->
 
 %% Decides whether a signal may go to its receivers now. refresh/1 returns a `deferred' signal later. After `hold',
 %% the connection keeps the signal, and stops reading until a poll admits it.
--spec admit(#signal{}, {[hermod_credit:receiver()], when_full()}, flow()) -> {ok | deferred | hold, flow()}.
+-spec admit(hermod_guard:signal(), {[hermod_credit:receiver()], when_full()}, flow()) ->
+          {ok | deferred | hold, flow()}.
 admit(Signal, {Receivers, defer}, Flow = #flow{deferred = Deferred}) when is_map_key(Receivers, Deferred) ->
     defer(Signal, Receivers, Flow);
-admit(Signal = #signal{size = Bytes}, {Receivers, WhenFull}, Flow = #flow{account = Account}) ->
+admit(Signal = #{size := Bytes}, {Receivers, WhenFull}, Flow = #flow{account = Account}) ->
     {Verdict, Account1} = hermod_credit:spend(Receivers, Bytes, Account),
     case {Verdict, WhenFull} of
         {wait, hold} -> {hold, start_polling(Flow#flow{account = Account1})};
@@ -65,7 +64,7 @@ defer(Signal, Receivers, Flow = #flow{deferred = Deferred, deferred_weight = Wei
     Queue = queue:in(Signal, maps:get(Receivers, Deferred, queue:new())),
     {deferred, Flow#flow{deferred = Deferred#{Receivers => Queue}, deferred_weight = Weight + weight(Signal)}}.
 
-weight(#signal{size = Bytes}) -> ?SIGNAL_WEIGHT + Bytes.
+weight(#{size := Bytes}) -> ?SIGNAL_WEIGHT + Bytes.
 
 -spec has_capacity(flow()) -> boolean().
 has_capacity(#flow{account = Account}) -> hermod_credit:lagging(Account) =:= [].
@@ -84,7 +83,7 @@ give_credit(Received, Flow = #flow{max_unread = Max, credit = Credit, account = 
 credit(#flow{credit = Credit}) -> Credit.
 
 %% Checks whether the receivers have caught up. Returns the deferred signals that they may get now.
--spec refresh(flow()) -> {[#signal{}], flow()}.
+-spec refresh(flow()) -> {[hermod_guard:signal()], flow()}.
 refresh(Flow = #flow{account = Account, deferred = Deferred}) ->
     Refreshed = Flow#flow{account = hermod_credit:refresh(Account), deferred = #{}},
     {Admitted, Flow1} = maps:fold(fun admit_deferred/3, {[], Refreshed}, Deferred),
@@ -93,7 +92,7 @@ refresh(Flow = #flow{account = Account, deferred = Deferred}) ->
 admit_deferred(Receivers, Queue, {Admitted, Flow = #flow{account = Account, deferred = Deferred, deferred_weight = Weight}}) ->
     case queue:out(Queue) of
         {{value, Signal}, Rest} ->
-            case hermod_credit:spend(Receivers, Signal#signal.size, Account) of
+            case hermod_credit:spend(Receivers, map_get(size, Signal), Account) of
                 {ok, Spent} ->
                     admit_deferred(Receivers, Rest, {[Signal | Admitted], Flow#flow{account = Spent, deferred_weight = Weight - weight(Signal)}});
                 {wait, Asked} ->

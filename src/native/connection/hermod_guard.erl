@@ -1,12 +1,14 @@
 %% @private
 %% Protects the VM from what a worker sends. This is the only module that creates terms or atoms from a worker's bytes.
 %%
-%% A frame has three possible outcomes. A valid frame becomes a #signal{}. If its payload is over a limit, the signal says so, and the worker keeps
+%% A frame has three possible outcomes. A valid frame becomes a signal().
+%% If its payload is over a limit, the signal says so, and the worker keeps
 %% running. If the frame is malformed, the worker has to be killed. Every check comes before the allocation that it protects.
 %%
 %% Other limits need state across frames. They are in hermod_credit (unread messages), hermod_signals (processes and monitors) and hermod_output (lines).
 -module(hermod_guard).
 -export([new/1, connected/2, peer/1, for_setup/1, frame_size/2, signal/2, oversized/2, answer_head/3, answer/3]).
+-export_type([signal/0]).
 -export_type([guard/0, control/0, payload/0, excess/0]).
 -dialyzer(no_improper_lists).
 
@@ -41,6 +43,16 @@
 -type payload() :: none | {ok, term()} | {refused, excess(), Tag :: term()}.
 -type excess() :: {max_result, pos_integer()} | {max_heap, pos_integer()} | {max_atoms, non_neg_integer()} | atom_table | fun_in_sandbox
                 | {max_funs, pos_integer()} | {max_processes, non_neg_integer()}.
+
+%% An accepted frame.
+-type signal() :: #{
+    control := control(),
+    payload := payload(),
+    size := non_neg_integer(), % of the decoded payload, in bytes
+    has_pids := boolean(),     % whether the payload has pids of the worker
+    has_handles := boolean(),
+    ids := [hermod_given:id()] % a sandboxed worker's pids, ports and references, except handles
+}.
 
 -define(DEFAULT_MAX_BYTES, (1 bsl 30)).
 -define(DEFAULT_MAX_HEAP, (256 bsl 20)). % sending and garbage collection copy a heap, so it costs several times its size
@@ -100,12 +112,12 @@ frame_size(<<_:7/binary, _/binary>>, _) -> malformed;
 frame_size(_, _) -> incomplete.
 
 %% Checks and decodes a frame without its length prefix.
--spec signal(binary(), guard()) -> #signal{} | malformed.
+-spec signal(binary(), guard()) -> signal() | malformed.
 signal(Frame, Guard) ->
     case control(Frame, Guard) of
         {Control, payload, <<?VERSION, _/binary>> = Payload} -> with_payload(Control, Payload, Guard);
-        {Control, none, <<>>} -> #signal{control = Control};
-        {refused, Excess} -> #signal{control = ignored, payload = {refused, Excess, undefined}};
+        {Control, none, <<>>} -> new_signal(Control, none);
+        {refused, Excess} -> new_signal(ignored, {refused, Excess, undefined});
         _ -> malformed
     end.
 
@@ -128,12 +140,12 @@ size_verdict(Size, Max) when Size > Max + ?CONTROL_BYTES -> oversized;
 size_verdict(_, _) -> ok.
 
 %% Like signal/2, for the term of an answer.
--spec answer(control(), binary() | oversized, guard()) -> #signal{} | malformed.
+-spec answer(control(), binary() | oversized, guard()) -> signal() | malformed.
 answer(Control, oversized, Guard = #guard{max_bytes = Max}) -> refuse(Control, <<>>, {max_result, Max}, Guard);
 answer(Control, Payload, Guard) -> with_payload(Control, Payload, Guard).
 
 %% Like signal/2, for the first bytes of a frame that frame_size/2 has found to be oversized.
--spec oversized(binary(), guard()) -> #signal{} | malformed.
+-spec oversized(binary(), guard()) -> signal() | malformed.
 oversized(Head, Guard = #guard{max_bytes = Max}) ->
     case control(Head, Guard) of
         {Control, payload, Payload} -> refuse(Control, Payload, {max_result, Max}, Guard);
@@ -147,15 +159,22 @@ with_payload(Control, Payload, Guard = #guard{max_bytes = MaxBytes, max_heap = M
     end.
 
 with_term(Control, _, {ok, Term, #{heap := Heap, binaries := Binaries, has_pids := HasPids, has_handles := HasHandles, ids := Ids}}, _) ->
-    checked(#signal{control = Control, payload = {ok, Term}, size = Heap + Binaries, has_pids = HasPids, has_handles = HasHandles,
-                    ids = [binary_to_term(<<?VERSION, Id/binary>>, [safe]) || Id <- maps:keys(Ids)]});
+    Decoded = [binary_to_term(<<?VERSION, Id/binary>>, [safe]) || Id <- maps:keys(Ids)],
+    checked(#{control => Control, payload => {ok, Term}, size => Heap + Binaries,
+              has_pids => HasPids, has_handles => HasHandles, ids => Decoded});
 with_term(Control, Payload, {refused, Excess}, Guard) ->
     refuse(Control, Payload, Excess, Guard);
 with_term(_, _, _, _) ->
     malformed.
 
-checked(Signal = #signal{control = {spawn, _, _, _, _, _, _}, payload = {ok, Arguments}}) when length(Arguments) =< 255 -> Signal;
-checked(#signal{control = {spawn, _, _, _, _, _, _}}) -> malformed;
+new_signal(Control, Payload) ->
+    #{control => Control, payload => Payload, size => 0, has_pids => false, has_handles => false,
+      ids => []}.
+
+checked(Signal = #{control := {spawn, _, _, _, _, _, _}, payload := {ok, Arguments}})
+        when length(Arguments) =< 255 ->
+    Signal;
+checked(#{control := {spawn, _, _, _, _, _, _}}) -> malformed;
 checked(Signal) -> Signal.
 
 refuse(Control = {send, _}, <<?VERSION, ?SMALL_TUPLE_EXT, 2, Elements/binary>>, Excess, Guard) ->
@@ -164,9 +183,9 @@ refuse(Control = {send, _}, <<?VERSION, ?SMALL_TUPLE_EXT, 2, Elements/binary>>, 
         {ok, First, _} -> First;
         _ -> undefined
     end,
-    #signal{control = Control, payload = {refused, Excess, Tag}};
+    new_signal(Control, {refused, Excess, Tag});
 refuse(Control, _, Excess, _) ->
-    #signal{control = Control, payload = {refused, Excess, undefined}}.
+    new_signal(Control, {refused, Excess, undefined}).
 
 %% ---- control messages
 

@@ -8,8 +8,6 @@
 -export([connect/4, received/1, add/2, next/2, send/2, unsent/1]).
 -export_type([link/0]).
 
--include("../hermod_dist.hrl").
-
 -record(link, {
     socket :: port(),
     mode = chunks :: mode(),
@@ -24,7 +22,7 @@
     chunks
   | large                                % the socket collects one frame in its own memory, which avoids a copy
   | {large, Frame :: binary()}
-  | {skipping, #signal{}, Left :: non_neg_integer()}. % an oversized frame
+  | {skipping, hermod_guard:signal(), Left :: non_neg_integer()}. % an oversized frame
 
 -define(HANDSHAKE_MS, 5000).
 -define(CHUNK_BYTES, 65536).
@@ -65,7 +63,7 @@ add(Chunk, Link = #link{buffer = <<>>, chunks_asked = Asked}) -> Link#link{buffe
 add(Chunk, Link = #link{buffer = Buffer, chunks_asked = Asked}) -> Link#link{buffer = iolist_to_binary([Buffer, Chunk]), chunks_asked = Asked - 1}.
 
 %% Returns the next signal, or `more' if it has not arrived yet. The socket then sends a message when there is more data.
--spec next(link(), hermod_guard:guard()) -> {#signal{} | more | malformed, link()}.
+-spec next(link(), hermod_guard:guard()) -> {hermod_guard:signal() | more | malformed, link()}.
 next(Link = #link{mode = chunks, buffer = Buffer, received = Received}, Guard) ->
     case hermod_guard:frame_size(Buffer, Guard) of
         {ok, Size} when byte_size(Buffer) >= 4 + Size ->

@@ -7,9 +7,6 @@
 -export([receivers/2, signal/3, info/2, release_frame/1, take_back_frame/2, credit_frame/1]).
 -export([resume/1, schedulers/0]).
 
--include("../hermod_call.hrl").
--include("../hermod_dist.hrl").
-
 -record(state, {
     home = node() :: node(),
     child :: pos_integer(),
@@ -61,7 +58,7 @@ close(_) -> ok.
 
 %% ---- calls
 
--spec before_call(hermod_children:child(), #loan{}, hermod_deadline:deadline()) -> ok.
+-spec before_call(hermod_children:child(), hermod_claims:loan(), hermod_deadline:deadline()) -> ok.
 before_call(#{claims := Claims}, Loan, Deadline) -> hermod_order:await_library(Claims, Loan, Deadline).
 
 -spec request(pos_integer(), pid(), iodata()) -> iodata().
@@ -75,26 +72,27 @@ resume(Id) -> [<<$R, Id:64>>].
 -spec encode(term(), #state{}) -> iodata().
 encode(Term, _) -> erlang:term_to_iovec(Term).
 
--spec localize(#signal{}, #state{}) -> {hermod_guard:payload(), result()}.
-localize(#signal{payload = Payload}, State) -> {Payload, {[], State}}.
+-spec localize(hermod_guard:signal(), #state{}) -> {hermod_guard:payload(), result()}.
+localize(#{payload := Payload}, State) -> {Payload, {[], State}}.
 
 %% ---- questions
 
 %% A thread waits for the answer to its send, so deferring the message delays only that thread.
--spec receivers(#signal{}, #state{}) -> {[pid()], hermod_flow:when_full()}.
-receivers(#signal{control = {question, 0}, payload = Payload, size = Size}, #state{sends_left = Left})
+-spec receivers(hermod_guard:signal(), #state{}) -> {[pid()], hermod_flow:when_full()}.
+receivers(#{control := {question, 0}, payload := Payload, size := Size}, #state{sends_left = Left})
         when Left > 0, Size =< ?SEND_AHEAD_BYTES ->
     {hermod_nif_questions:receivers(Payload), deliver};
-receivers(#signal{payload = Payload}, _) ->
+receivers(#{payload := Payload}, _) ->
     {hermod_nif_questions:receivers(Payload), defer}.
 
--spec signal(#signal{}, boolean(), #state{}) -> result().
-signal(#signal{control = {question, Id}, payload = {refused, Excess, _}}, _, State) ->
+-spec signal(hermod_guard:signal(), boolean(), #state{}) -> result().
+signal(#{control := {question, Id}, payload := {refused, Excess, _}}, _, State) ->
     Warning = {warn, "a message or question of the library was refused: ~ts", [hermod_text:explain(Excess)]},
     {[Warning | [frame(<<$N, Id:64>>) || Id > 0]], State};
-signal(#signal{control = {question, Id}}, _, State = #state{home = Home}) when Home =/= node() ->
+signal(#{control := {question, Id}}, _, State = #state{home = Home}) when Home =/= node() ->
     {[renamed | answer(Id, false)], State};
-signal(Signal = #signal{control = {question, Id}, payload = {ok, Question}, size = Size}, HasCapacity, State) ->
+signal(Signal = #{control := {question, Id}, payload := {ok, Question}, size := Size}, HasCapacity,
+       State) ->
     {Answer, Questions} = hermod_nif_questions:answer(Question, Size, State#state.questions),
     State1 = #state{sends_left = Left, child = Child} = State#state{questions = Questions},
     case Question of
@@ -105,7 +103,9 @@ signal(Signal = #signal{control = {question, Id}, payload = {ok, Question}, size
         {monitor, _} when Answer =:= system_limit ->
             {[{warn, "a monitor was refused: ~ts", [hermod_text:explain(monitors)]} | answer(Id, false)], State1};
         {term_to_binary, Term} -> % the library may send encoded handles back
-            {[{give, Term} | answer(Id, Answer)], if Signal#signal.has_handles -> hold_encoded(Term, State1); true -> State1 end};
+            #{has_handles := HasHandles} = Signal,
+            State2 = if HasHandles -> hold_encoded(Term, State1); true -> State1 end,
+            {[{give, Term} | answer(Id, Answer)], State2};
         {echo, _} ->
             {[{give, Answer} | answer(Id, element(1, hermod_handles:to_wire(Answer, Child)))], State1};
         _ ->
@@ -128,7 +128,8 @@ hold_encoded(Term, State = #state{encoded = Encoded}) ->
         _ -> State#state{encoded = maps:merge(Encoded, Held)}
     end.
 
-running_calls(#state{claims = Claims}) -> [Id || #claim{call = #call{id = Id}} <- hermod_claims:all(Claims)].
+running_calls(#state{claims = Claims}) ->
+    [Id || #{call := #{id := Id}} <- hermod_claims:all(Claims)].
 
 check_encoded_later(State = #state{encoded = Encoded}) when map_size(Encoded) > 0 ->
     erlang:send_after(?ENCODED_MS, self(), {?MODULE, check_encoded}),

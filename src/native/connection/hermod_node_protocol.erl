@@ -6,7 +6,6 @@
 -export([handshake/3, init/2, setup_result/1, close/1, before_call/3, request/3, encode/2, localize/2]).
 -export([receivers/2, signal/3, info/2, release_frame/1, take_back_frame/2, credit_frame/1]).
 
--include("../hermod_call.hrl").
 -include("../hermod_dist.hrl").
 
 -type signals() :: hermod_signals:signals().
@@ -72,8 +71,9 @@ close(Signals) -> hermod_signals:close(Signals).
 
 %% ---- calls
 
--spec before_call(hermod_children:child(), #loan{}, hermod_deadline:deadline()) -> ok.
-before_call(#{servers := Servers}, #loan{route = Route}, Deadline) -> hermod_order:await_messages(Servers, Route, Deadline).
+-spec before_call(hermod_children:child(), hermod_claims:loan(), hermod_deadline:deadline()) -> ok.
+before_call(#{servers := Servers}, #{route := Route}, Deadline) ->
+    hermod_order:await_messages(Servers, Route, Deadline).
 
 %% Builds a spawn request for erpc:execute_call/4 from the encoded list of its arguments.
 -spec request(non_neg_integer(), pid(), iodata()) -> iodata().
@@ -91,7 +91,7 @@ leader(Caller) ->
 -spec encode(term(), signals()) -> iodata().
 encode(Term, Signals) -> hermod_signals:encode(Term, Signals).
 
--spec localize(#signal{}, signals()) -> {hermod_guard:payload(), result()}.
+-spec localize(hermod_guard:signal(), signals()) -> {hermod_guard:payload(), result()}.
 localize(Signal, Signals) ->
     {Payload, Signals1} = hermod_signals:localize(Signal, Signals),
     {Payload, hermod_signals:take_commands(Signals1)}.
@@ -99,13 +99,13 @@ localize(Signal, Signals) ->
 %% ---- signals
 
 %% The worker has one thread that sends, and its signals have to stay in order.
--spec receivers(#signal{}, signals()) -> {[hermod_credit:receiver()], hold}.
+-spec receivers(hermod_guard:signal(), signals()) -> {[hermod_credit:receiver()], hold}.
 receivers(Signal, Signals) -> {hermod_signals:receivers(Signal, Signals), hold}.
 
--spec signal(#signal{}, boolean(), signals()) -> result().
-signal(#signal{control = {send, Self}, payload = {ok, {ping, _}}}, _, Signals) when Self =:= self() ->
+-spec signal(hermod_guard:signal(), boolean(), signals()) -> result().
+signal(#{control := {send, Self}, payload := {ok, {ping, _}}}, _, Signals) when Self =:= self() ->
     {[alive], Signals};
-signal(#signal{control = {Kind, _}}, _, Signals) when Kind =:= result; Kind =:= question ->
+signal(#{control := {Kind, _}}, _, Signals) when Kind =:= result; Kind =:= question ->
     {[protocol_error], Signals};
 signal(Signal, _, Signals) ->
     hermod_signals:take_commands(hermod_signals:handle(Signal, Signals)).

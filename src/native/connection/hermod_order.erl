@@ -4,48 +4,48 @@
 -module(hermod_order).
 -export([await_messages/3, await_library/3]).
 
--include("../hermod_call.hrl").
-
 -define(DEAD_CALL_US, 1000000). % an ordinary NIF should take a millisecond, and one that hangs must not block all calls
 
 %% Waits until the connection has sent the caller's earlier messages to the worker's servers.
--spec await_messages(Servers :: [atom()], #route{}, hermod_deadline:deadline()) -> ok.
+-spec await_messages(Servers :: [atom()], hermod_route:route(), hermod_deadline:deadline()) -> ok.
 await_messages([], _, _) ->
     ok;
-await_messages(Servers, Route = #route{connection = Connection}, Deadline) ->
+await_messages(Servers, Route = #{connection := Connection}, Deadline) ->
     Busy = [Proxy || Name <- Servers, Proxy <- [whereis(Name)], is_pid(Proxy), not is_idle(Proxy)],
     lists:foreach(fun(Proxy) -> hermod_proxy:flush(Proxy, hermod_deadline:time_left(Deadline)) end, Busy),
     case is_idle(Connection) of
         true -> ok;
-        false -> _ = hermod_connection:ask(Route, flush, Deadline), ok
+        false -> _ = hermod_route:ask(Route, flush, Deadline), ok
     end.
 
 is_idle(Pid) -> process_info(Pid, [message_queue_len, status]) =:= [{message_queue_len, 0}, {status, waiting}].
 
 %% Waits for what code that was written for the VM relies on. There the destructor of a collected resource runs
 %% before the next call, and no process exits inside an ordinary NIF.
--spec await_library(hermod_claims:claims(), #loan{}, hermod_deadline:deadline()) -> ok.
-await_library(Claims, Loan = #loan{route = Route = #route{handles = Handles}}, Deadline) ->
+-spec await_library(hermod_claims:claims(), hermod_claims:loan(), hermod_deadline:deadline()) -> ok.
+await_library(Claims, Loan = #{route := Route = #{handles := Handles}}, Deadline) ->
     case other_calls(Claims, Loan) of
         [] ->
             case hermod_handles:may_be_collected(Handles) of
-                true -> _ = hermod_connection:ask(Route, sweep_latest, Deadline), ok;
+                true -> _ = hermod_route:ask(Route, sweep_latest, Deadline), ok;
                 false -> ok
             end;
         Others ->
-            await_ends([Claim || Claim = #claim{call = #call{class = 0, caller = Pid}} <- Others, not is_process_alive(Pid)],
+            await_ends([Claim || Claim = #{call := #{class := 0, caller := Pid}} <- Others,
+                                 not is_process_alive(Pid)],
                        Claims, Deadline)
     end.
 
-other_calls(Claims, #loan{key = Own, route = #route{number = Number}}) ->
+other_calls(Claims, #{key := Own, route := #{number := Number}}) ->
     case hermod_claims:count(Claims) of
         1 -> [];
-        _ -> [Claim || Claim = #claim{key = Key, worker = Worker} <- hermod_claims:all(Claims), Worker =:= Number, Key =/= Own]
+        _ -> [Claim || Claim = #{key := Key, worker := Worker} <- hermod_claims:all(Claims),
+                       Worker =:= Number, Key =/= Own]
     end.
 
 await_ends([], _, _) ->
     ok;
-await_ends(Dead = [Claim = #claim{since_us = Since} | Others], Claims, Deadline) ->
+await_ends(Dead = [Claim = #{since_us := Since} | Others], Claims, Deadline) ->
     IsRecent = erlang:monotonic_time(microsecond) < Since + ?DEAD_CALL_US,
     case IsRecent andalso hermod_deadline:time_left(Deadline) > 0 andalso lists:member(Claim, hermod_claims:all(Claims)) of
         true -> pause(), await_ends(Dead, Claims, Deadline);

@@ -7,9 +7,6 @@
 -export([of_options/1]).
 -export_type([command/0, loaded/0]).
 
--include("../hermod_call.hrl").
--include("../hermod_dist.hrl").
-
 -type command() ::
     {frame, iodata()}                  % send this to the worker
   | {give, term()}                     % a sandboxed worker may use the pids and references in this term
@@ -32,16 +29,18 @@
 -callback close(State :: term()) -> ok.
 
 %% These two run in the caller.
--callback before_call(hermod_children:child(), #loan{}, hermod_deadline:deadline()) -> ok.
+-callback before_call(hermod_children:child(), hermod_claims:loan(), hermod_deadline:deadline()) ->
+          ok.
 -callback request(Id :: pos_integer(), Caller :: pid(), Encoded :: iodata()) -> iodata().
 
 %% These two translate the pids in a call's arguments and in its result.
 -callback encode(term(), State :: term()) -> iodata().
--callback localize(#signal{}, State) -> {hermod_guard:payload(), {[command()], State}}.
+-callback localize(hermod_guard:signal(), State) -> {hermod_guard:payload(), {[command()], State}}.
 
 %% Returns the processes whose mailboxes may get the signal's payload, and what to do while one of them is full.
--callback receivers(#signal{}, State :: term()) -> {[hermod_credit:receiver()], hermod_flow:when_full()}.
--callback signal(#signal{}, HasCapacity :: boolean(), State) -> {[command()], State}.
+-callback receivers(hermod_guard:signal(), State :: term()) ->
+          {[hermod_credit:receiver()], hermod_flow:when_full()}.
+-callback signal(hermod_guard:signal(), HasCapacity :: boolean(), State) -> {[command()], State}.
 %% Handles any other message to the connection.
 -callback info(term(), State) -> {[command()], State}.
 

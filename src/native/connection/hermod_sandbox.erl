@@ -5,21 +5,19 @@
 -module(hermod_sandbox).
 -export([judge/3]).
 
--include("../hermod_dist.hrl").
-
 -define(QUESTIONS, [alive, existing_atom, make_ref, now, unique_integer, phash2, term_to_binary, print, inflate, echo, getenv, monitor, demonitor]).
 
 %% Decides whether the sandbox allows a signal. Module is the native code's module. The returned text completes the sentence "the worker ...".
--spec judge(#signal{}, module(), hermod_given:given()) -> ok | {forbidden, binary()}.
+-spec judge(hermod_guard:signal(), module(), hermod_given:given()) -> ok | {forbidden, binary()}.
 judge(Signal, Module, Given) ->
     case judge_signal(Signal, Module, Given) of
         ok -> ok;
         {forbidden, Text} -> {forbidden, hermod_text:printable(unicode:characters_to_binary(Text))}
     end.
 
-judge_signal(#signal{payload = {refused, fun_in_sandbox, _}}, _, _) ->
+judge_signal(#{payload := {refused, fun_in_sandbox, _}}, _, _) ->
     {forbidden, "sent a fun"};
-judge_signal(#signal{control = Control, payload = Payload, ids = Ids}, Module, Given) ->
+judge_signal(#{control := Control, payload := Payload, ids := Ids}, Module, Given) ->
     case {judge(Control, Payload, Module, Given), [Id || Id <- Ids, not may_use(Id, Given)]} of
         {ok, []} -> ok;
         {ok, [Id | _]} -> {forbidden, io_lib:format("sent ~p, which it was not given", [Id])};

@@ -56,13 +56,13 @@ send(Control, Payload, Signals) -> command({frame, hermod_frames:frame(Control, 
 %% ---- terms
 
 %% Returns the payload of a signal, with the worker's pids replaced by proxies.
--spec localize(#signal{}, signals()) -> {hermod_guard:payload(), signals()}.
-localize(#signal{payload = {ok, Term}, has_pids = true}, Signals = #signals{proxies = Proxies}) ->
+-spec localize(hermod_guard:signal(), signals()) -> {hermod_guard:payload(), signals()}.
+localize(#{payload := {ok, Term}, has_pids := true}, Signals = #signals{proxies = Proxies}) ->
     case hermod_proxies:to_vm(Term, processes_left(Signals), Proxies) of
         {ok, Local, New, Proxies1} -> {{ok, Local}, monitor_targets(New, Signals#signals{proxies = Proxies1})};
         full -> {{refused, {max_processes, Signals#signals.max_processes}, case Term of {Tag, _} -> Tag; _ -> undefined end}, Signals}
     end;
-localize(#signal{payload = Payload}, Signals) ->
+localize(#{payload := Payload}, Signals) ->
     {Payload, Signals}.
 
 %% Encodes a term for the worker, with proxies replaced by the worker's own pids.
@@ -93,16 +93,17 @@ may_monitor(#signals{max_processes = Max, proxies = Proxies, monitors = Monitors
 
 %% Returns the processes whose mailboxes may get the signal's payload. One reply to an alias per pending call is not
 %% counted, since its caller is waiting for it.
--spec receivers(#signal{}, signals()) -> [hermod_credit:receiver()].
-receivers(#signal{control = {send, Alias}, payload = {ok, {[alias | Alias], _}}}, #signals{replies_due = Due}) when Due > 0 ->
+-spec receivers(hermod_guard:signal(), signals()) -> [hermod_credit:receiver()].
+receivers(#{control := {send, Alias}, payload := {ok, {[alias | Alias], _}}},
+          #signals{replies_due = Due}) when Due > 0 ->
     [];
-receivers(#signal{control = {Kind, To}}, _) when Kind =:= send; Kind =:= exit ->
+receivers(#{control := {Kind, To}}, _) when Kind =:= send; Kind =:= exit ->
     case resolve(To) of
         undefined -> [];
         Alias when is_reference(Alias) -> [aliases];
         Pid -> [Pid]
     end;
-receivers(#signal{control = {down, Target, _}}, #signals{proxies = Proxies}) ->
+receivers(#{control := {down, Target, _}}, #signals{proxies = Proxies}) ->
     case hermod_proxies:find(Target, Proxies) of
         undefined -> [];
         Proxy -> hermod_proxies:links(Proxy, Proxies)
@@ -121,15 +122,16 @@ resolve(To) when node(To) =/= node(); To =:= self() ->
 resolve(To) ->
     To.
 
--spec handle(#signal{}, signals()) -> signals().
-handle(Signal = #signal{control = {down, _, Ref}}, Signals = #signals{lookups = Lookups}) when is_map_key(Ref, Lookups) ->
+-spec handle(hermod_guard:signal(), signals()) -> signals().
+handle(Signal = #{control := {down, _, Ref}}, Signals = #signals{lookups = Lookups})
+        when is_map_key(Ref, Lookups) ->
     {Name, Lookups1} = maps:take(Ref, Lookups),
     looked_up(Name, Signal, Signals#signals{lookups = Lookups1});
-handle(#signal{control = ignored, payload = {refused, Excess, _}}, Signals) ->
+handle(#{control := ignored, payload := {refused, Excess, _}}, Signals) ->
     refused("a signal from the worker", Excess, Signals);
-handle(#signal{control = ignored}, Signals) ->
+handle(#{control := ignored}, Signals) ->
     Signals;
-handle(Signal = #signal{control = Control, size = Size}, Signals) ->
+handle(Signal = #{control := Control, size := Size}, Signals) ->
     {Payload, Signals1} = localize(Signal, Signals),
     handle(Control, Payload, Size, Signals1).
 
@@ -260,7 +262,8 @@ look_up(Name, Signals = #signals{lookups = Lookups}) ->
     Request = {?SPAWN_REQUEST, Ref, self(), self(), {erpc, execute_call, 4}, [monitor, {reply, error_only}]},
     send(Request, [0, erlang, whereis, [Name]], Signals#signals{lookups = Lookups#{Ref => Name}}).
 
-looked_up(Name, #signal{payload = {ok, {_, return, Pid}}, has_pids = true}, Signals = #signals{proxies = Proxies, servers = Servers}) when is_pid(Pid) ->
+looked_up(Name, #{payload := {ok, {_, return, Pid}}, has_pids := true},
+          Signals = #signals{proxies = Proxies, servers = Servers}) when is_pid(Pid) ->
     {ok, New, Proxies1} = hermod_proxies:ensure([Pid], 1, Proxies),
     Proxy = hermod_proxies:find(Pid, Proxies1),
     command({server, Name, Proxy}, monitor_targets(New, Signals#signals{proxies = Proxies1, servers = Servers#{Proxy => Name}}));

@@ -4,8 +4,6 @@
 -module(hermod_crash).
 -export([save/5, note/2, take_os_pid/1]).
 
--include("../hermod_call.hrl").
-
 -define(SAVE_MS, 5000).
 
 -spec note(hermod:reason(), OsPid :: non_neg_integer()) -> ok.
@@ -22,13 +20,14 @@ take_os_pid(Reason) ->
     end.
 
 %% Another process writes the file, so a slow disk does not extend the call's timeout.
--spec save(hermod_children:child(), #call{}, [term()], hermod:reason(), OsPid :: non_neg_integer()) -> ok.
+-spec save(hermod_children:child(), hermod_call_info:call(), [term()], hermod:reason(),
+           OsPid :: non_neg_integer()) -> ok.
 save(#{options := #{save_crashes := false}}, _, _, _, _) ->
     ok;
-save(_, #call{is_setup = IsSetup}, _, Reason, _)
+save(_, #{is_setup := IsSetup}, _, Reason, _)
         when IsSetup; Reason =:= stopped; Reason =:= timeout; Reason =:= stale_handle ->
     ok;
-save(Child, Call = #call{kind = Kind, deadline = Deadline}, Arguments, Reason, OsPid) ->
+save(Child, Call = #{kind := Kind, deadline := Deadline}, Arguments, Reason, OsPid) ->
     Ms = if Kind =:= stream -> ?SAVE_MS; true -> min(?SAVE_MS, hermod_deadline:time_left(Deadline)) end,
     try spawn_monitor(fun() -> write(Child, describe(Child, Call, Arguments, Reason, OsPid)) end) of
         {_, Monitor} -> receive {'DOWN', Monitor, _, _, _} -> ok after Ms -> demonitor(Monitor, [flush]), ok end
@@ -44,12 +43,12 @@ describe(Child = #{name := Name, pool := Pool, options := Options}, Call, Argume
       sandbox => Sandbox =/= false, memory_limit => if is_integer(Limit) -> Limit; true -> infinity end,
       reason => Reason, os_pid => OsPid, time => os:system_time(second)}.
 
-function(#{is_nif := true}, #call{function = Function}) ->
+function(#{is_nif := true}, #{function := Function}) ->
     {nif, Function};
-function(_, #call{kind = stream, function = Exported}) ->
+function(_, #{kind := stream, function := Exported}) ->
     <<"stream ", Function/binary>> = atom_to_binary(Exported),
     {stream, binary_to_atom(Function)};
-function(_, #call{function = Function}) ->
+function(_, #{function := Function}) ->
     {call, Function}.
 
 write(#{output := Output, options := #{save_crashes := Folder}}, Saved) ->

@@ -2,26 +2,20 @@
 %% The process that owns one call socket of a worker. It does the waiting that the pool must not do: it opens
 %% the socket, and replaces it after an abandoned call. docs/native/call-sockets.md has the protocol.
 %%
-%% The pool receives {hermod_lending, {opened, Owner, #loan{}}} for each new socket.
+%% The pool receives {hermod_lending, {opened, Owner, Loan}} for each new socket.
 -module(hermod_call_socket).
 -behaviour(gen_server).
 
--export([listener/2, reveal/1, start_link/4, replace/2]).
+-export([start_link/4, replace/2]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2]).
--export_type([listener/0]).
-
--include("../hermod_call.hrl").
-
-%% A worker's address and cookie. The array keeps the cookie out of crash reports; a fun would not survive a code upgrade.
--opaque listener() :: {Address :: string(), Cookie :: atomics:atomics_ref()}.
 
 -record(state, {
     pool = self() :: pid(),
-    route :: #route{},
-    listener :: listener(),
+    route :: hermod_route:route(),
+    listener :: hermod_listener:listener(),
     index :: non_neg_integer(),
     patience_ms :: pos_integer() | optional,
-    loan :: #loan{} | undefined
+    loan :: hermod_claims:loan() | undefined
 }).
 
 -define(RETRY_MS, 100).
@@ -29,19 +23,10 @@
 -define(READ_BYTES, 4096).
 -define(SEND_BUFFER_BYTES, (4 bsl 20)). % the system may grant less
 
--spec listener(Address :: string(), Cookie :: string()) -> listener().
-listener(Address, Cookie) ->
-    Array = atomics:new(length(Cookie), []),
-    lists:foreach(fun({Index, Byte}) -> atomics:put(Array, Index, Byte) end, lists:enumerate(Cookie)),
-    {Address, Array}.
-
--spec reveal(listener()) -> {Address :: string(), Cookie :: binary()}.
-reveal({Address, Array}) ->
-    {Address, << <<(atomics:get(Array, Index))>> || Index <- lists:seq(1, map_get(size, atomics:info(Array))) >>}.
-
 %% If the worker does not accept the socket within PatienceMs, it is killed. If it does not accept an
 %% `optional' one, this process exits normally.
--spec start_link(#route{}, listener(), Index :: non_neg_integer(), PatienceMs :: pos_integer() | optional) -> pid().
+-spec start_link(hermod_route:route(), hermod_listener:listener(), Index :: non_neg_integer(),
+                 PatienceMs :: pos_integer() | optional) -> pid().
 start_link(Route, Listener, Index, PatienceMs) ->
     State = #state{route = Route, listener = Listener, index = Index, patience_ms = PatienceMs},
     {ok, Pid} = gen_server:start_link(?MODULE, State, []),
@@ -58,13 +43,13 @@ init(State) -> {ok, State, {continue, open}}.
 handle_call(_, _, State) -> {reply, {error, unknown_call}, State}.
 
 -spec handle_cast({replace, pos_integer()}, #state{}) -> {noreply, #state{}, {continue, open}}.
-handle_cast({replace, Id}, State = #state{loan = #loan{key = Key, socket = Socket}, route = Route}) ->
+handle_cast({replace, Id}, State = #state{loan = #{key := Key, socket := Socket}, route = Route}) ->
     _ = socket:shutdown(Socket, write),
     Own = copy(Socket),
     discard_input(Own),
     close(Socket),
     close(Own),
-    _ = hermod_connection:ask(Route, {closed, Key, Id}, infinity),
+    _ = hermod_route:ask(Route, {closed, Key, Id}, infinity),
     {noreply, State, {continue, open}}.
 
 %% A suspended caller would stay the socket's reader, and keep this process from reading. So this process reads a
@@ -98,19 +83,19 @@ handle_continue(open, State = #state{patience_ms = Ms}) -> open(hermod_deadline:
 open(Deadline, State = #state{pool = Pool, route = Route}) ->
     case {connect(Deadline, State), hermod_deadline:time_left(Deadline)} of
         {{ok, Socket}, _} ->
-            Loan = #loan{key = erlang:unique_integer([positive, monotonic]), socket = Socket, route = Route},
-            hermod_connection:tell(Route, {opened, Loan#loan.key}),
+            Loan = #{key := Key} = hermod_claims:new_loan(Socket, Route),
+            hermod_route:tell(Route, {opened, Key}),
             Pool ! {hermod_lending, {opened, self(), Loan}},
             {noreply, State#state{loan = Loan}};
         {_, infinity} ->
             timer:sleep(?RETRY_MS),
             {stop, normal, State};
         {{no_descriptor, _} = Problem, _} -> % not the worker's fault
-            hermod_connection:tell(Route, Problem),
+            hermod_route:tell(Route, Problem),
             timer:sleep(?NO_DESCRIPTOR_MS),
             handle_continue(open, State);
         {{error, Reason}, 0} ->
-            hermod_worker:kill(Route#route.worker, {no_connection, Reason}),
+            hermod_worker:kill(map_get(worker, Route), {no_connection, Reason}),
             {noreply, State};
         _ ->
             timer:sleep(?RETRY_MS),
@@ -133,7 +118,7 @@ connect(Deadline, State) ->
     end.
 
 shake_hands(Socket, Deadline, #state{listener = Listener, index = Index}) ->
-    {Address, Cookie} = reveal(Listener),
+    {Address, Cookie} = hermod_listener:reveal(Listener),
     {Ours, Theirs} = split_binary(Cookie, byte_size(Cookie) div 2),
     {local, Path} = hermod_system:socket_address(Address),
     ok = socket:connect(Socket, #{family => local, path => hermod_system:file_bytes(Path)}, hermod_deadline:time_left(Deadline)),

@@ -4,7 +4,6 @@
 -export([new/2, find/2, of_worker/2, claimed/2, set_status/3, open/5, take/2, close/3, close_all/1, offer/3]).
 -export_type([sockets/0]).
 
--include("../hermod_call.hrl").
 -include("hermod_call_sockets.hrl").
 
 -record(sockets, {
@@ -30,15 +29,16 @@ of_worker(Number, #sockets{by_key = ByKey}) -> [Socket || Socket <- maps:values(
 %% Returns the worker's sockets with a running call.
 -spec claimed(pos_integer(), sockets()) -> [#socket{}].
 claimed(Number, Sockets = #sockets{claims = Claims}) ->
-    [Socket || Socket = #socket{loan = #loan{key = Key}} <- of_worker(Number, Sockets), hermod_claims:is_claimed(Key, Claims)].
+    [Socket || Socket = #socket{loan = #{key := Key}} <- of_worker(Number, Sockets), hermod_claims:is_claimed(Key, Claims)].
 
 -spec set_status(#socket{}, socket_status(), sockets()) -> sockets().
-set_status(Socket = #socket{loan = #loan{key = Key}}, Status, Sockets = #sockets{by_key = ByKey}) ->
+set_status(Socket = #socket{loan = #{key := Key}}, Status, Sockets = #sockets{by_key = ByKey}) ->
     Sockets#sockets{by_key = ByKey#{Key => Socket#socket{status = Status}}}.
 
 %% Opens one socket of a class at a time, up to Max.
--spec open(#route{}, hermod_call_socket:listener(), hermod_claims:class(), Max :: pos_integer(), sockets()) -> sockets().
-open(Route = #route{number = Number}, Listener, Class, Max, Sockets = #sockets{by_key = ByKey, patience_ms = PatienceMs}) ->
+-spec open(hermod_route:route(), hermod_listener:listener(), hermod_claims:class(),
+           Max :: pos_integer(), sockets()) -> sockets().
+open(Route = #{number := Number}, Listener, Class, Max, Sockets = #sockets{by_key = ByKey, patience_ms = PatienceMs}) ->
     All = of_worker(Number, Sockets),
     Statuses = [Status || #socket{class = C, status = Status} <- All, C =:= Class],
     case length(Statuses) < Max andalso not lists:member(opening, Statuses) of
@@ -54,10 +54,10 @@ open(Route = #route{number = Number}, Listener, Class, Max, Sockets = #sockets{b
     end.
 
 %% Removes the socket of this owner, and any claim of it.
--spec take(Owner :: pid(), sockets()) -> {#socket{}, [#claim{}], sockets()} | error.
+-spec take(Owner :: pid(), sockets()) -> {#socket{}, [hermod_claims:claim()], sockets()} | error.
 take(Owner, Sockets = #sockets{by_key = ByKey, claims = Claims}) ->
     case lists:keyfind(Owner, #socket.owner, maps:values(ByKey)) of
-        Socket = #socket{loan = #loan{key = Key}} -> {Socket, hermod_claims:take(Key, Claims), Sockets#sockets{by_key = maps:remove(Key, ByKey)}};
+        Socket = #socket{loan = #{key := Key}} -> {Socket, hermod_claims:take(Key, Claims), Sockets#sockets{by_key = maps:remove(Key, ByKey)}};
         Socket = #socket{} -> {Socket, [], Sockets#sockets{by_key = maps:remove(Owner, ByKey)}};
         false -> error
     end.

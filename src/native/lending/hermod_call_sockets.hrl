@@ -9,5 +9,5 @@
     class :: hermod_claims:class(),
     index :: non_neg_integer(),
     status = opening :: socket_status(),
-    loan :: #loan{} | undefined
+    loan :: hermod_claims:loan() | undefined
 }).

@@ -3,24 +3,23 @@
 -module(hermod_deadlock).
 -export([find/4]).
 
--include("../hermod_call.hrl").
-
 %% `open' workers take any call, now or soon. A `replaced' one may keep its successor from starting.
 -type workers() :: #{Number :: pos_integer() => {open | replaced | isolated, IsInCallback :: boolean()}}.
 
 -define(MAX_DEPTH, 4). % of a chain of processes that wait for each other
 
 %% Returns the newest such call.
--spec find(Waiting :: [#call{}], [#claim{}], workers(), Size :: pos_integer()) -> #call{} | none.
+-spec find(Waiting :: [hermod_call_info:call()], [hermod_claims:claim()], workers(),
+           Size :: pos_integer()) -> hermod_call_info:call() | none.
 find(Waiting, Claims, Workers, Size) ->
-    Awaited = maps:from_list([{Owner, Call} || Call = #call{owner = Owner, kind = Kind, is_nested = IsNested} <- Waiting,
+    Awaited = maps:from_list([{Owner, Call} || Call = #{owner := Owner, kind := Kind, is_nested := IsNested} <- Waiting,
                                                Kind =/= stream orelse IsNested]),
-    Held = [{Number, Calls} || #claim{worker = Number, call = #call{owner = Owner, kind = Kind}} <- Claims, is_pid(Owner),
+    Held = [{Number, Calls} || #{worker := Number, call := #{owner := Owner, kind := Kind}} <- Claims, is_pid(Owner),
                                #{Number := {_, IsInCallback}} <- [Workers], IsInCallback orelse Kind =:= stream,
                                [_ | _] = Calls <- [awaited_by(Owner, Awaited, ?MAX_DEPTH)]],
     case [Call || {Number, Calls} <- stuck(Held, Workers, Size), element(2, map_get(Number, Workers)), Call <- Calls] of
         [] -> none;
-        Found -> lists:max(Found)
+        Found -> lists:last(hermod_call_info:sort(Found))
     end.
 
 %% Drops the workers that wait for a call that can start, until none is left to drop.
@@ -29,8 +28,8 @@ stuck(Held, Workers, Size) ->
     Slots = [Number || Number <- Numbers, element(1, map_get(Number, Workers)) =/= isolated],
     Open = [Number || {Number, {open, _}} <- maps:to_list(Workers)],
     CannotStart = fun
-        (#call{worker = any}) -> Open -- Numbers =:= [] andalso length(Slots) >= Size;
-        (#call{worker = Number}) -> lists:member(Number, Numbers)
+        (#{worker := any}) -> Open -- Numbers =:= [] andalso length(Slots) >= Size;
+        (#{worker := Number}) -> lists:member(Number, Numbers)
     end,
     case [Entry || Entry = {_, Calls} <- Held, lists:all(CannotStart, Calls)] of
         Held -> Held;

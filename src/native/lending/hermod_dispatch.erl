@@ -6,7 +6,6 @@
 -import(hermod_lending_state, [worker/2, workers/1, status/2, sockets/2, claimed/2, socket/2, handles/2,
                                now_ms/0, store/2, set_socket/3, set_status/3, notify/2, drop_steps/2]).
 
--include("../hermod_call.hrl").
 -include("hermod_call_sockets.hrl").
 -include("hermod_lending.hrl").
 
@@ -41,8 +40,8 @@ reuse(Key, Lending) ->
     end.
 
 %% With `size', the worker of a NIF library runs one call at a time until it has sent a resource.
-has_become_concurrent(#worker{is_concurrent = IsConcurrent, route = #route{shared = Shared}}, #lending{options = #{nif := Nif}}) ->
-    not IsConcurrent andalso Nif =/= undefined andalso atomics:get(Shared, ?HAD_HANDLES) =:= 1.
+has_become_concurrent(#worker{is_concurrent = IsConcurrent, route = Route}, #lending{options = #{nif := Nif}}) ->
+    not IsConcurrent andalso Nif =/= undefined andalso hermod_route:had_handles(Route).
 
 -spec update_concurrency(pos_integer(), #lending{}) -> #lending{}.
 update_concurrency(Number, Lending) ->
@@ -62,7 +61,7 @@ awaited(Lending = #lending{workers = Workers}) ->
 
 has_waiting(#lending{waiting = Waiting}) -> hermod_waiting:count(Waiting) > 0.
 
--spec next_call(pos_integer(), hermod_claims:class(), #lending{}) -> #call{} | none.
+-spec next_call(pos_integer(), hermod_claims:class(), #lending{}) -> hermod_call_info:call() | none.
 next_call(Number, Class, Lending = #lending{waiting = Waiting, capacity = Capacity}) ->
     Worker = worker(Number, Lending),
     Classes = if Worker#worker.is_concurrent -> [Class]; true -> maps:keys(Capacity) end,
@@ -70,26 +69,26 @@ next_call(Number, Class, Lending = #lending{waiting = Waiting, capacity = Capaci
     case takes(Worker) of
         all -> hermod_waiting:oldest([{any, C} || C <- Classes] ++ Own, Waiting);
         nothing -> none;
-        setup -> case hermod_waiting:oldest(Own, Waiting) of Call = #call{is_setup = true} -> Call; _ -> none end;
+        setup -> case hermod_waiting:oldest(Own, Waiting) of Call = #{is_setup := true} -> Call; _ -> none end;
         _ -> hermod_waiting:oldest(Own, Waiting)
     end.
 
-takes(#worker{status = Status, is_updating = IsUpdating, route = #route{shared = Shared}}) ->
-    case atomics:get(Shared, ?IS_UNUSABLE) of
+takes(#worker{status = Status, is_updating = IsUpdating, route = Route}) ->
+    case hermod_route:is_usable(Route) of
         _ when Status =:= retired -> resumed;
-        1 -> nothing;
-        0 when IsUpdating -> setup;
-        0 when Status =:= serving -> all;
-        0 when Status =:= draining; Status =:= isolated -> own;
-        0 -> nothing
+        false -> nothing;
+        true when IsUpdating -> setup;
+        true when Status =:= serving -> all;
+        true when Status =:= draining; Status =:= isolated -> own;
+        true -> nothing
     end.
 
 %% A stream blocks the calls with its worker's handles, so it gets the worker with the fewest handles.
 by_preference(Awaited, Lending = #lending{claims = Claims, waiting = Waiting}) ->
-    Open = lists:sort([{Number, Key} || #socket{worker = Number, class = Class, loan = #loan{key = Key}} <- sockets(all, Lending),
+    Open = lists:sort([{Number, Key} || #socket{worker = Number, class = Class, loan = #{key := Key}} <- sockets(all, Lending),
                                         lists:member({Number, Class}, Awaited)]),
     Ordered = case hermod_waiting:oldest([{any, 0}], Waiting) of
-        #call{kind = stream} -> lists:sort([{handles(Number, Lending), Key} || {Number, Key} <- Open]);
+        #{kind := stream} -> lists:sort([{handles(Number, Lending), Key} || {Number, Key} <- Open]);
         _ -> hermod_claims:in_turn(Open, Claims)
     end,
     [socket(Key, Lending) || {_, Key} <- Ordered].
@@ -101,7 +100,7 @@ update_offers(Awaited, Lending = #lending{workers = Workers, capacity = Capacity
                    Takes <- [takes(Worker)], Takes =:= all orelse Takes =:= own],
     Lending#lending{sockets = hermod_call_sockets:offer(maps:from_list(Offering), Awaited, Sockets)}.
 
-lend(Socket = #socket{worker = Number, class = Class, loan = Loan = #loan{key = Key}}, Lending = #lending{claims = Claims}) ->
+lend(Socket = #socket{worker = Number, class = Class, loan = Loan = #{key := Key}}, Lending = #lending{claims = Claims}) ->
     Call = next_call(Number, Class, Lending),
     IsClaimed = Socket#socket.status =:= open andalso Call =/= none andalso hermod_claims:insert({Number, Key}, Call, Claims),
     case IsClaimed andalso hermod_waiting:take(Call, Lending#lending.waiting) of
@@ -117,30 +116,30 @@ lend(Socket = #socket{worker = Number, class = Class, loan = Loan = #loan{key = 
             lend(Socket, Lending#lending{waiting = Left})
     end.
 
-count_call(#call{is_setup = IsSetup, kind = Kind}, #worker{calls_left = Left}, Lending)
+count_call(#{is_setup := IsSetup, kind := Kind}, #worker{calls_left = Left}, Lending)
         when IsSetup; Kind =:= resumed; Left =:= infinity; Left =:= 0 ->
     Lending;
-count_call(_, Worker = #worker{calls_left = 1, route = #route{number = Number}}, Lending = #lending{options = Options}) ->
+count_call(_, Worker = #worker{calls_left = 1, route = #{number := Number}}, Lending = #lending{options = Options}) ->
     notify(last_call, Number),
     Status = case hermod_drain:follows_max_calls(Options) of true -> draining; false -> retired end,
     set_status(Number, Status, store(Worker#worker{calls_left = 0}, Lending));
 count_call(_, Worker = #worker{calls_left = Left}, Lending) ->
     store(Worker#worker{calls_left = Left - 1}, Lending).
 
-settle_worker(#worker{status = {ended, Reason}, route = #route{number = Number}}, _, Lending = #lending{sockets = Sockets}) ->
+settle_worker(#worker{status = {ended, Reason}, route = #{number := Number}}, _, Lending = #lending{sockets = Sockets}) ->
     Closed = Lending#lending{sockets = hermod_call_sockets:close(Number, Reason, Sockets)},
     case sockets(Number, Closed) of
         [] -> Closed#lending{workers = maps:remove(Number, Closed#lending.workers),
                              waiting = hermod_waiting:forget_worker(Number, Closed#lending.waiting)};
         _ -> Closed
     end;
-settle_worker(Worker = #worker{status = Status, route = Route = #route{number = Number}}, Awaited, Lending) ->
+settle_worker(Worker = #worker{status = Status, route = Route = #{number := Number}}, Awaited, Lending) ->
     Capacity = capacity(Worker, Lending),
     Open = fun({Class, Max}, Sockets) -> hermod_call_sockets:open(Route, Worker#worker.listener, Class, Max, Sockets) end,
     First = [{Class, 1} || Status =:= starting, Class <- maps:keys(Capacity)], % later the worker may have run out of threads
     case Status =:= retired andalso Awaited =:= [] andalso is_idle(Number, Lending) of
         true ->
-            hermod_worker:stop(Route#route.worker, if Lending#lending.is_finishing -> stopped; true -> Worker#worker.why_stop end),
+            hermod_worker:stop(map_get(worker, Route), if Lending#lending.is_finishing -> stopped; true -> Worker#worker.why_stop end),
             notify(idle, Number),
             set_status(Number, stopping, Lending);
         false ->
@@ -173,7 +172,7 @@ check_drain(Number, Lending = #lending{options = #{size := Size}}) ->
     end.
 
 %% The successor of a worker with handles does not wait for the end of its calls.
-end_last_call(Worker = #worker{calls_left = 0, route = #route{number = Number}}, true) ->
+end_last_call(Worker = #worker{calls_left = 0, route = #{number := Number}}, true) ->
     notify(idle, Number),
     Worker#worker{calls_left = infinity};
 end_last_call(Worker, _) ->

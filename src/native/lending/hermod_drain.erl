@@ -4,8 +4,6 @@
 -export([follows_max_calls/1, new/2, check/5]).
 -export_type([drain/0]).
 
--include("../hermod_call.hrl").
-
 -record(drain, {
     until_ms :: integer(),
     collect_at_ms :: integer(),
@@ -30,14 +28,18 @@ new(#{drain := Ms, nif := Nif}, NowMs) ->
            linger_ms = if Nif =:= undefined -> 0; true -> ?LINGER_MS end}.
 
 %% An idle process holds the handles that it has dropped, so the holders are made to collect their garbage.
--spec check(#route{}, IsBusy :: boolean(), IsOneTooMany :: boolean(), NowMs :: integer(), drain()) -> drain() | over.
+-spec check(hermod_route:route(), IsBusy :: boolean(), IsOneTooMany :: boolean(),
+            NowMs :: integer(), drain()) -> drain() | over.
 check(_, _, IsOneTooMany, NowMs, #drain{until_ms = UntilMs}) when IsOneTooMany; NowMs >= UntilMs ->
     over;
-check(Route = #route{handles = Handles, shared = Shared}, IsBusy, _, NowMs, Drain) ->
-    LingerMs = Drain#drain.linger_ms * atomics:get(Shared, ?HAD_HANDLES),
+check(Route = #{handles := Handles}, IsBusy, _, NowMs, Drain) ->
+    LingerMs = case hermod_route:had_handles(Route) of
+        true -> Drain#drain.linger_ms;
+        false -> 0
+    end,
     case IsBusy orelse hermod_handles:count(Handles) > 0 of
         true when NowMs >= Drain#drain.collect_at_ms ->
-            hermod_connection:tell(Route, collect_holders),
+            hermod_route:tell(Route, collect_holders),
             Drain#drain{used_at_ms = NowMs, collect_at_ms = NowMs + ?COLLECT_MS};
         true -> Drain#drain{used_at_ms = NowMs};
         false when NowMs >= Drain#drain.used_at_ms + LingerMs -> over;

@@ -20,7 +20,6 @@
 -import(hermod_lending_state, [worker/2, route/2, sockets/2, claimed/2, socket/2, handles/2, store/2,
                                set_socket/3, set_status/3, refusal/2, notify/2, drop_steps/2]).
 
--include("../hermod_call.hrl").
 -include("hermod_call_sockets.hrl").
 -include("hermod_lending.hrl").
 
@@ -32,16 +31,16 @@
 
 -type message() ::
     {new_caller, pid()}
-  | {{wait, #call{}}, ReplyTo :: reference()}
-  | {{yield, hermod_claims:key(), #call{}}, ReplyTo :: reference()} % give a socket back, and wait for the next
+  | {{wait, hermod_call_info:call()}, ReplyTo :: reference()}
+  | {{yield, hermod_claims:key(), hermod_call_info:call()}, ReplyTo :: reference()} % give a socket back, and wait for the next
   | {{lost, hermod_claims:key()}, ReplyTo :: reference()}           % the answer says why the worker has ended
-  | {withdraw, #call{}}                                             % the caller has timed out while it waited
+  | {withdraw, hermod_call_info:call()}                                             % the caller has timed out while it waited
   | {abandon, hermod_claims:key(), timeout | caller}
   | {broken, hermod_claims:key(), hermod_worker:why()}              % the answer is malformed or forbidden
-  | {released, #claim{}}
+  | {released, hermod_claims:claim()}
   | {free, hermod_claims:key()}
   | {caller_exited, pid(), Reason :: term()}
-  | {opened, Owner :: pid(), #loan{}}
+  | {opened, Owner :: pid(), hermod_claims:loan()}
   | {owner_exited, pid(), Reason :: term()}
   | {stuck, hermod_claims:key()}
   | check.
@@ -61,7 +60,7 @@ new(#{options := Options = #{size := Size, nif := Nif, is_concurrent := IsConcur
 %% ---- workers
 
 %% Opens the first sockets of a new worker. The event `opened' follows.
--spec add(#route{}, hermod_call_socket:listener(), lending()) -> lending().
+-spec add(hermod_route:route(), hermod_listener:listener(), lending()) -> lending().
 add(Route, Listener, Lending = #lending{options = #{max_calls := MaxCalls, is_concurrent := IsConcurrent}}) ->
     settle(store(#worker{route = Route, listener = Listener, calls_left = MaxCalls, is_concurrent = IsConcurrent}, Lending)).
 
@@ -90,7 +89,7 @@ change(Number, From, To, Lending) ->
 %% The shutdown wakes each caller, even if a descendant of the worker has inherited the other end of its socket.
 -spec ended(pos_integer(), hermod:reason(), lending()) -> lending().
 ended(Number, Reason, Lending) ->
-    _ = [socket:shutdown(Socket, read_write) || #socket{loan = #loan{socket = Socket}} <- sockets(Number, Lending)],
+    _ = [socket:shutdown(Socket, read_write) || #socket{loan = #{socket := Socket}} <- sockets(Number, Lending)],
     change(Number, [starting, serving, isolated, draining, retired, stopping], {ended, Reason}, Lending).
 
 %% Fails the calls that wait for any worker, now and from now on. `keep' ends that.
@@ -107,10 +106,10 @@ finish(Lending) ->
 %% Fails the running calls, and then asks their functions to return.
 -spec cancel_all(lending()) -> lending().
 cancel_all(Lending = #lending{workers = Workers, claims = Claims}) ->
-    Running = [{route(Number, Lending), Id} || #claim{worker = Number, call = #call{id = Id}} <- hermod_claims:all(Claims),
+    Running = [{route(Number, Lending), Id} || #{worker := Number, call := #{id := Id}} <- hermod_claims:all(Claims),
                                                is_map_key(Number, Workers)],
     Ended = lists:foldl(fun(Number, L) -> ended(Number, stopped, L) end, Lending, workers(Lending)),
-    lists:foreach(fun({#route{worker = Pid}, Id}) -> hermod_worker:interrupt(Pid, Id) end, Running),
+    lists:foreach(fun({#{worker := Pid}, Id}) -> hermod_worker:interrupt(Pid, Id) end, Running),
     Ended.
 
 -spec close(lending()) -> ok.
@@ -128,10 +127,10 @@ workers(Lending) -> hermod_lending_state:workers(Lending).
           #{calls := non_neg_integer(), handles := non_neg_integer(), ready := boolean(), busy := boolean()}.
 describe(Number, Lending = #lending{workers = Workers}) ->
     case Workers of
-        #{Number := #worker{route = #route{shared = Shared}, status = Status, is_concurrent = IsConcurrent}} when Status =/= starting ->
+        #{Number := #worker{route = Route, status = Status, is_concurrent = IsConcurrent}} when Status =/= starting ->
             IsBusy = claimed(Number, Lending) =/= [],
             Running = if IsBusy, not IsConcurrent -> 1; true -> 0 end,
-            #{calls => max(0, atomics:get(Shared, ?CALLS) - Running), busy => IsBusy, handles => handles(Number, Lending),
+            #{calls => max(0, hermod_route:calls(Route) - Running), busy => IsBusy, handles => handles(Number, Lending),
               ready => lists:member(Status, [serving, isolated, draining, retired])};
         #{} ->
             #{calls => 0, handles => 0, ready => false, busy => false}
@@ -143,15 +142,15 @@ waiting(#lending{waiting = Waiting}) -> hermod_waiting:count(Waiting).
 %% ---- messages
 
 -spec handle(message(), lending()) -> lending().
-handle({{wait, Call = #call{worker = Number, class = Class}}, Alias}, Lending = #lending{waiting = Waiting}) ->
-    case {refusal(Call, Lending), Call#call.is_setup orelse hermod_waiting:count({Number, Class}, Waiting) =:= 0} of
-        {keep, _} when Call#call.is_nested ->
+handle({{wait, Call = #{worker := Number, class := Class}}, Alias}, Lending = #lending{waiting = Waiting}) ->
+    case {refusal(Call, Lending), map_get(is_setup, Call) orelse hermod_waiting:count({Number, Class}, Waiting) =:= 0} of
+        {keep, _} when map_get(is_nested, Call) ->
             hermod_overdue:end_deadlock(settle(Lending#lending{waiting = hermod_waiting:add(Call, Alias, Waiting)}));
         {keep, true} -> settle(Lending#lending{waiting = hermod_waiting:add(Call, Alias, Waiting)});
         {keep, false} -> Lending#lending{waiting = hermod_waiting:add(Call, Alias, Waiting)};
         {Reason, _} -> Alias ! {Alias, {error, Reason}}, Lending
     end;
-handle({released, Claim = #claim{key = Key}}, Lending) ->
+handle({released, Claim = #{key := Key}}, Lending) ->
     handle({free, Key}, note_duration(Claim, Lending));
 handle({free, Key}, Lending) ->
     hermod_dispatch:reuse(Key, Lending);
@@ -166,12 +165,12 @@ handle({caller_exited, Pid, Reason}, Lending = #lending{claims = Claims, binding
     hermod_claims:forget_caller(Pid, Claims),
     hermod_bindings:forget(Pid, Bindings),
     Left = leave_queue(Pid, Lending),
-    Held = [Claim || Claim = #claim{call = #call{caller = Caller}} <- hermod_claims:all(Claims), Caller =:= Pid],
+    Held = [Claim || Claim = #{call := #{caller := Caller}} <- hermod_claims:all(Claims), Caller =:= Pid],
     Why = case Reason of {hermod_stream, timeout} -> timeout; _ -> caller end,
     lists:foldl(fun(Claim, L) -> hermod_overdue:abandon(Claim, Why, L) end, Left, Held);
-handle({withdraw, Call = #call{caller = Pid}}, Lending = #lending{claims = Claims}) ->
-    case [socket(Key, Lending) || #claim{key = Key, call = C} <- hermod_claims:all(Claims), C =:= Call] of
-        [#socket{status = open, loan = #loan{key = Key}}] -> % the socket came too late, and is unused
+handle({withdraw, Call = #{caller := Pid}}, Lending = #lending{claims = Claims}) ->
+    case [socket(Key, Lending) || #{key := Key, call := C} <- hermod_claims:all(Claims), C =:= Call] of
+        [#socket{status = open, loan = #{key := Key}}] -> % the socket came too late, and is unused
             _ = hermod_claims:take(Key, Claims),
             drop_steps(Call, Lending),
             settle(Lending);
@@ -179,20 +178,20 @@ handle({withdraw, Call = #call{caller = Pid}}, Lending = #lending{claims = Claim
             leave_queue(Pid, Lending)
     end;
 handle({abandon, Key, Why}, Lending = #lending{claims = Claims}) ->
-    case lists:keyfind(Key, #claim.key, hermod_claims:all(Claims)) of
-        false -> Lending;
-        Claim -> hermod_overdue:abandon(Claim, Why, Lending)
+    case hermod_claims:find(Key, Claims) of
+        [] -> Lending;
+        [Claim] -> hermod_overdue:abandon(Claim, Why, Lending)
     end;
 handle({broken, Key, Why}, Lending) ->
     case socket(Key, Lending) of
-        #socket{status = open, loan = #loan{route = #route{worker = Pid}}} -> hermod_worker:kill(Pid, Why);
+        #socket{status = open, loan = #{route := #{worker := Pid}}} -> hermod_worker:kill(Pid, Why);
         _ -> ok % the socket was taken from a suspended caller, which has then read only a part of the answer
     end,
     Lending;
 handle({{lost, Key}, Alias}, Lending) ->
     case socket(Key, Lending) of
-        Socket = #socket{status = open, loan = #loan{route = #route{worker = Pid, shared = Shared}}} ->
-            atomics:put(Shared, ?IS_UNUSABLE, 1),
+        Socket = #socket{status = open, loan = #{route := Route = #{worker := Pid}}} ->
+            hermod_route:set_unusable(Route),
             hermod_worker:disconnected(Pid),
             settle(set_socket(Socket, {lost, Alias}, Lending));
         _ -> % the socket was taken from its caller
@@ -213,7 +212,7 @@ handle({owner_exited, Owner, Reason}, Lending = #lending{sockets = Sockets}) ->
         {_, _, Rest} when Reason =:= normal ->
             settle(Lending#lending{sockets = Rest});
         {#socket{worker = Number}, _, Rest} -> % nobody knows what the socket's thread is doing
-            hermod_worker:kill((route(Number, Lending))#route.worker, disconnected),
+            hermod_worker:kill(map_get(worker, route(Number, Lending)), disconnected),
             settle(Lending#lending{sockets = Rest});
         error ->
             Lending
@@ -223,7 +222,7 @@ handle({stuck, Key}, Lending) ->
 handle(check, Lending) ->
     hermod_overdue:check(Lending).
 
-note_duration(#claim{worker = Number, call = Call, since_us = Since}, Lending = #lending{workers = Workers, waiting = Waiting})
+note_duration(#{worker := Number, call := Call, since_us := Since}, Lending = #lending{workers = Workers, waiting = Waiting})
         when is_map_key(Number, Workers) ->
     Lending#lending{waiting = hermod_waiting:note_duration(Call, erlang:monotonic_time(microsecond) - Since, Waiting)};
 note_duration(_, Lending) ->
@@ -235,14 +234,14 @@ note_opened(#socket{status = opening, worker = Number}, Lending) ->
         _ -> ok
     end;
 note_opened(#socket{worker = Number}, Lending) ->
-    hermod_worker:recovered((route(Number, Lending))#route.worker),
+    hermod_worker:recovered(map_get(worker, route(Number, Lending))),
     notify(recovered, Number).
 
 leave_queue(Pid, Lending = #lending{waiting = Waiting}) ->
     case hermod_waiting:remove(Pid, Waiting) of
         {none, _} ->
             Lending;
-        {Call = #call{worker = Number, class = Class}, Left} ->
+        {Call = #{worker := Number, class := Class}, Left} ->
             drop_steps(Call, Lending),
             case hermod_waiting:count({Number, Class}, Left) of
                 0 -> settle(Lending#lending{waiting = Left});

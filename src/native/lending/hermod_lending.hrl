@@ -3,8 +3,8 @@
 -define(CHECK_MS, 100).
 
 -record(worker, {
-    route :: #route{},
-    listener :: hermod_call_socket:listener(),
+    route :: hermod_route:route(),
+    listener :: hermod_listener:listener(),
     status = starting :: hermod_lending:status(),
     is_updating = false :: boolean(),     % if true, it gets only the calls of its set-up for now
     is_concurrent :: boolean(),

@@ -4,7 +4,6 @@
 -export([worker/2, workers/1, status/2, route/2, sockets/2, claimed/2, socket/2, handles/2, now_ms/0, store/2,
          set_socket/3, set_status/3, review_queue/2, refusal/2, notify/2, drop_steps/2]).
 
--include("../hermod_call.hrl").
 -include("hermod_call_sockets.hrl").
 -include("hermod_lending.hrl").
 
@@ -21,7 +20,7 @@ workers(#lending{workers = Workers}) -> maps:keys(Workers).
 -spec worker(pos_integer(), #lending{}) -> #worker{}.
 worker(Number, #lending{workers = Workers}) -> map_get(Number, Workers).
 
--spec route(pos_integer(), #lending{}) -> #route{}.
+-spec route(pos_integer(), #lending{}) -> hermod_route:route().
 route(Number, Lending) -> (worker(Number, Lending))#worker.route.
 
 -spec sockets(pos_integer() | all, #lending{}) -> [#socket{}].
@@ -34,13 +33,13 @@ claimed(Number, #lending{sockets = Sockets}) -> hermod_call_sockets:claimed(Numb
 socket(Key, #lending{sockets = Sockets}) -> hermod_call_sockets:find(Key, Sockets).
 
 -spec handles(pos_integer(), #lending{}) -> non_neg_integer().
-handles(Number, Lending) -> hermod_handles:count((route(Number, Lending))#route.handles).
+handles(Number, Lending) -> hermod_handles:count(map_get(handles, route(Number, Lending))).
 
 -spec now_ms() -> integer().
 now_ms() -> erlang:monotonic_time(millisecond).
 
 -spec store(#worker{}, #lending{}) -> #lending{}.
-store(Worker = #worker{route = #route{number = Number}}, Lending = #lending{workers = Workers}) ->
+store(Worker = #worker{route = #{number := Number}}, Lending = #lending{workers = Workers}) ->
     Lending#lending{workers = Workers#{Number => Worker}}.
 
 -spec set_socket(#socket{}, socket_status(), #lending{}) -> #lending{}.
@@ -59,14 +58,14 @@ review_queue(Target, Lending = #lending{waiting = Waiting}) ->
     Lending#lending{waiting = hermod_waiting:refuse(Target, fun(Call) -> refusal(Call, Lending) end, Waiting)}.
 
 %% Returns why a call can't wait for its worker.
--spec refusal(#call{}, #lending{}) -> hermod:reason() | keep.
-refusal(#call{worker = any}, #lending{refusal = Refusal}) ->
+-spec refusal(hermod_call_info:call(), #lending{}) -> hermod:reason() | keep.
+refusal(#{worker := any}, #lending{refusal = Refusal}) ->
     Refusal;
-refusal(#call{worker = Number, kind = resumed}, Lending) ->
+refusal(#{worker := Number, kind := resumed}, Lending) ->
     case status(Number, Lending) of {ended, Reason} -> Reason; _ -> keep end;
 refusal(_, #lending{is_finishing = true}) ->
     busy;
-refusal(#call{worker = Number}, Lending) ->
+refusal(#{worker := Number}, Lending) ->
     case lists:member(status(Number, Lending), [starting, serving, isolated, draining]) of true -> keep; false -> stale_handle end.
 
 -spec notify(hermod_lending:event(), pos_integer()) -> ok.
@@ -75,8 +74,8 @@ notify(Event, Number) ->
     ok.
 
 %% Lets the worker forget a NIF that has yielded, and will not be resumed.
--spec drop_steps(#call{}, #lending{}) -> ok.
-drop_steps(#call{kind = resumed, id = Id, worker = Number}, Lending) ->
-    hermod_connection:tell(route(Number, Lending), {dropped, Id});
+-spec drop_steps(hermod_call_info:call(), #lending{}) -> ok.
+drop_steps(#{kind := resumed, id := Id, worker := Number}, Lending) ->
+    hermod_route:tell(route(Number, Lending), {dropped, Id});
 drop_steps(_, _) ->
     ok.

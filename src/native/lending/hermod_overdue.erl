@@ -7,7 +7,6 @@
 -import(hermod_lending_state, [worker/2, workers/1, status/2, claimed/2, socket/2, handles/2, now_ms/0,
                                set_socket/3, set_status/3, notify/2]).
 
--include("../hermod_call.hrl").
 -include("hermod_call_sockets.hrl").
 -include("hermod_lending.hrl").
 
@@ -17,8 +16,8 @@
 %% ---- abandoned calls
 
 %% The claim stays until the call has ended in the worker.
--spec abandon(#claim{}, timeout | caller, #lending{}) -> #lending{}.
-abandon(Claim = #claim{key = Key, call = #call{id = Id}}, Why, Lending = #lending{options = Options}) ->
+-spec abandon(hermod_claims:claim(), timeout | caller, #lending{}) -> #lending{}.
+abandon(Claim = #{key := Key, call := #{id := Id}}, Why, Lending = #lending{options = Options}) ->
     case socket(Key, Lending) of
         Socket = #socket{status = open, owner = Owner, worker = Number} ->
             cancel(Claim, Why, worker(Number, update_concurrency(Number, Lending)), Options),
@@ -35,21 +34,21 @@ abandon(Claim = #claim{key = Key, call = #call{id = Id}}, Why, Lending = #lendin
 %% that much extra time, up to a quarter of `grace', before its worker counts as stuck.
 cancel(_, caller, #worker{is_concurrent = true}, _) ->
     ok;
-cancel(#claim{key = Key, worker = Number, call = Call, since_us = Since}, Why, #worker{route = Route}, #{grace := Grace}) ->
+cancel(#{key := Key, worker := Number, call := Call, since_us := Since}, Why, #worker{route = Route}, #{grace := Grace}) ->
     WaitedMs = case Call of
-        #call{timeout = infinity} -> 0;
-        #call{timeout = Timeout, deadline = Deadline} -> max(0, Since div 1000 - (Deadline - Timeout))
+        #{timeout := infinity} -> 0;
+        #{timeout := Timeout, deadline := Deadline} -> max(0, Since div 1000 - (Deadline - Timeout))
     end,
-    hermod_worker:cancel(Route#route.worker, Call#call.id, Call#call.function, Why),
+    hermod_worker:cancel(map_get(worker, Route), map_get(id, Call), map_get(function, Call), Why),
     erlang:send_after(?STUCK_MS + min(WaitedMs, Grace div 4), self(), {hermod_lending, {stuck, Key}}),
     notify(cancelled, Number).
 
 -spec note_stuck(hermod_claims:key(), #lending{}) -> #lending{}.
 note_stuck(Key, Lending) ->
     case socket(Key, Lending) of
-        Socket = #socket{worker = Number, loan = #loan{route = #route{shared = Shared}}} ->
-            case atomics:get(Shared, ?HAS_PROXIES) + handles(Number, Lending) of
-                0 -> settle(set_socket(Socket, stuck, Lending));
+        Socket = #socket{worker = Number, loan = #{route := Route}} ->
+            case hermod_route:has_proxies(Route) orelse handles(Number, Lending) > 0 of
+                false -> settle(set_socket(Socket, stuck, Lending));
                 _ -> Lending % a worker with state is never replaced early
             end;
         undefined ->
@@ -65,8 +64,8 @@ check(Lending = #lending{claims = Claims}) ->
 
 %% A suspended caller keeps neither its timeout nor its worker's replacement from happening. Nor does a
 %% callback keep its worker beyond the timeout.
-check_claim(Claim = #claim{key = Key, worker = Number, call = Call}, Lending = #lending{claims = Claims}) ->
-    #call{caller = Caller, kind = Kind, deadline = Deadline} = Call,
+check_claim(Claim = #{key := Key, worker := Number, call := Call}, Lending = #lending{claims = Claims}) ->
+    #{caller := Caller, kind := Kind, deadline := Deadline} = Call,
     IsLate = Kind =/= stream andalso Deadline < now_ms() - ?CHECK_MS,
     IsInTheWay = (IsLate orelse status(Number, Lending) =:= retired) andalso not hermod_claims:is_offered(Key, Claims),
     IsInLateCallback = IsLate andalso is_in_callback(Claim, Lending),
@@ -78,7 +77,7 @@ check_claim(Claim = #claim{key = Key, worker = Number, call = Call}, Lending = #
 
 %% Only a concurrent worker needs this. Any other is killed when a cancelled call has had its grace period.
 check_hung_calls(Number, Lending = #lending{capacity = Capacity}) ->
-    #worker{status = Status, is_concurrent = IsConcurrent, route = #route{worker = Pid}} = worker(Number, Lending),
+    #worker{status = Status, is_concurrent = IsConcurrent, route = #{worker := Pid}} = worker(Number, Lending),
     Claimed = claimed(Number, Lending),
     Hung = [Class || IsConcurrent, #socket{status = {abandoned, Since}, class = Class} <- Claimed, now_ms() - Since > ?HUNG_MS],
     IsBlocked = fun(Class) ->
@@ -92,21 +91,21 @@ check_hung_calls(Number, Lending = #lending{capacity = Capacity}) ->
 
 %% ---- callbacks
 
-is_in_callback(#claim{key = Key, call = #call{id = Id}}, Lending) ->
+is_in_callback(#{key := Key, call := #{id := Id}}, Lending) ->
     case socket(Key, Lending) of
-        #socket{status = open, loan = #loan{route = #route{shared = Shared}}} -> atomics:get(Shared, ?IN_CALLBACK) =:= Id;
+        #socket{status = open, loan = #{route := Route}} -> hermod_route:is_in_callback(Route, Id);
         _ -> false
     end.
 
 -spec end_deadlock(#lending{}) -> #lending{}.
 end_deadlock(Lending = #lending{workers = Workers, waiting = Waiting, options = #{size := Size}}) ->
-    Running = [Claim || Claim <- hermod_claims:all(Lending#lending.claims), #socket{status = open} <- [socket(Claim#claim.key, Lending)]],
-    InCallback = [Claim#claim.worker || Claim <- Running, is_in_callback(Claim, Lending)],
+    Running = [Claim || Claim <- hermod_claims:all(Lending#lending.claims), #socket{status = open} <- [socket(map_get(key, Claim), Lending)]],
+    InCallback = [map_get(worker, Claim) || Claim <- Running, is_in_callback(Claim, Lending)],
     Roles = #{starting => open, serving => open, isolated => isolated, draining => replaced, retired => replaced},
     Described = maps:from_list([{Number, {Role, lists:member(Number, InCallback)}}
                                 || {Number, #worker{status = Status}} <- maps:to_list(Workers), #{Status := Role} <- [Roles]]),
     case InCallback =/= [] andalso hermod_deadlock:find(hermod_waiting:calls(Waiting), Running, Described, Size) of
-        Call = #call{worker = Target} ->
+        Call = #{worker := Target} ->
             Judge = fun(Other) when Other =:= Call -> reentrant; (_) -> keep end,
             settle(Lending#lending{waiting = hermod_waiting:refuse(Target, Judge, Waiting)});
         _ ->

@@ -10,10 +10,8 @@
 -export([new/1, size/1, has_time/2, add/2, remove/2, take/1, oldest/1, finished/3, to_list/1]).
 -export_type([queue/0, entry/0]).
 
--include("../hermod_call.hrl").
-
 %% A call, and the alias at which its caller waits.
--type entry() :: {#call{}, reference()}.
+-type entry() :: {hermod_call_info:call(), reference()}.
 
 -record(queue, {
     workers :: pos_integer(),
@@ -39,16 +37,16 @@ size(#queue{entries = Entries}) -> gb_trees:size(Entries).
 to_list(#queue{entries = Entries}) -> gb_trees:values(Entries).
 
 %% Returns true if a call that arrives now can expect to finish in time. A tenth of its timeout is the margin for error.
--spec has_time(#call{}, queue()) -> boolean().
-has_time(#call{timeout = Timeout}, #queue{mean_us = Mean}) when Timeout =:= infinity; Mean =:= 0 ->
+-spec has_time(hermod_call_info:call(), queue()) -> boolean().
+has_time(#{timeout := Timeout}, #queue{mean_us = Mean}) when Timeout =:= infinity; Mean =:= 0 ->
     true;
-has_time(Call = #call{timeout = Timeout}, Queue = #queue{entries = Entries}) ->
+has_time(Call = #{timeout := Timeout}, Queue = #queue{entries = Entries}) ->
     WaitMs = wait_ms(gb_trees:size(Entries) + 1, Queue),
     WaitMs < Timeout / 10 orelse WaitMs + needed_ms(Call, Queue) < left_ms(Call) - Timeout / 10.
 
 %% A call that could not start in its first worker gets its old position.
 -spec add(entry(), queue()) -> queue().
-add(Entry = {#call{position = Key}, _}, Queue = #queue{entries = Entries}) ->
+add(Entry = {#{position := Key}, _}, Queue = #queue{entries = Entries}) ->
     Queue#queue{entries = gb_trees:insert(Key, Entry, Entries)}.
 
 -spec remove(Key :: term(), queue()) -> {entry(), queue()} | error.
@@ -58,7 +56,7 @@ remove(Key, Queue = #queue{entries = Entries}) ->
         error -> error
     end.
 
--spec oldest(queue()) -> #call{} | none.
+-spec oldest(queue()) -> hermod_call_info:call() | none.
 oldest(#queue{entries = Entries}) ->
     case gb_trees:is_empty(Entries) of
         true -> none;
@@ -77,9 +75,9 @@ take(Queue = #queue{entries = Entries}) ->
     end.
 
 %% A call that has hardly waited always starts, so the durations can't go stale.
-may_start(#call{timeout = infinity}, _) ->
+may_start(#{timeout := infinity}, _) ->
     true;
-may_start(Call = #call{timeout = Timeout}, Queue) ->
+may_start(Call = #{timeout := Timeout}, Queue) ->
     LeftMs = left_ms(Call),
     LeftMs >= Timeout * 0.9 orelse LeftMs > needed_ms(Call, Queue) + Timeout / 20.
 
@@ -111,7 +109,8 @@ forecast(Queue = #queue{served = Served, recent = Recent}) ->
 %% An accepted call is refused later only if its expected wait is more than twice its remaining time.
 review([], _, TooLate, Queue) ->
     {TooLate, Queue};
-review([Entry = {Call = #call{position = Key, timeout = Timeout}, _} | Entries], Position, TooLate, Queue) ->
+review([Entry = {Call = #{position := Key, timeout := Timeout}, _} | Entries], Position, TooLate,
+       Queue) ->
     case Timeout =/= infinity andalso wait_ms(Position - 1, Queue) > 2 * left_ms(Call) of
         true -> review(Entries, Position, [Entry | TooLate], element(2, remove(Key, Queue)));
         false -> review(Entries, Position + 1, TooLate, Queue)
@@ -119,13 +118,13 @@ review([Entry = {Call = #call{position = Key, timeout = Timeout}, _} | Entries],
 
 wait_ms(CallsAhead, #queue{mean_us = Mean, workers = Workers}) -> CallsAhead * Mean / Workers / 1000.
 
-left_ms(#call{deadline = Deadline}) -> Deadline - erlang:monotonic_time(millisecond).
+left_ms(#{deadline := Deadline}) -> Deadline - erlang:monotonic_time(millisecond).
 
 %% Estimates a call's duration as 1.2 times the median of the function's last calls. If the queue has been busy for long, a call that
 %% times out costs other calls their turn. Then the second slowest duration is used instead of the median.
-needed_ms(#call{kind = stream}, _) -> % a stream's timeout covers only the wait for its first item
+needed_ms(#{kind := stream}, _) -> % a stream's timeout covers only the wait for its first item
     0;
-needed_ms(#call{function = Function}, #queue{durations = Durations, served = Served}) ->
+needed_ms(#{function := Function}, #queue{durations = Durations, served = Served}) ->
     SlowestFirst = lists:reverse(lists:sort(maps:get(Function, Durations, [0]))),
     Position = if Served < ?SAMPLES -> length(SlowestFirst) div 2 + 1; true -> min(2, length(SlowestFirst)) end,
     1.2 * lists:nth(Position, SlowestFirst) / 1000.

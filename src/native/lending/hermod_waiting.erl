@@ -7,15 +7,13 @@
 -export([new/2, count/1, count/2, calls/1, oldest/2, add/3, remove/2, take/2, note_duration/3, refuse/3, forget_worker/2]).
 -export_type([waiting/0, target/0]).
 
--include("../hermod_call.hrl").
-
 -type target() :: {Worker :: pos_integer() | any, hermod_claims:class()}.
 
 -record(waiting, {
     size :: pos_integer(),
     capacity :: hermod_lending:capacity(),
     queues = #{} :: #{target() => hermod_queue:queue()},
-    callers = #{} :: #{pid() => #call{}}
+    callers = #{} :: #{pid() => hermod_call_info:call()}
 }).
 -opaque waiting() :: #waiting{}.
 
@@ -32,19 +30,20 @@ count(Target, #waiting{queues = Queues}) ->
         #{} -> 0
     end.
 
--spec calls(waiting()) -> [#call{}].
+-spec calls(waiting()) -> [hermod_call_info:call()].
 calls(#waiting{callers = Callers}) -> maps:values(Callers).
 
 %% Returns the oldest call in these queues.
--spec oldest([target()], waiting()) -> #call{} | none.
+-spec oldest([target()], waiting()) -> hermod_call_info:call() | none.
 oldest(Targets, #waiting{queues = Queues}) ->
-    case [Call || Target <- Targets, #{Target := Queue} <- [Queues], Call = #call{} <- [hermod_queue:oldest(Queue)]] of
+    Heads = [hermod_queue:oldest(Queue) || Target <- Targets, #{Target := Queue} <- [Queues]],
+    case hermod_call_info:sort([Call || Call <- Heads, Call =/= none]) of
         [] -> none;
-        Calls -> lists:min(Calls)
+        [Oldest | _] -> Oldest
     end.
 
--spec add(#call{}, ReplyTo :: reference(), waiting()) -> waiting().
-add(Call = #call{caller = Caller}, Alias, Waiting = #waiting{callers = Callers}) ->
+-spec add(hermod_call_info:call(), ReplyTo :: reference(), waiting()) -> waiting().
+add(Call = #{caller := Caller}, Alias, Waiting = #waiting{callers = Callers}) ->
     Queue = queue(Call, Waiting),
     case hermod_queue:has_time(Call, Queue) of
         true -> store(Call, hermod_queue:add({Call, Alias}, Queue), Waiting#waiting{callers = Callers#{Caller => Call}});
@@ -52,38 +51,40 @@ add(Call = #call{caller = Caller}, Alias, Waiting = #waiting{callers = Callers})
     end.
 
 %% Removes the call of a process that waits no longer.
--spec remove(pid(), waiting()) -> {#call{} | none, waiting()}.
+-spec remove(pid(), waiting()) -> {hermod_call_info:call() | none, waiting()}.
 remove(Caller, Waiting = #waiting{callers = Callers}) ->
     case Callers of
         #{Caller := Call} ->
-            {_, Queue} = hermod_queue:remove(Call#call.position, queue(Call, Waiting)),
+            {_, Queue} = hermod_queue:remove(map_get(position, Call), queue(Call, Waiting)),
             {Call, store(Call, Queue, forget(Call, Waiting))};
         #{} ->
             {none, Waiting}
     end.
 
 %% Takes the call that oldest/2 has returned.
--spec take(#call{}, waiting()) -> {{ok, ReplyTo :: reference()} | too_late, waiting()}.
+-spec take(hermod_call_info:call(), waiting()) ->
+          {{ok, ReplyTo :: reference()} | too_late, waiting()}.
 take(Call, Waiting) ->
     {Verdict, Entry = {_, Alias}, Queue} = hermod_queue:take(queue(Call, Waiting)),
-    case Verdict =:= ok andalso is_process_alive(Call#call.caller) of
+    case Verdict =:= ok andalso is_process_alive(map_get(caller, Call)) of
         true -> {{ok, Alias}, store(Call, Queue, forget(Call, Waiting))};
         false -> {too_late, fail(Entry, busy, store(Call, Queue, Waiting))}
     end.
 
--spec note_duration(#call{}, Us :: integer(), waiting()) -> waiting().
-note_duration(Call = #call{function = Function}, Us, Waiting) ->
+-spec note_duration(hermod_call_info:call(), Us :: integer(), waiting()) -> waiting().
+note_duration(Call = #{function := Function}, Us, Waiting) ->
     {TooLate, Queue} = hermod_queue:finished(Function, Us, queue(Call, Waiting)),
     lists:foldl(fun(Entry, W) -> fail(Entry, busy, W) end, store(Call, Queue, Waiting), TooLate).
 
 %% Fails each call for this worker for which the fun returns a reason.
--spec refuse(Worker :: pos_integer() | any, fun((#call{}) -> hermod:reason() | keep), waiting()) -> waiting().
+-spec refuse(Worker :: pos_integer() | any,
+             fun((hermod_call_info:call()) -> hermod:reason() | keep), waiting()) -> waiting().
 refuse(Worker, Judge, Waiting = #waiting{queues = Queues}) ->
     Entries = [Entry || {{Target, _}, Queue} <- maps:to_list(Queues), Target =:= Worker, Entry <- hermod_queue:to_list(Queue)],
     lists:foldl(fun(Entry = {Call, _}, W) ->
         case Judge(Call) of
             keep -> W;
-            Reason -> fail(Entry, Reason, element(2, remove(Call#call.caller, W)))
+            Reason -> fail(Entry, Reason, element(2, remove(map_get(caller, Call), W)))
         end
     end, Waiting, Entries).
 
@@ -92,17 +93,18 @@ refuse(Worker, Judge, Waiting = #waiting{queues = Queues}) ->
 forget_worker(Worker, Waiting = #waiting{queues = Queues}) ->
     Waiting#waiting{queues = maps:filter(fun({Target, _}, _) -> Target =/= Worker end, Queues)}.
 
-queue(#call{worker = Worker, class = Class}, #waiting{queues = Queues, size = Size, capacity = Capacity}) ->
+queue(#{worker := Worker, class := Class},
+      #waiting{queues = Queues, size = Size, capacity = Capacity}) ->
     case Queues of
         #{{Worker, Class} := Queue} -> Queue;
         #{} when Worker =:= any -> hermod_queue:new(Size * map_get(Class, Capacity));
         #{} -> hermod_queue:new(map_get(Class, Capacity))
     end.
 
-store(#call{worker = Worker, class = Class}, Queue, Waiting = #waiting{queues = Queues}) ->
+store(#{worker := Worker, class := Class}, Queue, Waiting = #waiting{queues = Queues}) ->
     Waiting#waiting{queues = Queues#{{Worker, Class} => Queue}}.
 
-forget(#call{caller = Caller}, Waiting = #waiting{callers = Callers}) ->
+forget(#{caller := Caller}, Waiting = #waiting{callers = Callers}) ->
     Waiting#waiting{callers = maps:remove(Caller, Callers)}.
 
 fail({Call, Alias}, Reason, Waiting) ->

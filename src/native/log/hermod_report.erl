@@ -4,8 +4,6 @@
 -export([calls/3, cause/1, describe_calls/1, metadata/1, memory/3, output/1]).
 -export_type([report/0, call/0]).
 
--include("../hermod_call.hrl").
-
 -type call() :: #{function := atom(), caller := pid(), name => atom(), request_id => term()}.
 -type report() :: #{status := hermod_watchdog:status(), backtrace := binary(), last_lines := [binary()],
                     finding := [binary()], panic := [binary()], calls => [call()],
@@ -23,10 +21,10 @@
 -spec calls(Worker :: pos_integer(), Cancelled :: pos_integer() | undefined, hermod_claims:claims()) -> [call()].
 calls(Worker, Cancelled, Claims) ->
     All = try hermod_claims:all(Claims) catch error:badarg -> [] end, % the pool was killed
-    Calls = lists:sort([Call || #claim{worker = Number, call = Call} <- All, Number =:= Worker]),
-    [call(Call, Cancelled) || Call <- lists:sublist(Calls, ?MAX_CALLS)].
+    Calls = [Call || #{worker := Number, call := Call} <- All, Number =:= Worker],
+    [call(Call, Cancelled) || Call <- lists:sublist(hermod_call_info:sort(Calls), ?MAX_CALLS)].
 
-call(#call{id = Id, function = Function, owner = Owner, caller = Caller}, Cancelled) ->
+call(#{id := Id, function := Function, owner := Owner, caller := Caller}, Cancelled) ->
     Pid = if is_pid(Owner) -> Owner; true -> Caller end,
     Details = case Id =/= Cancelled andalso process_info(Pid, [registered_name, dictionary]) of
         [{_, Name}, {_, Dictionary}] ->

@@ -19,11 +19,10 @@
 -export([callback_mode/0, init/1, handle_event/4]).
 -export_type([event/0, ending/0, why/0]).
 
--include("../hermod_call.hrl").
-
 -type event() ::
     {started, OsPid :: pos_integer()}
-  | {connected, #route{}, hermod_call_socket:listener(), Servers :: #{atom() => pid()}, hermod_protocol:loaded()}
+  | {connected, hermod_route:route(), hermod_listener:listener(), Servers :: #{atom() => pid()},
+     hermod_protocol:loaded()}
   | {server, atom(), Proxy :: pid()}     % a server was restarted
   | {template, hermod_template:template()}
   | {no_template, Reason :: binary()}    % the text follows "because"
@@ -43,9 +42,9 @@
 -record(data, {
     context :: hermod_pool:context(),
     watchdog :: hermod_watchdog:watchdog() | undefined,
-    listener :: hermod_call_socket:listener() | undefined,
+    listener :: hermod_listener:listener() | undefined,
     connection :: pid() | undefined,
-    set_up :: {#route{}, hermod_protocol:loaded()} | undefined,
+    set_up :: {hermod_route:route(), hermod_protocol:loaded()} | undefined,
     servers = #{} :: #{atom() => pid()},
     retries = 3 :: non_neg_integer(),     % how often its start is still repeated after SIGTERM
     was_ready = false :: boolean(),
@@ -237,7 +236,7 @@ start(Source, Data = #data{context = #{output := Output}}) ->
     Address = hermod_system:new_address(),
     case open_watchdog(Source, "unix:" ++ Address, Cookie, Data) of
         {ok, Watchdog} ->
-            Listener = hermod_call_socket:listener(Address, Cookie),
+            Listener = hermod_listener:new(Address, Cookie),
             {next_state, starting, Data#data{watchdog = Watchdog, listener = Listener},
              {{timeout, start}, option(start_timeout, Data), start}};
         {error, _} when Source =/= new ->
@@ -307,7 +306,7 @@ on_watchdog(not_forked, starting, Data) ->
 on_watchdog(not_forked, _, Data = #data{status = Status}) ->
     ended(Status, Data);
 on_watchdog(grown, running, Data = #data{set_up = {Route, _}}) ->
-    hermod_connection:tell(Route, collect_holders),
+    hermod_route:tell(Route, collect_holders),
     {keep_state, Data};
 on_watchdog({out_of_memory, Bytes}, State, Data) ->
     kill(out_of_memory, State, Data#data{last_bytes = Bytes});
@@ -363,8 +362,8 @@ check_memory(Data) ->
     end.
 
 %% Replacing a fresh worker gains nothing. Messages to servers are not counted, so there the size has to tell.
-is_fresh(Bytes, Data = #data{set_up = {#route{shared = Shared}, _}, servers = Servers, fresh_bytes = Fresh}) ->
-    atomics:get(Shared, ?CALLS) =:= 0
+is_fresh(Bytes, Data = #data{set_up = {Route, _}, servers = Servers, fresh_bytes = Fresh}) ->
+    hermod_route:calls(Route) =:= 0
         andalso (map_size(Servers) =:= 0 orelse (Fresh > option(max_memory, Data) andalso Bytes < 2 * Fresh)).
 
 fresh_bytes(Data = #data{servers = Servers}) when map_size(Servers) > 0 -> hermod_system:resident_bytes(os_pid(Data));
@@ -389,7 +388,7 @@ kill(_, draining, Data) ->
     {keep_state, Data};
 kill(Why, _, Data = #data{watchdog = Watchdog, why = Before}) ->
     case Data of
-        #data{set_up = {#route{shared = Shared}, _}} -> atomics:put(Shared, ?IS_UNUSABLE, 1);
+        #data{set_up = {Route, _}} -> hermod_route:set_unusable(Route);
         _ -> ok
     end,
     hermod_watchdog:kill(Watchdog),
@@ -398,7 +397,7 @@ kill(Why, _, Data = #data{watchdog = Watchdog, why = Before}) ->
 
 ended(Status, Data = #data{watchdog = Watchdog, listener = Listener, connection = Connection, why = Why}) ->
     hermod_watchdog:close(Watchdog),
-    hermod_system:forget_address(element(1, hermod_call_socket:reveal(Listener))),
+    hermod_system:forget_address(hermod_listener:address(Listener)),
     case Connection of
         undefined ->
             finish(Data#data{status = Status});

@@ -8,19 +8,18 @@
 -export([new/2, handle/2, workers/1, waiting/1]).
 -export_type([blocks/0, event/0, effect/0]).
 
--include("../hermod_call.hrl").
-
 %% A block's id is also the number of its worker.
 -type id() :: pos_integer().
 -type event() ::
-    {{enter, #call{}, hermod_options:options()} | {leave | why_ended, id()}, ReplyTo :: reference()}
+    {{enter, hermod_call_info:call(), hermod_options:options()} | {leave | why_ended, id()},
+     ReplyTo :: reference()}
   | {withdraw | caller_exited | timeout | ready, id()}
   | {exited, id(), hermod:reason()}
   | stop.
 -type effect() :: {start, id(), hermod_options:options()} | {stop, id()} | {kill, id(), hermod_worker:why(), hermod:reason()}.
 
 -record(block, {
-    call :: #call{},                     % its `worker' is the id of the outer block
+    call :: hermod_call_info:call(),                     % its `worker' is the id of the outer block
     options :: hermod_options:options(),
     monitor :: reference(),
     timer :: reference() | undefined,
@@ -51,7 +50,8 @@ workers(#blocks{running = Running}) -> lists:sort(maps:keys(Running)).
 waiting(#blocks{queue = Queue, nested = Nested}) -> hermod_queue:size(Queue) + length(Nested).
 
 -spec handle(event(), blocks()) -> {blocks(), [effect()]}.
-handle({{enter, Call = #call{id = Id, caller = Caller, worker = Outer}, Options}, Alias}, Before = #blocks{queue = Queue}) ->
+handle({{enter, Call = #{id := Id, caller := Caller, worker := Outer}, Options}, Alias},
+       Before = #blocks{queue = Queue}) ->
     Monitor = erlang:monitor(process, Caller, [{tag, {?MODULE, Id}}]),
     Blocks = store(#block{call = Call, options = Options, monitor = Monitor, reply_to = Alias}, Before),
     case Blocks#blocks.max > 0 andalso (Outer =/= any orelse hermod_queue:has_time(Call, Queue)) of
@@ -69,7 +69,8 @@ handle({Event, Id}, Blocks = #blocks{blocks = All}) when is_map_key(Id, All) ->
 handle({exited, Id, Reason}, Blocks = #blocks{blocks = All, running = Running, queue = Queue}) ->
     {Since, Others} = maps:take(Id, Running),
     {TooLate, Left} = hermod_queue:finished(isolate, erlang:monotonic_time(microsecond) - Since, Queue),
-    Freed = refuse([Late || {#call{id = Late}, _} <- TooLate], Blocks#blocks{running = Others, queue = Left}),
+    LateIds = [Late || {#{id := Late}, _} <- TooLate],
+    Freed = refuse(LateIds, Blocks#blocks{running = Others, queue = Left}),
     start_next(case map_get(Id, All) of
         #block{is_left = true} -> drop(Id, ok, Freed);
         Block = #block{reply_to = undefined, reason = undefined} -> store(Block#block{reason = Reason}, Freed);
@@ -78,7 +79,8 @@ handle({exited, Id, Reason}, Blocks = #blocks{blocks = All, running = Running, q
         _ -> drop(Id, {error, Reason}, Freed)
     end);
 handle(stop, Blocks = #blocks{queue = Queue, nested = Nested}) ->
-    {refuse([Id || {#call{id = Id}, _} <- hermod_queue:to_list(Queue)] ++ Nested, Blocks#blocks{max = 0}), []};
+    Queued = [Id || {#{id := Id}, _} <- hermod_queue:to_list(Queue)],
+    {refuse(Queued ++ Nested, Blocks#blocks{max = 0}), []};
 handle(_, Blocks) -> % the block has ended
     {Blocks, []}.
 
@@ -87,7 +89,7 @@ on_event(ready, Id, Block = #block{reason = undefined}, Blocks) ->
     {store(Block#block{reply_to = undefined}, Blocks), []};
 on_event(timeout, Id, Block = #block{reason = undefined}, Blocks) ->
     {store(Block#block{reason = timeout}, Blocks), [{kill, Id, block_timeout, timeout}]};
-on_event(caller_exited, Id, Block = #block{call = #call{caller = Caller}}, Blocks) ->
+on_event(caller_exited, Id, Block = #block{call = #{caller := Caller}}, Blocks) ->
     hermod_bindings:unpin(Caller, Blocks#blocks.bindings),
     on_event(withdraw, Id, Block, Blocks);
 on_event(withdraw, Id, Block, Blocks) ->
@@ -95,9 +97,10 @@ on_event(withdraw, Id, Block, Blocks) ->
 on_event(_, _, _, Blocks) ->
     {Blocks, []}.
 
-leave(Block = #block{call = #call{id = Id}}, Effect, Blocks = #blocks{running = Running}) when is_map_key(Id, Running) ->
+leave(Block = #block{call = #{id := Id}}, Effect, Blocks = #blocks{running = Running})
+        when is_map_key(Id, Running) ->
     {store(Block#block{is_left = true}, Blocks), [Effect]};
-leave(Block = #block{call = #call{id = Id}}, _, Blocks) ->
+leave(Block = #block{call = #{id := Id}}, _, Blocks) ->
     {drop(Id, ok, store(Block, Blocks)), []}.
 
 start_next(Blocks = #blocks{max = Max, running = Running, queue = Queue, nested = Nested}) ->
@@ -108,16 +111,18 @@ start_next(Blocks = #blocks{max = Max, running = Running, queue = Queue, nested 
             start(Id, Blocks#blocks{nested = Nested -- [Id]});
         false ->
             case HasRoom andalso hermod_queue:take(Queue) of
-                {ok, {#call{id = Id}, _}, Left} -> start(Id, Blocks#blocks{queue = Left});
-                {too_late, {#call{id = Id}, _}, _} -> start_next(refuse([Id], Blocks));
+                {ok, {#{id := Id}, _}, Left} -> start(Id, Blocks#blocks{queue = Left});
+                {too_late, {#{id := Id}, _}, _} -> start_next(refuse([Id], Blocks));
                 _ -> {Blocks, []}
             end
     end.
 
-outer(Id, #blocks{blocks = All}) -> (map_get(Id, All))#block.call#call.worker.
+outer(Id, #blocks{blocks = All}) ->
+    #block{call = #{worker := Outer}} = map_get(Id, All),
+    Outer.
 
 start(Id, Blocks = #blocks{blocks = All, running = Running}) ->
-    Block = #block{call = #call{deadline = Deadline}, options = Options} = map_get(Id, All),
+    Block = #block{call = #{deadline := Deadline}, options = Options} = map_get(Id, All),
     Timer = case hermod_deadline:time_left(Deadline) of
         infinity -> undefined;
         Ms -> erlang:send_after(Ms, self(), {?MODULE, {timeout, Id}})
@@ -126,7 +131,8 @@ start(Id, Blocks = #blocks{blocks = All, running = Running}) ->
     {Next, Effects} = start_next(store(Block#block{timer = Timer}, Started)),
     {Next, [{start, Id, Options} | Effects]}.
 
-store(Block = #block{call = #call{id = Id}}, Blocks = #blocks{blocks = All}) -> Blocks#blocks{blocks = All#{Id => Block}}.
+store(Block = #block{call = #{id := Id}}, Blocks = #blocks{blocks = All}) ->
+    Blocks#blocks{blocks = All#{Id => Block}}.
 
 refuse(Ids, Blocks) -> lists:foldl(fun(Id, B) -> drop(Id, {error, busy}, B) end, Blocks, Ids).
 
