@@ -1,39 +1,50 @@
 %% @private
 %% Finds a waiting call that can never start, because all its workers wait for callbacks that wait for such calls.
 -module(hermod_deadlock).
--export([find/4]).
+-export([find/5]).
 
 %% `open' workers take any call, now or soon. A `replaced' one may keep its successor from starting.
--type workers() :: #{Number :: pos_integer() => {open | replaced | isolated, IsInCallback :: boolean()}}.
+-type roles() :: #{Worker :: pos_integer() => open | replaced | isolated | gone}.
 
 -define(MAX_DEPTH, 4). % of a chain of processes that wait for each other
 
 %% Returns the newest such call.
--spec find(Waiting :: [hermod_call_info:call()], [hermod_claims:claim()], workers(),
-           Size :: pos_integer()) -> hermod_call_info:call() | none.
-find(Waiting, Claims, Workers, Size) ->
-    Awaited = maps:from_list([{Owner, Call} || Call = #{owner := Owner, kind := Kind, is_nested := IsNested} <- Waiting,
-                                               Kind =/= stream orelse IsNested]),
-    Held = [{Number, Calls} || #{worker := Number, call := #{owner := Owner, kind := Kind}} <- Claims, is_pid(Owner),
-                               #{Number := {_, IsInCallback}} <- [Workers], IsInCallback orelse Kind =:= stream,
-                               [_ | _] = Calls <- [awaited_by(Owner, Awaited, ?MAX_DEPTH)]],
-    case [Call || {Number, Calls} <- stuck(Held, Workers, Size), element(2, map_get(Number, Workers)), Call <- Calls] of
+-spec find(Waiting :: [hermod_call_info:call()], [hermod_claims:claim()],
+           InCallback :: [Worker :: pos_integer()], roles(), Size :: pos_integer()) ->
+          hermod_call_info:call() | none.
+find(Waiting, Claims, InCallback, Roles, Size) ->
+    Blocking = lists:filter(fun blocks_its_owner/1, Waiting),
+    Awaited = maps:from_list([{Owner, Call} || Call = #{owner := Owner} <- Blocking]),
+    Paused = [Claim || Claim <- Claims, needs_its_owner(Claim, InCallback, Roles)],
+    Waits = [{Number, awaited_by(Owner, Awaited, ?MAX_DEPTH)}
+             || #{worker := Number, call := #{owner := Owner}} <- Paused],
+    Held = [{Number, Calls} || {Number, Calls} <- Waits, Calls =/= []],
+    Stuck = stuck(Held, Roles, Size),
+    case lists:append([Calls || {Number, Calls} <- Stuck, lists:member(Number, InCallback)]) of
         [] -> none;
         Found -> lists:last(hermod_call_info:sort(Found))
     end.
 
+blocks_its_owner(#{kind := Kind, is_nested := IsNested}) -> Kind =/= stream orelse IsNested.
+
+%% A worker waits for the process that runs its callback, or reads its stream.
+needs_its_owner(#{worker := Number, call := #{owner := Owner, kind := Kind}}, InCallback, Roles) ->
+    IsRunning = maps:get(Number, Roles, gone) =/= gone,
+    IsPaused = Kind =:= stream orelse lists:member(Number, InCallback),
+    is_pid(Owner) andalso IsRunning andalso IsPaused.
+
 %% Drops the workers that wait for a call that can start, until none is left to drop.
-stuck(Held, Workers, Size) ->
+stuck(Held, Roles, Size) ->
     Numbers = [Number || {Number, _} <- Held],
-    Slots = [Number || Number <- Numbers, element(1, map_get(Number, Workers)) =/= isolated],
-    Open = [Number || {Number, {open, _}} <- maps:to_list(Workers)],
+    Slots = [Number || Number <- Numbers, map_get(Number, Roles) =/= isolated],
+    Open = [Number || {Number, open} <- maps:to_list(Roles)],
     CannotStart = fun
         (#{worker := any}) -> Open -- Numbers =:= [] andalso length(Slots) >= Size;
         (#{worker := Number}) -> lists:member(Number, Numbers)
     end,
     case [Entry || Entry = {_, Calls} <- Held, lists:all(CannotStart, Calls)] of
         Held -> Held;
-        Fewer -> stuck(Fewer, Workers, Size)
+        Fewer -> stuck(Fewer, Roles, Size)
     end.
 
 %% Returns the calls for which a process waits, by itself or through a server or a task. The VM does not tell

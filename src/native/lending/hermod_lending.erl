@@ -1,51 +1,50 @@
 %% @private
 %% Lends call sockets to the callers that can't claim one themselves, and takes sockets back from callers that
 %% have exited or timed out. The pool keeps this state, and passes each {hermod_lending, message()} to handle/2.
-%% hermod_dispatch chooses the socket of each call, and hermod_overdue handles the calls that do not end.
 %%
-%% A worker's status says which calls it gets:
-%%
-%%   starting   those of its set-up
-%%   serving    all
-%%   isolated   those of its block, and those with its handles
-%%   draining   those with its handles, and those of processes that are bound to it
-%%   retired    the next steps of NIFs that have yielded; it is stopped when it is idle
+%% The state has three parts: the workers (hermod_roster), their sockets (hermod_call_sockets) and
+%% the queues (hermod_waiting). This module keeps them in step. hermod_dispatch chooses the socket
+%% of each call, and hermod_overdue finds the calls that do not end.
 %%
 %% The pool receives {hermod_lending, Worker, event()}.
 -module(hermod_lending).
 -export([new/1, add/3, set_updating/3, serve/2, isolate/2, drain/2, retire/2, ended/3, refuse/2, finish/1, cancel_all/1, close/1]).
 -export([status/2, workers/1, describe/2, waiting/1, handle/2]).
--export_type([lending/0, capacity/0, status/0, message/0, event/0]).
--import(hermod_dispatch, [settle/1]).
--import(hermod_lending_state, [worker/2, route/2, sockets/2, claimed/2, socket/2, handles/2, store/2,
-                               set_socket/3, set_status/3, refusal/2, notify/2, drop_steps/2]).
+-export_type([lending/0, status/0, message/0, event/0]).
 
--include("hermod_call_sockets.hrl").
--include("hermod_lending.hrl").
-
-%% How many calls of each class a worker runs at a time.
--type capacity() :: #{hermod_claims:class() => pos_integer()}.
-
--type status() :: starting | serving | isolated | draining | retired | stopping | {ended, hermod:reason()}.
+-type status() :: hermod_roster:status().
 -type event() :: opened | last_call | idle | cancelled | stuck | recovered | hung | {drain_is_over, Handles :: pos_integer()}.
 
+-type key() :: hermod_claims:key().
+-type call() :: hermod_call_info:call().
 -type message() ::
     {new_caller, pid()}
-  | {{wait, hermod_call_info:call()}, ReplyTo :: reference()}
-  | {{yield, hermod_claims:key(), hermod_call_info:call()}, ReplyTo :: reference()} % give a socket back, and wait for the next
-  | {{lost, hermod_claims:key()}, ReplyTo :: reference()}           % the answer says why the worker has ended
-  | {withdraw, hermod_call_info:call()}                                             % the caller has timed out while it waited
-  | {abandon, hermod_claims:key(), timeout | caller}
-  | {broken, hermod_claims:key(), hermod_worker:why()}              % the answer is malformed or forbidden
+  | {{wait, call()}, ReplyTo :: reference()}
+  | {{yield, key(), call()}, ReplyTo :: reference()} % give a socket back, and wait for the next
+  | {{lost, key()}, ReplyTo :: reference()}          % the answer says why the worker has ended
+  | {withdraw, call()}                               % the caller has timed out while it waited
+  | {abandon, key(), timeout | caller}
+  | {broken, key(), hermod_worker:why()}             % the answer is malformed or forbidden
   | {released, hermod_claims:claim()}
-  | {free, hermod_claims:key()}
+  | {free, key()}
   | {caller_exited, pid(), Reason :: term()}
   | {opened, Owner :: pid(), hermod_claims:loan()}
   | {owner_exited, pid(), Reason :: term()}
-  | {stuck, hermod_claims:key()}
+  | {stuck, key()}
   | check.
 
--type lending() :: #lending{}.
+-record(lending, {
+    options :: hermod_options:options(),
+    claims :: hermod_claims:claims(),
+    bindings :: hermod_bindings:bindings(),
+    roster :: hermod_roster:roster(),
+    sockets :: hermod_call_sockets:sockets(),
+    waiting :: hermod_waiting:waiting(),
+    is_checking = false :: boolean()
+}).
+-opaque lending() :: #lending{}.
+
+-define(CHECK_MS, 100).
 
 -spec new(hermod_pool:context()) -> lending().
 new(#{options := Options = #{size := Size, nif := Nif, is_concurrent := IsConcurrent}, claims := Claims, bindings := Bindings}) ->
@@ -54,25 +53,28 @@ new(#{options := Options = #{size := Size, nif := Nif, is_concurrent := IsConcur
         _ -> maps:from_list(lists:zip([0, 1, 2], hermod_nif_protocol:schedulers()))
     end,
     Waiting = hermod_waiting:new(Size, if IsConcurrent -> Capacity; true -> maps:from_keys(maps:keys(Capacity), 1) end),
-    #lending{options = Options, capacity = Capacity, claims = Claims, bindings = Bindings, waiting = Waiting,
+    #lending{options = Options, claims = Claims, bindings = Bindings, waiting = Waiting,
+             roster = hermod_roster:new(Options, Capacity, Bindings),
              sockets = hermod_call_sockets:new(Options, Claims)}.
 
 %% ---- workers
 
 %% Opens the first sockets of a new worker. The event `opened' follows.
 -spec add(hermod_route:route(), hermod_listener:listener(), lending()) -> lending().
-add(Route, Listener, Lending = #lending{options = #{max_calls := MaxCalls, is_concurrent := IsConcurrent}}) ->
-    settle(store(#worker{route = Route, listener = Listener, calls_left = MaxCalls, is_concurrent = IsConcurrent}, Lending)).
+add(Route, Listener, Lending = #lending{roster = Roster}) ->
+    settle(Lending#lending{roster = hermod_roster:add(Route, Listener, Roster)}).
 
 -spec set_updating(pos_integer(), boolean(), lending()) -> lending().
-set_updating(Number, IsUpdating, Lending) -> settle(store((worker(Number, Lending))#worker{is_updating = IsUpdating}, Lending)).
+set_updating(Number, IsUpdating, Lending = #lending{roster = Roster}) ->
+    settle(Lending#lending{roster = hermod_roster:set_updating(Number, IsUpdating, Roster)}).
 
 -spec serve(pos_integer(), lending()) -> lending().
 serve(Number, Lending) -> change(Number, [starting], serving, Lending).
 
 -spec isolate(pos_integer(), lending()) -> lending().
-isolate(Number, Lending) ->
-    change(Number, [starting], isolated, store((worker(Number, Lending))#worker{calls_left = infinity, why_stop = finished}, Lending)).
+isolate(Number, Lending = #lending{roster = Roster}) ->
+    Reserved = hermod_roster:reserve_for_block(Number, Roster),
+    change(Number, [starting], isolated, Lending#lending{roster = Reserved}).
 
 -spec drain(pos_integer(), lending()) -> lending().
 drain(Number, Lending) -> change(Number, [serving], draining, Lending).
@@ -86,55 +88,55 @@ change(Number, From, To, Lending) ->
         false -> Lending
     end.
 
-%% The shutdown wakes each caller, even if a descendant of the worker has inherited the other end of its socket.
+set_status(Number, Status, Lending = #lending{roster = Roster}) ->
+    Changed = hermod_roster:set_status(Number, Status, Roster),
+    review_queue(Number, Lending#lending{roster = Changed}).
+
+review_queue(Target, Lending = #lending{roster = Roster, waiting = Waiting}) ->
+    Judge = fun(Call) -> hermod_roster:refusal(Call, Roster) end,
+    Lending#lending{waiting = hermod_waiting:refuse(Target, Judge, Waiting)}.
+
 -spec ended(pos_integer(), hermod:reason(), lending()) -> lending().
 ended(Number, Reason, Lending) ->
-    _ = [socket:shutdown(Socket, read_write) || #socket{loan = #{socket := Socket}} <- sockets(Number, Lending)],
+    hermod_call_sockets:shut_down(Number, Lending#lending.sockets),
     change(Number, [starting, serving, isolated, draining, retired, stopping], {ended, Reason}, Lending).
 
 %% Fails the calls that wait for any worker, now and from now on. `keep' ends that.
 -spec refuse(hermod:reason() | keep, lending()) -> lending().
-refuse(Reason, Lending) ->
-    Refusing = Lending#lending{refusal = Reason},
-    settle(lists:foldl(fun hermod_lending_state:review_queue/2, Refusing, [any | workers(Lending)])).
+refuse(Reason, Lending = #lending{roster = Roster}) ->
+    Refusing = Lending#lending{roster = hermod_roster:refuse(Reason, Roster)},
+    settle(lists:foldl(fun review_queue/2, Refusing, [any | workers(Lending)])).
 
 %% The child is stopping. Each worker stops as soon as no caller waits for it.
 -spec finish(lending()) -> lending().
-finish(Lending) ->
-    lists:foldl(fun retire/2, refuse(busy, Lending#lending{is_finishing = true}), workers(Lending)).
+finish(Lending = #lending{roster = Roster}) ->
+    Refusing = refuse(busy, Lending#lending{roster = hermod_roster:finish(Roster)}),
+    lists:foldl(fun retire/2, Refusing, workers(Lending)).
 
 %% Fails the running calls, and then asks their functions to return.
 -spec cancel_all(lending()) -> lending().
-cancel_all(Lending = #lending{workers = Workers, claims = Claims}) ->
-    Running = [{route(Number, Lending), Id} || #{worker := Number, call := #{id := Id}} <- hermod_claims:all(Claims),
-                                               is_map_key(Number, Workers)],
+cancel_all(Lending = #lending{roster = Roster, claims = Claims}) ->
+    Running = [{hermod_roster:pid(Number, Roster), Id}
+               || #{worker := Number, call := #{id := Id}} <- hermod_claims:all(Claims),
+                  hermod_roster:is_member(Number, Roster)],
     Ended = lists:foldl(fun(Number, L) -> ended(Number, stopped, L) end, Lending, workers(Lending)),
-    lists:foreach(fun({#{worker := Pid}, Id}) -> hermod_worker:interrupt(Pid, Id) end, Running),
+    lists:foreach(fun({Pid, Id}) -> hermod_worker:interrupt(Pid, Id) end, Running),
     Ended.
 
 -spec close(lending()) -> ok.
 close(#lending{sockets = Sockets}) -> hermod_call_sockets:close_all(Sockets).
 
 -spec status(pos_integer(), lending()) -> status().
-status(Number, Lending) -> hermod_lending_state:status(Number, Lending).
+status(Number, #lending{roster = Roster}) -> hermod_roster:status(Number, Roster).
 
 %% A worker that has ended is among these until its callers have given their sockets back.
 -spec workers(lending()) -> [pos_integer()].
-workers(Lending) -> hermod_lending_state:workers(Lending).
+workers(#lending{roster = Roster}) -> hermod_roster:numbers(Roster).
 
-%% `calls' does not count the running call of a worker with one socket.
--spec describe(pos_integer() | undefined, lending()) ->
-          #{calls := non_neg_integer(), handles := non_neg_integer(), ready := boolean(), busy := boolean()}.
-describe(Number, Lending = #lending{workers = Workers}) ->
-    case Workers of
-        #{Number := #worker{route = Route, status = Status, is_concurrent = IsConcurrent}} when Status =/= starting ->
-            IsBusy = claimed(Number, Lending) =/= [],
-            Running = if IsBusy, not IsConcurrent -> 1; true -> 0 end,
-            #{calls => max(0, hermod_route:calls(Route) - Running), busy => IsBusy, handles => handles(Number, Lending),
-              ready => lists:member(Status, [serving, isolated, draining, retired])};
-        #{} ->
-            #{calls => 0, handles => 0, ready => false, busy => false}
-    end.
+-spec describe(pos_integer() | undefined, lending()) -> hermod_roster:description().
+describe(Number, #lending{roster = Roster, sockets = Sockets}) ->
+    IsBusy = Number =/= undefined andalso hermod_call_sockets:is_busy(Number, Sockets),
+    hermod_roster:describe(Number, IsBusy, Roster).
 
 -spec waiting(lending()) -> non_neg_integer().
 waiting(#lending{waiting = Waiting}) -> hermod_waiting:count(Waiting).
@@ -142,18 +144,15 @@ waiting(#lending{waiting = Waiting}) -> hermod_waiting:count(Waiting).
 %% ---- messages
 
 -spec handle(message(), lending()) -> lending().
-handle({{wait, Call = #{worker := Number, class := Class}}, Alias}, Lending = #lending{waiting = Waiting}) ->
-    case {refusal(Call, Lending), map_get(is_setup, Call) orelse hermod_waiting:count({Number, Class}, Waiting) =:= 0} of
-        {keep, _} when map_get(is_nested, Call) ->
-            hermod_overdue:end_deadlock(settle(Lending#lending{waiting = hermod_waiting:add(Call, Alias, Waiting)}));
-        {keep, true} -> settle(Lending#lending{waiting = hermod_waiting:add(Call, Alias, Waiting)});
-        {keep, false} -> Lending#lending{waiting = hermod_waiting:add(Call, Alias, Waiting)};
-        {Reason, _} -> Alias ! {Alias, {error, Reason}}, Lending
+handle({{wait, Call}, Alias}, Lending = #lending{roster = Roster}) ->
+    case hermod_roster:refusal(Call, Roster) of
+        keep -> join_queue(Call, Alias, Lending);
+        Reason -> Alias ! {Alias, {error, Reason}}, Lending
     end;
 handle({released, Claim = #{key := Key}}, Lending) ->
     handle({free, Key}, note_duration(Claim, Lending));
 handle({free, Key}, Lending) ->
-    hermod_dispatch:reuse(Key, Lending);
+    reuse(Key, Lending);
 handle({{yield, Key, Call}, Alias}, Lending = #lending{claims = Claims}) ->
     Queued = handle({{wait, Call}, Alias}, Lending),
     _ = hermod_claims:take(Key, Claims),
@@ -165,12 +164,14 @@ handle({caller_exited, Pid, Reason}, Lending = #lending{claims = Claims, binding
     hermod_claims:forget_caller(Pid, Claims),
     hermod_bindings:forget(Pid, Bindings),
     Left = leave_queue(Pid, Lending),
-    Held = [Claim || Claim = #{call := #{caller := Caller}} <- hermod_claims:all(Claims), Caller =:= Pid],
+    Held = [Claim || Claim = #{call := #{caller := Caller}} <- hermod_claims:all(Claims),
+                     Caller =:= Pid],
     Why = case Reason of {hermod_stream, timeout} -> timeout; _ -> caller end,
-    lists:foldl(fun(Claim, L) -> hermod_overdue:abandon(Claim, Why, L) end, Left, Held);
+    lists:foldl(fun(Claim, L) -> abandon(Claim, Why, L) end, Left, Held);
 handle({withdraw, Call = #{caller := Pid}}, Lending = #lending{claims = Claims}) ->
-    case [socket(Key, Lending) || #{key := Key, call := C} <- hermod_claims:all(Claims), C =:= Call] of
-        [#socket{status = open, loan = #{key := Key}}] -> % the socket came too late, and is unused
+    Keys = [Key || #{key := Key, call := Other} <- hermod_claims:all(Claims), Other =:= Call],
+    case [socket(Key, Lending) || Key <- Keys] of
+        [#{status := open, loan := #{key := Key}}] -> % the socket came too late, and is unused
             _ = hermod_claims:take(Key, Claims),
             drop_steps(Call, Lending),
             settle(Lending);
@@ -180,17 +181,17 @@ handle({withdraw, Call = #{caller := Pid}}, Lending = #lending{claims = Claims})
 handle({abandon, Key, Why}, Lending = #lending{claims = Claims}) ->
     case hermod_claims:find(Key, Claims) of
         [] -> Lending;
-        [Claim] -> hermod_overdue:abandon(Claim, Why, Lending)
+        [Claim] -> abandon(Claim, Why, Lending)
     end;
 handle({broken, Key, Why}, Lending) ->
     case socket(Key, Lending) of
-        #socket{status = open, loan = #{route := #{worker := Pid}}} -> hermod_worker:kill(Pid, Why);
+        #{status := open, loan := #{route := #{worker := Pid}}} -> hermod_worker:kill(Pid, Why);
         _ -> ok % the socket was taken from a suspended caller, which has then read only a part of the answer
     end,
     Lending;
 handle({{lost, Key}, Alias}, Lending) ->
     case socket(Key, Lending) of
-        Socket = #socket{status = open, loan = #{route := Route = #{worker := Pid}}} ->
+        Socket = #{status := open, loan := #{route := Route = #{worker := Pid}}} ->
             hermod_route:set_unusable(Route),
             hermod_worker:disconnected(Pid),
             settle(set_socket(Socket, {lost, Alias}, Lending));
@@ -201,7 +202,7 @@ handle({{lost, Key}, Alias}, Lending) ->
 handle({opened, Owner, Loan}, Lending = #lending{sockets = Sockets}) ->
     case hermod_call_sockets:take(Owner, Sockets) of
         {Socket, Ended, Rest} ->
-            Opened = set_socket(Socket#socket{loan = Loan}, open, Lending#lending{sockets = Rest}),
+            Opened = set_socket(Socket#{loan := Loan}, open, Lending#lending{sockets = Rest}),
             note_opened(Socket, Opened),
             settle(lists:foldl(fun note_duration/2, Opened, Ended));
         error ->
@@ -211,31 +212,43 @@ handle({owner_exited, Owner, Reason}, Lending = #lending{sockets = Sockets}) ->
     case hermod_call_sockets:take(Owner, Sockets) of
         {_, _, Rest} when Reason =:= normal ->
             settle(Lending#lending{sockets = Rest});
-        {#socket{worker = Number}, _, Rest} -> % nobody knows what the socket's thread is doing
-            hermod_worker:kill(map_get(worker, route(Number, Lending)), disconnected),
+        {#{worker := Number}, _, Rest} -> % nobody knows what the socket's thread is doing
+            hermod_worker:kill(hermod_roster:pid(Number, Lending#lending.roster), disconnected),
             settle(Lending#lending{sockets = Rest});
         error ->
             Lending
     end;
 handle({stuck, Key}, Lending) ->
-    hermod_overdue:note_stuck(Key, Lending);
+    note_stuck(Key, Lending);
 handle(check, Lending) ->
-    hermod_overdue:check(Lending).
+    check(Lending).
 
-note_duration(#{worker := Number, call := Call, since_us := Since}, Lending = #lending{workers = Workers, waiting = Waiting})
-        when is_map_key(Number, Workers) ->
-    Lending#lending{waiting = hermod_waiting:note_duration(Call, erlang:monotonic_time(microsecond) - Since, Waiting)};
-note_duration(_, Lending) ->
-    Lending.
+note_duration(#{worker := Number, call := Call, since_us := Since}, Lending) ->
+    #lending{roster = Roster, waiting = Waiting} = Lending,
+    Us = erlang:monotonic_time(microsecond) - Since,
+    case hermod_roster:is_member(Number, Roster) of
+        true -> Lending#lending{waiting = hermod_waiting:note_duration(Call, Us, Waiting)};
+        false -> Lending
+    end.
 
-note_opened(#socket{status = opening, worker = Number}, Lending) ->
-    case {status(Number, Lending), lists:keymember(opening, #socket.status, sockets(Number, Lending))} of
-        {starting, false} -> notify(opened, Number);
+note_opened(#{status := opening, worker := Number}, Lending = #lending{sockets = Sockets}) ->
+    case {status(Number, Lending), hermod_call_sockets:with_status(opening, Number, Sockets)} of
+        {starting, []} -> notify(opened, Number);
         _ -> ok
     end;
-note_opened(#socket{worker = Number}, Lending) ->
-    hermod_worker:recovered(map_get(worker, route(Number, Lending))),
+note_opened(#{worker := Number}, #lending{roster = Roster}) ->
+    hermod_worker:recovered(hermod_roster:pid(Number, Roster)),
     notify(recovered, Number).
+
+join_queue(Call, Alias, Lending = #lending{waiting = Waiting}) ->
+    #{worker := Number, class := Class, is_setup := IsSetup, is_nested := IsNested} = Call,
+    IsFirst = IsSetup orelse hermod_waiting:count({Number, Class}, Waiting) =:= 0,
+    Queued = Lending#lending{waiting = hermod_waiting:add(Call, Alias, Waiting)},
+    if
+        IsNested -> end_deadlock(settle(Queued));
+        IsFirst -> settle(Queued);
+        true -> Queued
+    end.
 
 leave_queue(Pid, Lending = #lending{waiting = Waiting}) ->
     case hermod_waiting:remove(Pid, Waiting) of
@@ -248,3 +261,264 @@ leave_queue(Pid, Lending = #lending{waiting = Waiting}) ->
                 _ -> Lending#lending{waiting = Left}
             end
     end.
+
+%% Lets the worker forget a NIF that has yielded, and will not be resumed.
+drop_steps(#{kind := resumed, id := Id, worker := Number}, #lending{roster = Roster}) ->
+    hermod_route:tell(hermod_roster:route(Number, Roster), {dropped, Id});
+drop_steps(_, _) ->
+    ok.
+
+%% ---- loans
+
+%% Brings offers, loans, sockets and workers up to date. It runs after each change, except while
+%% calls just pass through a queue that is not empty.
+settle(Lending) ->
+    Updated = lists:foldl(fun update_worker/2, Lending, workers(Lending)),
+    Lent = lend_all(awaited(Updated), Updated),
+    Awaited = awaited(Lent),
+    Offered = update_offers(Awaited, Lent),
+    Settle = fun(Number, Before) ->
+        Classes = [Class || {Worker, Class} <- Awaited, Worker =:= Number],
+        settle_worker(Number, Classes, Before)
+    end,
+    keep_checking(lists:foldl(Settle, Offered, workers(Offered))).
+
+awaited(#lending{roster = Roster, waiting = Waiting}) -> hermod_dispatch:awaited(Roster, Waiting).
+
+update_offers(Awaited, Lending = #lending{roster = Roster, sockets = Sockets}) ->
+    Offers = hermod_roster:offers(Roster),
+    Lending#lending{sockets = hermod_call_sockets:offer(Offers, Awaited, Sockets)}.
+
+lend_all([], Lending) ->
+    Lending;
+lend_all(Awaited, Lending) ->
+    Withdrawn = update_offers(Awaited, Lending),
+    #lending{roster = Roster, waiting = Waiting, sockets = Sockets, claims = Claims} = Withdrawn,
+    Preferred = hermod_dispatch:by_preference(Awaited, Roster, Waiting, Sockets, Claims),
+    lists:foldl(fun lend/2, Withdrawn, Preferred).
+
+%% Lends a socket that has become free.
+reuse(Key, Lending) ->
+    case socket(Key, Lending) of
+        Socket = #{worker := Number, class := Class} ->
+            Lent = #lending{roster = Roster, waiting = Waiting} = lend(Socket, Lending),
+            Next = hermod_dispatch:next_call(Number, Class, Roster, Waiting),
+            case Next =:= none orelse hermod_roster:is_changing(Number, Roster) of
+                true -> settle(Lent);
+                false -> Lent
+            end;
+        undefined ->
+            Lending
+    end.
+
+lend(Socket = #{status := open}, Lending) ->
+    #{worker := Number, class := Class, loan := Loan = #{key := Key}} = Socket,
+    #lending{roster = Roster, waiting = Waiting, claims = Claims} = Lending,
+    Call = hermod_dispatch:next_call(Number, Class, Roster, Waiting),
+    IsClaimed = Call =/= none andalso hermod_claims:insert({Number, Key}, Call, Claims),
+    case IsClaimed andalso hermod_waiting:take(Call, Waiting) of
+        false ->
+            Lending;
+        {{ok, Alias}, Left} ->
+            Counted = count_call(Call, Number, Lending#lending{waiting = Left}),
+            Alias ! {Alias, {ok, Loan}},
+            Counted;
+        {too_late, Left} ->
+            _ = hermod_claims:take(Key, Claims),
+            drop_steps(Call, Lending),
+            lend(Socket, Lending#lending{waiting = Left})
+    end;
+lend(_, Lending) ->
+    Lending.
+
+count_call(Call, Number, Lending = #lending{roster = Roster}) ->
+    case hermod_roster:count_call(Call, Number, Roster) of
+        {ok, Counted} ->
+            Lending#lending{roster = Counted};
+        {last_call, Counted} ->
+            notify(last_call, Number),
+            review_queue(Number, Lending#lending{roster = Counted})
+    end.
+
+update_worker(Number, Lending = #lending{roster = Roster}) ->
+    Updated = Lending#lending{roster = hermod_roster:update_concurrency(Number, Roster)},
+    case hermod_roster:status(Number, Roster) of
+        draining -> check_drain(Number, Updated);
+        _ -> Updated
+    end.
+
+%% The claims are read before the handles, because a running call may still return one.
+check_drain(Number, Lending = #lending{roster = Roster, sockets = Sockets}) ->
+    IsBusy = hermod_call_sockets:is_busy(Number, Sockets),
+    case hermod_roster:check_drain(Number, IsBusy, Roster) of
+        {ok, Checked} ->
+            Lending#lending{roster = Checked};
+        {idle, Checked} ->
+            notify(idle, Number),
+            Lending#lending{roster = Checked};
+        {over, 0} ->
+            set_status(Number, retired, Lending);
+        {over, Handles} ->
+            notify({drain_is_over, Handles}, Number),
+            set_status(Number, retired, Lending)
+    end.
+
+settle_worker(Number, Awaited, Lending = #lending{roster = Roster}) ->
+    Status = hermod_roster:status(Number, Roster),
+    IsDone = Status =:= retired andalso Awaited =:= [] andalso is_idle(Number, Lending),
+    case Status of
+        {ended, Reason} -> close_sockets(Number, Reason, Lending);
+        retired when IsDone -> stop_worker(Number, Lending);
+        _ -> report_stuck(Number, open_sockets(Number, Status, Awaited, Lending))
+    end.
+
+%% A child that is stopping does not wait for abandoned calls.
+is_idle(Number, #lending{roster = Roster, sockets = Sockets}) ->
+    Statuses = [Status || #{status := Status} <- hermod_call_sockets:claimed(Number, Sockets)],
+    case hermod_roster:is_finishing(Roster) of
+        true -> not lists:member(open, Statuses);
+        false -> Statuses =:= []
+    end.
+
+stop_worker(Number, Lending = #lending{roster = Roster}) ->
+    hermod_worker:stop(hermod_roster:pid(Number, Roster), hermod_roster:why_stop(Number, Roster)),
+    notify(idle, Number),
+    set_status(Number, stopping, Lending).
+
+%% A new worker gets a socket of each class, because later it may have run out of threads.
+open_sockets(_, Status, [], Lending) when Status =/= starting ->
+    Lending;
+open_sockets(Number, Status, Awaited, Lending = #lending{roster = Roster, sockets = Sockets}) ->
+    Route = hermod_roster:route(Number, Roster),
+    Listener = hermod_roster:listener(Number, Roster),
+    Capacity = hermod_roster:capacity(Number, Roster),
+    First = [{Class, 1} || Status =:= starting, Class <- maps:keys(Capacity)],
+    Wanted = First ++ maps:to_list(maps:with(Awaited, Capacity)),
+    Open = fun({Class, Max}, Before) ->
+        hermod_call_sockets:open(Route, Listener, Class, Max, Before)
+    end,
+    Lending#lending{sockets = lists:foldl(Open, Sockets, Wanted)}.
+
+close_sockets(Number, Reason, Lending = #lending{roster = Roster, waiting = Waiting}) ->
+    Left = hermod_call_sockets:close(Number, Reason, Lending#lending.sockets),
+    case hermod_call_sockets:of_worker(Number, Left) of
+        [] -> Lending#lending{sockets = Left, roster = hermod_roster:remove(Number, Roster),
+                              waiting = hermod_waiting:forget_worker(Number, Waiting)};
+        _ -> Lending#lending{sockets = Left}
+    end.
+
+%% ---- abandoned calls
+
+%% The claim stays until the call has ended in the worker.
+abandon(Claim = #{key := Key, call := #{id := Id}}, Why, Lending) ->
+    case socket(Key, Lending) of
+        Socket = #{status := open, owner := Owner} ->
+            cancel(Claim, Why, Lending),
+            hermod_call_socket:replace(Owner, Id),
+            settle(set_abandoned(Socket, Lending));
+        #{} ->
+            Lending;
+        undefined ->
+            _ = hermod_claims:take(Key, Lending#lending.claims),
+            Lending
+    end.
+
+%% As in the VM, a NIF continues if its caller exits.
+cancel(Claim, Why, #lending{roster = Roster, options = #{grace := Grace}}) ->
+    #{key := Key, worker := Number, call := #{id := Id, function := Function}} = Claim,
+    Updated = hermod_roster:update_concurrency(Number, Roster),
+    case Why =:= caller andalso hermod_roster:is_concurrent(Number, Updated) of
+        true ->
+            ok;
+        false ->
+            hermod_worker:cancel(hermod_roster:pid(Number, Roster), Id, Function, Why),
+            StuckMs = hermod_overdue:stuck_after_ms(Claim, Grace),
+            erlang:send_after(StuckMs, self(), {hermod_lending, {stuck, Key}}),
+            notify(cancelled, Number)
+    end.
+
+note_stuck(Key, Lending = #lending{roster = Roster}) ->
+    case socket(Key, Lending) of
+        Socket = #{worker := Number, loan := #{route := Route}} ->
+            case hermod_route:has_proxies(Route) orelse hermod_roster:handles(Number, Roster) > 0 of
+                true -> Lending; % a worker with state is never replaced early
+                false -> settle(set_socket(Socket, stuck, Lending))
+            end;
+        undefined ->
+            Lending
+    end.
+
+report_stuck(Number, Lending = #lending{waiting = Waiting, sockets = Sockets}) ->
+    IsNeeded = hermod_waiting:count({any, 0}, Waiting) > 0,
+    case IsNeeded andalso hermod_call_sockets:with_status(stuck, Number, Sockets) of
+        [Socket | _] ->
+            notify(stuck, Number),
+            set_abandoned(Socket, Lending);
+        _ ->
+            Lending
+    end.
+
+%% ---- the periodic check
+
+%% A caller may be killed or suspended before it has reported a free socket. So a timer runs while
+%% the pool waits for one.
+keep_checking(Lending = #lending{is_checking = false, roster = Roster}) ->
+    IsServing = fun(Number) -> hermod_roster:status(Number, Roster) =:= serving end,
+    case waiting(Lending) =:= 0 andalso lists:all(IsServing, workers(Lending)) of
+        true ->
+            Lending;
+        false ->
+            erlang:send_after(?CHECK_MS, self(), {hermod_lending, check}),
+            Lending#lending{is_checking = true}
+    end;
+keep_checking(Lending) ->
+    Lending.
+
+check(Lending = #lending{claims = Claims}) ->
+    Running = hermod_claims:all(Claims),
+    ClaimsChecked = lists:foldl(fun check_claim/2, Lending#lending{is_checking = false}, Running),
+    Checked = lists:foldl(fun check_worker/2, ClaimsChecked, workers(ClaimsChecked)),
+    end_deadlock(settle(Checked)).
+
+check_claim(Claim, Lending = #lending{roster = Roster, sockets = Sockets, claims = Claims}) ->
+    case hermod_overdue:judge_claim(Claim, Roster, Sockets, Claims) of
+        keep -> Lending;
+        {abandon, Why} -> abandon(Claim, Why, Lending)
+    end.
+
+check_worker(Number, Lending = #lending{roster = Roster, waiting = Waiting, sockets = Sockets}) ->
+    case hermod_overdue:judge_worker(Number, Roster, Waiting, Sockets) of
+        keep ->
+            Lending;
+        retire ->
+            notify(hung, Number),
+            set_status(Number, retired, Lending);
+        kill ->
+            hermod_worker:kill(hermod_roster:pid(Number, Roster), abandoned),
+            Lending
+    end.
+
+end_deadlock(Lending = #lending{options = #{size := Size}}) ->
+    #lending{roster = Roster, waiting = Waiting, sockets = Sockets, claims = Claims} = Lending,
+    case hermod_overdue:deadlocked(Size, Roster, Waiting, Sockets, Claims) of
+        none ->
+            Lending;
+        Call = #{worker := Target} ->
+            Judge = fun(Other) when Other =:= Call -> reentrant; (_) -> keep end,
+            settle(Lending#lending{waiting = hermod_waiting:refuse(Target, Judge, Waiting)})
+    end.
+
+%% ---- sockets and events
+
+socket(Key, #lending{sockets = Sockets}) -> hermod_call_sockets:find(Key, Sockets).
+
+set_socket(Socket, Status, Lending = #lending{sockets = Sockets}) ->
+    Lending#lending{sockets = hermod_call_sockets:set_status(Socket, Status, Sockets)}.
+
+set_abandoned(Socket, Lending) ->
+    set_socket(Socket, {abandoned, erlang:monotonic_time(millisecond)}, Lending).
+
+-spec notify(event(), pos_integer()) -> ok.
+notify(Event, Number) ->
+    self() ! {hermod_lending, Number, Event},
+    ok.

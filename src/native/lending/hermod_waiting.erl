@@ -11,13 +11,13 @@
 
 -record(waiting, {
     size :: pos_integer(),
-    capacity :: hermod_lending:capacity(),
+    capacity :: hermod_roster:capacity(),
     queues = #{} :: #{target() => hermod_queue:queue()},
     callers = #{} :: #{pid() => hermod_call_info:call()}
 }).
 -opaque waiting() :: #waiting{}.
 
--spec new(Workers :: pos_integer(), hermod_lending:capacity()) -> waiting().
+-spec new(Workers :: pos_integer(), hermod_roster:capacity()) -> waiting().
 new(Size, Capacity) -> #waiting{size = Size, capacity = Capacity}.
 
 -spec count(waiting()) -> non_neg_integer().
