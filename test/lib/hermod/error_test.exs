@@ -1,0 +1,21 @@
+defmodule Hermod.ErrorTest do
+  use ExUnit.Case, async: true
+
+  defp message(reason, arity \\ 2),
+    do: Exception.message(%Hermod.Error{name: MyApp.Native, function: :add, arity: arity, reason: reason})
+
+  test "names the function and how its worker ended" do
+    assert message({:signal, :sigsegv}) == "MyApp.Native.add/2: the worker ended with SIGSEGV"
+    assert message({:signal, 40}) =~ "signal 40"
+    assert message({:exit_status, 3}) =~ "status 3"
+  end
+
+  test "names the block if no function was called" do
+    assert message(:busy, nil) =~ "Hermod.isolate(MyApp.Native): "
+  end
+
+  test "says where a missing child belongs" do
+    assert message(:not_started) =~ "supervisor"
+    assert message(:not_started, nil) =~ "nifs: in mix.exs"
+  end
+end
