@@ -325,8 +325,8 @@ $(B)/$(SO): $(B)/$(SO_ABI)
 # ---- unit tests ----
 
 # cmocka does not tell the compiler that a failed assertion never returns, so "uninitialized" warnings are often wrong here. Test tables also hold string
-# literals that span two lines on purpose. With the sanitizers, optimizing the tests' own code would make it compile four times as long.
-TEST_CFLAGS = $(HM_CFLAGS) -Wno-unused-parameter $(if $(filter asan,$(VARIANT)),-O0) \
+# literals that span two lines on purpose. Optimizing the tests' own code would make it compile up to four times as long.
+TEST_CFLAGS = $(HM_CFLAGS) -Wno-unused-parameter $(if $(filter fuzz,$(VARIANT)),,-O0 -U_FORTIFY_SOURCE) \
 	$(if $(findstring clang,$(CC)),-Wno-sometimes-uninitialized -Wno-string-concatenation,-Wno-maybe-uninitialized)
 $(B)/test/%.o: test/%.c $(B)/.flags
 	$(call say,CC,$<)
@@ -489,12 +489,44 @@ page-picture: $(PROGRAM) ## update the screenshot docs/node/status-page.png
 	@$(RUN_ENV) test/page/run --picture docs/node/status-page.png
 
 bench: all priv ## benchmark Hermod against a BEAM in the same role
-	@scripts/bootstrap test
+	@scripts/bootstrap test-all
 	@$(RUN_ENV) test/bench/run
 
-test: ## install what the tests need, then run unit tests, corpus replay and BEAM suites
+# What `make test` runs on live nodes. .ci/run runs everything else with the targets other-*.
+QUICK_SUITES := connect_SUITE chat_SUITE chat_test pubsub_SUITE tracker_SUITE worker_typed_SUITE worker_nif_SUITE
+QUICK_PAGES := README.md,docs/node/tour.md
+
+.PHONY: test-all quick-unit quick-suites quick-pages other-suites other-examples eunit mix-test
+test: ## install what is missing, then run the unit tests, the README and the main suites, in about five minutes
 	@scripts/bootstrap test
-	@$(side_by_side) beam mix-examples unit fuzz-replay check-install
+	@$(MAKE) --no-print-directory $(jobs) all
+	@$(MAKE) --no-print-directory $(jobs) priv
+	@MAKE='$(MAKE)' test/run quick-unit quick-suites quick-pages
+
+quick-unit:
+	@$(MAKE) --no-print-directory $(jobs) -o check unit
+
+quick-suites:
+	@$(RUN_ENV) erlang_test_nodes/run hermod $(QUICK_SUITES)
+
+quick-pages:
+	@$(RUN_ENV) PAGES=$(QUICK_PAGES) test/examples/run test/manual
+
+other-suites:
+	@EXCEPT='$(QUICK_SUITES:%=hermod/%)' $(MAKE) --no-print-directory beam
+
+other-examples:
+	@EXCEPT_PAGES=$(QUICK_PAGES) $(MAKE) --no-print-directory mix-examples
+
+test-all: ## install what is missing, then run all unit tests, suites, examples and checks, and replay the corpus
+	@scripts/bootstrap test-all
+	@$(side_by_side) beam mix-examples unit fuzz-replay check-install eunit mix-test
+
+eunit: priv ## run `rebar3 eunit`, the tests in test/src
+	@MAKEFLAGS= rebar3 eunit
+
+mix-test: priv ## run `mix test`, the tests in test/lib
+	@MAKEFLAGS= mix test
 
 asan: ## run the tests with AddressSanitizer, LeakSanitizer and UndefinedBehaviorSanitizer
 	@$(side_by_side) VARIANT=asan beam unit fuzz-replay
@@ -649,7 +681,7 @@ bootstrap: ## install every package that building, testing and developing needs
 	@scripts/bootstrap dev
 
 clean: ## remove build/ and the programs in priv/
-	rm -rf build _build doc priv/hermod priv/hermod-nif priv/hermod-watchdog priv/hermod.licenses
+	rm -rf build _build doc priv/hermod priv/hermod-nif priv/hermod-watchdog priv/hermod.licenses priv/hermod.missing
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { split($$1, t, ":"); printf "  %-15s %s\n", t[1], $$2 }' Makefile

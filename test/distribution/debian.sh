@@ -25,7 +25,7 @@ debian_mirror() {
 
 debian_check() {
     [ "$(id -u)" -eq 0 ] || not_here 'this needs root: debootstrap and chroot do'
-    command -v debootstrap >/dev/null || not_here 'this needs debootstrap: scripts/bootstrap test installs it'
+    command -v debootstrap >/dev/null || not_here 'this needs debootstrap: scripts/bootstrap test-all installs it'
     unshare --mount --pid --fork true 2>/dev/null || not_here 'this needs mount and pid namespaces, which this machine does not allow'
     mirror=${HERMOD_DEBIAN_MIRROR:-$(debian_mirror)}
     [ -n "$mirror" ] || not_here 'apt has no mirror of Debian here: name one with HERMOD_DEBIAN_MIRROR'
