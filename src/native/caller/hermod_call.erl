@@ -7,6 +7,7 @@
 -module(hermod_call).
 -export([run/4, run_uncancelled/4, prepare/5, timeout/1, perform/2]).
 -export_type([request/0, event/0]).
+-compile({inline, [deadline/1, report/2, timeout/3, give/2, try_start/2]}). % every call runs these
 
 -record(request, {
     child :: hermod_children:child(),
