@@ -35,7 +35,7 @@ typedef struct hm_client hm_client;
  *
  * options may be NULL. The cookie, TLS and ports that they leave unset come from the environment and ~/.erlang.cookie, as for `hermod call`. Without a
  * name, the client chooses one. It listens only if `listen` or `port_first` is set. `hidden`, `no_eval` and `long_names` are ignored. `log` runs on the
- * node's thread. `linger_us` limits how long the client polls for the answer of a quick peer on this machine, and defaults to 500.
+ * node's thread. With `linger_us`, the client polls that long for the answer of a quick peer on this machine.
  *
  * Errors include HM_ENAME, HM_ECOOKIE, HM_EEPMD and HM_ENOCONNECTION.
  */

@@ -12,7 +12,6 @@
 enum {
     DRAIN_MS = 4400, /* hm_node_stop may take another half second, and the close promises five */
     DRAIN_STEP_MS = 2,
-    DEFAULT_SPIN_US = 500,
     STACK_BYTES = 8 * 1024 * 1024, /* the default of musl and macOS is too small for deep terms */
 };
 
@@ -149,7 +148,7 @@ static int own_node_open(const char *peer, const struct hm_options *options, hm_
         if (options->max_mailbox)
             (*client)->inbox.max_count = options->max_mailbox;
         own->spin = &(*client)->spin;
-        own->spin->limit_ns = (int64_t)(options->linger_us ? options->linger_us : DEFAULT_SPIN_US) * 1000;
+        own->spin->limit_ns = (int64_t)options->linger_us * 1000;
         (*client)->own = own;
         error = own_node_start_thread(own);
         if (error)

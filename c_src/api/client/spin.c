@@ -1,5 +1,5 @@
 /*
- * Decides when the threads of an opened client poll instead of sleeping.
+ * Decides when the threads of an opened client poll instead of sleeping. They never do without the option linger_us.
  *
  * A call wakes a thread three times, which takes longer than a BEAM on the same machine needs to answer. So they poll while answers come quickly. They
  * yield the processor each time, and stop polling for a while when other work has kept it.
