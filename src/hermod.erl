@@ -140,7 +140,7 @@ start_link(Options) ->
             Program = hermod_system:program(),
             case [File || File <- [Program | Files], not filelib:is_regular(File)] of
                 [] -> hermod_pool:start_link(Read#{load := [filename:absname(File) || File <- Files]});
-                [Program | _] -> {error, {no_program, Program, "was the dependency hermod compiled?"}};
+                [Program | _] -> hermod_system:check_program();
                 [Missing | _] -> {error, {no_native_code, Missing, "was it compiled? mix.exs needs compilers: [:hermod] ++ Mix.compilers()"}}
             end;
         {_, {ok, _}} -> ignore;
