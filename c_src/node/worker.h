@@ -13,7 +13,7 @@
 
 #include "node/process.h"
 
-/* A stream may be WORKER_WINDOW items ahead of its consumer, which asks for WORKER_DEMAND at a time (src/native/hermod_call.hrl). */
+/* A stream may be WORKER_WINDOW items ahead of its consumer, which asks for WORKER_DEMAND at a time (hermod_stream_buffer.erl). */
 enum { WORKER_WINDOW = 16, WORKER_DEMAND = 8 };
 
 /* What the thread that reads the VM's orders shares with the node. */
