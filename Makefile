@@ -513,7 +513,7 @@ quick-pages:
 	@$(RUN_ENV) PAGES=$(QUICK_PAGES) test/examples/run test/manual
 
 other-suites:
-	@EXCEPT='$(QUICK_SUITES:%=hermod/%)' $(MAKE) --no-print-directory beam
+	@EXCEPT='$(QUICK_SUITES:%=hermod/%) hermod/eunit_SUITE beam/eunit_SUITE' $(MAKE) --no-print-directory beam
 
 other-examples:
 	@EXCEPT_PAGES=$(QUICK_PAGES) $(MAKE) --no-print-directory mix-examples
@@ -599,6 +599,7 @@ STATIC_DIRS = $(patsubst -L%,%,$(shell PKG_CONFIG_ALLOW_SYSTEM_LIBS=1 $(PKG_CONF
 static = $(or $(firstword $(wildcard $(STATIC_DIRS:%=%/lib$1.a))),-l$1)
 PRIV_LIBS = $(call static,event_extra) $(call whole_archive,$(call static,event_core)) \
 	$(foreach l,cares utf8proc md tommath,$(call static,$l))
+PRIV_LIBS += $(if $(IS_MAC),$(filter -lresolv,$(shell $(PKG_CONFIG) --static --libs libcares)))
 
 PRIV := priv
 .PHONY: priv priv-nifs version prebuilt check-prebuilt

@@ -9,7 +9,7 @@
 -module(worker_chaos).
 -behaviour(application).
 -behaviour(supervisor).
--export([main/0, hermod_modules/0, mutate/1]).
+-export([main/0, hermod_modules/0]).
 -export([start/2, stop/1, init/1, log/2]).
 %% for worker_chaos_callers
 -export([act/4, fail/2, pick/1, signal/2]).
