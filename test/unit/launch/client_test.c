@@ -85,6 +85,7 @@ static int world_start(void **state) {
     world_make_node();
     world.options = (struct hm_options){.size = sizeof world.options, .cookie = "c", .dial_port = hm_node_port(world.node)};
     struct hm_options logging = world.options;
+    logging.linger_us = 500; /* this client polls, and the others sleep */
     logging.log = world_on_log;
     logging.log_level = HM_LOG_DEBUG;
     assert_int_equal(pthread_create(&world.thread, NULL, world_run, NULL), 0);
