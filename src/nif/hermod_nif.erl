@@ -30,11 +30,20 @@ children_of(Name) when is_atom(Name) ->
     _ = hermod_nif_on_load:status(Name), % waits for the pool of a module that was just reloaded
     case hermod_children:find(Name) =:= undefined andalso persistent_term:get({?MODULE, package, Name}, unknown) of
         false -> [Name];
-        unknown -> remember(Name, children(Name));
-        Modules -> Modules
+        unknown -> with_library(remember(Name, children(Name)));
+        Modules -> with_library(Modules)
     end;
 children_of(Name) ->
     [Name].
+
+%% A module may load its library later, or only on another system. If no module has a library, the
+%% caller gets the error of a child that has not started.
+-spec with_library([module(), ...]) -> [module(), ...].
+with_library(Modules) ->
+    case [Module || Module <- Modules, hermod_nif_libraries:find(Module) =/= undefined] of
+        [] -> Modules;
+        Loaded -> Loaded
+    end.
 
 remember(Name, []) -> [Name];
 remember(Name, Modules) -> persistent_term:put({?MODULE, package, Name}, Modules), Modules.
