@@ -5,9 +5,11 @@
 #include <stdint.h>
 #include <cmocka.h>
 
+#include <arpa/inet.h>
 #include <event2/event.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "node/process.h"
 #include "otp/functions/mfa.h"
@@ -231,9 +233,16 @@ static void a_call_may_time_out(void **state) {
 
 static void a_call_may_time_out_before_it_is_connected(void **state) {
     struct rig *rig = *state;
-    const hm_node_name *nowhere = hm_node_find(rig->caller_node, "nowhere@192.0.2.1");
-    assert_int_equal(call(rig, nowhere, "m", "wait", "[]", 0), HM_OK);
+    /* This listener never answers the handshake. The caller uses the callee's port for every host. */
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(hm_node_port(rig->callee))};
+    address.sin_addr.s_addr = inet_addr("127.0.0.2");
+    int listener = socket(AF_INET, SOCK_STREAM, 0);
+    assert_int_equal(bind(listener, (struct sockaddr *)&address, sizeof address), 0);
+    assert_int_equal(listen(listener, 1), 0);
+    const hm_node_name *silent = hm_node_find(rig->caller_node, "silent@127.0.0.2");
+    assert_int_equal(call(rig, silent, "m", "wait", "[]", 0), HM_OK);
     expect_seen(rig, 1, "no answer in time\n");
+    close(listener);
 }
 
 static void the_connection_may_go(void **state) {
