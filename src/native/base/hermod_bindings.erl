@@ -4,14 +4,16 @@
 %% A process is bound to a worker while handles that it has got or used there are alive. A process is pinned
 %% to a worker while it sets that worker up, or runs a block in it. Both also apply to the processes that it starts.
 -module(hermod_bindings).
--export([new/1, find_pin/1, find_worker/1, is_draining/1, is_running/2]).
+-export([new/1, find_pin/1, find_worker/2, makers/1, is_draining/1, is_running/2]).
 -export([set_worker/3, pin/3, unpin/2, count/4, note_use/2, heir/2, forget/2]).
 -export_type([bindings/0, pin/0]).
 
 -record(bindings, {
     applies :: never | while_draining | always,
     pins :: ets:table(),    % {pid(), [{pin(), Older :: [pid()]}]}, the innermost first
-    holders :: ets:table(), % {{pid(), Worker}, the number of its live handles}, and {{pid(), latest}, Worker}
+    makers :: hermod_makers:makers(),
+    holders :: ets:table(), % {{pid(), Worker}, the number of its live handles}, {{pid(), latest}, Worker},
+                            % and {{{collect_at, pid()}, Worker}, Ms}
     workers :: ets:table()  % {Worker, status()}, and {draining} if any worker is
 }).
 -opaque bindings() :: #bindings{}.
@@ -21,6 +23,9 @@
 
 -define(MAX_ANCESTORS, 16).
 -define(SWEEP_MS, 1000).
+-define(SMALL_WORDS, 20000). % a heap up to this size is collected without a pause
+-define(WORDS_PER_MS, 2000). % the pause grows by 1 ms for this many further words
+-define(HANDLE_WORDS, 200).  % sweeping a handle costs as much as collecting this many words
 
 %% Called by the pool. Typed functions take turns at creating handles, so they are bound only to a draining worker.
 -spec new(hermod_options:options()) -> bindings().
@@ -31,7 +36,10 @@ new(Options) ->
         #{} -> while_draining
     end,
     #bindings{applies = Applies, pins = ets:new(hermod_pins, [public]), holders = ets:new(hermod_holders, [public, ordered_set]),
-              workers = ets:new(hermod_workers, [protected])}.
+              workers = ets:new(hermod_workers, [protected]), makers = hermod_makers:new(Options)}.
+
+-spec makers(bindings()) -> hermod_makers:makers().
+makers(#bindings{makers = Makers}) -> Makers.
 
 %% Returns the pin of the calling process.
 -spec find_pin(bindings()) -> pin() | none.
@@ -44,11 +52,12 @@ find_pin(#bindings{pins = Pins}) ->
         error:badarg -> none % the pool has exited
     end.
 
--spec find_worker(bindings()) -> pos_integer() | any.
-find_worker(#bindings{applies = never}) ->
+-spec find_worker({atom(), arity()}, bindings()) -> pos_integer() | any.
+find_worker(_, #bindings{applies = never}) ->
     any;
-find_worker(Bindings = #bindings{applies = Applies}) ->
-    try (Applies =:= always orelse is_draining(Bindings)) andalso first(fun(Pid, _) -> bound(Pid, Bindings) end) of
+find_worker(Function, Bindings = #bindings{applies = Applies}) ->
+    Find = fun(Pid, _) -> bound(Pid, Function, Bindings) end,
+    try (Applies =:= always orelse is_draining(Bindings)) andalso first(Find) of
         [Worker] -> Worker;
         _ -> any
     catch
@@ -56,32 +65,58 @@ find_worker(Bindings = #bindings{applies = Applies}) ->
     end.
 
 %% A process with handles of several workers stays with the one whose handle it has used last.
-bound(Pid, Bindings = #bindings{holders = Holders}) ->
-    case [Worker || {_, Worker} <- ets:lookup(Holders, {Pid, latest}), ets:member(Holders, {Pid, Worker})] of
-        [Latest] -> case bound(Pid, Latest + 1, Bindings) of [] -> bound(Pid, last, Bindings); Found -> Found end;
-        [] -> bound(Pid, last, Bindings)
+bound(Pid, Function, Bindings = #bindings{holders = Holders}) ->
+    Preferred = [Worker || {_, Latest} <- ets:lookup(Holders, {Pid, latest}),
+                           ets:member(Holders, {Pid, Latest}),
+                           Worker <- bound(Pid, Latest + 1, Function, Bindings)],
+    case Preferred of
+        [] -> bound(Pid, last, Function, Bindings);
+        _ -> Preferred
     end.
 
-%% Tries the workers of a process, the newest first. A looping process holds the handles that it has dropped until
-%% it collects its garbage, so it would never leave a draining worker.
-bound(Pid, Before, Bindings = #bindings{applies = Applies, holders = Holders, workers = Workers}) ->
+%% Tries the workers of a process, the newest first.
+bound(Pid, Before, Function, Bindings) ->
+    #bindings{applies = Applies, holders = Holders, workers = Workers, makers = Makers} = Bindings,
     case ets:prev(Holders, {Pid, Before}) of
-        {Pid, Worker} = Key ->
+        {Pid, Worker} ->
             case ets:lookup(Workers, Worker) of
                 [{_, serving}] when Applies =:= always ->
                     [Worker];
                 [{_, serving}] ->
                     [any];
                 [{_, {draining, Route}}] ->
-                    garbage_collect(Pid),
-                    Deadline = hermod_deadline:new(?SWEEP_MS),
-                    _ = hermod_route:ask(Route, {sweep_holder, Pid}, Deadline),
-                    case ets:member(Holders, Key) of true -> [Worker]; false -> bound(Pid, Worker, Bindings) end;
+                    MayMakeHandle = hermod_makers:may_make_handle(Function, Makers),
+                    case MayMakeHandle andalso still_holds(Pid, Route, Holders) of
+                        true -> [Worker];
+                        false -> bound(Pid, Worker, Function, Bindings)
+                    end;
                 _ ->
-                    bound(Pid, Worker, Bindings)
+                    bound(Pid, Worker, Function, Bindings)
             end;
         _ ->
             []
+    end.
+
+%% A loop that makes and drops handles holds none only just before it makes the next one. Without a
+%% collection at that moment, it would never leave a draining worker. The pause between collections
+%% grows with their cost, so their share of the time is the same for any large heap.
+still_holds(Pid, Route = #{number := Worker}, Holders) ->
+    Key = {{collect_at, Pid}, Worker},
+    NowMs = erlang:monotonic_time(millisecond),
+    case ets:lookup(Holders, Key) of
+        [{_, AtMs}] when NowMs < AtMs ->
+            true;
+        _ ->
+            garbage_collect(Pid),
+            _ = hermod_route:ask(Route, {sweep_holder, Pid}, hermod_deadline:new(?SWEEP_MS)),
+            case {ets:lookup(Holders, {Pid, Worker}), process_info(Pid, total_heap_size)} of
+                {[{_, Handles}], {_, HeapWords}} ->
+                    Words = HeapWords + Handles * ?HANDLE_WORDS,
+                    PauseMs = (Words - ?SMALL_WORDS) div ?WORDS_PER_MS,
+                    ets:insert(Holders, {Key, erlang:monotonic_time(millisecond) + PauseMs});
+                _ ->
+                    false
+            end
     end.
 
 %% Returns the first result that is not empty: for this process, for the callers of its task, or for its ancestors.

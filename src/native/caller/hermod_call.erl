@@ -14,6 +14,7 @@
     call :: hermod_call_info:call(),
     chosen_by :: handles | binding | setup | block, % why the call goes to its worker
     owner = self() :: pid(),          % the process on whose behalf the call is made
+    name :: {atom(), arity()},
     arguments :: [term()],
     term :: term(),                   % what the worker gets
     encoded :: iodata(),
@@ -88,17 +89,18 @@ prepare(Child = #{module := Module, number := Number, classes := Classes}, Funct
     Deadline = hermod_deadline:new(Timeout),
     HasIds = hermod_terms:has_ids(Arguments),
     {Wire, Owners} = if HasIds -> hermod_handles:to_wire(Arguments, Number); true -> {Arguments, []} end,
-    case choose_worker(Owners, Pin, Child) of
+    Name = {Function, length(Arguments)},
+    case choose_worker(Name, Owners, Pin, Child) of
         {error, _} = Error ->
             Error;
         {Why, Worker} ->
-            Class = maps:get({Function, length(Arguments)}, Classes, 0),
+            Class = maps:get(Name, Classes, 0),
             Ordinary = hermod_call_info:new(Function, Timeout, Deadline, Why =:= setup),
             Call = Ordinary#{kind := Kind, worker := Worker, class := Class,
                              is_nested := hermod_callbacks:is_running()},
             Term = [0, Module, Function, Wire],
             {ok, #request{child = Child, call = Call, chosen_by = Why, arguments = Arguments, term = Term, encoded = encode(Term, Child),
-                          has_ids = HasIds}}
+                          has_ids = HasIds, name = Name}}
     end.
 
 -spec timeout(request()) -> timeout().
@@ -109,7 +111,11 @@ timeout(default, none, #{timeout := Timeout}) -> Timeout;
 timeout(default, _, _) -> infinity;
 timeout(Timeout, _, _) -> Timeout.
 
-choose_worker([], none, #{bindings := Bindings}) -> {binding, hermod_bindings:find_worker(Bindings)};
+choose_worker(Name, [], none, #{bindings := Bindings}) ->
+    {binding, hermod_bindings:find_worker(Name, Bindings)};
+choose_worker(_, Owners, Pin, Child) ->
+    choose_worker(Owners, Pin, Child).
+
 choose_worker(Owners, {_, Worker} = Pin, _) when Owners =:= []; Owners =:= [Worker] -> Pin;
 choose_worker([Other], {block, _}, Child) -> foreign_handle(Other, Child); % a block's data must not reach another worker
 choose_worker([Worker], _, _) -> {handles, Worker};
@@ -184,9 +190,9 @@ ask_pool(Message, Request = #request{child = #{pool := Pool}}) ->
 
 %% The worker of the caller's handles may have begun to drain since the call was prepared.
 confirm(Loan = #{key := Key, route := #{number := Number}},
-        Request = #request{call = Call = #{worker := any}}) ->
+        Request = #request{call = Call = #{worker := any}, name = Name}) ->
     #{bindings := Bindings, claims := Claims} = Request#request.child,
-    case hermod_bindings:is_draining(Bindings) andalso hermod_bindings:find_worker(Bindings) of
+    case hermod_bindings:is_draining(Bindings) andalso hermod_bindings:find_worker(Name, Bindings) of
         Bound when is_integer(Bound), Bound =/= Number ->
             hermod_claims:release(Key, Claims),
             borrow(Request#request{call = Call#{worker := Bound}});
@@ -363,7 +369,9 @@ await_connection(After, #{key := Key, route := Route}, Request) ->
 
 take(Signal = #{control := {result, _}}, <<>>, Loan, Request) ->
     case localize(Signal, Loan, Request) of
-        {ok, {ok, Outcome}} -> {complete, {done, Outcome}};
+        {ok, {ok, Outcome}} ->
+            note_outcome(Outcome, Request),
+            {complete, {done, Outcome}};
         {ok, {refused, Excess, _}} -> take_back(too_much(Excess, Loan, Request), Loan, Request);
         Failure -> Failure
     end;
@@ -371,6 +379,7 @@ take(Signal = #{control := item, size := Size}, Rest, Loan,
      Request = #request{call = #{kind := stream}}) ->
     case localize(Signal, Loan, Request) of
         {ok, {ok, Item}} ->
+            note_value(Item, Request),
             report({item, Item, Size}, Request),
             read(Rest, Loan, Request#request{answers = Request#request.answers + 1});
         {ok, {refused, Excess, _}} ->
@@ -397,6 +406,17 @@ take(#{control := yield, payload := {ok, Class}}, <<>>, _,
 take(_, _, _, _) ->
     {broken, protocol_error}.
 
+note_outcome({_, return, Value}, Request = #request{call = #{kind := Kind}}) when Kind =/= stream ->
+    note_value(Value, Request);
+note_outcome(_, _) ->
+    false.
+
+note_value(Value, #request{name = Name, child = #{bindings := Bindings}}) ->
+    hermod_makers:note_value(Name, Value, hermod_bindings:makers(Bindings)).
+
+note_handle(#request{name = Name, child = #{bindings := Bindings}}) ->
+    hermod_makers:note_handle(Name, hermod_bindings:makers(Bindings)).
+
 call_back(Question, Loan = #{route := Route}, Request = #request{call = #{id := Id}}) ->
     case hermod_callbacks:is_offered(Question, Request#request.arguments) of
         true ->
@@ -415,6 +435,7 @@ call_back(Question, Loan = #{route := Route}, Request = #request{call = #{id := 
 reply(Reply, Loan = #{route := Route = #{number := Worker}}, Request = #request{child = Child}) ->
     HasIds = hermod_terms:has_ids(Reply),
     {Wire, Owners} = if HasIds -> hermod_handles:to_wire(Reply, map_get(number, Child)); true -> {Reply, []} end,
+    _ = Owners =/= [] andalso note_handle(Request), % it needs the worker of its caller's handles
     Sent = Request#request{arguments = [Reply], term = Wire, encoded = erlang:term_to_iovec(Wire), has_ids = HasIds},
     case {Owners -- [Worker], iolist_size(Sent#request.encoded) =< ?MAX_REQUEST_BYTES andalso arguments(Route, Sent)} of
         {[], {ok, Encoded}} -> give(Route, Sent), send([<<$A>>, Encoded], Loan, Request);
@@ -440,6 +461,7 @@ localize(Signal = #{has_handles := true, payload := {ok, Term}},
     #request{child = #{claims := Claims, bindings := Bindings}, call = Call, owner = Owner, answers = Answers} = Request,
     #{number := Worker, handles := Handles} = Route,
     hermod_route:set_had_handles(Route),
+    note_handle(Request),
     {Local, Exports} = hermod_handles:from_wire(Term, Handles),
     hermod_bindings:count(Owner, Worker, length(Exports), Bindings),
     Holder = {Owner, hermod_bindings:heir(Worker, Bindings)},

@@ -1,11 +1,12 @@
 %% @private
 %% Decides how long a replaced worker keeps serving its handles.
 -module(hermod_drain).
--export([follows_max_calls/1, new/2, check/5]).
+-export([follows_max_calls/1, new/3, check/5]).
 -export_type([drain/0]).
 
 -record(drain, {
     until_ms :: integer(),
+    max_bytes :: pos_integer() | infinity,
     collect_at_ms :: integer(),
     used_at_ms :: integer(),       % when the worker last had a handle or a call
     linger_ms :: non_neg_integer()
@@ -22,10 +23,20 @@ follows_max_calls(#{dependents := [_ | _]}) -> false;
 follows_max_calls(#{drain := undefined, sandbox := Sandbox, max_calls := Calls}) -> Sandbox =:= false andalso Calls > 1;
 follows_max_calls(#{drain := Ms}) -> Ms > 0.
 
--spec new(hermod_options:options(), NowMs :: integer()) -> drain().
-new(#{drain := Ms, nif := Nif}, NowMs) ->
+-spec new(hermod_route:route(), hermod_options:options(), NowMs :: integer()) -> drain().
+new(Route, #{drain := Ms, nif := Nif, max_memory := MaxMemory}, NowMs) ->
     #drain{until_ms = NowMs + if Ms =:= undefined -> ?DEFAULT_MS; true -> Ms end, collect_at_ms = NowMs, used_at_ms = NowMs,
-           linger_ms = if Nif =:= undefined -> 0; true -> ?LINGER_MS end}.
+           linger_ms = if Nif =:= undefined -> 0; true -> ?LINGER_MS end,
+           max_bytes = max_bytes(Route, MaxMemory)}.
+
+%% The requests that are under way need some memory to finish.
+max_bytes(_, infinity) ->
+    infinity;
+max_bytes(#{os_pid := OsPid}, MaxMemory) ->
+    max(MaxMemory, hermod_system:resident_bytes(OsPid)) + MaxMemory div 2.
+
+has_grown(_, #drain{max_bytes = infinity}) -> false;
+has_grown(#{os_pid := OsPid}, #drain{max_bytes = Max}) -> hermod_system:resident_bytes(OsPid) > Max.
 
 %% An idle process holds the handles that it has dropped, so the holders are made to collect their garbage.
 -spec check(hermod_route:route(), IsBusy :: boolean(), IsOneTooMany :: boolean(),
@@ -39,8 +50,13 @@ check(Route = #{handles := Handles}, IsBusy, _, NowMs, Drain) ->
     end,
     case IsBusy orelse hermod_handles:count(Handles) > 0 of
         true when NowMs >= Drain#drain.collect_at_ms ->
-            hermod_route:tell(Route, collect_holders),
-            Drain#drain{used_at_ms = NowMs, collect_at_ms = NowMs + ?COLLECT_MS};
+            case has_grown(Route, Drain) of
+                true ->
+                    over;
+                false ->
+                    hermod_route:tell(Route, collect_holders),
+                    Drain#drain{used_at_ms = NowMs, collect_at_ms = NowMs + ?COLLECT_MS}
+            end;
         true -> Drain#drain{used_at_ms = NowMs};
         false when NowMs >= Drain#drain.used_at_ms + LingerMs -> over;
         false -> Drain

@@ -6,7 +6,7 @@
 %%   starting   those of its set-up
 %%   serving    all
 %%   isolated   those of its block, and those with its handles
-%%   draining   those with its handles, and those of processes that are bound to it
+%%   draining   those with its handles, and those that may make one for a process bound to it
 %%   retired    the next steps of NIFs that have yielded; it is stopped when it is idle
 -module(hermod_roster).
 -export([new/3, add/3, remove/2, set_status/3, set_updating/3, reserve_for_block/2, refuse/2,
@@ -70,7 +70,7 @@ remove(Number, Roster = #roster{workers = Workers}) ->
 set_status(Number, Status, Roster = #roster{options = Options, bindings = Bindings}) ->
     Worker = #worker{route = Route} = worker(Number, Roster),
     {Published, Drain} = case Status of
-        draining -> {{draining, Route}, hermod_drain:new(Options, now_ms())};
+        draining -> {{draining, Route}, hermod_drain:new(Route, Options, now_ms())};
         _ when Status =:= serving; Status =:= isolated -> {Status, undefined};
         _ -> {gone, undefined}
     end,

@@ -1,0 +1,56 @@
+%% max_calls and max_memory hold while a worker drains. The library is c_src/stateful.
+-module(worker_drain_SUITE).
+-include("conformance.hrl").
+-compile([export_all, nowarn_export_all]).
+-import(stateful, [call/2, value/2, os_pid/0, os_pid/1]).
+-import(worker_recovery_SUITE, [hold/1, wear_out/1, await_exit/1, max_memory/0, leak/0]).
+
+all() -> [{group, Kind} || target:kind() =:= hermod, Kind <- [nif, typed]].
+
+groups() ->
+    Cases = [max_calls_holds_for_a_holder, growth_ends_a_drain, calls_do_not_collect_a_large_heap],
+    [{nif, Cases}, {typed, Cases}].
+
+init_per_suite(Config) ->
+    unruly:load_application(),
+    Config.
+end_per_suite(_) -> ok.
+
+init_per_group(Kind, Config) -> [{kind, Kind} | Config].
+end_per_group(_, _) -> ok.
+
+end_per_testcase(_, _) -> stateful:stop().
+
+start(Config, Limit) -> ok = stateful:start(?config(kind, Config), [Limit, {drain, 10 * ?PATIENCE}]).
+
+max_calls_holds_for_a_holder(Config) ->
+    start(Config, {max_calls, 5}),
+    Old = hold(document), % two calls
+    ?assertMatch([Old, Old, Old, New, New] when New =/= Old, [os_pid() || _ <- lists:seq(1, 5)]),
+    ?assertEqual([Old], value(state, [[get(document), value(open, [])]])).
+
+%% The first call of leak/1 may return a handle for all that Hermod knows, so it follows its caller.
+growth_ends_a_drain(Config) ->
+    Options = [max_memory(), {max_calls, 5}, {drain, 10 * ?PATIENCE}],
+    ok = stateful:start(?config(kind, Config), Options),
+    Old = hold(document),
+    wear_out(Old),
+    ok = value(leak, [2 * stateful:megabytes_of_limit()]),
+    await_exit(Old),
+    ?assertEqual({error, stale_handle}, call(touch, [get(document)])).
+
+calls_do_not_collect_a_large_heap(Config) ->
+    start(Config, max_memory()),
+    Old = hold(document),
+    leak(),
+    wear_out(Old),
+    put(state, lists:seq(1, 1000000)),
+    garbage_collect(),
+    Tracer = spawn_link(fun() -> receive stop -> ok end end),
+    erlang:trace(self(), true, [garbage_collection, {tracer, Tracer}]),
+    [?assertMatch({Old, New} when New =/= Old, {os_pid(value(open, [])), os_pid()})
+     || _ <- lists:seq(1, 50)],
+    erlang:trace(self(), false, [garbage_collection]),
+    {messages, Events} = process_info(Tracer, messages),
+    Tracer ! stop,
+    ?assert(length([Event || Event = {trace, _, gc_major_start, _} <- Events]) < 25).
