@@ -14,6 +14,7 @@
     kind := call | stream | resumed, % `resumed' is a NIF that has yielded
     worker := pos_integer() | any,   % the number of the worker that owns the call's handles
     is_setup := boolean(),           % calls of a set-up come first, and count towards no limit
+    watch => hermod_stream_watch:watch(), % only of a stream
     class := hermod_claims:class(),
     timeout := timeout(),
     deadline := hermod_deadline:deadline()

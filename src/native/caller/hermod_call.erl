@@ -5,7 +5,7 @@
 %% The caller keeps its own timeout, so that holds whatever the pool does. Only the caller sends the request, so
 %% `busy' always means that the function did not run.
 -module(hermod_call).
--export([run/4, run_uncancelled/4, prepare/5, timeout/1, perform/2]).
+-export([run/4, run_uncancelled/4, prepare/5, timeout/1, set_watch/2, perform/2]).
 -export_type([request/0, event/0]).
 -compile({inline, [deadline/1, report/2, timeout/3, give/2, try_start/2]}). % every call runs these
 
@@ -105,6 +105,9 @@ prepare(Child = #{module := Module, number := Number, classes := Classes}, Funct
 
 -spec timeout(request()) -> timeout().
 timeout(#request{call = #{timeout := Timeout}}) -> Timeout.
+
+-spec set_watch(hermod_stream_watch:watch(), request()) -> request().
+set_watch(Watch, Request = #request{call = Call}) -> Request#request{call = Call#{watch => Watch}}.
 
 %% A block and a set-up have a timeout as a whole.
 timeout(default, none, #{timeout := Timeout}) -> Timeout;
