@@ -143,7 +143,7 @@ started_processes_follow(Config) ->
         ?assertEqual(Shared, inside(Older, fun stateful:os_pid/0)),
         leave(Older),
         ?assertEqual(OsPid, await(async(fun() -> await(async(fun stateful:os_pid/0)) end))),
-        %% Like a task of a Task.Supervisor, this process is not our child.
+        %% This process is not our child, but it names us as its caller.
         Task = fun(Callers) -> put('$callers', Callers), os_pid() end,
         ?assertEqual(OsPid, in_unrelated_process(fun() -> Task([Test]) end)),
         ?assertEqual(Shared, in_unrelated_process(fun() -> Task([]) end))
@@ -367,10 +367,17 @@ blocks_leave_nothing() -> [{timetrap, {minutes, 10}}].
 blocks_leave_nothing(Config) ->
     start(Config, [{max_isolated, ?CLIENTS - 2}]),
     run_clients(?CLIENTS, fun good_request/1),
+    end_markers(),
     Before = usage(),
     run_clients(block_count(Config), fun(N) when N rem 7 =:= 0 -> killed_request(N); (N) -> good_request(N) end),
+    ?assert(end_markers() =< block_count(Config) div 7),
     Allowed = #{atoms => 1000, vm_bytes => 2000000, pool_bytes => 5000, os_bytes => 1000000},
     await_usage(maps:map(fun(Key, Value) -> Value + maps:get(Key, Allowed, 0) end, Before), ?PATIENCE div 100).
+
+%% Each killed block leaves one process for a minute. Cuts that short, and returns their number.
+end_markers() ->
+    Blocks = lists:flatmap(fun hermod_marker:read/1, processes()),
+    length([hermod_marker:finish(Marker, ended) || {_, _, Marker} <- Blocks]).
 
 %% .ci/run takes the long run once. ./interop sets TEST_BUILD.
 block_count(Config) ->

@@ -1,16 +1,17 @@
 %% @private
 %% Chooses the worker for a call without handles. A process can combine objects only if they are in one worker.
 %%
-%% A process is bound to a worker while handles that it has got or used there are alive. A process is pinned
-%% to a worker while it sets that worker up, or runs a block in it. Both also apply to the processes that it starts.
+%% A process is bound to a worker while handles that it has got or used there are alive.
+%% That also applies to the processes that it starts. A pin (hermod_pins) overrides a binding.
 -module(hermod_bindings).
 -export([new/1, find_pin/1, find_worker/2, makers/1, is_draining/1, is_running/2]).
 -export([set_worker/3, pin/3, unpin/2, count/4, note_use/2, heir/2, forget/2]).
--export_type([bindings/0, pin/0]).
+-export([pins/1, is_in_block/2]).
+-export_type([bindings/0]).
 
 -record(bindings, {
     applies :: never | while_draining | always,
-    pins :: ets:table(),    % {pid(), [{pin(), Older :: [pid()]}]}, the innermost first
+    pins :: hermod_pins:pins(),
     makers :: hermod_makers:makers(),
     holders :: ets:table(), % {{pid(), Worker}, the number of its live handles}, {{pid(), latest}, Worker},
                             % and {{{collect_at, pid()}, Worker}, Ms}
@@ -19,9 +20,7 @@
 -opaque bindings() :: #bindings{}.
 
 -type status() :: serving | isolated | {draining, hermod_route:route()}.
--type pin() :: {setup | block, Worker :: pos_integer()}.
 
--define(MAX_ANCESTORS, 16).
 -define(SWEEP_MS, 1000).
 -define(SMALL_WORDS, 20000). % a heap up to this size is collected without a pause
 -define(WORDS_PER_MS, 2000). % the pause grows by 1 ms for this many further words
@@ -35,29 +34,30 @@ new(Options) ->
         #{max_memory := infinity, max_calls := infinity} -> never;
         #{} -> while_draining
     end,
-    #bindings{applies = Applies, pins = ets:new(hermod_pins, [public]), holders = ets:new(hermod_holders, [public, ordered_set]),
+    Pins = hermod_pins:new(maps:get(name, Options, undefined)),
+    #bindings{applies = Applies, pins = Pins, holders = ets:new(hermod_holders, [public, ordered_set]),
               workers = ets:new(hermod_workers, [protected]), makers = hermod_makers:new(Options)}.
 
 -spec makers(bindings()) -> hermod_makers:makers().
 makers(#bindings{makers = Makers}) -> Makers.
 
 %% Returns the pin of the calling process.
--spec find_pin(bindings()) -> pin() | none.
-find_pin(#bindings{pins = Pins}) ->
-    Find = fun(Pid, Tried) -> [Pin || {Pin, Older} <- pins(Pid, Pins), Tried -- Older =:= Tried] end,
-    try ets:info(Pins, size) > 0 andalso first(Find) of
-        [Pin | _] -> Pin;
-        _ -> none
-    catch
-        error:badarg -> none % the pool has exited
-    end.
+-spec find_pin(bindings()) -> hermod_pins:pin() | none.
+find_pin(#bindings{pins = Pins}) -> hermod_pins:find(Pins).
+
+-spec pins(bindings()) -> hermod_pins:pins().
+pins(#bindings{pins = Pins}) -> Pins.
+
+%% Returns whether a process was started in a block of this child that runs, or has just failed.
+-spec is_in_block(pid(), bindings()) -> boolean().
+is_in_block(Pid, #bindings{pins = Pins}) -> hermod_markers:is_member(Pid, hermod_pins:scope(Pins)).
 
 -spec find_worker({atom(), arity()}, bindings()) -> pos_integer() | any.
 find_worker(_, #bindings{applies = never}) ->
     any;
 find_worker(Function, Bindings = #bindings{applies = Applies}) ->
-    Find = fun(Pid, _) -> bound(Pid, Function, Bindings) end,
-    try (Applies =:= always orelse is_draining(Bindings)) andalso first(Find) of
+    Find = fun(Pid) -> bound(Pid, Function, Bindings) end,
+    try (Applies =:= always orelse is_draining(Bindings)) andalso hermod_lineage:first(Find) of
         [Worker] -> Worker;
         _ -> any
     catch
@@ -119,23 +119,6 @@ still_holds(Pid, Route = #{number := Worker}, Holders) ->
             end
     end.
 
-%% Returns the first result that is not empty: for this process, for the callers of its task, or for its ancestors.
-%% Find also gets the processes that were tried before.
-first(Find) ->
-    Callers = case get('$callers') of List when length(List) > 0 -> List; _ -> [] end,
-    first(Find, [self() | Callers], [], self()).
-
-first(Find, [Pid | Others], Tried, Child) ->
-    case Find(Pid, Tried) of
-        [] -> first(Find, Others, [Pid | Tried], Child);
-        Found -> Found
-    end;
-first(Find, [], Tried, Child) ->
-    case length(Tried) < ?MAX_ANCESTORS andalso process_info(Child, parent) of
-        {parent, Parent} when is_pid(Parent), node(Parent) =:= node() -> first(Find, [Parent], Tried, Parent);
-        _ -> []
-    end.
-
 %% Returns whether any worker drains.
 -spec is_draining(bindings()) -> boolean().
 is_draining(#bindings{applies = never}) -> false;
@@ -159,27 +142,11 @@ set_worker(Worker, Status, #bindings{holders = Holders, workers = Workers}) ->
         _ -> ets:insert(Workers, {draining})
     end.
 
-%% The VM does not tell when a process was started. The links and monitors of the pinned process show which of
-%% its children are older than the pin, and so keep their own workers.
--spec pin(pid(), pin(), bindings()) -> true.
-pin(Pid, Pin, #bindings{pins = Pins}) ->
-    [{links, Links}, {monitors, Monitors}] = process_info(Pid, [links, monitors]),
-    Older = Links ++ [Other || {process, Other} <- Monitors],
-    try ets:insert(Pins, {Pid, [{Pin, Older} | pins(Pid, Pins)]}) catch error:badarg -> true end.
+-spec pin(pid(), hermod_pins:pin(), bindings()) -> true.
+pin(Pid, Pin, #bindings{pins = Pins}) -> hermod_pins:pin(Pid, Pin, Pins).
 
-%% Removes the innermost pin.
 -spec unpin(pid(), bindings()) -> true.
-unpin(Pid, #bindings{pins = Pins}) ->
-    try
-        case pins(Pid, Pins) of
-            [_, _ | _] = Nested -> ets:insert(Pins, {Pid, tl(Nested)});
-            _ -> ets:delete(Pins, Pid)
-        end
-    catch
-        error:badarg -> true
-    end.
-
-pins(Pid, Pins) -> lists:append([Nested || {_, Nested} <- ets:lookup(Pins, Pid)]).
+unpin(Pid, #bindings{pins = Pins}) -> hermod_pins:unpin(Pid, Pins).
 
 %% A caller adds the handles that it gets, so its next call is bound at once. The connection subtracts dead ones.
 -spec count(pid(), Worker :: pos_integer(), Change :: integer(), bindings()) -> true.

@@ -9,7 +9,7 @@
 %% The pool receives {hermod_lending, Worker, event()}.
 -module(hermod_lending).
 -export([new/1, add/3, set_updating/3, serve/2, isolate/2, drain/2, retire/2, ended/3, refuse/2, finish/1, cancel_all/1, close/1]).
--export([status/2, workers/1, describe/2, waiting/1, handle/2]).
+-export([status/2, workers/1, describe/2, has_abandoned_call/2, waiting/1, handle/2]).
 -export_type([lending/0, status/0, message/0, event/0]).
 
 -type status() :: hermod_roster:status().
@@ -137,6 +137,11 @@ workers(#lending{roster = Roster}) -> hermod_roster:numbers(Roster).
 describe(Number, #lending{roster = Roster, sockets = Sockets}) ->
     IsBusy = Number =/= undefined andalso hermod_call_sockets:is_busy(Number, Sockets),
     hermod_roster:describe(Number, IsBusy, Roster).
+
+-spec has_abandoned_call(pos_integer(), lending()) -> boolean().
+has_abandoned_call(Number, #lending{sockets = Sockets}) ->
+    Statuses = [Status || #{status := Status} <- hermod_call_sockets:of_worker(Number, Sockets)],
+    lists:member(stuck, Statuses) orelse lists:keymember(abandoned, 1, Statuses).
 
 -spec waiting(lending()) -> non_neg_integer().
 waiting(#lending{waiting = Waiting}) -> hermod_waiting:count(Waiting).

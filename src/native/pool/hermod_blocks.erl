@@ -72,7 +72,7 @@ handle({exited, Id, Reason}, Blocks = #blocks{blocks = All, running = Running, q
     LateIds = [Late || {#{id := Late}, _} <- TooLate],
     Freed = refuse(LateIds, Blocks#blocks{running = Others, queue = Left}),
     start_next(case map_get(Id, All) of
-        #block{is_left = true} -> drop(Id, ok, Freed);
+        #block{is_left = true} -> drop(Id, {exited, Reason}, Freed);
         Block = #block{reply_to = undefined, reason = undefined} -> store(Block#block{reason = Reason}, Freed);
         #block{reply_to = undefined} -> Freed;
         #block{reason = timeout} -> drop(Id, {error, busy}, Freed);

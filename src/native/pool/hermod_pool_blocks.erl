@@ -9,7 +9,12 @@
 %% How long other processes' calls, such as a janitor's, may run after their block.
 -define(LEAVE_MS, 100).
 
--spec handle(hermod_blocks:event(), blocks(), workers()) -> {blocks(), workers()}.
+-spec handle(hermod_blocks:event() | {{has_abandoned_call, pos_integer()}, reference()},
+             blocks(), workers()) -> {blocks(), workers()}.
+handle({{has_abandoned_call, Id}, Alias}, Blocks, Workers) ->
+    Lending = hermod_pool_workers:lending(Workers),
+    Alias ! {Alias, hermod_lending:has_abandoned_call(Id, Lending)},
+    {Blocks, Workers};
 handle(Event, Blocks, Workers) ->
     {Changed, Effects} = hermod_blocks:handle(Event, Blocks),
     lists:foldl(fun carry_out/2, {Changed, Workers}, Effects).
