@@ -114,7 +114,8 @@ ready(Name) ->
 setup(_, #{options := #{setup := Setup}}, #{own_setup := true}) ->
     {Setup, []};
 setup(#{setup := Setup, replay := Replay}, #{pool := Pool}, _) ->
-    restore({Setup, without_prefix(hermod_children:recorded(Pool), Replay)}, "the saved set-up has ~s" ?OWN_SETUP).
+    Recorded = hermod_history:calls(hermod_children:recorded(Pool)),
+    restore({Setup, without_prefix(Recorded, Replay)}, "the saved set-up has ~s" ?OWN_SETUP).
 
 %% The worker gets this VM's recorded calls anyway, such as those of on_load.
 without_prefix([Call | Recorded], [Call | Saved]) -> without_prefix(Recorded, Saved);

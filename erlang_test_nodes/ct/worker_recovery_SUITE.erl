@@ -14,7 +14,7 @@ all() -> [{group, Kind} || target:kind() =:= hermod, Kind <- [nif, typed]].
 groups() ->
     Both = [settings_are_repeated_in_order, settings_reach_every_worker, a_failed_call_is_not_recorded,
             a_handle_cannot_be_recorded,
-            after_start_runs_between_replay_and_calls, after_start_runs_in_every_worker,
+            after_start_runs_before_replay_and_calls, after_start_runs_in_every_worker,
             a_failed_after_start_is_a_failed_start, a_hung_after_start_is_a_failed_start,
             a_telemetry_handler_may_crash_the_worker,
             a_dependent_process_restarts, a_dependent_application_restarts, calls_fail_while_dependents_stop,
@@ -110,11 +110,11 @@ settings_are_repeated_in_order(Config) ->
     [ok = value(set, [Value]) || Value <- [1, 2, 3, 1]],
     ?assertEqual([1, 2, 3, 1], settings()),
     crash(),
-    ?assertEqual([2, 3, 1], settings()),
+    ?assertEqual([1, 2, 3, 1], settings()),
     Old = os_pid(),
     stateful:restart(),
     await_exit(Old),
-    ?assertEqual([2, 3, 1], settings()).
+    ?assertEqual([1, 2, 3, 1], settings()).
 
 settings_reach_every_worker(Config) ->
     start(Config, [{replay, [{set, 1}]}, {size, 2}]),
@@ -149,18 +149,18 @@ set_up() ->
 
 setter(Value) -> fun() -> value(set, [Value]) end.
 
-after_start_runs_between_replay_and_calls(Config) ->
+after_start_runs_before_replay_and_calls(Config) ->
     Test = self(),
     Paused = fun() -> Test ! {setting_up, self(), settings()}, receive go -> value(set, [9]) end end,
     start(Config, [{replay, [set]}, after_start([setter(8), Paused])]),
     ?assertEqual([8], settings()),
     ok = value(set, [1]),
     crash(),
-    SetUp = ?EXPECT({setting_up, Pid, [1]}, Pid),
+    SetUp = ?EXPECT({setting_up, Pid, []}, Pid),
     Caller = async(fun stateful:settings/0),
     await_waiting(1),
     SetUp ! go,
-    ?assertEqual([1, 9], await(Caller)).
+    ?assertEqual([9, 1], await(Caller)).
 
 after_start_runs_in_every_worker(Config) ->
     start(Config, [{size, 2}, after_start([setter(1), setter(2)])]),

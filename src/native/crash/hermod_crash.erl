@@ -39,9 +39,12 @@ describe(Child = #{name := Name, pool := Pool, options := Options}, Call, Argume
     #{module := Module, setup := Setup, sandbox := Sandbox, memory_limit := Limit} = Options,
     {Kind, Function} = function(Child, Call),
     #{child => hermod_text:label(Name), module => Module, kind => Kind, function => Function,
-      arguments => Arguments, setup => Setup, replay => try hermod_children:recorded(Pool) catch exit:_ -> [] end,
+      arguments => Arguments, setup => Setup, replay => recorded(Pool),
       sandbox => Sandbox =/= false, memory_limit => if is_integer(Limit) -> Limit; true -> infinity end,
       reason => Reason, os_pid => OsPid, time => os:system_time(second)}.
+
+recorded(Pool) ->
+    try hermod_history:calls(hermod_children:recorded(Pool)) catch exit:_ -> [] end.
 
 function(#{is_nif := true}, #{function := Function}) ->
     {nif, Function};
@@ -51,9 +54,19 @@ function(_, #{kind := stream, function := Exported}) ->
 function(_, #{function := Function}) ->
     {call, Function}.
 
+%% Repeats must not cost the file. If it is too large, it keeps only the last of equal calls.
+encode(Saved = #{replay := Replay}) ->
+    case hermod_crash_file:encode(Saved) of
+        {ok, Bytes} ->
+            {ok, Bytes};
+        {error, _} ->
+            NewestFirst = lists:uniq(lists:reverse(Replay)),
+            hermod_crash_file:encode(Saved#{replay := lists:reverse(NewestFirst)})
+    end.
+
 write(#{output := Output, options := #{save_crashes := Folder}}, Saved) ->
     #{function := Function, arguments := Arguments, os_pid := OsPid} = Saved,
-    Written = case hermod_crash_file:encode(Saved) of
+    Written = case encode(Saved) of
         {ok, Bytes} -> hermod_crash_folder:add(Folder, OsPid, Bytes);
         Error -> Error
     end,

@@ -14,7 +14,7 @@ start_worker(Id, Slot, Options, Workers) ->
     Context = Shared#{worker_number => Id, options := Options, origin => Origin},
     try hermod_worker:start_link(Context) of
         {ok, Pid} ->
-            Added = hermod_pool_workers:add(Id, Pid, Slot, Workers),
+            Added = hermod_pool_workers:add(Id, Pid, Slot, announce(Id, Slot, Options, Workers)),
             case Origin of
                 pending -> {ok, handle({wanted, Id}, Added)};
                 _ -> {ok, Added}
@@ -22,6 +22,12 @@ start_worker(Id, Slot, Options, Workers) ->
     catch
         error:system_limit -> error
     end.
+
+announce(Id, block, Options, Workers) ->
+    Setup = hermod_setup:add_block(Id, Options, hermod_pool_workers:setup(Workers)),
+    hermod_pool_workers:set_setup(Setup, Workers);
+announce(_, _, _, Workers) ->
+    Workers.
 
 origin(template, _) -> template;
 origin(_, #{fork := true}) -> pending;

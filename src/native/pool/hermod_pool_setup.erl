@@ -28,21 +28,23 @@ handle(Id, retry, Workers) ->
 -spec finished(pid(), Reason :: term(), workers()) -> result().
 finished(Pid, Reason, Workers) ->
     case hermod_setup:finished(Pid, Reason, hermod_pool_workers:setup(Workers)) of
-        {Id, ok, Setup} ->
+        {Id, {ok, Errors}, Setup} ->
+            _ = [hermod_pool_workers:log(error, "~ts", [Error], Id, Workers) || Error <- Errors],
             set_up([Id], hermod_pool_workers:set_setup(Setup, Workers));
-        {Id, Why, Setup} ->
-            fail(Id, Why, Workers),
-            {[], hermod_pool_workers:set_setup(Setup, Workers)};
+        {Id, {error, Why}, Setup} ->
+            {[], hermod_pool_workers:set_setup(fail(Id, Why, Setup, Workers), Workers)};
         unknown ->
             {[], Workers}
     end.
 
 %% A retired worker refuses the calls of its set-up, and may still finish its own.
-fail(Id, Why, Workers) ->
+fail(Id, Why, Setup, Workers) ->
     case hermod_lending:status(Id, hermod_pool_workers:lending(Workers)) of
-        retired -> ok;
-        stopping -> ok;
-        _ -> hermod_worker:kill(hermod_pool_workers:pid(Id, Workers), Why)
+        Status when Status =:= retired; Status =:= stopping ->
+            hermod_setup:remove(Id, Setup);
+        _ ->
+            hermod_worker:kill(hermod_pool_workers:pid(Id, Workers), Why),
+            Setup
     end.
 
 -spec replay(Request :: term(), workers()) -> {Reply :: term(), result()}.
@@ -51,7 +53,10 @@ replay({may_record, Call}, Workers) ->
     {Reply, {[], Workers}};
 replay({record, Call, {Pid, CallId}}, Workers) ->
     Id = hermod_pool_workers:find(Pid, Workers),
-    Setup = hermod_setup:record(Call, Id, CallId, hermod_pool_workers:setup(Workers)),
+    {Result, Setup} = hermod_setup:record(Call, Id, CallId, hermod_pool_workers:setup(Workers)),
+    Text = "replay has too many repeats of equal calls, and drops the oldest; "
+           "a new worker may get another state if their order matters",
+    _ = [hermod_pool_workers:log_once(Text, Workers) || Result =:= dropped],
     {ok, set_up_all(hermod_pool_workers:set_setup(Setup, Workers))};
 replay({cannot_record, Function, Arity}, Workers) ->
     Text = io_lib:format("a call of ~tp/~b has a resource or a callback in its arguments, "
@@ -71,12 +76,12 @@ activate(Workers) ->
     end.
 
 activated(Workers) ->
-    Recorded = hermod_setup:recorded(hermod_pool_workers:setup(Workers)),
+    Recorded = hermod_history:calls(hermod_setup:recorded(hermod_pool_workers:setup(Workers))),
     case hermod_pool_workers:options(Workers) of
         #{fork := true, after_start := {_, _, _}, dependents := []} ->
             {replace, hermod_pool_origin:handle(outdated, Workers)};
         #{after_start := undefined} when Recorded =:= [] ->
-            {[], Workers};
+            set_up_all(Workers);
         #{} ->
             set_up_all(hermod_pool_origin:handle(outdated, Workers))
     end.

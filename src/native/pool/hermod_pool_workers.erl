@@ -64,9 +64,13 @@ tell_lending(Message, Workers = #workers{lending = Lending}) ->
     Workers#workers{lending = hermod_lending:handle(Message, Lending)}.
 
 %% Fails the calls that wait for any worker, now and from now on. `keep' ends that.
+%% A start that has failed in a recorded call is no reason to stop waiting.
 -spec refuse(hermod:reason() | keep, workers()) -> workers().
 refuse(Reason, Workers = #workers{lending = Lending}) ->
-    Workers#workers{lending = hermod_lending:refuse(Reason, Lending)}.
+    case Reason =:= load_failed andalso hermod_setup:is_retrying(Workers#workers.setup) of
+        true -> Workers;
+        false -> Workers#workers{lending = hermod_lending:refuse(Reason, Lending)}
+    end.
 
 -spec setup(workers()) -> hermod_setup:setup().
 setup(#workers{setup = Setup}) -> Setup.
@@ -260,7 +264,9 @@ kill(_, _, _, Workers) ->
 exited(Id, Reason, Workers) ->
     #worker{servers = Servers} = worker(Id, Workers),
     hermod_server_names:unregister(Servers),
-    end_calls(Id, hermod_ending:call_error(Reason), Workers).
+    {Errors, Setup} = hermod_setup:exited(Id, Reason, Workers#workers.setup),
+    _ = [log(error, "~ts", [Error], Id, Workers) || Error <- Errors],
+    end_calls(Id, hermod_ending:call_error(Reason), Workers#workers{setup = Setup}).
 
 -spec forget(id(), workers()) -> workers().
 forget(Id, Workers = #workers{table = Table}) -> Workers#workers{table = maps:remove(Id, Table)}.

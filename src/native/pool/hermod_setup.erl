@@ -1,195 +1,273 @@
 %% @private
-%% Brings workers up to date: it repeats the recorded calls of `replay', and runs `after_start'. The pool keeps
-%% this state, and gives a worker no other calls meanwhile.
+%% Brings workers up to date: it takes each through the steps of hermod_history. The pool keeps this
+%% state, and gives a worker no other calls meanwhile.
 %%
-%% Each set-up runs in a process of its own, which is linked to the pool and pinned to its worker.
+%% Each step runs in a process of its own, which is linked to the pool and pinned to its worker.
 -module(hermod_setup).
--export([new/2, recorded/1, may_record/2, record/4, activate/1, add/3, progress/2, remove/2, workers/1, start/2, finished/3]).
+-export([new/2, recorded/1, may_record/2, record/4, activate/1]).
+-export([add_block/3, add/3, progress/2, remove/2, workers/1]).
+-export([start/2, finished/3, exited/3, is_retrying/1]).
 -export_type([setup/0, call/0, progress/0]).
 
--type call() :: {Function :: atom(), Arguments :: [term()]}.
+-type id() :: pos_integer().
+-type call() :: hermod_history:step().
 %% How far a template has been set up.
--type progress() :: {Replayed :: non_neg_integer(), HasRunAfterStart :: boolean()} | none.
+-type progress() :: non_neg_integer() | none.
+-type errors() :: [unicode:chardata()].
 
 -record(worker, {
-    replayed = 0 :: non_neg_integer(), % the serial of the last recorded call that it has got
+    serial = 0 :: non_neg_integer(), % of the last step that it has got
+    step :: hermod_setup_step:step() | undefined,
     is_new = true :: boolean(),
-    has_run_after_start = false :: boolean(),
-    running :: {pid(), Timer :: reference() | none} | undefined
+    state = idle :: idle | {pid(), Timer :: reference() | none} | failed | hung
 }).
 
 -record(setup, {
     options :: hermod_options:options(),
     bindings :: hermod_bindings:bindings(),
-    is_active :: boolean(),                     % whether after_start may run yet
-    recorded = #{} :: #{call() => Serial :: pos_integer()},
-    bytes = 0 :: non_neg_integer(),
-    last = 0 :: non_neg_integer(),
-    workers = #{} :: #{pos_integer() => #worker{}}
+    %% A pool that replaces another is `paused', so that no recorded call can fail its start.
+    phase :: loading | paused | active,
+    history :: hermod_history:history(),
+    workers = #{} :: #{id() => #worker{}},
+    %% A block gets the history as it was at its start.
+    blocks = #{} :: #{id() => {HasOwnOptions :: boolean(), hermod_history:history()}},
+    not_for_blocks = #{} :: #{call() => FailedUpTo :: non_neg_integer()},
+    suspects = #{} :: #{call() => {Serial :: pos_integer(), Since :: pos_integer()}},
+    is_retrying = false :: boolean()
 }).
 -opaque setup() :: #setup{}.
 
--define(MAX_CALLS, 10000).
--define(MAX_BYTES, (64 bsl 20)).
 -define(RETRY_MS, 1000).
 
 %% A NIF library starts during on_load, when neither its module nor the configuration can be used.
 -spec new(hermod_options:options(), hermod_bindings:bindings()) -> setup().
 new(Options = #{nif := Nif}, Bindings) ->
-    Empty = #setup{options = Options, bindings = Bindings, is_active = Nif =:= undefined},
-    lists:foldl(fun append/2, Empty, maps:get(recorded, Options, [])).
+    Inherited = maps:get(recorded, Options, []),
+    Setup = #setup{options = Options, bindings = Bindings, phase = loading,
+                   history = hermod_history:new(Inherited)},
+    case {Nif, Inherited} of
+        {undefined, _} -> activate(Setup);
+        {_, []} -> Setup;
+        _ -> Setup#setup{phase = paused}
+    end.
 
 -spec activate(setup()) -> setup().
-activate(Setup) -> Setup#setup{is_active = true}.
+activate(Setup = #setup{phase = active}) ->
+    Setup;
+activate(Setup = #setup{history = History, workers = Workers}) ->
+    {_, Marked} = case hermod_history:has_mark(History) of
+        true -> {ok, History};
+        false -> hermod_history:add(hermod_history:mark(), History)
+    end,
+    New = maps:map(fun(_, Worker) -> Worker#worker{is_new = true} end, Workers),
+    Setup#setup{phase = active, history = Marked, workers = New}.
 
 %% ---- recorded calls
 
+%% The list includes the mark of hermod_history.
 -spec recorded(setup()) -> [call()].
-recorded(Setup) -> recorded_after(0, Setup).
-
-recorded_after(Last, #setup{last = Last}) ->
-    [];
-recorded_after(Serial, #setup{recorded = Recorded}) ->
-    [Call || {Call, _} <- lists:keysort(2, [Entry || Entry = {_, S} <- maps:to_list(Recorded), S > Serial])].
+recorded(#setup{history = History}) -> hermod_history:to_list(History).
 
 -spec may_record(call(), setup()) -> ok | {full, unicode:chardata()}.
-may_record(Call, #setup{recorded = Recorded, bytes = Bytes}) ->
-    case is_map_key(Call, Recorded) orelse (map_size(Recorded) < ?MAX_CALLS andalso Bytes + erlang:external_size(Call) =< ?MAX_BYTES) of
-        true -> ok;
-        false -> {full, io_lib:format("the option replay keeps at most ~b different calls and ~b bytes, so this call was not made; "
-                                      "use after_start instead", [?MAX_CALLS, ?MAX_BYTES])}
+may_record(Call, #setup{history = History}) -> hermod_history:may_add(Call, History).
+
+%% Records a call that this worker has run. The worker repeats it only if another call was recorded
+%% meanwhile, so that all workers end with the same order.
+-spec record(call(), id() | undefined, CallId :: pos_integer(), setup()) -> {ok | dropped, setup()}.
+record(Call, Id, CallId, Setup = #setup{history = Before, workers = Workers}) ->
+    {Result, History} = hermod_history:add(Call, Before),
+    Added = Setup#setup{history = History},
+    case hermod_history:last(Before) < CallId andalso is_up_to_date(Id, Setup) of
+        true ->
+            Worker = map_get(Id, Workers),
+            {Result, store(Id, Worker#worker{serial = hermod_history:last(History)}, Added)};
+        false ->
+            {Result, Added}
     end.
 
-%% Records a call that this worker has run. The worker repeats it only if another call was recorded meanwhile,
-%% so that all workers end with the same order. Serials and the ids of calls come from one counter.
--spec record(call(), Worker :: pos_integer() | undefined, CallId :: pos_integer(), setup()) -> setup().
-record(Call, Number, Id, Setup = #setup{last = Last, workers = Workers}) ->
-    Appended = append(Call, Setup),
+is_up_to_date(Id, Setup = #setup{workers = Workers}) ->
     case Workers of
-        #{Number := Worker = #worker{replayed = Last, running = undefined}} when Last < Id ->
-            store(Number, Worker#worker{replayed = Appended#setup.last}, Appended);
-        #{} ->
-            Appended
+        #{Id := #worker{state = idle, serial = Serial}} -> next(Id, Serial, Setup) =:= none;
+        #{} -> false
     end.
-
-append(Call, Setup = #setup{recorded = Recorded, bytes = Bytes}) ->
-    Serial = erlang:unique_integer([positive, monotonic]),
-    Added = if is_map_key(Call, Recorded) -> 0; true -> erlang:external_size(Call) end,
-    Setup#setup{recorded = Recorded#{Call => Serial}, bytes = Bytes + Added, last = Serial}.
 
 %% ---- workers
 
--spec add(pos_integer(), progress(), setup()) -> setup().
-add(Number, none, Setup) -> store(Number, #worker{}, Setup);
-add(Number, {Replayed, HasRun}, Setup) -> store(Number, #worker{replayed = Replayed, has_run_after_start = HasRun}, Setup).
+%% Announces the worker of a block, before add/3.
+-spec add_block(id(), hermod_options:options(), setup()) -> setup().
+add_block(Id, Options, Setup = #setup{options = Shared, history = History, blocks = Blocks}) ->
+    Keys = [sandbox, memory_limit, setup, env],
+    HasOwnOptions = maps:with(Keys, Options) =/= maps:with(Keys, Shared),
+    Setup#setup{blocks = Blocks#{Id => {HasOwnOptions, History}}}.
 
--spec progress(pos_integer(), setup()) -> progress().
-progress(Number, #setup{workers = Workers}) ->
-    #worker{replayed = Replayed, has_run_after_start = HasRun} = map_get(Number, Workers),
-    {Replayed, HasRun}.
+-spec add(id(), progress(), setup()) -> setup().
+add(Id, none, Setup) -> store(Id, #worker{}, Setup);
+add(Id, Serial, Setup) -> store(Id, #worker{serial = Serial}, Setup).
+
+-spec progress(id(), setup()) -> progress().
+progress(Id, #setup{workers = Workers}) -> (map_get(Id, Workers))#worker.serial.
 
 %% Also ends the worker's set-up.
--spec remove(pos_integer(), setup()) -> setup().
-remove(Number, Setup = #setup{workers = Workers}) ->
-    case Workers of
-        #{Number := #worker{running = {Pid, _} = Running}} -> unlink(Pid), exit(Pid, kill), clean_up(Running, Setup);
-        #{} -> ok
-    end,
-    Setup#setup{workers = maps:remove(Number, Workers)}.
+-spec remove(id(), setup()) -> setup().
+remove(Id, Setup = #setup{workers = Workers, blocks = Blocks}) ->
+    end_step(maps:get(Id, Workers, #worker{}), Setup),
+    Setup#setup{workers = maps:remove(Id, Workers), blocks = maps:remove(Id, Blocks)}.
 
--spec workers(setup()) -> [pos_integer()].
+-spec workers(setup()) -> [id()].
 workers(#setup{workers = Workers}) -> maps:keys(Workers).
 
-store(Number, Worker, Setup = #setup{workers = Workers}) -> Setup#setup{workers = Workers#{Number => Worker}}.
+store(Id, Worker, Setup = #setup{workers = Workers}) ->
+    Setup#setup{workers = Workers#{Id => Worker}}.
 
-%% Starts what the worker still needs. After start_timeout, the pool receives {hermod_setup, Pid, timeout}. A serving
-%% worker has no such limit for a new setting, which has to wait for the worker's running call.
-%% If the process table is full, the pool later receives {hermod_setup, Worker, retry}.
--spec start(pos_integer(), setup()) -> {running | done, setup()}.
-start(Number, Setup = #setup{options = #{after_start := AfterStart}, workers = Workers}) ->
-    Worker = #worker{replayed = Replayed, has_run_after_start = HasRun} = map_get(Number, Workers),
-    Hooks = [AfterStart || AfterStart =/= undefined, Setup#setup.is_active, not HasRun],
-    case {Worker#worker.running, recorded_after(Replayed, Setup), Hooks} of
-        {{_, _}, _, _} ->
-            {running, Setup};
-        {_, [], []} ->
-            {done, store(Number, Worker#worker{is_new = false}, Setup)};
-        {_, Calls, _} ->
-            Pool = self(),
-            try spawn_link(fun() -> run(Pool, Calls, Hooks) end) of
-                Pid -> {running, begin_run(Pid, Number, Hooks =/= [], Setup)}
-            catch
-                error:system_limit ->
-                    erlang:send_after(?RETRY_MS, Pool, {?MODULE, Number, retry}),
-                    {running, Setup}
-            end
+%% ---- steps
+
+%% Starts the worker's next step. After start_timeout, the pool receives {hermod_setup, Pid,
+%% timeout}. A serving worker has no such limit, because a new setting waits for its running call.
+%% If the process table is full, the pool later receives {hermod_setup, Id, retry}.
+-spec start(id(), setup()) -> {running | done, setup()}.
+start(Id, Setup = #setup{workers = Workers}) ->
+    Worker = map_get(Id, Workers),
+    case Worker#worker.state =:= idle andalso next(Id, Worker#worker.serial, Setup) of
+        false -> {running, Setup};
+        none -> {done, store(Id, Worker#worker{is_new = false}, Setup)};
+        {Serial, Step} -> {running, run(Id, Worker#worker{serial = Serial, step = Step}, Setup)}
     end.
 
-begin_run(Pid, Number, RunsAfterStart, Setup = #setup{options = #{start_timeout := Ms}, workers = Workers}) ->
-    Worker = #worker{is_new = IsNew, has_run_after_start = HasRun} = map_get(Number, Workers),
-    hermod_bindings:pin(Pid, {setup, Number}, Setup#setup.bindings),
-    Pid ! pinned,
-    Timer = if IsNew; RunsAfterStart -> erlang:send_after(Ms, self(), {?MODULE, Pid, timeout}); true -> none end,
-    store(Number, Worker#worker{running = {Pid, Timer}, replayed = Setup#setup.last,
-                                has_run_after_start = HasRun orelse RunsAfterStart}, Setup).
+next(_, _, #setup{phase = paused}) ->
+    none;
+next(Id, After, Setup = #setup{options = #{after_start := Hook}}) ->
+    {History, Skipped} = case Setup#setup.blocks of
+        #{Id := {false, AtStart}} -> {AtStart, Setup#setup.not_for_blocks};
+        #{Id := {true, AtStart}} -> {AtStart, #{}};
+        #{} -> {Setup#setup.history, #{}}
+    end,
+    Mark = hermod_history:mark(),
+    case hermod_history:next(After, History) of
+        none -> none;
+        {Serial, Mark} when Hook =:= undefined -> next(Id, Serial, Setup);
+        {Serial, Mark} -> {Serial, {after_start, Hook}};
+        {Serial, Call} when Serial =< map_get(Call, Skipped) -> next(Id, Serial, Setup);
+        {Serial, Call} -> {Serial, {replay, Call}}
+    end.
 
-%% Handles the exit or the timeout of a process. Returns `unknown' if it is not a running set-up.
--spec finished(pid(), Reason :: term(), setup()) -> {pos_integer(), ok | hermod_worker:why(), setup()} | unknown.
+run(Id, Worker = #worker{step = Step}, Setup = #setup{options = #{start_timeout := Ms}}) ->
+    Pool = self(),
+    try spawn_link(fun() -> receive pinned -> hermod_setup_step:run(Pool, Step) end end) of
+        Pid ->
+            hermod_bindings:pin(Pid, {setup, Id}, Setup#setup.bindings),
+            Pid ! pinned,
+            Timer = case Worker#worker.is_new of
+                true -> erlang:send_after(Ms, Pool, {?MODULE, Pid, timeout});
+                false -> none
+            end,
+            store(Id, Worker#worker{state = {Pid, Timer}}, Setup)
+    catch
+        error:system_limit ->
+            erlang:send_after(?RETRY_MS, Pool, {?MODULE, Id, retry}),
+            Setup
+    end.
+
+end_step(#worker{state = {Pid, Timer}}, #setup{bindings = Bindings}) ->
+    unlink(Pid),
+    exit(Pid, kill),
+    hermod_bindings:unpin(Pid, Bindings),
+    _ = [erlang:cancel_timer(Timer) || Timer =/= none],
+    ok;
+end_step(_, _) ->
+    ok.
+
+%% Handles the exit or the timeout of a process. Returns `unknown' if it runs no step.
+-spec finished(pid(), Reason :: term(), setup()) ->
+          {id(), {ok, errors()} | {error, hermod_worker:why()}, setup()} | unknown.
 finished(Pid, Reason, Setup = #setup{workers = Workers}) ->
-    case [Found || Found = {_, #worker{running = {P, _}}} <- maps:to_list(Workers), P =:= Pid] of
-        [{Number, Worker}] when Reason =:= normal ->
-            clean_up(Worker#worker.running, Setup),
-            {Number, ok, store(Number, Worker#worker{running = undefined}, Setup)};
-        [{Number, _}] ->
-            {Number, why(Reason), remove(Number, Setup)};
+    case [Found || Found = {_, #worker{state = {P, _}}} <- maps:to_list(Workers), P =:= Pid] of
+        [{Id, Worker}] ->
+            end_step(Worker, Setup),
+            {State, Result, Changed} = judge(hermod_setup_step:outcome(Reason), Id, Worker, Setup),
+            {Id, Result, store(Id, Worker#worker{state = State}, Changed)};
         [] ->
             unknown
     end.
 
-clean_up({Pid, Timer}, #setup{bindings = Bindings}) ->
-    hermod_bindings:unpin(Pid, Bindings),
-    case Timer of
-        none -> ok;
-        _ -> erlang:cancel_timer(Timer, [{info, false}])
+judge(ok, _, Worker, Setup) ->
+    {idle, {ok, []}, clear_suspect(Worker, Setup)};
+judge({raised, Text}, Id, Worker = #worker{serial = Serial, step = Step}, Setup) ->
+    Error = [name(Step), " has raised ", Text],
+    Cleared = #setup{history = History} = clear_suspect(Worker, Setup),
+    case is_map_key(Id, Setup#setup.blocks) of
+        true ->
+            {idle, {ok, [[Error, ", so this block skips the call"]]}, Cleared};
+        false ->
+            Forgotten = Cleared#setup{history = hermod_history:forget(Serial, History)},
+            {idle, {ok, [[Error, ", so the call is forgotten"]]}, Forgotten}
+    end;
+judge(timeout, _, #worker{step = Step}, Setup) ->
+    {hung, failure(setup, [name(Step), " took longer than start_timeout"]), Setup};
+judge({failed, Text}, _, #worker{step = {after_start, _}}, Setup) ->
+    {failed, failure(after_start, Text), Setup};
+judge({failed, Text}, _, #worker{step = Step}, Setup) ->
+    {failed, failure(setup, [name(Step), ": ", Text]), Setup}.
+
+failure(Kind, Text) -> {error, {Kind, unicode:characters_to_binary(Text)}}.
+
+%% The name omits the arguments, because settings may be secrets.
+name({after_start, _}) ->
+    "after_start";
+name({replay, {Function, Arguments}}) ->
+    io_lib:format("replay of ~tp/~b", [Function, length(Arguments)]).
+
+%% ---- recorded calls that end a new worker
+
+%% Handles the exit of a worker, before remove/2.
+-spec exited(id(), ExitReason :: term(), setup()) -> {errors(), setup()}.
+exited(_, {shutdown, #{why := Why}}, Setup) when Why =:= stopped; Why =:= replaced ->
+    {[], Setup#setup{is_retrying = false}};
+exited(Id, _, Setup = #setup{workers = Workers, blocks = Blocks}) ->
+    {HasOwnOptions, _} = maps:get(Id, Blocks, {false, none}),
+    case Workers of
+        #{Id := Worker = #worker{is_new = true, step = {replay, _}, state = State}}
+                when State =/= idle, not HasOwnOptions ->
+            blame(Id, Worker, Setup#setup{is_retrying = true});
+        #{} ->
+            {[], Setup#setup{is_retrying = false}}
     end.
 
-why({?MODULE, Why}) -> Why;
-why(timeout) -> {setup, <<"replay and after_start took longer than start_timeout">>};
-why(Reason) -> {after_start, text("exit: ~0tp", [Reason])}.
+%% Returns true if the last worker exited in a recorded call. A later worker will get past that.
+-spec is_retrying(setup()) -> boolean().
+is_retrying(#setup{is_retrying = IsRetrying}) -> IsRetrying.
 
-%% ---- the process of a set-up
-
-run(Pool, Calls, Hooks) ->
-    receive pinned -> ok end,
-    lists:foreach(fun(Call) -> replay(hermod_children:find(Pool), Call) end, Calls),
-    lists:foreach(fun after_start/1, Hooks).
-
-%% The text leaves the arguments out, because settings may be secrets.
-replay(Child, {Function, Arguments}) ->
-    case try element(1, hermod_call:run(Child, Function, Arguments, infinity)) catch _:Reason -> {error, Reason} end of
-        {ok, _} -> ok;
-        {error, Why} -> exit({?MODULE, {setup, text("replay of ~tp/~b: ~0tp", [Function, length(Arguments), Why])}})
+%% One exit proves nothing, because somebody may have killed the worker.
+blame(Id, Worker = #worker{state = hung}, Setup) ->
+    give_up(" took longer than start_timeout", Id, Worker, Setup);
+blame(Id, Worker = #worker{serial = Serial, step = {_, Call}}, Setup) ->
+    case Setup#setup.suspects of
+        #{Call := {_, Since}} when Since < Id ->
+            give_up(" has ended two new workers", Id, Worker, Setup);
+        #{Call := _} ->
+            {[], Setup};
+        Suspects ->
+            Now = erlang:unique_integer([positive, monotonic]),
+            {[], Setup#setup{suspects = Suspects#{Call => {Serial, Now}}}}
     end.
 
-after_start(Hook = {Module, Function, Arguments}) ->
-    try apply(Module, Function, Arguments) of
-        {error, Why} -> fail_after_start(Hook, describe(Why));
-        _ -> ok
-    catch
-        _:Reason:Stack -> fail_after_start(Hook, [describe(Reason), place(Stack)])
+clear_suspect(#worker{serial = Serial, step = {_, Call}}, Setup = #setup{suspects = Suspects}) ->
+    case Suspects of
+        #{Call := {Suspect, _}} when Suspect =< Serial ->
+            Setup#setup{suspects = maps:remove(Call, Suspects)};
+        #{} ->
+            Setup
     end.
 
--spec fail_after_start({module(), atom(), list()}, unicode:chardata()) -> no_return().
-fail_after_start({Module, Function, Arguments}, Text) ->
-    exit({?MODULE, {after_start, text("~tp:~tp/~b: ~ts", [Module, Function, length(Arguments), Text])}}).
-
-describe(Exception = #{'__exception__' := true, '__struct__' := Type}) ->
-    [$(, hermod_text:label(Type), ") ", hermod_text:printable(Type:message(Exception))];
-describe(Reason) ->
-    text("~0tp", [Reason]).
-
-place([{Module, _, _, [{file, File}, {line, Line} | _]} | _]) when Module =/= ?MODULE -> text(" (~ts:~b)", [File, Line]);
-place([_ | Callers]) -> place(Callers);
-place([]) -> "".
-
-text(Format, Arguments) -> hermod_text:printable(unicode:characters_to_binary(io_lib:format(Format, Arguments, [{chars_limit, 2000}]))).
+%% A block takes no setting from the shared workers. Its call may have failed for a lock of theirs.
+give_up(Why, Id, #worker{serial = Serial, step = Step = {_, Call}}, Before) ->
+    #setup{history = History, not_for_blocks = Skipped, suspects = Suspects} = Before,
+    Setup = Before#setup{suspects = maps:remove(Call, Suspects)},
+    case Setup#setup.blocks of
+        #{Id := {_, AtStart}} ->
+            {[[name(Step), Why, ", so later blocks skip the call"]],
+             Setup#setup{not_for_blocks = Skipped#{Call => hermod_history:last(AtStart)}}};
+        #{} ->
+            {[[name(Step), Why, ", so the call is forgotten"]],
+             Setup#setup{history = hermod_history:forget_from({Serial, Call}, History),
+                         not_for_blocks = maps:remove(Call, Skipped)}}
+    end.

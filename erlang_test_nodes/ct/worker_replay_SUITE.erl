@@ -1,0 +1,146 @@
+%% A new worker has the state of the old one, and no recorded call keeps a library down.
+-module(worker_replay_SUITE).
+-include("conformance.hrl").
+-compile([export_all, nowarn_export_all]).
+-import(stateful, [call/2, value/2, settings/0]).
+-import(unruly, [logged/1]).
+
+all() -> [{group, Kind} || target:kind() =:= hermod, Kind <- [nif, typed]].
+
+groups() ->
+    Both = [new_workers_have_the_same_state, forks_have_the_same_state,
+            a_running_block_keeps_its_settings, a_call_that_raises_is_forgotten,
+            a_call_that_crashes_is_forgotten, blocks_get_past_a_call_that_crashes],
+    [{nif, Both ++ [a_new_pool_has_the_same_state, a_call_that_hangs_is_forgotten]},
+     {typed, Both ++ [the_oldest_repeats_are_dropped, one_kill_costs_no_setting]}].
+
+init_per_suite(Config) ->
+    unruly:load_application(),
+    Config.
+end_per_suite(_) -> ok.
+
+init_per_group(Kind, Config) -> [{kind, Kind} | Config].
+end_per_group(_, _) -> ok.
+
+end_per_testcase(_, _) ->
+    _ = logger:remove_handler(unruly),
+    ok = application:unset_env(probe, stateful_nif),
+    stateful:stop().
+
+start(Config, Options) ->
+    ok = logger:add_handler(unruly, unruly, #{config => self()}),
+    Always = [{replay, [set]}, {after_start, {stateful, value, [set, [9]]}}],
+    ok = stateful:start(?config(kind, Config), Always ++ Options),
+    set([1, 2, 1]).
+
+set(Values) -> [ok = value(set, [Value]) || Value <- Values].
+
+crash() -> ?assertEqual({error, {exit_status, 3}}, call(quit, [3])).
+
+isolate(Fun) -> hermod:isolate(stateful:name(), Fun).
+
+pool() -> hermod_children:where(stateful:name()).
+
+%% Records a call as if it had returned in the current worker, and then the setting 3.
+record(Call) ->
+    {running, Pool} = sys:get_state(pool()),
+    Workers = hermod_pool_router:workers(Pool),
+    [Id] = hermod_pool_workers:with_status(serving, Workers),
+    Ran = {hermod_pool_workers:pid(Id, Workers), erlang:unique_integer([positive, monotonic])},
+    ok = gen_server:call(pool(), {hermod_replay, {record, Call, Ran}}),
+    set([3]).
+
+is_recorded(Call) -> lists:member(Call, hermod_children:recorded(pool())).
+
+new_workers_have_the_same_state(Config) -> same_state(Config, []).
+
+forks_have_the_same_state(Config) -> same_state(Config, [{fork, true}]).
+
+same_state(Config, Options) ->
+    start(Config, Options),
+    State = settings(),
+    ?assertEqual([9, 1, 2, 1], State),
+    ?assertEqual(State, isolate(fun stateful:settings/0)),
+    crash(),
+    ?assertEqual(State, settings()),
+    stateful:restart(),
+    ?assertEqual(State, settings()).
+
+a_new_pool_has_the_same_state(Config) ->
+    start(Config, []),
+    record({quit, [4]}),
+    Old = pool(),
+    ok = application:set_env(probe, stateful_nif, [{max_lines, 777}]),
+    ok = hermod_nif_libraries:activate_all(),
+    ?assertNotEqual(Old, pool()),
+    ?assertEqual([9, 1, 2, 1, 3], settings()).
+
+a_running_block_keeps_its_settings(Config) ->
+    start(Config, []),
+    Test = self(),
+    Block = fun() ->
+        set([4]),
+        Test ! entered,
+        receive go -> settings() end
+    end,
+    Pid = spawn_link(fun() -> Test ! {settings, isolate(Block)} end),
+    ?EXPECT(entered),
+    set([5]),
+    Pid ! go,
+    ?assertEqual([9, 1, 2, 1, 4], ?EXPECT({settings, Settings}, Settings)).
+
+a_call_that_raises_is_forgotten(Config) ->
+    start(Config, []),
+    Call = {set, [no_number]},
+    record(Call),
+    ?assertEqual(settings(), isolate(fun stateful:settings/0)),
+    assert_forgotten(Call, "set/1 has raised").
+
+a_call_that_crashes_is_forgotten(Config) ->
+    start(Config, [{fork, true}]),
+    record({quit, [4]}),
+    assert_forgotten({quit, [4]}, "quit/1 has ended two new workers").
+
+a_call_that_hangs_is_forgotten(Config) ->
+    start(Config, [{start_timeout, 3000}]),
+    Call = {wait, [stateful:new_path()]},
+    record(Call),
+    assert_forgotten(Call, "wait/1 took longer").
+
+assert_forgotten(Call, Why) ->
+    ?assert(is_recorded(Call)),
+    crash(),
+    ?assertEqual([9, 1, 2, 1, 3], settings()),
+    logged(Why ++ ".*forgotten"),
+    ?assertNot(is_recorded(Call)).
+
+blocks_get_past_a_call_that_crashes(Config) ->
+    start(Config, []),
+    record({quit, [4]}),
+    _ = [catch isolate(fun stateful:settings/0) || _ <- [1, 2]],
+    ?assertEqual(settings(), isolate(fun stateful:settings/0)),
+    ?assert(is_recorded({quit, [4]})).
+
+one_kill_costs_no_setting(Config) ->
+    start(Config, []),
+    Gate = stateful:new_path(),
+    record({wait, [Gate]}),
+    crash(),
+    target:wait(fun() -> filelib:is_file(Gate) end),
+    #{programs := [#{os_pid := OsPid}]} = stateful:info(),
+    _ = os:cmd("kill -9 " ++ integer_to_list(OsPid)),
+    target:wait(fun() ->
+        _ = file:delete(Gate),
+        #{programs := [#{ready := IsReady}]} = stateful:info(),
+        IsReady
+    end),
+    ?assert(is_recorded({wait, [Gate]})).
+
+the_oldest_repeats_are_dropped(Config) ->
+    start(Config, []),
+    set(lists:duplicate(1000, 7)),
+    ?assertMatch([9, 1, 2, 1, 7 | _], isolate(fun stateful:settings/0)),
+    set([7]),
+    logged("drops the oldest"),
+    crash(),
+    ?assertMatch([9, 2, 1, 7 | _], settings()).

@@ -1,0 +1,131 @@
+%% @private
+%% The steps that give a new worker the state of the old one, in their original order: the recorded
+%% calls, and a mark for the place of `after_start'. Each step has a serial. Serials and the ids of
+%% calls and workers come from one counter.
+%%
+%% A repeat is a call that has an equal call after it. Repeats have limits of their own.
+-module(hermod_history).
+-export([new/1, mark/0, has_mark/1, may_add/2, add/2, forget/2, forget_from/2]).
+-export([next/2, last/1, to_list/1, calls/1]).
+-export_type([history/0, step/0]).
+
+-type step() :: {Function :: atom(), Arguments :: [term()]}.
+-type serial() :: pos_integer().
+
+-record(history, {
+    steps = gb_trees:empty() :: gb_trees:tree(serial(), step()),
+    serials = #{} :: #{step() => [serial(), ...]}, % of each different call, the newest first
+    bytes = 0 :: non_neg_integer(),                % of the different calls
+    repeats = gb_sets:empty() :: gb_sets:set(serial()),
+    repeat_bytes = 0 :: non_neg_integer(),
+    mark = 0 :: serial() | 0,
+    last = 0 :: serial() | 0
+}).
+-opaque history() :: #history{}.
+
+-define(MARK, {'$after_start', []}).
+-define(MAX_CALLS, 10000).
+-define(MAX_REPEATS, 1000).
+-define(MAX_BYTES, (64 bsl 20)).
+
+-spec new([step()]) -> history().
+new(Steps) -> lists:foldl(fun append/2, #history{}, Steps).
+
+-spec mark() -> step().
+mark() -> ?MARK.
+
+-spec has_mark(history()) -> boolean().
+has_mark(#history{mark = Mark}) -> Mark > 0.
+
+-spec to_list(history()) -> [step()].
+to_list(#history{steps = Steps}) -> gb_trees:values(Steps).
+
+%% Removes the mark from the result of to_list/1.
+-spec calls([step()]) -> [step()].
+calls(Steps) -> lists:delete(?MARK, Steps).
+
+-spec last(history()) -> serial() | 0.
+last(#history{last = Last}) -> Last.
+
+-spec next(After :: serial() | 0, history()) -> {serial(), step()} | none.
+next(After, #history{steps = Steps}) ->
+    case gb_trees:next(gb_trees:iterator_from(After + 1, Steps)) of
+        {Serial, Step, _} -> {Serial, Step};
+        none -> none
+    end.
+
+-spec may_add(step(), history()) -> ok | {full, unicode:chardata()}.
+may_add(Call, #history{serials = Serials}) when is_map_key(Call, Serials) ->
+    ok;
+may_add(Call, #history{serials = Serials, bytes = Bytes}) ->
+    Format = "the option replay keeps at most ~b different calls and ~b bytes, "
+             "so this call was not made; use after_start instead",
+    case map_size(Serials) < ?MAX_CALLS andalso Bytes + bytes(Call) =< ?MAX_BYTES of
+        true -> ok;
+        false -> {full, io_lib:format(Format, [?MAX_CALLS, ?MAX_BYTES])}
+    end.
+
+%% Returns `dropped' if the step has displaced the oldest repeats.
+-spec add(step(), history()) -> {ok | dropped, history()}.
+add(Step, History) -> trim(ok, append(Step, History)).
+
+append(Step, History = #history{steps = Steps}) ->
+    Serial = erlang:unique_integer([positive, monotonic]),
+    index(Step, Serial, History#history{steps = gb_trees:insert(Serial, Step, Steps),
+                                        last = Serial}).
+
+%% The calls before the mark are never dropped, because after_start may need them.
+index(?MARK, Serial, History) ->
+    History#history{mark = Serial, repeats = gb_sets:empty(), repeat_bytes = 0};
+index(Call, Serial, History = #history{serials = Serials, repeats = Repeats, mark = Mark}) ->
+    Earlier = maps:get(Call, Serials, []),
+    Indexed = History#history{serials = Serials#{Call => [Serial | Earlier]}},
+    case Earlier of
+        [] ->
+            Indexed#history{bytes = History#history.bytes + bytes(Call)};
+        [Previous | _] when Previous > Mark ->
+            Indexed#history{repeats = gb_sets:add(Previous, Repeats),
+                            repeat_bytes = History#history.repeat_bytes + bytes(Call)};
+        _ ->
+            Indexed
+    end.
+
+trim(Result, History = #history{repeats = Repeats, repeat_bytes = Bytes}) ->
+    Count = gb_sets:size(Repeats),
+    case Count > ?MAX_REPEATS orelse (Count > 0 andalso Bytes > ?MAX_BYTES) of
+        true -> trim(dropped, forget(gb_sets:smallest(Repeats), History));
+        false -> {Result, History}
+    end.
+
+%% Removes one call, if it is still there.
+-spec forget(serial(), history()) -> history().
+forget(Serial, History = #history{steps = Steps}) ->
+    case gb_trees:take_any(Serial, Steps) of
+        {Call, Left} -> unindex(Call, Serial, History#history{steps = Left});
+        error -> History
+    end.
+
+%% Removes one call, and the equal calls after it.
+-spec forget_from({serial(), step()}, history()) -> history().
+forget_from({First, Call}, History = #history{serials = Serials}) ->
+    Equal = [Serial || Serial <- maps:get(Call, Serials, []), Serial >= First],
+    lists:foldl(fun forget/2, History, Equal).
+
+unindex(Call, Serial, History = #history{serials = Serials, bytes = Bytes}) ->
+    case lists:delete(Serial, map_get(Call, Serials)) of
+        [] ->
+            History#history{serials = maps:remove(Call, Serials), bytes = Bytes - bytes(Call)};
+        [Newest | _] = Left -> % if the newest call goes, the one before it is no longer a repeat
+            end_repeat(min(Serial, Newest), Call, History#history{serials = Serials#{Call := Left}})
+    end.
+
+end_repeat(Serial, Call, History = #history{repeats = Repeats, repeat_bytes = Bytes}) ->
+    case gb_sets:is_member(Serial, Repeats) of
+        true ->
+            History#history{repeats = gb_sets:delete(Serial, Repeats),
+                            repeat_bytes = max(0, Bytes - bytes(Call))};
+        false ->
+            History
+    end.
+
+bytes(Call) -> erlang:external_size(Call).

@@ -1,0 +1,49 @@
+%% @private
+%% The process that runs one step of a worker's set-up. Its exit reason has the outcome.
+-module(hermod_setup_step).
+-export([run/2, outcome/1]).
+-export_type([step/0]).
+
+-type step() :: {replay, hermod_setup:call()} | {after_start, {module(), atom(), [term()]}}.
+
+-spec run(Pool :: pid(), step()) -> ok.
+run(Pool, {replay, {Function, Arguments}}) ->
+    try hermod_call:run(hermod_children:find(Pool), Function, Arguments, infinity) of
+        {{ok, _}, _} -> ok;
+        {{error, Reason}, _} -> exit({?MODULE, failed, describe(Reason)})
+    catch
+        _:Reason -> exit({?MODULE, raised, text("~0tp", [Reason])})
+    end;
+run(_, {after_start, Hook = {Module, Function, Arguments}}) ->
+    try apply(Module, Function, Arguments) of
+        {error, Why} -> fail(Hook, describe(Why));
+        _ -> ok
+    catch
+        _:Reason:Stack -> fail(Hook, [describe(Reason), place(Stack)])
+    end.
+
+-spec outcome(ExitReason :: term()) -> ok | timeout | {raised | failed, unicode:chardata()}.
+outcome(normal) -> ok;
+outcome(timeout) -> timeout;
+outcome({?MODULE, Kind, Text}) -> {Kind, Text};
+outcome(Reason) -> {failed, text("exit: ~0tp", [Reason])}.
+
+-spec fail({module(), atom(), list()}, unicode:chardata()) -> no_return().
+fail({Module, Function, Arguments}, Text) ->
+    exit({?MODULE, failed, text("~tp:~tp/~b: ~ts", [Module, Function, length(Arguments), Text])}).
+
+describe(Exception = #{'__exception__' := true, '__struct__' := Type}) ->
+    [$(, hermod_text:label(Type), ") ", hermod_text:printable(Type:message(Exception))];
+describe(Reason) ->
+    text("~0tp", [Reason]).
+
+place([{Module, _, _, [{file, File}, {line, Line} | _]} | _]) when Module =/= ?MODULE ->
+    text(" (~ts:~b)", [File, Line]);
+place([_ | Callers]) ->
+    place(Callers);
+place([]) ->
+    "".
+
+text(Format, Arguments) ->
+    Text = io_lib:format(Format, Arguments, [{chars_limit, 2000}]),
+    hermod_text:printable(unicode:characters_to_binary(Text)).
