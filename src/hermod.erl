@@ -202,6 +202,7 @@ stream(Name, Function, Arguments) ->
 %% @doc Starts a function that was defined with `HM_STREAM'. The timeout applies to each item.
 %%
 %% The stream occupies a worker until {@link next/1} returns something other than an item, you call {@link close_stream/1}, or the calling process exits.
+%% A stream that no process holds any more is cancelled when another call needs its worker.
 -spec stream(child(), atom(), [term()], timeout() | default) -> {ok, stream()} | {error, reason()}.
 stream(Name, Function, Arguments, Timeout) when is_atom(Function), is_list(Arguments), ?IS_TIMEOUT(Timeout) ->
     case hermod_children:find(Name) of

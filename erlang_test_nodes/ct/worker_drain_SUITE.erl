@@ -21,7 +21,8 @@ end_per_group(_, _) -> ok.
 
 end_per_testcase(_, _) -> stateful:stop().
 
-start(Config, Limit) -> ok = stateful:start(?config(kind, Config), [Limit, {drain, 10 * ?PATIENCE}]).
+start(Config, Limit) ->
+    ok = stateful:start(?config(kind, Config), [Limit, {drain, 10 * ?PATIENCE}]).
 
 max_calls_holds_for_a_holder(Config) ->
     start(Config, {max_calls, 5}),

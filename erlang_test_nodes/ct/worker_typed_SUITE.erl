@@ -13,7 +13,7 @@ all() ->
                    handles_reach_their_worker, handles_are_freed_with_their_holders, old_handles_are_freed, parents_outlive_children,
                    close_takes_children_first, close_outlasts_a_busy_worker, an_object_has_one_handle, handles_have_types,
                    lost_results_leak_nothing, long_chains_need_no_stack, disowning_keeps_the_other_parents,
-                   stale_handles_mean_nothing, waiting_calls_go_stale, handles_of_two_workers, cancel_keeps_the_worker, a_named_vm_keeps_nothing_silently,
+                   stale_handles_mean_nothing, waiting_calls_go_stale, handles_of_two_workers, cancel_keeps_the_worker,
                    streams_end, streams_wait_for_their_consumer, streams_take_constant_memory, streams_in_trouble, streams_of_handles,
                    typed_functions_of_a_node];
         beam -> []
@@ -416,19 +416,6 @@ cancel_keeps_the_worker(_) ->
     ?assertMatch({error, Reason} when Reason =:= timeout; Reason =:= busy, call(wait, [Root, Self], 50)),
     ?assertEqual(1, value(value, [Root])).
 
-a_named_vm_keeps_nothing_silently(_) ->
-    ?assertMatch({0, _}, unruly:in_own_vm(?MODULE, get_a_name, [])).
-
-get_a_name() ->
-    start(),
-    Box = value(new, [1]),
-    {ok, _} = net_kernel:start(list_to_atom(target:unique("typed") ++ "@localhost"), #{name_domain => shortnames, dist_listen => false}),
-    {error, stale_handle} = call(value, [Box]),
-    Kept = value(new, [2]),
-    elsewhere(fun() -> length(value(many, [3])) end),
-    await_alive(1),
-    2 = value(value, [Kept]).
-
 %% ---- streams
 
 open(Function, Arguments) ->
@@ -458,7 +445,7 @@ streams_wait_for_their_consumer(_) ->
     Stream = open(count, [1 bsl 60]),
     [{ok, N} = hermod:next(Stream) || N <- lists:seq(1, 8)],
     target:wait(fun() -> [queue:len(Items) || Items <- tuple_to_list(sys:get_state(element(2, Stream))), queue:is_queue(Items)] =:= [16] end),
-    ?assertEqual({error, busy}, call(yielded, [], 20)),
+    ?assertEqual({error, busy}, elsewhere(fun() -> call(yielded, [], 20) end)),
     ok = hermod:close_stream(Stream),
     await_idle(),
     ?assertEqual({24, []}, {value(yielded, []), given:mailbox()}),

@@ -42,7 +42,11 @@ defmodule Hermod.Error do
   defp explain(:timeout),
     do: "no answer in time, so the call was cancelled (in Hermod.isolate, the whole block has a timeout)"
 
-  defp explain(:busy), do: "no worker was free in time, so the call did not start"
+  defp explain(:busy),
+    do:
+      "no worker was free in time, so the call did not start; raise the option size for more workers, " <>
+        "or the option timeout to wait longer"
+
   defp explain(:closed), do: "this handle is closed"
   defp explain(:stale_handle), do: "this handle belongs to a worker that has ended"
 
@@ -54,7 +58,9 @@ defmodule Hermod.Error do
 
   defp explain(:reentrant),
     do:
-      "a callback called its own child, and no worker was free for that call; raise the option size " <>
+      "this call needs a worker that is waiting for the caller, in a callback or a stream. " <>
+        "If the call takes a handle that belongs to the outer call's worker, or runs in Hermod.isolate, " <>
+        "more workers don't help: make it before or after the outer call. Otherwise raise the option size " <>
         "above the number of concurrent callers, or send this call to a second child"
 
   defp explain(:out_of_memory), do: "the worker exceeded its memory_limit, and was killed"

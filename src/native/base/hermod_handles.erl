@@ -4,8 +4,7 @@
 %% A handle is the reference of an atomics array that holds the numbers of its child, its worker and its object. So the VM's garbage collector tracks a
 %% handle like a NIF's resource. On the wire, a handle is a reference of the node handle@hermod with the object's number.
 %%
-%% Each worker has a table of its handles, which callers share. The table keeps only the id bytes of each reference, as a
-%% weak reference. Decoding them gives a working handle while any process holds it, and a dead one afterwards.
+%% Each worker has a table of its handles, which callers share. The table keeps only weak references (hermod_weak).
 %% hermod_sweeps looks for the dead ones.
 -module(hermod_handles).
 -export([child_number/1, child_of/1, to_wire/2]).
@@ -17,11 +16,10 @@
 -record(table, {
     child :: pos_integer(),
     worker :: pos_integer(),
-    entries :: ets:table() % {Number, weak()}, and {holders, [{pid(), Reductions}]}
+    entries :: ets:table() % {Number, hermod_weak:weak()}, and {holders, [{pid(), Reductions}]}
 }).
 -opaque table() :: #table{}.
 
--type weak() :: binary().
 %% Objects, and how often the worker has counted them as sent.
 -type exports() :: [{Number :: non_neg_integer(), Exports :: non_neg_integer()}].
 
@@ -32,7 +30,6 @@
 -define(NUMBER, 4).
 -define(IS_HANDLE, 16#6865726d6f6448). % distinguishes handles from other arrays
 
--define(WEAK_BYTES, 12).
 -define(LATEST_HOLDERS, 8).
 -define(RECENT_MINOR_GCS, 2). % a process with no more minor collections than this may just have had a full one
 
@@ -94,7 +91,7 @@ count(#table{entries = Entries}) ->
 from_wire(Term, Table) ->
     hermod_terms:mapfold_references(fun
         (Reference, Found) when node(Reference) =:= ?HANDLE_NODE ->
-            <<Exports:32, Number:64>> = weak(Reference), % the worker does not count a handle that it only echoes
+            <<Exports:32, Number:64>> = hermod_weak:new(Reference), % the worker does not count a handle that it only echoes
             {import(Number, Table), [{Number, min(1, Exports)} | Found]};
         (Reference, Found) ->
             {Reference, Found}
@@ -103,12 +100,12 @@ from_wire(Term, Table) ->
 %% Two callers may get the same object at once. Only one of them stores its handle, and the other tries again.
 import(Number, Table = #table{entries = Entries}) ->
     Found = ets:lookup(Entries, Number),
-    case [strong(Weak) || {_, Weak} <- Found] of
+    case [hermod_weak:strong(Weak) || {_, Weak} <- Found] of
         [Known] when Known =/= dead ->
             Known;
         _ ->
             Handle = make(Number, Table),
-            case swap(Found, {Number, binary:copy(weak(Handle))}, Entries) of
+            case swap(Found, {Number, binary:copy(hermod_weak:new(Handle))}, Entries) of
                 true -> Handle;
                 false -> import(Number, Table)
             end
@@ -142,7 +139,7 @@ next(After, #table{entries = Entries}) ->
 -spec delete_if_dead(non_neg_integer(), table()) -> boolean().
 delete_if_dead(Number, #table{entries = Entries}) ->
     case ets:lookup(Entries, Number) of
-        [Entry = {_, Weak}] -> strong(Weak) =:= dead andalso ets:delete_object(Entries, Entry);
+        [Entry = {_, Weak}] -> hermod_weak:strong(Weak) =:= dead andalso ets:delete_object(Entries, Entry);
         [] -> true
     end.
 
@@ -173,22 +170,3 @@ look_at({Pid, _} = Holder) ->
     end.
 
 has_collected({garbage_collection, Info}) -> proplists:get_value(minor_gcs, Info) =< ?RECENT_MINOR_GCS.
-
-%% ---- weak references
-
-%% The weak form omits the node, which changes with Node.start/2.
--spec weak(reference() | atomics:atomics_ref()) -> weak().
-weak(Reference) ->
-    Bytes = term_to_binary(Reference),
-    binary_part(Bytes, byte_size(Bytes), -?WEAK_BYTES).
-
-strong(Weak) ->
-    {Node, Creation} = Identity = identity(),
-    Name = atom_to_binary(Node),
-    Reference = binary_to_term(<<?VERSION, ?NEWER_REFERENCE_EXT, 3:16, ?ATOM_UTF8_EXT, (byte_size(Name)):16, Name/binary, Creation:32, Weak/binary>>),
-    case is_handle(Reference) of
-        true -> Reference;
-        false -> case identity() of Identity -> dead; _ -> strong(Weak) end
-    end.
-
-identity() -> {node(), erlang:system_info(creation)}.

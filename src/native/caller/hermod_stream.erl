@@ -9,6 +9,7 @@
     buffer :: pid() | undefined,
     consumer = self() :: pid(),
     key = {?MODULE, make_ref()} :: {?MODULE, reference()}, % of {Span, Items, StartedAt} in the process dictionary
+    token = atomics:new(1, []) :: atomics:atomics_ref(), % lives while a process holds the stream
     module :: module(),
     function :: atom(),
     arguments :: [term()],
@@ -24,7 +25,9 @@ open(Child = #{module := Module, max_unread := MaxBytes}, Function, Arguments, T
     start_span(Child, Stream),
     try hermod_call:prepare(Child, exported_name(Function), Sent, Timeout, stream) of
         {ok, Request} ->
-            {ok, Stream#stream{buffer = hermod_stream_buffer:start(Request, MaxBytes), timeout = hermod_call:timeout(Request)}};
+            Token = hermod_weak:new(Stream#stream.token),
+            Buffer = hermod_stream_buffer:start(Request, MaxBytes, Token),
+            {ok, Stream#stream{buffer = Buffer, timeout = hermod_call:timeout(Request)}};
         Error ->
             finish(fun() -> Error end, Stream)
     catch

@@ -1,7 +1,8 @@
 %% @private
-%% Finds a waiting call that can never start, because all its workers wait for callbacks that wait for such calls.
+%% Finds a waiting call that can never start, because all its workers wait for processes that wait
+%% for such calls. A worker is paused while it waits for a callback, or for a stream's consumer.
 -module(hermod_deadlock).
--export([find/5]).
+-export([find/4]).
 
 %% `open' workers take any call, now or soon. A `replaced' one may keep its successor from starting.
 -type roles() :: #{Worker :: pos_integer() => open | replaced | isolated | gone}.
@@ -9,29 +10,24 @@
 -define(MAX_DEPTH, 4). % of a chain of processes that wait for each other
 
 %% Returns the newest such call.
--spec find(Waiting :: [hermod_call_info:call()], [hermod_claims:claim()],
-           InCallback :: [Worker :: pos_integer()], roles(), Size :: pos_integer()) ->
-          hermod_call_info:call() | none.
-find(Waiting, Claims, InCallback, Roles, Size) ->
+-spec find(Waiting :: [hermod_call_info:call()], Paused :: [hermod_claims:claim()], roles(),
+           Size :: pos_integer()) -> hermod_call_info:call() | none.
+find(Waiting, Paused, Roles, Size) ->
     Blocking = lists:filter(fun blocks_its_owner/1, Waiting),
     Awaited = maps:from_list([{Owner, Call} || Call = #{owner := Owner} <- Blocking]),
-    Paused = [Claim || Claim <- Claims, needs_its_owner(Claim, InCallback, Roles)],
     Waits = [{Number, awaited_by(Owner, Awaited, ?MAX_DEPTH)}
-             || #{worker := Number, call := #{owner := Owner}} <- Paused],
+             || #{worker := Number, call := #{owner := Owner}} <- Paused,
+                is_pid(Owner), maps:get(Number, Roles, gone) =/= gone],
     Held = [{Number, Calls} || {Number, Calls} <- Waits, Calls =/= []],
-    Stuck = stuck(Held, Roles, Size),
-    case lists:append([Calls || {Number, Calls} <- Stuck, lists:member(Number, InCallback)]) of
+    case lists:append([Calls || {_, Calls} <- stuck(Held, Roles, Size)]) of
         [] -> none;
         Found -> lists:last(hermod_call_info:sort(Found))
     end.
 
-blocks_its_owner(#{kind := Kind, is_nested := IsNested}) -> Kind =/= stream orelse IsNested.
-
-%% A worker waits for the process that runs its callback, or reads its stream.
-needs_its_owner(#{worker := Number, call := #{owner := Owner, kind := Kind}}, InCallback, Roles) ->
-    IsRunning = maps:get(Number, Roles, gone) =/= gone,
-    IsPaused = Kind =:= stream orelse lists:member(Number, InCallback),
-    is_pid(Owner) andalso IsRunning andalso IsPaused.
+blocks_its_owner(#{watch := Watch, owner := Owner, is_nested := false}) ->
+    hermod_stream_watch:is_awaited_by(Owner, Watch);
+blocks_its_owner(#{}) ->
+    true.
 
 %% Drops the workers that wait for a call that can start, until none is left to drop.
 stuck(Held, Roles, Size) ->

@@ -1,6 +1,6 @@
 %% @private
-%% Finds the calls that do not end as usual: late calls, hung calls, and calls that a callback keeps
-%% from starting. It changes nothing; hermod_lending does that.
+%% Finds the calls that do not end as usual: late calls, hung calls, and calls that a callback or a
+%% stream keeps from starting. It only asks and judges; hermod_lending makes the changes.
 -module(hermod_overdue).
 -export([stuck_after_ms/2, judge_claim/4, judge_worker/4, deadlocked/5]).
 
@@ -53,21 +53,53 @@ judge_worker(Number, Roster, Waiting, Sockets) ->
         _ -> keep
     end.
 
-%% Returns a waiting call that callbacks keep from ever starting.
+%% Returns a waiting call that callbacks or streams keep from ever starting. Also lets each stream
+%% that is in the way look whether it was dropped.
 -spec deadlocked(Size :: pos_integer(), hermod_roster:roster(), hermod_waiting:waiting(),
                  hermod_call_sockets:sockets(), hermod_claims:claims()) ->
           hermod_call_info:call() | none.
 deadlocked(Size, Roster, Waiting, Sockets, Claims) ->
-    Running = [Claim || Claim = #{key := Key} <- hermod_claims:all(Claims),
-                        #{status := open} <- [hermod_call_sockets:find(Key, Sockets)]],
-    case [Number || Claim = #{worker := Number} <- Running, is_in_callback(Claim, Sockets)] of
-        [] ->
+    MayBePaused = [Claim || Claim = #{key := Key, call := Call} <- hermod_claims:all(Claims),
+                            #{status := open} <- [hermod_call_sockets:find(Key, Sockets)],
+                            is_map_key(watch, Call) orelse is_in_callback(Claim, Sockets)],
+    lists:foreach(fun(Claim) -> ask_if_dropped(Claim, Roster, Waiting) end, MayBePaused),
+    case find_deadlock(MayBePaused, Size, Roster, Waiting) of
+        none ->
             none;
-        InCallback ->
-            Roles = maps:from_list([{Number, role(hermod_roster:status(Number, Roster))}
-                                    || Number <- hermod_roster:numbers(Roster)]),
-            hermod_deadlock:find(hermod_waiting:calls(Waiting), Running, InCallback, Roles, Size)
+        Suspect ->
+            Paused = [Claim || Claim <- MayBePaused, confirm_pause(Claim, Suspect, Sockets)],
+            find_deadlock(Paused, Size, Roster, Waiting)
     end.
+
+find_deadlock([], _, _, _) ->
+    none;
+find_deadlock(Paused, Size, Roster, Waiting) ->
+    Roles = maps:from_list([{Number, role(hermod_roster:status(Number, Roster))}
+                            || Number <- hermod_roster:numbers(Roster)]),
+    hermod_deadlock:find(hermod_waiting:calls(Waiting), Paused, Roles, Size).
+
+ask_if_dropped(#{worker := Number, call := #{watch := Watch}}, Roster, Waiting) ->
+    IsReplaced = role(hermod_roster:status(Number, Roster)) =:= replaced,
+    case IsReplaced orelse hermod_waiting:count(Waiting) > 0 of
+        true -> hermod_stream_watch:ask(is_dropped, Watch);
+        false -> ok
+    end;
+ask_if_dropped(_, _, _) ->
+    ok.
+
+%% A stream may end by itself, or may have been dropped. So it counts as paused only when its buffer
+%% has confirmed that, or when its callback makes the call.
+confirm_pause(Claim = #{call := #{watch := Watch}}, #{id := Id, is_nested := IsNested}, Sockets) ->
+    IsInCallback = is_in_callback(Claim, Sockets),
+    case (IsNested andalso IsInCallback) orelse hermod_stream_watch:blocks(Id, Watch) of
+        true ->
+            true;
+        false ->
+            hermod_stream_watch:ask({blocks, Id, IsInCallback}, Watch),
+            false
+    end;
+confirm_pause(_, _, _) ->
+    true.
 
 role(Status) when Status =:= starting; Status =:= serving -> open;
 role(Status) when Status =:= draining; Status =:= retired -> replaced;
