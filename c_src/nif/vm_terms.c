@@ -73,10 +73,25 @@ int enif_term_to_binary(ErlNifEnv *caller, ERL_NIF_TERM term, ErlNifBinary *bina
     return is_made;
 }
 
+/* The VM may have got another name since the worker has started. Returns whether the decoder now knows the name. */
+static bool vm_tell_name(struct term_decoder *decoder) {
+    ErlNifEnv env = {0};
+    const ERL_NIF_TERM *pair;
+    int arity;
+    bool is_known = enif_get_tuple(&env, question_ask(&env, "node", TERM_NIL), &arity, &pair) && arity == 2 &&
+                    enif_get_uint(&env, pair[1], &decoder->vm_creation);
+    if (is_known)
+        decoder->vm_node = pair[0];
+    enif_clear_env(&env);
+    return is_known;
+}
+
 /* Returns the bytes used, or 0. */
 static size_t decode_plain(ErlNifEnv *env, const unsigned char *bytes, size_t size, ERL_NIF_TERM *term, bool is_safe) {
     struct term_decoder decoder = {.atom_exists = is_safe ? vm_has_atom : NULL};
     ERL_NIF_TERM decoded = term_decode(env, bytes, size, &decoder);
+    if (decoded != TERM_NONE && decoder.saw_other_node && vm_tell_name(&decoder))
+        decoded = term_decode(env, bytes, size, &decoder);
     if (decoded != TERM_NONE && decoder.saw_local_reference) {
         decoded = question_ask(env, "echo", decoded);
         if (enif_is_atom(env, decoded)) /* the answer `false` */

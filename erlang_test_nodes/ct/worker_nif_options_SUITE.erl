@@ -7,7 +7,7 @@
 all() ->
     case target:kind() of
         hermod -> [with_size_a_crash_costs_one_call, with_size_a_caller_takes_its_worker_along,
-                   a_timeout_ends_the_worker, a_new_name_makes_resources_stale, busy_wait_is_a_boolean]
+                   a_timeout_ends_the_worker, busy_wait_is_a_boolean]
                   ++ [workers_get_the_initial_environment || os:type() =:= {unix, linux}];
         beam -> []
     end.
@@ -69,19 +69,6 @@ eventually(Holds) -> eventually(Holds, ?PATIENCE div 10).
 
 eventually(Holds, Tries) ->
     Holds() orelse begin ?assert(Tries > 0), timer:sleep(10), eventually(Holds, Tries - 1) end.
-
-a_new_name_makes_resources_stale(_) ->
-    load([]),
-    {Status, Output} = unruly:in_own_vm(?MODULE, get_a_name, []),
-    ?assertEqual(0, Status, Output).
-
-get_a_name() ->
-    load([]),
-    Box = probe_nif:box(1),
-    {ok, _} = net_kernel:start(list_to_atom(target:unique("late") ++ "@localhost"), #{name_domain => shortnames, dist_listen => false}),
-    ?assertEqual(stale_handle, outcome(fun() -> probe_nif:number(Box) end)),
-    logged("the VM has a new name, so the worker is replaced and its 1 handles become stale"),
-    ?assertEqual(self(), maps:get(self, probe_nif:facts(a, 8.0))).
 
 busy_wait_is_a_boolean(_) ->
     load([{busy_wait, false}]),

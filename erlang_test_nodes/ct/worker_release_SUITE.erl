@@ -76,7 +76,8 @@ boot(Scenario, Options, Status, Texts) ->
 %% ---- the cases
 
 boot_and_stop_lose_nothing(_) ->
-    boot(survive, [], 0, ["start: digits 1, writes true", "after a crash: digits 1.", "stop: writes true"]),
+    boot(survive, [], 0, ["start: digits 1, writes true", "after a crash: digits 1.", "stop: writes true",
+                          "from on_load: 0."]),
     ?assertEqual({ok, <<"line\n">>}, file:read_file(path("journal"))).
 
 runtime_exs_applies_to_the_first_call(_) ->
@@ -106,7 +107,7 @@ dependents_restart(_) ->
 set_up(Load, AppendDigit, Box) ->
     ok = Load(filename:join(code:priv_dir(dep), persistent_term:get(library, "probe_nif")), 42),
     ok = AppendDigit(1),
-    _ = Box(0),
+    persistent_term:put(box_of_on_load, Box(0)),
     persistent_term:get(result_of_on_load, ok).
 
 start(_, _) ->
@@ -150,6 +151,8 @@ main() ->
 
 scenario(survive) ->
     ?assertEqual([probe_nif], hermod_nif:children(dep)),
+    Early = try probe_nif:number(persistent_term:get(box_of_on_load)) catch error:_ -> stale end,
+    io:format("from on_load: ~p.~n", [Early]),
     crash(),
     io:format("after a crash: digits ~b.~n", [probe_nif:digits()]),
     os:cmd("kill -TERM " ++ os:getpid());

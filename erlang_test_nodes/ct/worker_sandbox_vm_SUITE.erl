@@ -33,8 +33,9 @@ bystander() ->
 
 expect(Message) -> receive Message -> ok after ?PATIENCE -> error({missing, Message}) end.
 
-frame(Control) -> iolist_to_binary(hermod_frames:frame(Control)).
-frame(Control, Payload) -> iolist_to_binary(hermod_frames:frame(Control, Payload)).
+frame(Control) -> iolist_to_binary(hermod_frames:frame(Control, hermod_home:current())).
+frame(Control, Payload) ->
+    iolist_to_binary(hermod_frames:frame(Control, Payload, hermod_home:current())).
 
 workers_pid() -> binary_to_term(<<?VERSION, ?NEW_PID_EXT, ?SMALL_ATOM_UTF8_EXT, 16, "native@localhost", 99:32, 0:32, 1:32>>).
 

@@ -1,6 +1,6 @@
 %% The module of c_src/nif/probe_nif.c, as a package would have it.
 -module(probe_nif).
--export([load/2]).
+-export([load/2, remember/2, recall/2, recall/3]).
 -export([box/1, number/1, keep/1, kept/0, release/0, watch/2, unwatch/1, select/3, write/1, send_from_thread/3, steps/2, wait_at_gate/1, open_gate/0,
          echo/1, facts/2, time_ns/0, many_keys/0, print/1, encode/1, encode_new_box/2, return_box/0, decode_safely/1, os_pid/0, has_cookie/0, overflow/0,
          last_destroyed/0, block_destructors/1, wait_on_cpu/1, echo_at_gate/2, endless/1, store/3,
@@ -8,6 +8,15 @@
 
 -spec load(file:filename(), term()) -> ok | {error, {atom(), string()}}.
 load(Path, Info) -> erlang:load_nif(Path, Info).
+
+-spec remember(pid(), term()) -> term().
+remember(_, _) -> erlang:nif_error(not_loaded).
+
+-spec recall(pid(), term()) -> boolean().
+recall(_, _) -> erlang:nif_error(not_loaded).
+
+-spec recall(pid(), term(), encoded) -> boolean().
+recall(_, _, _) -> erlang:nif_error(not_loaded).
 
 -spec append_digit(term()) -> term().
 append_digit(_) -> erlang:nif_error(not_loaded).

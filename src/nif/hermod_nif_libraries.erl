@@ -189,13 +189,10 @@ refresh(_, undefined) ->
     {error, unloaded};
 refresh(stopped, _) ->
     {error, stopped};
-refresh(_, Library = #{listing := Listing = {Module, _, _}, pool := Pool, given := Given, node := Node}) ->
-    %% A pool replaces its workers for a new node name, but the first calls could still reach the old ones.
-    IsRenamed = Node =/= node() andalso persistent_term:get(pool_name(Module)) =:= unsettled,
-    case {is_process_alive(Pool), hermod_nif_config:options(Listing) =:= Given, IsRenamed} of
-        {false, _, _} -> restart(Library, "its pool had exited");
-        {_, false, _} -> restart(Library, "its configuration has changed");
-        {_, _, true} -> restart(Library, "the node has a new name");
+refresh(_, Library = #{listing := Listing, pool := Pool, given := Given}) ->
+    case {is_process_alive(Pool), hermod_nif_config:options(Listing) =:= Given} of
+        {false, _} -> restart(Library, "its pool had exited");
+        {_, false} -> restart(Library, "its configuration has changed");
         _ -> {ok, Pool}
     end.
 

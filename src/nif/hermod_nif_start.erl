@@ -9,7 +9,7 @@
     recorded => [{atom(), [term()]}], % the calls that a new pool repeats
     has_resources => boolean(),       % whether on_load got a resource
     pool => pid(), functions => [{atom(), arity()}],
-    given => [{atom(), term()}], node => node() % the options and the VM's name when the pool started
+    given => [{atom(), term()}]       % the options when the pool started
 }.
 -type failure() :: {error, {load_failed | bad_lib | load, string()}}.
 
@@ -24,7 +24,7 @@ start(Library = #{listing := Listing = {Module, App, _}}) ->
         {_, {error, Problem}} ->
             wrong_options(Module, hermod_options:explain(Problem));
         {true, {ok, Options}} ->
-            start_pool(Library#{given => Given, node => node()}, Options)
+            start_pool(Library#{given => Given}, Options)
     end.
 
 -spec stop(library() | undefined) -> ok.

@@ -115,6 +115,16 @@ static uint32_t decode_creation(struct decoding *d, bool is_old) {
     return creation;
 }
 
+static ERL_NIF_TERM decode_identifier(struct decoding *d, struct identifier *identifier) {
+    if (identifier->node == d->decoder->vm_node && identifier->creation == d->decoder->vm_creation)
+        identifier_make_local(identifier);
+    if (!identifier_is_local(identifier))
+        d->decoder->saw_other_node = true;
+    else if (identifier->kind == BOX_REFERENCE)
+        d->decoder->saw_local_reference = true;
+    return identifier_to_term(d->env, identifier);
+}
+
 static ERL_NIF_TERM decode_pid(struct decoding *d, uint8_t tag) {
     if (tag != ETF_PID && tag != ETF_NEW_PID)
         return decode_fail(d);
@@ -122,7 +132,7 @@ static ERL_NIF_TERM decode_pid(struct decoding *d, uint8_t tag) {
     pid.words[0] = reader_u32(&d->in);
     pid.words[1] = reader_u32(&d->in);
     pid.creation = decode_creation(d, tag == ETF_PID);
-    return identifier_to_term(d->env, &pid);
+    return decode_identifier(d, &pid);
 }
 
 static ERL_NIF_TERM decode_port(struct decoding *d, uint8_t tag) {
@@ -130,7 +140,7 @@ static ERL_NIF_TERM decode_port(struct decoding *d, uint8_t tag) {
     port.words[1] = tag == ETF_V4_PORT ? reader_u32(&d->in) : 0;
     port.words[0] = reader_u32(&d->in);
     port.creation = decode_creation(d, tag == ETF_PORT);
-    return identifier_to_term(d->env, &port);
+    return decode_identifier(d, &port);
 }
 
 static ERL_NIF_TERM decode_handle(struct decoding *d, struct identifier *handle) {
@@ -160,9 +170,7 @@ static ERL_NIF_TERM decode_reference(struct decoding *d, uint8_t tag) {
         return TERM_NONE;
     if (word_count == HANDLE_WORDS && reference.creation == HANDLE_CREATION && reference.node == atom_lookup(HANDLE_NODE, strlen(HANDLE_NODE)))
         return decode_handle(d, &reference);
-    if (identifier_is_local(&reference))
-        d->decoder->saw_local_reference = true;
-    return identifier_to_term(d->env, &reference);
+    return decode_identifier(d, &reference);
 }
 
 /* ---- containers ---- */
@@ -289,6 +297,7 @@ static ERL_NIF_TERM *decode_next_slot(struct step *step) {
 ERL_NIF_TERM term_decode(ErlNifEnv *env, const void *bytes, size_t size, struct term_decoder *decoder) {
     decoder->used_bytes = 0;
     decoder->saw_local_reference = false;
+    decoder->saw_other_node = false;
     if (size == 0 || *(const uint8_t *)bytes != ETF_VERSION)
         return TERM_NONE;
     struct decoding d;

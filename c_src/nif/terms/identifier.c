@@ -20,6 +20,11 @@ bool identifier_is_local(const struct identifier *identifier) {
     return identifier->node == local_node && identifier->creation == local_creation;
 }
 
+void identifier_make_local(struct identifier *identifier) {
+    identifier->node = local_node;
+    identifier->creation = local_creation;
+}
+
 ERL_NIF_TERM identifier_to_term(ErlNifEnv *env, const struct identifier *identifier) {
     if (identifier->kind != BOX_REFERENCE && identifier_is_local(identifier)) {
         unsigned low_bits = identifier->kind == BOX_PID ? PID_NUMBER_BITS : 32;

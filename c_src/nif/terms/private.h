@@ -210,6 +210,7 @@ struct resource_term {
 enum { HANDLE_CREATION = 1, HANDLE_WORDS = 3 };
 
 bool identifier_is_local(const struct identifier *identifier);
+void identifier_make_local(struct identifier *identifier);
 ERL_NIF_TERM identifier_to_term(ErlNifEnv *env, const struct identifier *identifier);
 /* The term must be a pid, a port, or a reference that is not a resource. */
 struct identifier identifier_of(ERL_NIF_TERM term);

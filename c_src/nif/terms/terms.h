@@ -128,10 +128,14 @@ struct term_decoder {
     void *context;
     /* The owner of the bytes. Large binaries that are aligned in it are not copied. */
     struct counted *frame;
+    /* The VM's present name. Its pids, ports and references are local too. */
+    ERL_NIF_TERM vm_node;
+    unsigned vm_creation;
 
     /* Results. */
     size_t used_bytes;
     bool saw_local_reference; /* a reference of the VM, which may be one of its handles */
+    bool saw_other_node;      /* a pid, port or reference that is not local */
 };
 
 /* Checks and decodes one term with its version byte. Bytes may follow it. Returns TERM_NONE if the term is malformed, refused or compressed. */

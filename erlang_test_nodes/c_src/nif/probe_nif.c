@@ -471,7 +471,39 @@ NIF(buffer_line) {
     return boolean(env, file && fputs("line\n", file) >= 0);
 }
 
+static ErlNifEnv *memo_env;
+static ERL_NIF_TERM memo;
+static ErlNifPid memo_reader;
+
+/* remember(Pid, Term) */
+static ERL_NIF_TERM remember(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]) {
+    (void)argc;
+    if (memo_env)
+        enif_free_env(memo_env);
+    memo_env = enif_alloc_env();
+    memo = enif_make_copy(memo_env, argv[1]);
+    return enif_get_local_pid(env, argv[0], &memo_reader) ? argv[0] : enif_make_badarg(env);
+}
+
+/* Sends the term to the pid. Returns whether both equal the arguments, and the pid is the caller. recall/3 first encodes and decodes its term. */
+static ERL_NIF_TERM recall(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]) {
+    ERL_NIF_TERM term = argv[1];
+    ErlNifBinary bytes;
+    ErlNifPid caller;
+    if (argc == 3) {
+        if (!enif_term_to_binary(env, term, &bytes) || !enif_binary_to_term(env, bytes.data, bytes.size, &term, 0))
+            abort();
+        enif_release_binary(&bytes);
+    }
+    enif_send(env, &memo_reader, NULL, enif_make_copy(env, memo));
+    enif_self(env, &caller);
+    int is_same = enif_is_identical(argv[0], enif_make_pid(env, &memo_reader)) && enif_is_identical(term, memo) &&
+                  enif_compare_pids(&caller, &memo_reader) == 0;
+    return enif_make_atom(env, is_same ? "true" : "false");
+}
+
 static ErlNifFunc functions[] = {
+    {"remember", 2, remember, 0}, {"recall", 2, recall, 0}, {"recall", 3, recall, 0},
     {"append_digit", 1, append_digit, 0},
     {"digits", 0, get_digits, 0},
     {"buffer_line", 1, buffer_line, 0},

@@ -2,7 +2,7 @@
 %% What callers and the pool need to know of a worker: how to reach its connection, and the counters
 %% that they all share. The worker's connection creates the route, and owns its tables.
 -module(hermod_route).
--export([new/6, ask/3, tell/2]).
+-export([new/7, ask/3, tell/2]).
 -export([sent/1, add_sent/2, handled/1, set_handled/2, has_proxies/1, set_has_proxies/2,
          is_usable/1, set_unusable/1, calls/1, count_call/1, poll_debt/1, set_poll_debt/2,
          had_handles/1, set_had_handles/1, is_in_callback/2, enter_callback/2, leave_callback/2]).
@@ -13,7 +13,7 @@
     worker := pid(),
     os_pid := non_neg_integer(),
     connection := pid(),
-    home := node(), % the VM's name, as the worker knows it
+    home := hermod_home:home(), % the VM's name, as the worker knows it
     guard := hermod_guard:guard(),
     given := hermod_given:given() | undefined,
     handles := hermod_handles:table(),
@@ -37,8 +37,7 @@
   | {dropped, CallId :: pos_integer()}          % the caller of a yielding NIF is gone
   | {refused, Function :: atom(), hermod_guard:excess()}
   | {no_descriptor, Reason :: term()}
-  | collect_holders
-  | renamed.
+  | collect_holders.
 
 %% The indexes of the shared array
 -define(SENT, 1).
@@ -52,12 +51,13 @@
 -define(SHARED_SIZE, 8).
 
 %% Called by the connection.
--spec new(Number :: pos_integer(), Worker :: pid(), OsPid :: non_neg_integer(),
+-spec new(Number :: pos_integer(), Worker :: pid(), OsPid :: non_neg_integer(), hermod_home:home(),
           hermod_guard:guard(), hermod_given:given() | undefined, hermod_handles:table()) ->
           route().
-new(Number, Worker, OsPid, Guard, Given, Handles) ->
-    #{number => Number, worker => Worker, os_pid => OsPid, connection => self(), home => node(),
-      guard => Guard, given => Given, handles => Handles, shared => atomics:new(?SHARED_SIZE, [])}.
+new(Number, Worker, OsPid, Home, Guard, Given, Handles) ->
+    #{number => Number, worker => Worker, os_pid => OsPid, connection => self(),
+      home => Home, guard => Guard, given => Given, handles => Handles,
+      shared => atomics:new(?SHARED_SIZE, [])}.
 
 %% ---- the connection
 

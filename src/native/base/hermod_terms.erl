@@ -2,7 +2,12 @@
 %% Finds and replaces pids and references in tuples, lists and maps of any depth.
 -module(hermod_terms).
 -export([any_pid/2, has_ids/1, ids/1, mapfold_pids/3, mapfold_references/3]).
+-export([any_id/2, map_ids/2]).
 -dialyzer(no_improper_lists).
+
+-include("../hermod_dist.hrl").
+
+-type id() :: pid() | port() | reference().
 
 -spec any_pid(fun((pid()) -> boolean()), term()) -> boolean().
 any_pid(Test, Pid) when is_pid(Pid) -> Test(Pid);
@@ -14,16 +19,50 @@ any_pid(_, _) -> false.
 any_element(_, _, 0) -> false;
 any_element(Test, Tuple, N) -> any_pid(Test, element(N, Tuple)) orelse any_element(Test, Tuple, N - 1).
 
-%% Returns true if the term contains a pid, a port or a reference.
+%% Returns true if the term contains a pid, a port or a reference, even in a fun.
 -spec has_ids(term()) -> boolean().
 has_ids(Id) when is_pid(Id); is_port(Id); is_reference(Id) -> true;
 has_ids([Head | Tail]) -> has_ids(Head) orelse has_ids(Tail);
 has_ids(Tuple) when is_tuple(Tuple) -> has_ids_up_to(Tuple, tuple_size(Tuple));
 has_ids(Map) when is_map(Map) -> has_ids(maps:values(Map)) orelse has_ids(maps:keys(Map));
+has_ids(Fun) when is_function(Fun) -> has_ids(captured(Fun));
 has_ids(_) -> false.
 
 has_ids_up_to(_, 0) -> false;
 has_ids_up_to(Tuple, N) -> has_ids(element(N, Tuple)) orelse has_ids_up_to(Tuple, N - 1).
+
+%% Also tests the ids that funs have captured.
+-spec any_id(fun((id()) -> boolean()), term()) -> boolean().
+any_id(Test, Id) when is_pid(Id); is_port(Id); is_reference(Id) -> Test(Id);
+any_id(Test, [Head | Tail]) -> any_id(Test, Head) orelse any_id(Test, Tail);
+any_id(Test, Tuple) when is_tuple(Tuple) -> any_id(Test, tuple_to_list(Tuple));
+any_id(Test, Map) when is_map(Map) -> any_id(Test, [maps:values(Map) | maps:keys(Map)]);
+any_id(Test, Fun) when is_function(Fun) -> any_id(Test, captured(Fun));
+any_id(_, _) -> false.
+
+%% Also replaces the ids that funs have captured.
+-spec map_ids(fun((id()) -> id()), term()) -> term().
+map_ids(Replace, Term) ->
+    {Replaced, _} = mapfold(ids, Replace, [], Term),
+    Replaced.
+
+-spec captured(function()) -> [term()].
+captured(Fun) ->
+    {env, Values} = erlang:fun_info(Fun, env),
+    Values.
+
+%% The captured values are the last bytes of an encoded fun.
+-spec with_captured(function(), Old :: [term()], New :: [term()]) -> function().
+with_captured(Fun, Same, Same) ->
+    Fun;
+with_captured(Fun, Old, New) ->
+    %% One encoding for both, because the VM's name may change between two
+    <<?VERSION, ?SMALL_TUPLE_EXT, 2, ?NEW_FUN_EXT, Size:32, Body:(Size - 4)/binary,
+      ?SMALL_TUPLE_EXT, Count, OldBytes/binary>> = term_to_binary({Fun, list_to_tuple(Old)}),
+    <<?VERSION, ?SMALL_TUPLE_EXT, Count, NewBytes/binary>> = term_to_binary(list_to_tuple(New)),
+    Head = binary_part(Body, 0, byte_size(Body) - byte_size(OldBytes)),
+    NewSize = 4 + byte_size(Head) + byte_size(NewBytes),
+    binary_to_term(<<?VERSION, ?NEW_FUN_EXT, NewSize:32, Head/binary, NewBytes/binary>>).
 
 -spec ids(term()) -> [pid() | port() | reference()].
 ids(Term) -> ids(Term, []).
@@ -47,6 +86,11 @@ mapfold(pids, Fun, Acc, Pid) when is_pid(Pid) ->
     Fun(Pid, Acc);
 mapfold(pids, Fun, Acc, {Pid, [Kind | Reference]} = From) when is_pid(Pid), is_atom(Kind), is_reference(Reference) ->
     Fun(From, Acc);
+mapfold(ids, Fun, Acc, Id) when is_pid(Id); is_port(Id); is_reference(Id) ->
+    {Fun(Id), Acc};
+mapfold(ids, Fun, Acc, Closure) when is_function(Closure) ->
+    Old = captured(Closure),
+    {with_captured(Closure, Old, map_ids(Fun, Old)), Acc};
 mapfold(What, Fun, Acc, [_ | _] = List) ->
     mapfold_list(What, Fun, Acc, List, []);
 mapfold(What, Fun, Acc, Tuple) when is_tuple(Tuple) ->

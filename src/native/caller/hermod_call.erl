@@ -18,7 +18,7 @@
     arguments :: [term()],
     term :: term(),                   % what the worker gets
     encoded :: iodata(),
-    home = node() :: node(),          % the VM's name in `encoded'
+    home :: hermod_home:home() | none, % the VM's name in `encoded', if that has ids
     has_ids :: boolean(),
     observer :: fun((event()) -> term()) | undefined,
     answers = 0 :: non_neg_integer(), % how many items and callbacks have been read
@@ -99,8 +99,9 @@ prepare(Child = #{module := Module, number := Number, classes := Classes}, Funct
             Call = Ordinary#{kind := Kind, worker := Worker, class := Class,
                              is_nested := hermod_callbacks:is_running()},
             Term = [0, Module, Function, Wire],
+            Home = home(HasIds),
             {ok, #request{child = Child, call = Call, chosen_by = Why, arguments = Arguments, term = Term, encoded = encode(Term, Child),
-                          has_ids = HasIds, name = Name}}
+                          has_ids = HasIds, name = Name, home = Home}}
     end.
 
 -spec timeout(request()) -> timeout().
@@ -131,12 +132,17 @@ choose_worker(Owners, _, #{is_nif := IsNif, bindings := Bindings}) ->
 foreign_handle(Worker, #{bindings := Bindings}) ->
     {error, case hermod_bindings:is_running(Worker, Bindings) of true -> different_workers; false -> stale_handle end}.
 
+%% The name is read before the term is encoded, so that arguments/2 notices any later change.
+-spec home(HasIds :: boolean()) -> hermod_home:home() | none.
+home(true) -> hermod_home:current();
+home(false) -> none.
+
 encode(Term, #{is_nif := IsNif}) ->
     Encoded = erlang:term_to_iovec(Term),
     case iolist_size(Encoded) > ?MAX_REQUEST_BYTES of
         true -> erlang:error(system_limit);
         false when IsNif -> Encoded;
-        false -> hermod_alignment:pad(Term, Encoded)
+        false -> hermod_alignment:pad(Term, Encoded, current)
     end.
 
 %% Makes a call that another process has prepared. The fun gets its events.
@@ -275,7 +281,7 @@ start(Loan, Request = #request{call = #{kind := resumed, id := Id}}) ->
 start(Loan = #{route := Route = #{home := Home}}, Request = #request{call = #{id := Id}}) ->
     report({started, map_get(worker, Route), Id}, Request),
     case hermod_route:is_usable(Route) of
-        true when Home =:= node() ->
+        true ->
             #request{child = Child = #{protocol := Protocol}, owner = Owner} = Request,
             Protocol:before_call(Child, Loan, deadline(Request)),
             case arguments(Route, Request) of
@@ -283,13 +289,10 @@ start(Loan = #{route := Route = #{home := Home}}, Request = #request{call = #{id
                     give(Route, Request),
                     bind(Route, Request),
                     Request#request.chosen_by =:= setup orelse hermod_route:count_call(Route),
-                    send(Protocol:request(Id, Owner, Encoded), Loan, Request);
+                    send(Protocol:request(Id, Owner, Encoded, Home), Loan, Request);
                 timeout -> {complete, {error, busy}};
                 closed -> unusable(Route)
             end;
-        true ->
-            hermod_route:tell(Route, renamed),
-            unusable(Route);
         false ->
             not_started
     end.
@@ -299,12 +302,21 @@ unusable(Route) ->
     not_started.
 
 %% Only the connection knows which pids are proxies of the worker's processes.
-arguments(Route, Request = #request{term = Term, has_ids = HasIds, home = Home}) ->
-    MayHaveProxies = HasIds andalso hermod_route:has_proxies(Route),
-    case MayHaveProxies andalso hermod_terms:any_pid(fun erlang:is_pid/1, Term) of
+arguments(_, #request{has_ids = false, encoded = Encoded}) ->
+    {ok, Encoded};
+arguments(Route = #{home := Home}, Request = #request{term = Term}) ->
+    case hermod_route:has_proxies(Route) andalso hermod_terms:any_pid(fun erlang:is_pid/1, Term) of
         true -> hermod_route:ask(Route, {encode, Term}, deadline(Request));
-        false when Home =:= node() -> {ok, Request#request.encoded};
-        false -> {ok, erlang:term_to_iovec(Term)}
+        false -> {ok, encoded_for(Home, Request)}
+    end.
+
+-spec encoded_for(hermod_home:home(), #request{}) -> iodata().
+encoded_for(Home, #request{term = Term, encoded = Encoded, home = Used, child = Child}) ->
+    IsSameName = Used =:= Home andalso hermod_home:is_current(Home),
+    case IsSameName orelse not hermod_home:has_names(Term) of
+        true -> Encoded;
+        false when map_get(is_nif, Child) -> hermod_home:encode(Term, Home);
+        false -> hermod_alignment:pad(Term, hermod_home:encode(Term, Home), Home)
     end.
 
 bind(Route = #{number := Worker},
@@ -439,7 +451,9 @@ reply(Reply, Loan = #{route := Route = #{number := Worker}}, Request = #request{
     HasIds = hermod_terms:has_ids(Reply),
     {Wire, Owners} = if HasIds -> hermod_handles:to_wire(Reply, map_get(number, Child)); true -> {Reply, []} end,
     _ = Owners =/= [] andalso note_handle(Request), % it needs the worker of its caller's handles
-    Sent = Request#request{arguments = [Reply], term = Wire, encoded = erlang:term_to_iovec(Wire), has_ids = HasIds},
+    Home = home(HasIds),
+    Sent = Request#request{arguments = [Reply], term = Wire, encoded = erlang:term_to_iovec(Wire),
+                           has_ids = HasIds, home = Home},
     case {Owners -- [Worker], iolist_size(Sent#request.encoded) =< ?MAX_REQUEST_BYTES andalso arguments(Route, Sent)} of
         {[], {ok, Encoded}} -> give(Route, Sent), send([<<$A>>, Encoded], Loan, Request);
         {[], false} -> {incomplete, {refused, system_limit}};

@@ -14,7 +14,7 @@
 -include("../hermod_dist.hrl").
 
 -type event() :: {set_up, hermod_route:route(), hermod_protocol:loaded()}
-               | {server, atom(), pid()} | alive | renamed | closed
+               | {server, atom(), pid()} | alive | closed
                | {broken, hermod_worker:why()}.
 
 -type key() :: hermod_claims:key().
@@ -27,7 +27,6 @@
     status = open :: open | closed | broken,
     finish :: {Reason :: term()} | undefined,   % set once the OS process has exited
     is_set_up = false :: boolean(),
-    is_renamed = false :: boolean(),
     link :: hermod_link:link() | undefined,
     frames = [] :: iodata(),                    % what is sent after the current message
     flow :: hermod_flow:flow(),
@@ -76,7 +75,9 @@ init({Context = #{options := Options, child_number := Child, worker_number := Nu
     process_flag(trap_exit, true),
     Handles = hermod_handles:new(Child, Number),
     Given = case Options of #{sandbox := false} -> undefined; _ -> hermod_given:new() end,
-    Route = hermod_route:new(Number, Worker, OsPid, map_get(guard, Context), Given, Handles),
+    Guard = hermod_guard:for_worker(Options, map_get(guard, Context)),
+    Home = hermod_guard:home(Guard),
+    Route = hermod_route:new(Number, Worker, OsPid, Home, Guard, Given, Handles),
     {ok, #state{context = Context, route = Route, protocol = hermod_protocol:of_options(Options),
                 holders = hermod_holders:new(Number, map_get(bindings, Context)),
                 sweeps = hermod_sweeps:new(Handles), flow = hermod_flow:new(map_get(credit, Context), map_get(max_unread, Options))},
@@ -88,7 +89,8 @@ handle_continue(Listener, State = #state{context = Context, route = Route, proto
     case hermod_link:connect(Protocol, Address, Cookie, map_get(guard, Route)) of
         {ok, Link, Guard} ->
             Connected = State#state{link = Link, route = Route#{guard := Guard}},
-            next(read(carry_out(Protocol:init(hermod_guard:peer(Guard), Context), Connected)));
+            Begun = Protocol:init(hermod_guard:peer(Guard), home(State), Context),
+            next(read(carry_out(Begun, Connected)));
         {error, Reason} ->
             next(break({no_connection, Reason}, State))
     end.
@@ -115,7 +117,7 @@ answer({localize, Signal}, State = #state{protocol = Protocol}) ->
     {Payload, carry_out(Result, State)};
 answer({take_back, Key, Id}, State = #state{protocol = Protocol, imported = Imported}) ->
     Kept = case Imported of #{Key := {Id, Answers}} -> Answers; #{} -> 0 end,
-    {ok, send(Protocol:take_back_frame(Id, Kept), State)};
+    {ok, send(Protocol:take_back_frame(Id, Kept, home(State)), State)};
 answer({closed, Key, Id}, State = #state{imported = Imported, awaiting = Awaiting, sweeps = Sweeps}) ->
     {ok, Sent} = answer({take_back, Key, Id}, State),
     {ok, Sent#state{imported = maps:remove(Key, Imported), awaiting = maps:remove(Key, Awaiting),
@@ -136,7 +138,7 @@ handle_cast({used, Pid, Numbers}, State = #state{holders = Holders, sweeps = Swe
     Exports = [{Number, 0} || Number <- Numbers],
     next(State#state{holders = hermod_holders:add({Pid, none}, Exports, Holders), sweeps = hermod_sweeps:add(Exports, Sweeps)});
 handle_cast({dropped, Id}, State = #state{protocol = Protocol}) ->
-    next(send(Protocol:take_back_frame(Id, 0), State));
+    next(send(Protocol:take_back_frame(Id, 0, home(State)), State));
 handle_cast({refused, Function, Excess}, State) ->
     next(command({warn, "the result of ~ts was refused: ~ts", [Function, hermod_text:explain(Excess)]}, State));
 handle_cast(collect_holders, State = #state{holders = Holders}) ->
@@ -144,8 +146,6 @@ handle_cast(collect_holders, State = #state{holders = Holders}) ->
     next(State);
 handle_cast({no_descriptor, Reason}, State) ->
     next(command({warn, "calls wait, because a socket to the worker cannot be opened: ~p", [Reason]}, State));
-handle_cast(renamed, State) ->
-    next(command(renamed, State));
 handle_cast(ping, State = #state{held = Held, was_held = true}) ->
     next(command(alive, State#state{was_held = Held =/= undefined}));
 handle_cast(ping, State) ->
@@ -234,14 +234,6 @@ command({sweep_soon, Handles}, State = #state{sweeps = Sweeps}) ->
 command({warn, Format, Arguments}, State = #state{context = #{output := Output}, route = Route}) ->
     hermod_output:event(Output, map_get(os_pid, Route), warning, Format, Arguments),
     State;
-command(renamed, State = #state{is_renamed = true}) ->
-    State;
-command(renamed, State = #state{route = #{handles := Handles}}) ->
-    Renamed = notify(renamed, unusable(State#state{is_renamed = true})),
-    case hermod_handles:count(Handles) of
-        0 -> Renamed;
-        Count -> command({warn, "the VM has a new name, so the worker is replaced and its ~b handles become stale", [Count]}, Renamed)
-    end;
 command(protocol_error, State) ->
     break(protocol_error, State);
 command(Event, State) ->
@@ -328,7 +320,11 @@ release([], State) ->
     State;
 release(Dead, State = #state{protocol = Protocol, holders = Holders}) ->
     hermod_holders:release(Dead, Holders),
-    send(Protocol:release_frame(<< <<Number:64, Exports:64>> || {Number, Exports} <- Dead >>), State).
+    Numbers = << <<Number:64, Exports:64>> || {Number, Exports} <- Dead >>,
+    send(Protocol:release_frame(Numbers, home(State)), State).
+
+-spec home(#state{}) -> hermod_home:home().
+home(#state{route = #{home := Home}}) -> Home.
 
 send([], State) -> State;
 send(Frame, State = #state{frames = Frames}) -> State#state{frames = [Frames, Frame]}.

@@ -1,18 +1,19 @@
 %% @private
 %% Builds the frames of a worker's connection.
 -module(hermod_frames).
--export([frame/1, frame/2, with_length/1]).
+-export([frame/2, frame/3, with_length/1]).
 
 -include("../hermod_dist.hrl").
 
--spec frame(tuple()) -> iodata().
-frame(Control) ->
-    with_length([?PASS_THROUGH, term_to_binary(Control)]).
+-spec frame(tuple(), hermod_home:home()) -> iodata().
+frame(Control, Home) ->
+    with_length([?PASS_THROUGH, hermod_home:encode(Control, Home)]).
 
 %% Large binaries in the payload are not copied.
--spec frame(tuple(), term()) -> iodata().
-frame(Control, Payload) ->
-    with_length([?PASS_THROUGH, term_to_binary(Control) | erlang:term_to_iovec(Payload)]).
+-spec frame(tuple(), term(), hermod_home:home()) -> iodata().
+frame(Control, Payload, Home) ->
+    with_length([?PASS_THROUGH, hermod_home:encode(Control, Home)
+                 | hermod_home:encode(Payload, Home)]).
 
 -spec with_length(iodata()) -> iodata().
 with_length(Body) ->

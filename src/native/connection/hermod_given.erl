@@ -43,7 +43,7 @@ has(Id, Given) ->
     ets:member(Given, key(Id)) orelse (is_local_pid(Id) andalso ets:member(Given, has_forgotten) andalso not is_process_alive(Id)).
 
 key(Pid) when is_pid(Pid) -> Pid;
-key(Id) -> term_to_binary(Id).
+key(Id) -> hermod_home:key(Id).
 
 is_local_pid(Id) -> is_pid(Id) andalso node(Id) =:= node().
 

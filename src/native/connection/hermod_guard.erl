@@ -8,6 +8,7 @@
 %% Other limits need state across frames. They are in hermod_credit (unread messages), hermod_signals (processes and monitors) and hermod_output (lines).
 -module(hermod_guard).
 -export([new/1, connected/2, peer/1, for_setup/1, frame_size/2, signal/2, oversized/2, answer_head/3, answer/3]).
+-export([for_worker/2, home/1]).
 -export_type([signal/0]).
 -export_type([guard/0, control/0, payload/0, excess/0]).
 -dialyzer(no_improper_lists).
@@ -21,6 +22,7 @@
     created :: atomics:atomics_ref(),    % how many atoms and funs the child's workers have created so far
     funs :: ets:table(),                 % the funs that have been counted
     is_sandboxed :: boolean(),
+    home = hermod_home:current() :: hermod_home:home(),
     peer :: node() | undefined,
     peer_name = <<>> :: binary()
 }).
@@ -83,6 +85,14 @@ created(Name) ->
         undefined -> persistent_term:put({?MODULE, Name}, atomics:new(2, [])), created(Name);
         Created -> Created
     end.
+
+%% A forked worker inherits the pids that its template has stored, so it keeps the pool's home.
+-spec for_worker(hermod_options:options(), guard()) -> guard().
+for_worker(#{fork := true}, Guard) -> Guard;
+for_worker(_, Guard) -> Guard#guard{home = hermod_home:current()}.
+
+-spec home(guard()) -> hermod_home:home().
+home(#guard{home = Home}) -> Home.
 
 %% Returns the guard for the worker that gave this node name in its handshake. The name is a new atom only if the worker has --sname in its `args'.
 -spec connected(binary(), guard()) -> {ok, guard()} | malformed.
@@ -158,8 +168,9 @@ with_payload(Control, Payload, Guard = #guard{max_bytes = MaxBytes, max_heap = M
         Other -> with_term(Control, Payload, Other, Guard)
     end.
 
-with_term(Control, _, {ok, Term, #{heap := Heap, binaries := Binaries, has_pids := HasPids, has_handles := HasHandles, ids := Ids}}, _) ->
-    Decoded = [binary_to_term(<<?VERSION, Id/binary>>, [safe]) || Id <- maps:keys(Ids)],
+with_term(Control, _, {ok, Term, #{heap := Heap, binaries := Binaries, has_pids := HasPids, has_handles := HasHandles, ids := Ids}}, Guard) ->
+    Decoded = [hermod_home:decode(<<?VERSION, Id/binary>>, [safe], Guard#guard.home)
+               || Id <- maps:keys(Ids)],
     checked(#{control => Control, payload => {ok, Term}, size => Heap + Binaries,
               has_pids => HasPids, has_handles => HasHandles, ids => Decoded});
 with_term(Control, Payload, {refused, Excess}, Guard) ->
@@ -258,7 +269,7 @@ decode_measured(<<?RETURN(Tag), ?BINARY_EXT, Size:32, Binary:Size/binary>>, Meas
 decode_measured(<<?VERSION, ?BINARY_EXT, Size:32, Binary:Size/binary>>, Measure, _) when Size > ?SHARED_BINARY_BYTES ->
     {ok, Binary, Measure};
 decode_measured(Bytes, Measure = #{funs := Funs}, Guard) when map_size(Funs) =:= 0 ->
-    case to_term(Bytes, [safe], Measure) of
+    case to_term(Bytes, [safe], Measure, Guard) of
         malformed -> decode_with_new_atoms(Bytes, [safe], Measure, Guard);
         Decoded -> Decoded
     end;
@@ -275,11 +286,13 @@ decode_with_new_atoms(<<?VERSION, Term/binary>> = Bytes, Options, Measure, Guard
         _ -> malformed
     end,
     case Result of
-        ok -> to_term(Bytes, Options, Measure);
+        ok -> to_term(Bytes, Options, Measure, Guard);
         _ -> Result
     end.
 
-to_term(Bytes, Options, Measure) ->
+to_term(Bytes, Options, Measure = #{has_ids := true}, #guard{home = Home}) ->
+    try {ok, hermod_home:decode(Bytes, Options, Home), Measure} catch error:_ -> malformed end;
+to_term(Bytes, Options, Measure, _) ->
     try {ok, binary_to_term(Bytes, Options), Measure} catch error:_ -> malformed end.
 
 %% The last quarter of the atom table is reserved for the VM. That is checked for each atom, since other workers create atoms at the same time.

@@ -31,7 +31,7 @@
 -define(HEAD_BYTES, 8192).    % the start of an oversized frame, which names its receiver
 -define(UNSENT_BYTES, 16#7fffffff).
 
-%% Connects to the worker at this address (hermod_system:new_address/0), under the VM's current node name.
+%% Connects to the worker at this address (hermod_system:new_address/0).
 -spec connect(Protocol :: module(), string(), binary(), hermod_guard:guard()) -> {ok, link(), hermod_guard:guard()} | {error, term()}.
 connect(Protocol, Address, Cookie, Guard) ->
     %% With linger, closing does not wait for a worker that no longer reads
@@ -39,7 +39,8 @@ connect(Protocol, Address, Cookie, Guard) ->
     case gen_tcp:connect(hermod_system:socket_address(Address), 0, Options, ?HANDSHAKE_MS) of
         {ok, Socket} ->
             try
-                {ok, Guard1} = hermod_guard:connected(Protocol:handshake(Socket, Cookie, ?HANDSHAKE_MS), Guard),
+                Peer = Protocol:handshake(Socket, Cookie, hermod_guard:home(Guard), ?HANDSHAKE_MS),
+                {ok, Guard1} = hermod_guard:connected(Peer, Guard),
                 ok = inet:setopts(Socket, [{packet, raw}, {buffer, ?CHUNK_BYTES}]),
                 {ok, #link{socket = Socket}, Guard1}
             catch

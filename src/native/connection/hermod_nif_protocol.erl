@@ -3,12 +3,14 @@
 -module(hermod_nif_protocol).
 -behaviour(hermod_protocol).
 
--export([handshake/3, init/2, setup_result/1, close/1, before_call/3, request/3, encode/2, localize/2]).
--export([receivers/2, signal/3, info/2, release_frame/1, take_back_frame/2, credit_frame/1]).
+-export([handshake/4, init/3, setup_result/1, close/1, before_call/3, request/4, encode/2, localize/2]).
+-export([receivers/2, signal/3, info/2, release_frame/2, take_back_frame/3, credit_frame/1]).
 -export([resume/1, schedulers/0]).
 
+-include("../hermod_dist.hrl").
+
 -record(state, {
-    home = node() :: node(),
+    home :: hermod_home:home(),
     child :: pos_integer(),
     claims :: hermod_claims:claims(),
     questions :: hermod_nif_questions:questions(),
@@ -24,8 +26,8 @@
 -define(ENCODED_MS, 20).
 
 %% hermod-nif is not a node, and only checks the cookie.
--spec handshake(gen_tcp:socket(), binary(), timeout()) -> binary().
-handshake(Socket, Cookie, Timeout) ->
+-spec handshake(gen_tcp:socket(), binary(), hermod_home:home(), timeout()) -> binary().
+handshake(Socket, Cookie, _, Timeout) ->
     ok = gen_tcp:send(Socket, Cookie),
     {ok, <<"ok">>} = gen_tcp:recv(Socket, 0, Timeout),
     <<"native@localhost">>.
@@ -35,13 +37,14 @@ handshake(Socket, Cookie, Timeout) ->
 schedulers() ->
     [erlang:system_info(Kind) || Kind <- [schedulers_online, dirty_cpu_schedulers_online, dirty_io_schedulers]].
 
--spec init(node(), hermod_pool:context()) -> result().
-init(_, #{options := Options = #{nif := #{info := Info}, load := [File]}, child_number := Child, claims := Claims}) ->
+-spec init(node(), hermod_home:home(), hermod_pool:context()) -> result().
+init(_, Home, #{options := Options = #{nif := #{info := Info}, load := [File]}, child_number := Child, claims := Claims}) ->
     [Release, Version] = [list_to_binary(erlang:system_info(Item)) || Item <- [otp_release, version]],
     Load = {hermod_system:file_bytes(File), Info, self(), list_to_tuple(schedulers()), erlang:monotonic_time(nanosecond),
             erlang:time_offset(nanosecond), Release, Version},
-    {[{give, [self(), Info]}, frame([$L | erlang:term_to_iovec(Load)])],
-     #state{child = Child, claims = Claims, questions = hermod_nif_questions:new(Options)}}.
+    {[{give, [self(), Info]}, frame([$L | hermod_home:encode(Load, Home)])],
+     #state{home = Home, child = Child, claims = Claims,
+            questions = hermod_nif_questions:new(Options)}}.
 
 -spec setup_result(hermod_guard:payload()) -> {ok, hermod_protocol:loaded()} | {error, hermod_worker:why()}.
 setup_result({ok, {_, return, {ok, Module, Functions}}}) when is_atom(Module), length(Functions) >= 0 ->
@@ -61,16 +64,17 @@ close(_) -> ok.
 -spec before_call(hermod_children:child(), hermod_claims:loan(), hermod_deadline:deadline()) -> ok.
 before_call(#{claims := Claims}, Loan, Deadline) -> hermod_order:await_library(Claims, Loan, Deadline).
 
--spec request(pos_integer(), pid(), iodata()) -> iodata().
-request(Id, Caller, Encoded) ->
-    [<<$C, Id:64, (erlang:monotonic_time(nanosecond)):64, (erlang:time_offset(nanosecond)):64>>, term_to_binary(Caller), Encoded].
+-spec request(pos_integer(), pid(), iodata(), hermod_home:home()) -> iodata().
+request(Id, Caller, Encoded, Home) ->
+    [<<$C, Id:64, (erlang:monotonic_time(nanosecond)):64, (erlang:time_offset(nanosecond)):64,
+       ?VERSION>>, hermod_home:encode_pid(Caller, Home), Encoded].
 
 -spec resume(CallId :: pos_integer()) -> iodata().
 resume(Id) -> [<<$R, Id:64>>].
 
-%% A NIF library has no processes, so no pid needs translating.
+%% A NIF library has no processes, so no pid is a proxy.
 -spec encode(term(), #state{}) -> iodata().
-encode(Term, _) -> erlang:term_to_iovec(Term).
+encode(Term, #state{home = Home}) -> hermod_home:encode(Term, Home).
 
 -spec localize(hermod_guard:signal(), #state{}) -> {hermod_guard:payload(), result()}.
 localize(#{payload := Payload}, State) -> {Payload, {[], State}}.
@@ -89,8 +93,6 @@ receivers(#{payload := Payload}, _) ->
 signal(#{control := {question, Id}, payload := {refused, Excess, _}}, _, State) ->
     Warning = {warn, "a message or question of the library was refused: ~ts", [hermod_text:explain(Excess)]},
     {[Warning | [frame(<<$N, Id:64>>) || Id > 0]], State};
-signal(#{control := {question, Id}}, _, State = #state{home = Home}) when Home =/= node() ->
-    {[renamed | answer(Id, false)], State};
 signal(Signal = #{control := {question, Id}, payload := {ok, Question}, size := Size}, HasCapacity,
        State) ->
     {Answer, Questions} = hermod_nif_questions:answer(Question, Size, State#state.questions),
@@ -99,23 +101,23 @@ signal(Signal = #{control := {question, Id}, payload := {ok, Question}, size := 
         {send, _} when Id =:= 0 ->
             {[], State1#state{sends_left = max(0, Left - 1)}};
         {send, _} when Answer, HasCapacity ->
-            {answer(Id, more), State1#state{sends_left = min(?MAX_SENDS_AHEAD, Left + ?SENDS_AHEAD)}};
+            {answer(Id, more, State), State1#state{sends_left = min(?MAX_SENDS_AHEAD, Left + ?SENDS_AHEAD)}};
         {monitor, _} when Answer =:= system_limit ->
-            {[{warn, "a monitor was refused: ~ts", [hermod_text:explain(monitors)]} | answer(Id, false)], State1};
+            {[{warn, "a monitor was refused: ~ts", [hermod_text:explain(monitors)]} | answer(Id, false, State)], State1};
         {term_to_binary, Term} -> % the library may send encoded handles back
             #{has_handles := HasHandles} = Signal,
             State2 = if HasHandles -> hold_encoded(Term, State1); true -> State1 end,
-            {[{give, Term} | answer(Id, Answer)], State2};
+            {[{give, Term} | answer(Id, Answer, State)], State2};
         {echo, _} ->
-            {[{give, Answer} | answer(Id, element(1, hermod_handles:to_wire(Answer, Child)))], State1};
+            {[{give, Answer} | answer(Id, element(1, hermod_handles:to_wire(Answer, Child)), State)], State1};
         _ ->
-            {[{give, Answer} | answer(Id, Answer)], State1}
+            {[{give, Answer} | answer(Id, Answer, State)], State1}
     end;
 signal(_, _, State) ->
     {[protocol_error], State}.
 
-answer(0, _) -> [];
-answer(Id, Term) -> [frame([<<$A, Id:64>> | erlang:term_to_iovec(Term)])].
+answer(0, _, _) -> [];
+answer(Id, Term, State) -> [frame([<<$A, Id:64>> | encode(Term, State)])].
 
 %% The bytes from enif_term_to_binary decode to a handle only while a process holds it. A call that encodes a new
 %% resource and then returns it has to return that same handle. A question does not name its call, so the handle
@@ -152,11 +154,11 @@ info(_, State) ->
 
 frame(Body) -> {frame, hermod_frames:with_length(Body)}.
 
--spec release_frame(binary()) -> iodata().
-release_frame(Numbers) -> hermod_frames:with_length([$F, Numbers]).
+-spec release_frame(binary(), hermod_home:home()) -> iodata().
+release_frame(Numbers, _) -> hermod_frames:with_length([$F, Numbers]).
 
--spec take_back_frame(pos_integer(), non_neg_integer()) -> iodata().
-take_back_frame(Id, Kept) -> hermod_frames:with_length(<<$T, Id:64, Kept:64>>).
+-spec take_back_frame(pos_integer(), non_neg_integer(), hermod_home:home()) -> iodata().
+take_back_frame(Id, Kept, _) -> hermod_frames:with_length(<<$T, Id:64, Kept:64>>).
 
 %% The worker's threads wait for the answers to their sends instead.
 -spec credit_frame(non_neg_integer()) -> iodata().

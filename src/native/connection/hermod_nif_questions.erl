@@ -67,6 +67,7 @@ ask(whereis, Name) -> whereis(Name);
 ask(port_command, {Port, Data}) when is_port(Port) -> port_command(Port, Data, [nosuspend]);
 ask(existing_atom, Text) -> is_atom(binary_to_existing_atom(Text));
 ask(make_ref, _) -> make_ref();
+ask(node, _) -> {_, Node, Creation} = hermod_home:current(), {Node, Creation};
 ask(now, _) -> unique_timestamp();
 ask(unique_integer, Flags) -> erlang:unique_integer([positive || Flags band 1 =/= 0] ++ [monotonic || Flags band 2 =/= 0]);
 ask(phash2, Term) -> erlang:phash2(Term);

@@ -3,8 +3,8 @@
 -module(hermod_node_protocol).
 -behaviour(hermod_protocol).
 
--export([handshake/3, init/2, setup_result/1, close/1, before_call/3, request/3, encode/2, localize/2]).
--export([receivers/2, signal/3, info/2, release_frame/1, take_back_frame/2, credit_frame/1]).
+-export([handshake/4, init/3, setup_result/1, close/1, before_call/3, request/4, encode/2, localize/2]).
+-export([receivers/2, signal/3, info/2, release_frame/2, take_back_frame/3, credit_frame/1]).
 
 -include("../hermod_dist.hrl").
 
@@ -39,10 +39,10 @@
                         ?LIST_EXT, 2:32, ?ATOM(7, "monitor"), ?SMALL_TUPLE_EXT, 2, ?ATOM(5, "reply"), ?ATOM(10, "error_only"), ?NIL_EXT>>).
 
 %% See erl_dist_protocol, "Distribution Handshake".
--spec handshake(gen_tcp:socket(), binary(), timeout()) -> binary().
-handshake(Socket, Cookie, Timeout) ->
-    Name = atom_to_binary(node(), latin1),
-    ok = gen_tcp:send(Socket, <<$N, ?FLAGS:64, (erlang:system_info(creation)):32, (byte_size(Name)):16, Name/binary>>),
+-spec handshake(gen_tcp:socket(), binary(), hermod_home:home(), timeout()) -> binary().
+handshake(Socket, Cookie, {_, Node, Creation}, Timeout) ->
+    Name = atom_to_binary(Node, latin1),
+    ok = gen_tcp:send(Socket, <<$N, ?FLAGS:64, Creation:32, (byte_size(Name)):16, Name/binary>>),
     {ok, <<"sok">>} = gen_tcp:recv(Socket, 0, Timeout),
     {ok, <<$N, _Flags:64, Theirs:32, _Creation:32, Size:16, Peer:Size/binary, _/binary>>} = gen_tcp:recv(Socket, 0, Timeout),
     Mine = rand:uniform(16#7fffffff),
@@ -54,11 +54,12 @@ handshake(Socket, Cookie, Timeout) ->
 digest(Cookie, Challenge) ->
     erlang:md5([Cookie, integer_to_list(Challenge)]).
 
--spec init(node(), hermod_pool:context()) -> result().
-init(Peer, #{options := Options = #{setup := Setup, servers := Servers}}) ->
+-spec init(node(), hermod_home:home(), hermod_pool:context()) -> result().
+init(Peer, Home, #{options := Options = #{setup := Setup, servers := Servers}}) ->
     Syntax = case code:is_loaded('Elixir.Kernel') of false -> erlang; _ -> elixir end,
-    Request = request(?SETUP_ID, self(), term_to_binary([0, hermod_typed, setup, [Setup, Syntax]])),
-    {Commands, Signals} = hermod_signals:take_commands(hermod_signals:new(Peer, Servers, Options)),
+    Encoded = hermod_home:encode([0, hermod_typed, setup, [Setup, Syntax]], Home),
+    Request = request(?SETUP_ID, self(), Encoded, Home),
+    {Commands, Signals} = hermod_signals:take_commands(hermod_signals:new(Peer, Home, Servers, Options)),
     {[{give, Setup}, {frame, hermod_frames:with_length(Request)} | Commands], Signals}.
 
 -spec setup_result(hermod_guard:payload()) -> {ok, none} | {error, hermod_worker:why()}.
@@ -76,9 +77,9 @@ before_call(#{servers := Servers}, #{route := Route}, Deadline) ->
     hermod_order:await_messages(Servers, Route, Deadline).
 
 %% Builds a spawn request for erpc:execute_call/4 from the encoded list of its arguments.
--spec request(non_neg_integer(), pid(), iodata()) -> iodata().
-request(Id, Caller, Encoded) ->
-    <<?VERSION, ?SMALL_TUPLE_EXT, 2, Pids/binary>> = term_to_binary({Caller, leader(Caller)}),
+-spec request(non_neg_integer(), pid(), iodata(), hermod_home:home()) -> iodata().
+request(Id, Caller, Encoded, Home) ->
+    Pids = [hermod_home:encode_pid(Caller, Home), hermod_home:encode_pid(leader(Caller), Home)],
     [<<?PASS_THROUGH, ?VERSION, ?SMALL_TUPLE_EXT, 6, ?SMALL_INTEGER_EXT, ?SPAWN_REQUEST, ?CALL_REF(Id)>>, Pids, ?EXECUTE_CALL, Encoded].
 
 %% In an rpc the group leader is on another node, which the worker can't reach.
@@ -112,23 +113,24 @@ signal(Signal, _, Signals) ->
 
 -spec info(term(), signals()) -> result().
 info(ping, Signals) ->
-    Question = {'$gen_call', {self(), ping}, {is_auth, node()}},
-    {[{frame, hermod_frames:frame({?REG_SEND, self(), '', net_kernel}, Question)}], Signals};
+    {_, Node, _} = Home = hermod_signals:home(Signals),
+    Question = {'$gen_call', {self(), ping}, {is_auth, Node}},
+    {[{frame, hermod_frames:frame({?REG_SEND, self(), '', net_kernel}, Question, Home)}], Signals};
 info(Message, Signals) ->
     hermod_signals:take_commands(hermod_signals:info(Message, Signals)).
 
 %% ---- frames
 
--spec release_frame(binary()) -> iodata().
-release_frame(Numbers) -> cast_frame(release, [Numbers]).
+-spec release_frame(binary(), hermod_home:home()) -> iodata().
+release_frame(Numbers, Home) -> cast_frame(release, [Numbers], Home).
 
--spec take_back_frame(pos_integer(), non_neg_integer()) -> iodata().
-take_back_frame(Id, Kept) -> cast_frame(take_back, [Id, Kept]).
+-spec take_back_frame(pos_integer(), non_neg_integer(), hermod_home:home()) -> iodata().
+take_back_frame(Id, Kept, Home) -> cast_frame(take_back, [Id, Kept], Home).
 
 %% Builds a spawn request that is answered only if it fails.
-cast_frame(Function, Arguments) ->
+cast_frame(Function, Arguments, Home) ->
     Control = {?SPAWN_REQUEST, make_ref(), self(), self(), {hermod_typed, Function, length(Arguments)}, [{reply, error_only}]},
-    hermod_frames:frame(Control, Arguments).
+    hermod_frames:frame(Control, Arguments, Home).
 
 -spec credit_frame(non_neg_integer()) -> iodata().
 credit_frame(Offset) -> hermod_frames:with_length(<<?CREDIT, Offset:64>>).

@@ -15,23 +15,24 @@
   | {sweep_soon, [reference()]}        % the connection no longer holds these handles itself
   | {warn, io:format(), [term()]}
   | alive                              % the answer to the message `ping'
-  | renamed                            % the VM's node name has changed, so the worker has to be replaced
   | protocol_error.
 
 %% The module of a NIF library, and its functions.
 -type loaded() :: {module(), #{{atom(), arity()} => hermod_claims:class()}} | none.
 
 %% Returns the worker's node name. The socket has {packet, 2}. Any error means that the handshake has failed.
--callback handshake(gen_tcp:socket(), Cookie :: binary(), timeout()) -> binary().
+-callback handshake(gen_tcp:socket(), Cookie :: binary(), hermod_home:home(), timeout()) -> binary().
 %% The commands begin the set-up.
--callback init(Peer :: node(), hermod_pool:context()) -> {[command()], State :: term()}.
+-callback init(Peer :: node(), hermod_home:home(), hermod_pool:context()) ->
+          {[command()], State :: term()}.
 -callback setup_result(hermod_guard:payload()) -> {ok, loaded()} | {error, hermod_worker:why()}.
 -callback close(State :: term()) -> ok.
 
 %% These two run in the caller.
 -callback before_call(hermod_children:child(), hermod_claims:loan(), hermod_deadline:deadline()) ->
           ok.
--callback request(Id :: pos_integer(), Caller :: pid(), Encoded :: iodata()) -> iodata().
+-callback request(Id :: pos_integer(), Caller :: pid(), Encoded :: iodata(), hermod_home:home()) ->
+          iodata().
 
 %% These two translate the pids in a call's arguments and in its result.
 -callback encode(term(), State :: term()) -> iodata().
@@ -45,8 +46,9 @@
 -callback info(term(), State) -> {[command()], State}.
 
 %% Tells the worker that no process holds these handles. Each number is followed by its count of exports.
--callback release_frame(Numbers :: binary()) -> iodata().
--callback take_back_frame(CallId :: pos_integer(), Kept :: non_neg_integer()) -> iodata().
+-callback release_frame(Numbers :: binary(), hermod_home:home()) -> iodata().
+-callback take_back_frame(CallId :: pos_integer(), Kept :: non_neg_integer(), hermod_home:home()) ->
+          iodata().
 %% Allows the worker to send up to this byte offset of the connection.
 -callback credit_frame(Offset :: non_neg_integer()) -> iodata().
 

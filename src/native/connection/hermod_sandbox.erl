@@ -5,7 +5,7 @@
 -module(hermod_sandbox).
 -export([judge/3]).
 
--define(QUESTIONS, [alive, existing_atom, make_ref, now, unique_integer, phash2, term_to_binary, print, inflate, echo, getenv, monitor, demonitor]).
+-define(QUESTIONS, [alive, existing_atom, make_ref, node, now, unique_integer, phash2, term_to_binary, print, inflate, echo, getenv, monitor, demonitor]).
 
 %% Decides whether the sandbox allows a signal. Module is the native code's module. The returned text completes the sentence "the worker ...".
 -spec judge(hermod_guard:signal(), module(), hermod_given:given()) -> ok | {forbidden, binary()}.

@@ -14,6 +14,7 @@
     binaries := non_neg_integer(), % bytes of large binaries, which lie outside of heaps
     has_pids := boolean(),         % whether the term has pids of the given node
     has_handles := boolean(),
+    has_ids := boolean(),          % whether it has pids, ports or references, except handles
     ids := #{binary() => true},    % its pids, ports and references, except handles; empty unless requested
     funs := #{binary() => true}    % the bytes that identify each fun in the VM's tables
 }.
@@ -23,6 +24,7 @@
     node = <<>> :: binary(),
     has_pids = false :: boolean(),
     has_handles = false :: boolean(),
+    has_ids = false :: boolean(),
     ids = skipped :: skipped | #{binary() => true},
     funs = #{} :: #{binary() => true},
     atoms = skipped :: skipped | #{binary() => true}, % the atoms that the VM does not have yet, in UTF-8
@@ -43,9 +45,9 @@
 -spec measure(binary(), MaxHeap :: non_neg_integer(), Node :: binary(), WithIds :: boolean()) -> measure() | too_large | malformed.
 measure(Bytes, MaxHeap, Node, WithIds) ->
     try walk(Bytes, 1, 0, 0, #walk{max_words = MaxHeap div ?WORD_BYTES, node = Node, ids = if WithIds -> #{}; true -> skipped end}) of
-        {Rest, Words, Binaries, #walk{has_pids = HasPids, has_handles = HasHandles, ids = Ids, funs = Funs}} ->
+        {Rest, Words, Binaries, Walk = #walk{has_pids = HasPids, has_handles = HasHandles, ids = Ids, funs = Funs}} ->
             #{rest => Rest, heap => Words * ?WORD_BYTES, binaries => Binaries, has_pids => HasPids, has_handles => HasHandles, funs => Funs,
-              ids => if WithIds -> Ids; true -> #{} end}
+              has_ids => Walk#walk.has_ids, ids => if WithIds -> Ids; true -> #{} end}
     catch
         throw:Problem -> Problem
     end.
@@ -83,14 +85,14 @@ walk(<<?ATOM_EXT, Size:16, _:Size/binary, Rest/binary>>, Left, Words, Large, Wal
     walk(Rest, Left - 1, Words, Large, Walk);
 walk(<<?NEW_PID_EXT, ?SMALL_ATOM_UTF8_EXT, Size, Node:Size/binary, _:12/binary, Rest/binary>>, Left, Words, Large,
      Walk = #walk{atoms = skipped, ids = skipped}) ->
-    walk(Rest, Left - 1, Words + ?HEADER_WORDS, Large, note_pid(Node, Walk));
+    walk(Rest, Left - 1, Words + ?HEADER_WORDS, Large, with_ids(note_pid(Node, Walk)));
 walk(<<?HANDLE_REF(_, _), Rest/binary>>, Left, Words, Large, Walk) ->
     walk(Rest, Left - 1, within_limit(Words + ?HANDLE_WORDS, Walk), Large, Walk#walk{has_handles = true});
 walk(<<?NEWER_REFERENCE_EXT, 3:16, ?ATOM_EXT, 13:16, "handle@hermod", _:16/binary, Rest/binary>>, Left, Words, Large, Walk) -> % echoed from OTP 25
     walk(Rest, Left - 1, within_limit(Words + ?HANDLE_WORDS, Walk), Large, Walk#walk{has_handles = true});
 walk(<<?NEWER_REFERENCE_EXT, Count:16, ?SMALL_ATOM_UTF8_EXT, Size, _:Size/binary, _:32, _:Count/binary-unit:32, Rest/binary>>, Left, Words, Large,
      Walk = #walk{atoms = skipped, ids = skipped}) when Count =< 5 ->
-    walk(Rest, Left - 1, Words + ?HEADER_WORDS, Large, Walk);
+    walk(Rest, Left - 1, Words + ?HEADER_WORDS, Large, with_ids(Walk));
 walk(<<?STRING_EXT, Size:16, _:Size/binary, Rest/binary>>, Left, Words, Large, Walk) ->
     walk(Rest, Left - 1, Words + 2 * Size, Large, Walk);
 walk(<<?BINARY_EXT, Size:32, _:Size/binary, Rest/binary>>, Left, Words, Large, Walk) when Size =< ?HEAP_BINARY_BYTES ->
@@ -116,6 +118,10 @@ note_id(<<Tag, _/binary>> = From, Until, Walk = #walk{ids = Ids}) when is_map(Id
     Walk#walk{ids = Ids#{binary_part(From, 0, byte_size(From) - byte_size(Until)) => true}};
 note_id(_, _, Walk) ->
     Walk.
+
+-spec with_ids(#walk{}) -> #walk{}.
+with_ids(Walk = #walk{has_ids = true}) -> Walk;
+with_ids(Walk) -> Walk#walk{has_ids = true}.
 
 within_limit(Words, #walk{max_words = Max}) when Words > Max -> throw(too_large);
 within_limit(Words, _) -> Words.
@@ -154,7 +160,7 @@ note_pid(_, Walk) -> Walk.
 
 node_and_numbers(Bytes, NumberBytes, Walk) ->
     case atoms(1, Bytes, Walk) of
-        {<<_:NumberBytes/binary, Rest/binary>>, Walk1} -> {Rest, 0, ?HEADER_WORDS, Walk1};
+        {<<_:NumberBytes/binary, Rest/binary>>, Walk1} -> {Rest, 0, ?HEADER_WORDS, with_ids(Walk1)};
         _ -> throw(malformed)
     end.
 

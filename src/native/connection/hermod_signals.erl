@@ -4,7 +4,7 @@
 %%
 %% The connection process keeps this state. It counts the processes and monitors that exist on the worker's behalf. They end with the connection.
 -module(hermod_signals).
--export([new/3, receivers/2, handle/2, localize/2, encode/2, info/2, take_commands/1, close/1]).
+-export([new/4, home/1, receivers/2, handle/2, localize/2, encode/2, info/2, take_commands/1, close/1]).
 -export([run_spawned/4]).
 -export_type([signals/0]).
 -dialyzer(no_improper_lists).
@@ -12,7 +12,7 @@
 -include("../hermod_dist.hrl").
 
 -record(signals, {
-    home = node() :: node(),                          % the VM's name, as the worker knows it
+    home :: hermod_home:home(),                       % the VM's name, as the worker knows it
     max_processes :: non_neg_integer(),
     max_spawned_bytes :: pos_integer(),
     proxies :: hermod_proxies:proxies(),
@@ -32,9 +32,15 @@
 -define(MIN_MONITORS, 1000).
 
 %% Creates the state, and asks the worker for the pids of its servers.
--spec new(Peer :: node(), Servers :: [atom()], hermod_options:options()) -> signals().
-new(Peer, Servers, #{max_processes := MaxProcesses, max_unread := MaxUnread}) ->
-    lists:foldl(fun look_up/2, #signals{max_processes = MaxProcesses, max_spawned_bytes = MaxUnread, proxies = hermod_proxies:new(Peer)}, Servers).
+-spec new(Peer :: node(), hermod_home:home(), Servers :: [atom()], hermod_options:options()) ->
+          signals().
+new(Peer, Home, Servers, #{max_processes := MaxProcesses, max_unread := MaxUnread}) ->
+    Signals = #signals{home = Home, max_processes = MaxProcesses, max_spawned_bytes = MaxUnread,
+                       proxies = hermod_proxies:new(Peer)},
+    lists:foldl(fun look_up/2, Signals, Servers).
+
+-spec home(signals()) -> hermod_home:home().
+home(#signals{home = Home}) -> Home.
 
 %% Removes and returns the pending commands, oldest first.
 -spec take_commands(signals()) -> {[hermod_protocol:command()], signals()}.
@@ -50,8 +56,10 @@ command(Command, Signals = #signals{commands = Commands}) -> Signals#signals{com
 
 refused(What, Excess, Signals) -> command({warn, "~ts was refused: ~ts", [What, hermod_text:explain(Excess)]}, Signals).
 
-send(Control, Signals) -> command({frame, hermod_frames:frame(Control)}, Signals).
-send(Control, Payload, Signals) -> command({frame, hermod_frames:frame(Control, to_worker(Payload, Signals))}, Signals).
+send(Control, Signals) -> command({frame, hermod_frames:frame(Control, home(Signals))}, Signals).
+send(Control, Payload, Signals) ->
+    Frame = hermod_frames:frame(Control, to_worker(Payload, Signals), home(Signals)),
+    command({frame, Frame}, Signals).
 
 %% ---- terms
 
@@ -67,7 +75,7 @@ localize(#{payload := Payload}, Signals) ->
 
 %% Encodes a term for the worker, with proxies replaced by the worker's own pids.
 -spec encode(term(), signals()) -> iodata().
-encode(Term, Signals) -> erlang:term_to_iovec(to_worker(Term, Signals)).
+encode(Term, Signals) -> hermod_home:encode(to_worker(Term, Signals), home(Signals)).
 
 to_worker(Term, #signals{proxies = Proxies}) -> hermod_proxies:to_worker(Term, Proxies).
 
@@ -274,7 +282,7 @@ looked_up(Name, _, Signals) -> % the server is being restarted
 forget_proxy(Proxy, Signals = #signals{proxies = Proxies, servers = Servers}) ->
     Signals1 = Signals#signals{proxies = hermod_proxies:remove(Proxy, Proxies), servers = maps:remove(Proxy, Servers)},
     case Servers of
-        #{Proxy := Name} when Signals#signals.home =:= node() -> look_up(Name, Signals1);
+        #{Proxy := Name} -> look_up(Name, Signals1);
         #{} -> Signals1
     end.
 
@@ -287,8 +295,6 @@ info({hermod_proxy, Proxy, Report}, Signals = #signals{proxies = Proxies}) ->
         undefined -> Signals;
         Target -> from_proxy(Report, Proxy, Target, Signals)
     end;
-info(_, Signals = #signals{home = Home}) when Home =/= node() ->
-    command(renamed, Signals);
 info({'DOWN', Monitor, process, _, Reason}, Signals = #signals{monitors = Monitors}) when is_map_key(Monitor, Monitors) ->
     #{Monitor := {From, Ref, What}} = Monitors,
     send({?PAYLOAD_MONITOR_P_EXIT, What, From, Ref}, Reason, remove_monitor(Ref, Signals));
@@ -305,10 +311,6 @@ info({?MODULE, look_up, Name}, Signals) ->
 info(_, Signals) ->
     Signals.
 
-%% After Node.start/2 the VM encodes its pids differently, and the worker would take them for pids of an unknown node.
-from_proxy(_, Proxy, _, Signals = #signals{home = Home}) when Home =/= node() ->
-    hermod_proxy:stop(Proxy, renamed),
-    command(renamed, forget_proxy(Proxy, Signals));
 from_proxy({linked, Pid}, Proxy, _, Signals = #signals{proxies = Proxies}) ->
     Signals#signals{proxies = hermod_proxies:set_link(Proxy, Pid, true, Proxies)};
 from_proxy({unlinked, Pid, Id}, Proxy, Target, Signals = #signals{proxies = Proxies}) ->

@@ -27,7 +27,6 @@
   | {template, hermod_template:template()}
   | {no_template, Reason :: binary()}    % the text follows "because"
   | not_forked                           % the template has gone, so the worker starts as a new process
-  | renamed                              % the worker knows the VM by an old name
   | outdated.                            % the worker uses more memory than max_memory
 
 %% Why the VM stopped or killed a worker. It is `undefined' if the worker exited by itself.
@@ -113,9 +112,9 @@ kill(Worker, Why) -> gen_statem:cast(Worker, {kill, Why}).
 callback_mode() -> handle_event_function.
 
 -spec init(hermod_pool:context()) -> gen_statem:init_result(state(), #data{}).
-init(Context) ->
+init(Context = #{options := Options}) ->
     process_flag(trap_exit, true),
-    Data = #data{context = Context},
+    Data = #data{context = Context#{options := hermod_upgrade:follow(Options)}},
     {ok, pending, Data, [{next_event, cast, {launch, new}} || origin(Data) =/= pending]}.
 
 -spec handle_event(gen_statem:event_type(), term(), state(), #data{}) -> gen_statem:event_handler_result(state(), #data{}).
@@ -157,9 +156,6 @@ handle_event(cast, {Command, Why}, State, Data) when Command =:= kill; Command =
 %% Events of the connection
 handle_event(info, {hermod_connection, {set_up, Route, Loaded}}, connecting, Data) ->
     check_ready(Data#data{set_up = {Route, Loaded}});
-handle_event(info, {hermod_connection, renamed}, _, Data) ->
-    notify_pool(renamed, Data),
-    keep_state_and_data;
 handle_event(info, {hermod_connection, {server, Name, Proxy}}, connecting, Data = #data{servers = Servers}) ->
     check_ready(Data#data{servers = Servers#{Name => Proxy}});
 handle_event(info, {hermod_connection, {server, _, _} = Event}, running, Data) ->

@@ -143,7 +143,7 @@ starting(Type, Event, Data = #starting{pool = Pool, deferred = Deferred}) ->
     end.
 
 %% Blocks, and the events that would replace a worker, wait until the pool runs.
-is_part_of_start({hermod_worker, _, Event}) -> Event =/= outdated andalso Event =/= renamed;
+is_part_of_start({hermod_worker, _, Event}) -> Event =/= outdated;
 is_part_of_start({hermod_lending, _, Event}) -> Event =:= opened;
 is_part_of_start({hermod_lending, _}) -> true;
 is_part_of_start({hermod_slot, _, _}) -> true;

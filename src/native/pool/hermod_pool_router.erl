@@ -169,10 +169,6 @@ on_worker(hung, Id, Pool = #pool{workers = Workers}) ->
            "of one kind",
     hermod_pool_workers:log(warning, Text, [], Id, Workers),
     tell_slot(unfit, Id, tell_slots({lost, Id}, Pool));
-on_worker(renamed, Id, Pool) ->
-    Lost = #pool{workers = Workers} = tell_slots({lost, Id}, Pool),
-    Retired = Lost#pool{workers = hermod_pool_workers:retire_sockets(Id, Workers)},
-    tell_slot(unfit, Id, tell_origin(outdated, Retired));
 on_worker(last_call, Id, Pool) ->
     tell_slot(last_call, Id, tell_slots({lost, Id}, Pool));
 on_worker({drain_is_over, Handles}, Id, Pool = #pool{workers = Workers}) ->

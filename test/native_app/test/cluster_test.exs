@@ -13,14 +13,7 @@ defmodule MyApp.ClusterTest do
     assert Hermod.call(MyApp.Text, :vowels, ["hello"]) == {:ok, 2}
     assert Hermod.call(MyApp.Text, :echo, [self()]) == {:ok, self()}
 
-    # The workers learn the name when they reconnect. Until then, a call to a server may fail
-    eventually(fn ->
-      try do
-        GenServer.call(Counter, {:add, 1})
-      catch
-        :exit, _ -> nil
-      end
-    end)
+    assert GenServer.call(Counter, {:add, 1}) == {:ok, 6}
 
     {:ok, _, other} =
       :peer.start(%{
