@@ -12,7 +12,8 @@ groups() ->
             a_running_block_keeps_its_settings, a_call_that_raises_is_forgotten,
             a_call_that_crashes_is_forgotten, blocks_get_past_a_call_that_crashes],
     [{nif, Both ++ [a_new_pool_has_the_same_state, a_call_that_hangs_is_forgotten]},
-     {typed, Both ++ [the_oldest_repeats_are_dropped, one_kill_costs_no_setting]}].
+     {typed, Both ++ [the_oldest_repeats_are_dropped, one_kill_costs_no_setting,
+                      a_call_is_tried_again_without_the_old_worker, a_restart_forgets_a_call]}].
 
 init_per_suite(Config) ->
     unruly:load_application(),
@@ -106,6 +107,22 @@ a_call_that_hangs_is_forgotten(Config) ->
     Call = {wait, [stateful:new_path()]},
     record(Call),
     assert_forgotten(Call, "wait/1 took longer").
+
+%% The old worker may hold a lock that the call needs.
+a_call_is_tried_again_without_the_old_worker(Config) ->
+    Megabytes = stateful:megabytes_of_limit(),
+    start(Config, [{max_memory, Megabytes bsl 20}]),
+    record({set, [no_number]}),
+    ok = value(leak, [Megabytes + 8]),
+    logged("replay of set/1: badarg"),
+    logged("set/1 has raised.*forgotten"),
+    ?assertEqual([9, 1, 2, 1, 3], settings()).
+
+a_restart_forgets_a_call(Config) ->
+    start(Config, []),
+    record({set, [no_number]}),
+    stateful:restart(),
+    ?assertNot(is_recorded({set, [no_number]})).
 
 assert_forgotten(Call, Why) ->
     ?assert(is_recorded(Call)),

@@ -33,8 +33,17 @@ origin(template, _) -> template;
 origin(_, #{fork := true}) -> pending;
 origin(_, _) -> new.
 
--spec handle(hermod_origin:event(), workers()) -> workers().
+%% Both `activated' and `outdated' end the template. A restart of all workers follows `outdated'.
+-spec handle(hermod_origin:event() | activated, workers()) -> workers().
+handle(activated, Workers) ->
+    tell(outdated, Workers);
+handle(outdated, Workers) ->
+    Setup = hermod_setup:restart(hermod_pool_workers:setup(Workers)),
+    tell(outdated, hermod_pool_workers:set_setup(Setup, Workers));
 handle(Event, Workers) ->
+    tell(Event, Workers).
+
+tell(Event, Workers) ->
     {Origin, Effects} = hermod_origin:handle(Event, hermod_pool_workers:origin(Workers)),
     lists:foldl(fun carry_out/2, hermod_pool_workers:set_origin(Origin, Workers), Effects).
 

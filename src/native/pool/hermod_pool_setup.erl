@@ -27,7 +27,8 @@ handle(Id, retry, Workers) ->
 %% Handles the end of a process, which may be a set-up.
 -spec finished(pid(), Reason :: term(), workers()) -> result().
 finished(Pid, Reason, Workers) ->
-    case hermod_setup:finished(Pid, Reason, hermod_pool_workers:setup(Workers)) of
+    Replaces = fun(New) -> replaces(New, Workers) end,
+    case hermod_setup:finished(Pid, Reason, Replaces, hermod_pool_workers:setup(Workers)) of
         {Id, {ok, Errors}, Setup} ->
             _ = [hermod_pool_workers:log(error, "~ts", [Error], Id, Workers) || Error <- Errors],
             set_up([Id], hermod_pool_workers:set_setup(Setup, Workers));
@@ -36,6 +37,11 @@ finished(Pid, Reason, Workers) ->
         unknown ->
             {[], Workers}
     end.
+
+replaces(New, Workers) ->
+    Slot = hermod_pool_workers:slot(New, Workers),
+    Serving = hermod_pool_workers:with_status(serving, Workers),
+    [Old || Old <- Serving, Old < New, hermod_pool_workers:slot(Old, Workers) =:= Slot].
 
 %% A retired worker refuses the calls of its set-up, and may still finish its own.
 fail(Id, Why, Setup, Workers) ->
@@ -79,11 +85,11 @@ activated(Workers) ->
     Recorded = hermod_history:calls(hermod_setup:recorded(hermod_pool_workers:setup(Workers))),
     case hermod_pool_workers:options(Workers) of
         #{fork := true, after_start := {_, _, _}, dependents := []} ->
-            {replace, hermod_pool_origin:handle(outdated, Workers)};
+            {replace, hermod_pool_origin:handle(activated, Workers)};
         #{after_start := undefined} when Recorded =:= [] ->
             set_up_all(Workers);
         #{} ->
-            set_up_all(hermod_pool_origin:handle(outdated, Workers))
+            set_up_all(hermod_pool_origin:handle(activated, Workers))
     end.
 
 set_up_all(Workers) ->

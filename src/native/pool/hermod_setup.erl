@@ -6,7 +6,7 @@
 -module(hermod_setup).
 -export([new/2, recorded/1, may_record/2, record/4, activate/1]).
 -export([add_block/3, add/3, progress/2, remove/2, workers/1]).
--export([start/2, finished/3, exited/3, is_retrying/1]).
+-export([start/2, finished/4, restart/1, exited/3, is_retrying/1]).
 -export_type([setup/0, call/0, progress/0]).
 
 -type id() :: pos_integer().
@@ -33,6 +33,7 @@
     blocks = #{} :: #{id() => {HasOwnOptions :: boolean(), hermod_history:history()}},
     not_for_blocks = #{} :: #{call() => FailedUpTo :: non_neg_integer()},
     suspects = #{} :: #{call() => {Serial :: pos_integer(), Since :: pos_integer()}},
+    restarted_at = 0 :: non_neg_integer(),
     is_retrying = false :: boolean()
 }).
 -opaque setup() :: #setup{}.
@@ -176,18 +177,28 @@ end_step(#worker{state = {Pid, Timer}}, #setup{bindings = Bindings}) ->
 end_step(_, _) ->
     ok.
 
+%% A restart does not stop the old worker for a successor that has failed.
+-spec restart(setup()) -> setup().
+restart(Setup) -> Setup#setup{restarted_at = erlang:unique_integer([positive, monotonic])}.
+
 %% Handles the exit or the timeout of a process. Returns `unknown' if it runs no step.
--spec finished(pid(), Reason :: term(), setup()) ->
+%% Replaces returns the serving worker that a given worker will replace, if there is one.
+-spec finished(pid(), Reason :: term(), Replaces :: fun((id()) -> [id()]), setup()) ->
           {id(), {ok, errors()} | {error, hermod_worker:why()}, setup()} | unknown.
-finished(Pid, Reason, Setup = #setup{workers = Workers}) ->
+finished(Pid, Reason, Replaces, Setup = #setup{workers = Workers}) ->
     case [Found || Found = {_, #worker{state = {P, _}}} <- maps:to_list(Workers), P =:= Pid] of
         [{Id, Worker}] ->
             end_step(Worker, Setup),
-            {State, Result, Changed} = judge(hermod_setup_step:outcome(Reason), Id, Worker, Setup),
+            Outcome = allow_for_lock(hermod_setup_step:outcome(Reason), Replaces(Id), Setup),
+            {State, Result, Changed} = judge(Outcome, Id, Worker, Setup),
             {Id, Result, store(Id, Worker#worker{state = State}, Changed)};
         [] ->
             unknown
     end.
+
+%% The call may need a lock of the old worker. After a failed start, that worker stops first.
+allow_for_lock({raised, Text}, [Old], #setup{restarted_at = At}) when Old > At -> {failed, Text};
+allow_for_lock(Outcome, _, _) -> Outcome.
 
 judge(ok, _, Worker, Setup) ->
     {idle, {ok, []}, clear_suspect(Worker, Setup)};
