@@ -252,7 +252,7 @@ a_block_is_set_up(Config) ->
                    | [{setup, [{setting, Value}]} || Value <- Initial]]),
     ?assertEqual(Initial ++ [2], isolate(fun stateful:settings/0)),
     ok = value(set, [3]),
-    ?assertEqual(Initial ++ [2, 3], lists:sort(isolate(fun stateful:settings/0))),
+    ?assertEqual(Initial ++ [2, 3], isolate(fun stateful:settings/0)),
     ?assertEqual(4, isolate(fun() -> ok = value(set, [4]), lists:last(settings()) end)),
     ?assertNot(lists:member(4, settings() ++ isolate(fun stateful:settings/0))).
 

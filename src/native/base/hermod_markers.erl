@@ -5,7 +5,7 @@
 %% A supervised task inherits only `$callers', a server only `$ancestors', and a bare spawn
 %% nothing. So a process also looks at those that have started it, and remembers the result.
 -module(hermod_markers).
--export([run/2, workers/1, is_member/1, is_member/2]).
+-export([run/2, workers/1, is_member/2]).
 
 %% A block that a process runs itself
 -record(own, {
@@ -72,10 +72,7 @@ workers(Scope) ->
     Blocks = own_blocks() ++ inherited(),
     [Worker || {Its, Worker, _} <- Blocks, Its =:= Scope].
 
-%% Returns whether a process was started in a block that runs, or has just failed.
--spec is_member(pid()) -> boolean().
-is_member(Pid) -> blocks_of(Pid) =/= [].
-
+%% Returns whether a process was started in a block of this child that runs, or has just failed.
 -spec is_member(pid(), hermod_marker:scope()) -> boolean().
 is_member(Pid, Scope) ->
     hermod_marker:any_alive(Scope) andalso lists:keymember(Scope, 1, blocks_of(Pid)).
