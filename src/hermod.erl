@@ -15,11 +15,14 @@
 -export([child_spec/1, start_link/1, call/3, call/4, isolate/2, isolate/3]).
 -export([stream/3, stream/4, next/1, close_stream/1, close/1, close/2, info/1, restart/1, reload/1]).
 -export([callback/1, source/1, format_error/2]).
--export_type([name/0, child/0, handle/0, stream/0, source/1, step/1, option/0, isolate_option/0, reason/0, info/0,
+-export_type([name/0, dependent/0, child/0, handle/0, stream/0, source/1, step/1, option/0, isolate_option/0, reason/0, info/0,
               worker_info/0]).
 
 -define(RESTART_MS, 250).
 -define(IS_TIMEOUT(T), (T =:= default orelse T =:= infinity orelse (is_integer(T) andalso T >= 0))).
+
+-type dependent() :: name() | {module, module()}.
+%% A supervised process, an application, or the supervised processes of a module.
 
 -type name() :: atom() | {global, term()} | {via, module(), term()}.
 %% The name under which a child is registered.
@@ -64,7 +67,7 @@
   | {memory_limit, Bytes :: pos_integer() | container | infinity}
   | {replay | ignore_stale, [atom() | {atom(), arity()}]}
   | {after_start, {module(), atom(), [term()]}}
-  | {dependents, [name()]}
+  | {dependents, [dependent()]}
   | {drain, Ms :: non_neg_integer()}
   | {save_crashes, Folder :: file:filename_all() | false | nil}
   | {fork, boolean()}
@@ -98,7 +101,7 @@
 %% <li>`stale_handle': a handle in the arguments belongs to a worker that has exited.</li>
 %% <li>`different_workers': the handles in the arguments belong to more than one worker.</li>
 %% <li>`out_of_memory': the worker was killed, because it had exceeded `memory_limit'.</li>
-%% <li>`restarting': the worker was lost, and its `dependents' are being stopped. The call never started.</li>
+%% <li>`restarting': the worker was lost, and the caller is one of the `dependents' that are stopping. The call never started.</li>
 %% <li>`reentrant': a callback waits for this call, and no worker can become free before that callback returns.</li>
 %% <li>`load_failed': a new worker could not load its NIF library, or its set-up has failed.</li>
 %% <li>`stopped': the child was stopped, and the call did not finish within `shutdown'.</li>
@@ -137,6 +140,10 @@ start_link(Options) ->
     case {hermod_system:is_supported(), hermod_options:read(Options)} of
         {true, {ok, Read = #{load := Files}}} ->
             hermod_options:warn_of_config(Options),
+            case hermod_options:check_dependents(map_get(dependents, Read)) of
+                ok -> ok;
+                {error, Misspelt} -> refuse(Options, Misspelt)
+            end,
             Program = hermod_system:program(),
             case [File || File <- [Program | Files], not filelib:is_regular(File)] of
                 [] -> hermod_pool:start_link(Read#{load := [filename:absname(File) || File <- Files]});

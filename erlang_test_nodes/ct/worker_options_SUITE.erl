@@ -68,7 +68,7 @@ events(Options) ->
 %% ---- what may fail
 
 excuses(crash, Options) -> [{exit_status, 3} | excuses(restart, Options)];
-excuses(restart, Options) -> [stale_handle | [restarting || is_map_key(dependents, Options)]];
+excuses(restart, _) -> [stale_handle];
 excuses(stop, _) -> [busy, stopped, not_started, stale_handle];
 excuses(leak, Options = #{dependents := _}) -> excuses(restart, Options);
 excuses(_, Options = #{max_calls := _, dependents := _}) -> excuses(restart, Options);

@@ -17,7 +17,7 @@ groups() ->
             after_start_runs_before_replay_and_calls, after_start_runs_in_every_worker,
             a_failed_after_start_is_a_failed_start, a_hung_after_start_is_a_failed_start,
             a_telemetry_handler_may_crash_the_worker,
-            a_dependent_process_restarts, a_dependent_application_restarts, calls_fail_while_dependents_stop,
+            a_dependent_process_restarts, a_dependent_application_restarts, only_stopping_dependents_are_refused,
             with_dependents_the_old_worker_stops_first,
             an_old_worker_serves_its_handles, a_long_call_does_not_stall_a_replacement, drain_has_an_end,
             a_loop_moves_to_the_successor, draining_workers_are_bounded, the_old_worker_yields_its_lock,
@@ -247,13 +247,16 @@ a_dependent_application_restarts(Config) ->
     expect_new_owner(),
     ?assertNotEqual(Supervisor, whereis(stateful_supervisor)).
 
-calls_fail_while_dependents_stop(Config) ->
+only_stopping_dependents_are_refused(Config) ->
     start_with_owner(Config, [{dependents, [stateful_owner]}]),
-    gen_server:cast(stateful_owner, fun() -> receive go -> ok after ?PATIENCE -> ok end end),
+    Test = self(),
+    Late = fun() -> receive go -> Test ! {late, call(state, [[]])} after ?PATIENCE -> ok end end,
+    gen_server:cast(stateful_owner, Late),
     crash(),
     Result = call(state, [[]]),
     stateful_owner ! go,
-    ?assertEqual({error, restarting}, Result),
+    ?assertMatch({ok, _}, Result),
+    ?assertEqual({error, restarting}, ?EXPECT({late, Refused}, Refused)),
     expect_new_owner().
 
 with_dependents_the_old_worker_stops_first(Config) ->

@@ -5,7 +5,7 @@
 -export([supervise/1, stop/0, start_link/1, document/0]).
 -export([start/2, stop/1, init/1, handle_call/3, handle_cast/2, terminate/2]).
 
--type state() :: {Observer :: pid(), {ok, reference()} | {error, hermod:reason()}}.
+-type state() :: {Observer :: pid(), {ok, reference()}}.
 
 %% Starts the application `stateful_app' with the process.
 -spec supervise(Observer :: pid()) -> ok.
@@ -43,7 +43,7 @@ init({supervisor, Observer}) ->
     {ok, {#{intensity => 0}, [Child]}};
 init({owner, Observer}) ->
     process_flag(trap_exit, true),
-    Document = stateful:call(open, []),
+    Document = {ok, _} = stateful:call(open, []),
     Observer ! {owner, started},
     {ok, {Observer, Document}}.
 

@@ -48,7 +48,12 @@ defmodule Hermod.Error do
         "or the option timeout to wait longer"
 
   defp explain(:closed), do: "this handle is closed"
-  defp explain(:stale_handle), do: "this handle belongs to a worker that has ended"
+
+  defp explain(:stale_handle),
+    do:
+      "this handle belongs to a worker that has ended. If a supervised process keeps it, " <>
+        "list that process in the option dependents. A process that was started in a block " <>
+        "that lost its worker gets this error too"
 
   defp explain(:different_workers),
     do:
@@ -66,7 +71,7 @@ defmodule Hermod.Error do
   defp explain(:out_of_memory), do: "the worker exceeded its memory_limit, and was killed"
 
   defp explain(:restarting),
-    do: "the worker was lost and its dependents are stopping, so the call did not start"
+    do: "the worker was lost and this dependent is stopping, so the call did not start"
 
   defp explain(:load_failed), do: "a new worker could not load or set up the library; the log says why"
   defp explain({:sandbox, text}), do: text

@@ -1,14 +1,33 @@
 %% @private
 %% Reads the options of a NIF library from the `nifs' list and the application's configuration, and warns of configuration that has no effect.
 -module(hermod_nif_config).
--export([options/1, given/1, package/1, warn/1]).
+-export([options/1, package_dependents/2, given/1, package/1, warn/1]).
 
 %% A package may use these names for settings of its own.
 -define(COMMON_KEYS, [size, timeout, env, transport]).
 
+%% The modules among a package's default dependents come from package_dependents/2 instead.
 -spec options(hermod_nif:listing()) -> [{atom(), term()}].
 options(Listing = {Module, _, _}) ->
-    maps:to_list(maps:from_list(hermod_packages:defaults(Module) ++ given(Listing))).
+    Defaults = maps:from_list(hermod_packages:defaults(Module)),
+    Kept = case hermod_packages:dependent_modules(Module) of
+        [] -> Defaults;
+        _ -> maps:remove(dependents, Defaults)
+    end,
+    maps:to_list(maps:merge_with(fun merge/3, Kept, maps:from_list(given(Listing)))).
+
+merge(dependents, Default, Given) when length(Given) > 0 -> (Default -- Given) ++ Given;
+merge(_, _, Given) -> Given.
+
+%% Returns the package's own modules that restart with its worker, under these options. With
+%% several workers, the loss of one would restart the connections of all.
+-spec package_dependents(module(), [{atom(), term()}]) -> [module()].
+package_dependents(Module, Options) ->
+    case maps:from_list(Options) of
+        #{dependents := []} -> [];
+        #{size := Size} when Size > 1 -> [];
+        #{} -> hermod_packages:dependent_modules(Module)
+    end.
 
 %% Like options/1, without the defaults of known packages.
 -spec given(hermod_nif:listing()) -> [{atom(), term()}].
@@ -37,7 +56,8 @@ keep_package(Module, {ok, Package}) ->
 -spec warn(hermod_nif:listing()) -> ok.
 warn(Listing = {Module, App, _}) ->
     Warnings = lists:append([hermod_options:misspelt(App, Key) || Key <- keys(Module)])
-        ++ unknown(Module, App) ++ misplaced(Module, App) ++ harmful(Listing),
+        ++ unknown(Module, App) ++ misplaced(Module, App) ++ harmful(Listing)
+        ++ unprotected(Module, given(Listing)),
     lists:foreach(fun(Text) -> warn_once(unicode:characters_to_binary([hermod_text:label(Module), ": ", Text])) end, Warnings).
 
 warn_once(Text) ->
@@ -47,6 +67,12 @@ warn_once(Text) ->
 %% The compiler has warned of the package and of its listed options, but it does not see runtime.exs.
 harmful(Listing = {Module, _, Listed}) ->
     hermod_packages:problems(Module, given(Listing), []) -- hermod_packages:problems(Module, Listed, []).
+
+unprotected(Module, Given) ->
+    IsOff = package_dependents(Module, Given) =/= hermod_packages:dependent_modules(Module),
+    ["with a size above 1, the package's connections are not restarted after a crash; "
+     "list them in the option dependents, or set it to []"
+     || IsOff, not lists:keymember(dependents, 1, Given)].
 
 %% An application may keep its own settings under its own modules, but has no reason to do so under a dependency's NIF module.
 unknown(Module, App) ->

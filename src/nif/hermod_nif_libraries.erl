@@ -69,15 +69,17 @@ remove_unless(Listing = {Module, _, _}) ->
     end.
 
 %% The dependents hold resources of the old library.
-retire(Library = #{listing := {Module, _, _}, given := Given}) ->
-    case proplists:get_value(dependents, Given, []) of
-        [] ->
+retire(Library = #{listing := {Module, _, _}, given := Given, pool := Pool}) ->
+    Listed = proplists:get_value(dependents, Given, []),
+    case {Listed, hermod_nif_config:package_dependents(Module, Given)} of
+        {[], []} ->
             hermod_nif_start:stop(Library);
-        Names ->
+        {_, Modules} ->
             {_, Output} = hermod_output:start_link(Module, [], hermod_options:default(max_lines)),
-            Dependents = hermod_dependents:start_link(Names, Output),
-            hermod_dependents:stop_all(Dependents),
-            receive {hermod_dependents, stopped} -> hermod_nif_start:stop(Library) end,
+            Options = #{dependents => Listed, package_dependents => Modules},
+            Dependents = hermod_dependents:start_link(Options, Output),
+            Request = hermod_dependents:stop_in_order(Dependents, hermod_children:find(Pool)),
+            receive {hermod_dependents, {stopped, Request}} -> hermod_nif_start:stop(Library) end,
             gen_server:stop(Dependents),
             hermod_output:stop(Output)
     end.
@@ -171,7 +173,7 @@ activate_all() ->
     hd([Error || {error, {_, _}} = Error <- Results] ++ [ok]).
 
 check_and_configure(Listing = {Module, _, _}) ->
-    case hermod_nif_start:check_after_start(Listing) of
+    case hermod_nif_start:check_modules(Listing) of
         ok -> locked(Module, fun() -> configure(Module) end);
         Error -> Error
     end.

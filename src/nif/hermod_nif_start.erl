@@ -1,7 +1,7 @@
 %% @private
 %% Starts a pool for a NIF library, and checks that library, module and options fit together.
 -module(hermod_nif_start).
--export([start/1, stop/1, check_after_start/1]).
+-export([start/1, stop/1, check_modules/1]).
 -export_type([library/0, failure/0]).
 
 -type library() :: #{
@@ -33,8 +33,9 @@ stop(#{pool := Pool}) -> try gen_server:stop(Pool) catch exit:_ -> ok end.
 
 start_pool(Library = #{listing := {Module, _, _}, file := File, info := Info}, Options = #{memory_limit := Limit}) ->
     Name = binary_to_atom(<<"hermod_nif_start ", (atom_to_binary(Module))/binary>>),
+    Dependents = hermod_nif_config:package_dependents(Module, map_get(given, Library)),
     All = Options#{name := Module, module := Module, load := [File], nif := #{info => Info},
-                   recorded => maps:get(recorded, Library, [])},
+                   recorded => maps:get(recorded, Library, []), package_dependents := Dependents},
     Start = fun() ->
         case hermod_pool:start(Name, All) of
             {ok, Started} -> unregister(Name), {ok, Started};
@@ -85,7 +86,14 @@ nifs(Module) ->
     end.
 
 %% This is no part of start/1, because a library may load before the application's modules exist.
--spec check_after_start(hermod_nif:listing()) -> ok | failure().
+-spec check_modules(hermod_nif:listing()) -> ok | failure().
+check_modules(Listing = {Module, _, _}) ->
+    Dependents = proplists:get_value(dependents, hermod_nif_config:given(Listing), []),
+    case hermod_options:check_dependents(Dependents) of
+        ok -> check_after_start(Listing);
+        {error, Problem} -> wrong_options(Module, hermod_options:explain(Problem))
+    end.
+
 check_after_start(Listing = {Module, _, _}) ->
     case proplists:get_value(after_start, hermod_nif_config:given(Listing)) of
         {M, F, Arguments} when is_atom(M), is_atom(F), length(Arguments) >= 0 ->

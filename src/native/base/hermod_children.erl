@@ -11,7 +11,7 @@
     telemetry := boolean(), protocol := module(), claims := hermod_claims:claims(), max_pollers := non_neg_integer(),
     is_concurrent := boolean(), is_nif := boolean(), bindings := hermod_bindings:bindings(),
     replay := [atom() | {atom(), arity()}], ignore_stale := [atom() | {atom(), arity()}],
-    output := hermod_output:output(),
+    output := hermod_output:output(), loss := hermod_loss:loss(),
     options := hermod_options:options(), classes := #{{atom(), arity()} => hermod_claims:class()}
 }.
 
@@ -58,10 +58,11 @@ running() ->
 %% Publishes the calling pool's entry. Also removes the entries that killed pools have left behind.
 -spec publish(hermod_pool:context(), Protocol :: module(), hermod_protocol:loaded()) -> ok.
 publish(Context = #{options := Options, child_number := Number}, Protocol, Loaded) ->
-    #{claims := Claims, bindings := Bindings, output := Output} = Context,
+    #{claims := Claims, bindings := Bindings, output := Output, loss := Loss} = Context,
     Child = (maps:with([name, module, load, timeout, grace, max_unread, servers, is_concurrent, replay, ignore_stale], Options))#{
         pool => self(), options => Options, number => Number, claims => Claims, telemetry => hermod_telemetry:is_wanted(),
         protocol => Protocol, is_nif => Loaded =/= none, bindings => Bindings, output => Output,
+        loss => Loss,
         max_pollers => case Options of #{busy_wait := true} -> hermod_system:max_pollers(); _ -> 0 end,
         classes => case Loaded of {_, Classes} -> Classes; none -> #{} end
     },

@@ -8,7 +8,7 @@
 %% A claim is one row, so the pool can clean up after a caller that was killed between any two steps.
 -module(hermod_claims).
 -export([new/0, claim/2, release/2, count/1, all/1, pass_turn/2]).
--export([new_loan/2, find/2]).
+-export([new_loan/2, find/2, callers/1]).
 -export([list/2, offer/3, insert/3, is_claimed/2, is_offered/2, take/2, forget_caller/2, in_turn/2]).
 -export_type([claims/0, claim/0, loan/0, key/0, class/0]).
 
@@ -166,6 +166,15 @@ take(Key, #claims{claims = Table}) -> [Claim || {_, Claim} <- ets:take(Table, Ke
 
 -spec find(key(), claims()) -> [claim()].
 find(Key, #claims{claims = Table}) -> [Claim || {_, Claim} <- ets:lookup(Table, Key)].
+
+%% Returns the living processes that have made a call.
+-spec callers(claims()) -> [pid()].
+callers(#claims{callers = Callers}) ->
+    try
+        ets:select(Callers, [{{'$1', '_'}, [], ['$1']}])
+    catch
+        error:badarg -> [] % the pool has exited
+    end.
 
 -spec forget_caller(pid(), claims()) -> true.
 forget_caller(Pid, #claims{callers = Callers}) -> ets:delete(Callers, Pid).

@@ -2,7 +2,7 @@
 %% Reads and checks the options of a child. A new option needs a row in table/0 and a key in options().
 -module(hermod_options).
 -export([read/1, read_nif/2, read_block/2, configured/2, warn_of_config/1, misspelt/2, foreign_keys/2, default/1, is_nif_option/1, nif_option_names/0]).
--export([library/1, explain/1]).
+-export([library/1, check_dependents/1, explain/1]).
 -export_type([options/0]).
 
 -type options() :: #{
@@ -14,7 +14,8 @@
     max_processes := non_neg_integer(), max_lines := pos_integer(), transport := socket | shared_memory,
     env := [{string(), string() | false}], args := [string()], busy_wait := boolean(),
     replay := [atom() | {atom(), arity()}], ignore_stale := [atom() | {atom(), arity()}], recorded => [hermod_setup:call()],
-    after_start := {module(), atom(), [term()]} | undefined, dependents := [hermod:name()],
+    after_start := {module(), atom(), [term()]} | undefined, dependents := [hermod:dependent()],
+    package_dependents := [module()], % unlike `dependents', these let a replaced worker drain
     otp_app := atom(), library := hermod_library:library(), fork := boolean(), max_isolated := pos_integer() | undefined,
     save_crashes := file:filename() | false,
     drain := non_neg_integer() | undefined, memory_limit := pos_integer() | container | infinity
@@ -56,7 +57,7 @@ table() ->
      {replay,        [],         all,   functions()},
      {ignore_stale,  [],         all,   functions()},
      {after_start,   undefined,  all,   also(undefined, {fun is_mfa/1, "{Module, Function, Arguments}"})},
-     {dependents,    [],         all,   list_of(fun is_name/1, "a list of names of supervised processes and of applications")},
+     {dependents,    [],         all,   list_of(fun is_dependent/1, "a list of names of supervised processes and of applications, or {module, Module}")},
      {drain,         undefined,  all,   also(undefined, {fun is_timer/1, "a number of milliseconds"})},
      {memory_limit,  infinity,   all,   also(container, limit("bytes, container"))},
      {save_crashes,  false,      all,   also(false, also(nil, {fun is_text/1, "the path of a folder, or false"}))},
@@ -195,6 +196,21 @@ also(Value, {IsValid, Text}) -> {fun(V) -> V =:= Value orelse IsValid(V) end, Te
 is_list_of(IsValid, [Head | Tail]) -> IsValid(Head) andalso is_list_of(IsValid, Tail);
 is_list_of(_, Tail) -> Tail =:= [].
 
+is_dependent({module, Module}) -> is_atom(Module);
+is_dependent(Name) -> is_name(Name).
+
+%% This is no part of read/1, because a library may load before the application's modules exist.
+-spec check_dependents([hermod:dependent()]) -> ok | {error, {no_dependent, module()}}.
+check_dependents([{module, Module} | Rest]) when is_atom(Module) ->
+    case erlang:module_loaded(Module) orelse code:which(Module) =/= non_existing of
+        true -> check_dependents(Rest);
+        false -> {error, {no_dependent, Module}}
+    end;
+check_dependents([_ | Rest]) ->
+    check_dependents(Rest);
+check_dependents(_) ->
+    ok.
+
 is_name({global, _}) -> true;
 is_name({via, Module, _}) -> is_atom(Module);
 is_name(Name) -> is_atom(Name) andalso Name =/= undefined.
@@ -247,6 +263,7 @@ finish(All = #{sandbox := Sandbox, name := Name, module := Module, load := Load,
         sandbox := hermod_sandbox_options:read(Sandbox, App),
         save_crashes := folder(map_get(save_crashes, All)),
         nif => undefined,
+        package_dependents => [],
         is_concurrent => false,
         load := Files,
         env := [{hermod_system:os_text(N), case V of false -> false; _ -> hermod_system:os_text(V) end} || {N, V} <- Env],
@@ -302,6 +319,8 @@ explain({needs_sandbox, Key}) ->
 explain(servers_and_size) -> "with servers, size has to be 1: a name belongs to one process";
 explain(servers_and_sandbox) -> "a child with servers cannot have a sandbox, which allows a worker no names and no processes";
 explain(servers_and_max_calls) -> "a child with servers cannot have max_calls, which would reset their state";
+explain({no_dependent, Module}) ->
+    ["dependents: the module ", hermod_text:label(Module), " does not exist"];
 explain({sandbox, Problem}) -> ["sandbox: ", Problem];
 explain({no_library, App, undefined, Built}) ->
     io_lib:format("the option library is missing; the libraries of ~tw are ~ts", [App, names(Built)]);

@@ -3,12 +3,13 @@
 %% docs/native/nif-packages.md describes each entry.
 %% It is a module because a booting release needs it before it can read files.
 -module(hermod_packages).
--export([defaults/1, problems/3, all/0]).
+-export([defaults/1, dependent_modules/1, problems/3, all/0]).
 -export_type([fact/0, setting/0]).
 
 -type setting() :: {config, App :: atom(), Key :: atom()} | {env, string()}.
 -type fact() :: {default, {atom(), term()}}
               | {default_unless, [setting()], {atom(), term()}}     % applies if none of the settings exists
+              | {default_with, App :: atom(), {atom(), term()}}     % applies if App is loaded
               | {problem, string()}
               | {problem_with, App :: atom(), string()}             % applies if the project has that application
               | {one_worker, Reason :: string()}.
@@ -19,7 +20,13 @@ defaults(Module) -> lists:flatmap(fun default/1, facts(Module)).
 
 default({default, Option}) -> [Option];
 default({default_unless, Settings, Option}) -> [Option || not lists:any(fun exists/1, Settings)];
+default({default_with, App, Option}) -> [Option || application:get_key(App, vsn) =/= undefined];
 default(_) -> [].
+
+%% Returns the modules whose processes keep the package's resources.
+-spec dependent_modules(module()) -> [module()].
+dependent_modules(Module) ->
+    [Holder || {dependents, Listed} <- defaults(Module), {module, Holder} <- Listed].
 
 exists({config, App, Key}) -> application:get_env(App, Key) =/= undefined;
 exists({env, Name}) -> os:getenv(Name) =/= false.
@@ -47,7 +54,10 @@ all() ->
                                nif_vips_concurrency_set, nif_vips_leak_set]}},
            {default, {ignore_stale, [nif_g_object_unref, nif_g_boxed_unref]}}],
       'Elixir.Exqlite.Sqlite3NIF' =>
-          [{default, {replay, [set_log_hook]}}],
+          [{default, {replay, [set_log_hook]}},
+           {default, {dependents, [{module, 'Elixir.DBConnection.Connection'}]}}],
+      mqtree =>
+          [{default_with, ejabberd, {dependents, [ejabberd]}}],
       'Elixir.Pythonx.NIF' =>
           [{default, {dependents, [pythonx]}},
            %% With these settings the application calls init whenever it starts, and a second call would raise.
@@ -60,7 +70,9 @@ all() ->
       'Elixir.Exile.Process.Nif' =>
           [{problem, "every command fails in a worker, because exile passes file descriptors as integers"}],
       'Elixir.Adbc.Nif' =>
-          [{problem, "in a worker, query_pointer returns an address that is invalid in the VM, "
+          [{default, {dependents, [{module, 'Elixir.Adbc.Database'},
+                                   {module, 'Elixir.Adbc.Connection'}]}},
+           {problem, "in a worker, query_pointer returns an address that is invalid in the VM, "
                      "so Explorer.DataFrame.from_query can crash the VM"}],
       'Elixir.Explorer.PolarsBackend.Native' =>
           [{problem_with, adbc, "from_query fails in a worker, because it takes an address from adbc's library"}],

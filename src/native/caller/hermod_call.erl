@@ -51,7 +51,7 @@ run(Child, Function, Arguments, Timeout) ->
 run(Child = #{module := Module}, Function, Arguments, Timeout, Observer) ->
     case prepare(Child, Function, Arguments, Timeout, call) of
         {ok, Request} ->
-            {Answer, StartedAt} = borrow(Request#request{observer = Observer}),
+            {Answer, StartedAt} = exchange(Request#request{observer = Observer}),
             {hermod_result:of_answer(Answer, Module, Function, Arguments), StartedAt}; % keeps the handles alive until now
         Error ->
             {Error, undefined}
@@ -91,7 +91,8 @@ prepare(Child = #{module := Module, number := Number, classes := Classes}, Funct
     {Wire, Owners} = if HasIds -> hermod_handles:to_wire(Arguments, Number); true -> {Arguments, []} end,
     Name = {Function, length(Arguments)},
     case choose_worker(Name, Owners, Pin, Child) of
-        {error, _} = Error ->
+        {error, Reason} = Error ->
+            hermod_gate:pass(Reason, lists:min(Owners), Deadline, Child),
             Error;
         {Why, Worker} ->
             Class = maps:get(Name, Classes, 0),
@@ -148,7 +149,7 @@ encode(Term, #{is_nif := IsNif}) ->
 %% Makes a call that another process has prepared. The fun gets its events.
 -spec perform(request(), fun((event()) -> term())) -> hermod_result:answer().
 perform(Request = #request{call = Call}, Observer) ->
-    element(1, borrow(Request#request{call = Call#{caller := self()}, observer = Observer})).
+    element(1, exchange(Request#request{call = Call#{caller := self()}, observer = Observer})).
 
 report(_, #request{observer = undefined}) -> ok;
 report(Event, #request{observer = Observer}) -> Observer(Event).
@@ -156,6 +157,28 @@ report(Event, #request{observer = Observer}) -> Observer(Event).
 %% The consumer of a stream has a timeout for each item.
 deadline(#request{call = #{kind := stream}}) -> infinity;
 deadline(#request{call = #{deadline := Deadline}}) -> Deadline.
+
+%% ---- the gate
+
+exchange(Request) ->
+    Outcome = borrow(Request),
+    case Outcome of
+        {{error, Reason}, _} -> pass_gate(Reason, Request);
+        {{lost, Reason, _}, _} -> pass_gate(Reason, Request);
+        _ -> ok
+    end,
+    Outcome.
+
+pass_gate(_, #request{chosen_by = Why}) when Why =:= setup; Why =:= block ->
+    ok;
+pass_gate(Reason, Request = #request{child = Child, call = #{worker := Worker}}) ->
+    hermod_gate:pass(Reason, Worker, deadline(Request), Child).
+
+%% A dependent that stops after a loss may neither wait for the next worker nor use it.
+is_refused(#request{child = #{loss := Loss}, call = #{worker := any}, owner = Owner}) ->
+    hermod_loss:is_stopping(Owner, Loss);
+is_refused(_) ->
+    false.
 
 %% ---- the socket
 
@@ -167,7 +190,8 @@ borrow(Request = #request{child = #{claims := Claims}, call = Call}) ->
 
 wait(Message, Request = #request{call = Call, started_at = StartedAt}) ->
     #{kind := Kind, worker := Worker} = Call,
-    case ask_pool(Message, Request) of
+    case is_refused(Request) orelse ask_pool(Message, Request) of
+        true -> {{error, restarting}, StartedAt};
         {ok, Loan} -> confirm(Loan, Request);
         {error, stale_handle} when Request#request.chosen_by =:= binding, Kind =/= resumed ->
             borrow(Request#request{call = Call#{worker := any}});
@@ -215,7 +239,10 @@ confirm(Loan, Request) ->
 use(Loan = #{key := Key, route := Route},
     Request = #request{child = #{claims := Claims}, call = Call}) ->
     StartedAt = case Request of #request{started_at = undefined} -> erlang:monotonic_time(); _ -> Request#request.started_at end,
-    case try_start(Loan, Request) of
+    case is_refused(Request) orelse try_start(Loan, Request) of
+        true ->
+            hermod_claims:release(Key, Claims),
+            {{error, restarting}, undefined};
         {complete, Answer} ->
             hermod_claims:release(Key, Claims),
             {Answer, StartedAt};

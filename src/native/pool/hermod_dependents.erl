@@ -1,18 +1,25 @@
 %% @private
-%% Stops and starts a pool's `dependents'. It is a process of its own, because they may call the pool meanwhile.
+%% Stops and starts a pool's `dependents'. It is a process of its own, because they may call the
+%% pool meanwhile.
 -module(hermod_dependents).
 -behaviour(gen_server).
--export([start_link/2, stop_all/1, start_all/1]).
+-export([start_link/2, stop_in_order/2, stop_at_once/2, start_all/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+-export_type([request/0]).
 
--type target() :: {child, Supervisor :: pid(), Id :: term()} | {application, atom()}.
+-type request() :: pos_integer(). % a later request has a higher number
+%% The tables of a pool, unless it has exited.
+-type tables() :: hermod_pool:context() | hermod_children:child() | undefined.
+-type entry() :: {hermod:name(), hermod_dependent:target()}.
 
 -record(state, {
     pool :: pid(),
-    names :: [hermod:name()],
+    listed :: [hermod:dependent() | {package_module, module()}],
     output :: hermod_output:output(),
-    found = [] :: [{hermod:name(), target()}],
-    stopped = [] :: [{hermod:name(), target()}],
+    request = 0 :: request() | 0,
+    found = [] :: [entry()],
+    taken = [] :: [entry()],   % what the last request has stopped, or is stopping
+    stopped = [] :: [entry()], % those of them that have not been started yet
     retry :: reference() | undefined
 }).
 
@@ -20,25 +27,37 @@
 -define(FIRST_RETRY_MS, 100).
 -define(MAX_RETRY_MS, 5000).
 
--spec start_link([hermod:name()], hermod_output:output()) -> pid().
-start_link(Names, Output) ->
-    {ok, Pid} = gen_server:start_link(?MODULE, #state{pool = self(), names = Names, output = Output}, []),
+-spec start_link(#{dependents := [hermod:dependent()], package_dependents := [module()], _ => _},
+                 hermod_output:output()) -> pid().
+start_link(#{dependents := Given, package_dependents := Modules}, Output) ->
+    Listed = [{package_module, Module} || Module <- Modules] ++ Given,
+    State = #state{pool = self(), listed = Listed, output = Output},
+    {ok, Pid} = gen_server:start_link(?MODULE, State, []),
     Pid.
 
-%% Stops the dependents in reverse order. Then the pool gets {hermod_dependents, stopped}.
--spec stop_all(pid()) -> ok.
-stop_all(Pid) -> gen_server:cast(Pid, stop_all).
+%% Stops the dependents one by one, the last first.
+%% Then the pool gets {hermod_dependents, {stopped, Request}}.
+-spec stop_in_order(pid(), tables()) -> request().
+stop_in_order(Pid, Tables) ->
+    Request = erlang:unique_integer([positive, monotonic]),
+    gen_server:cast(Pid, {stop_in_order, Request, Tables}),
+    Request.
 
-%% Starts the dependents that stop_all/1 has stopped.
+%% Like stop_in_order/2, for a lost worker. As soon as all supervisors have been asked, the pool
+%% gets {hermod_dependents, {asked, Request}}.
+-spec stop_at_once(pid(), hermod_pool:context()) -> request().
+stop_at_once(Pid, Tables) ->
+    Request = erlang:unique_integer([positive, monotonic]),
+    Pid ! {lost, Request, Tables},
+    Request.
+
+%% Starts the dependents that this process has stopped.
 -spec start_all(pid()) -> ok.
 start_all(Pid) -> gen_server:cast(Pid, start_all).
 
 %% ---- the process
 
 -spec init(#state{}) -> {ok, #state{}}.
-init(State = #state{names = []}) ->
-    process_flag(trap_exit, true),
-    {ok, State};
 init(State) ->
     process_flag(trap_exit, true),
     {ok, check_later(State)}.
@@ -46,121 +65,150 @@ init(State) ->
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_call}, #state{}}.
 handle_call(_, _, State) -> {reply, {error, unknown_call}, State}.
 
--spec handle_cast(stop_all | start_all, #state{}) -> {noreply, #state{}}.
-handle_cast(stop_all, State = #state{pool = Pool}) ->
-    Stopped = case is_vm_stopping() of
-        true -> State;
-        false -> stop_found(find_all(State))
-    end,
-    Pool ! {?MODULE, stopped},
-    {noreply, Stopped#state{retry = undefined}};
+-spec handle_cast({stop_in_order, request(), tables()} | start_all, #state{}) ->
+          {noreply, #state{}}.
+handle_cast({stop_in_order, Request, _}, State) when Request < State#state.request ->
+    {noreply, State}; % a loss has overtaken it
+handle_cast({stop_in_order, Request, Tables}, State) ->
+    {_, Taken} = take(Request, Tables, State),
+    {noreply, stop_each(last_first(Taken), Taken)};
 handle_cast(start_all, State) ->
     {noreply, start_stopped(?FIRST_RETRY_MS, State)}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
+handle_info({lost, _, _} = Lost, State) ->
+    {noreply, lose(Lost, State)};
 handle_info({timeout, Timer, Delay}, State = #state{retry = Timer}) ->
     {noreply, start_stopped(min(2 * Delay, ?MAX_RETRY_MS), State)};
 handle_info(check, State) ->
-    {noreply, case is_vm_up() of true -> find_all(State); false -> check_later(State) end};
+    case is_vm_up() of
+        true -> {noreply, State#state{found = find_all(undefined, State)}};
+        false -> {noreply, check_later(State)}
+    end;
 handle_info(_, State) ->
     {noreply, State}.
 
-%% No other process would start the stopped dependents, so this one outlives its pool until they run.
+%% No other process would start the stopped dependents, so this one outlives its pool until
+%% they run.
 -spec terminate(term(), #state{}) -> ok.
 terminate(Reason, State) ->
     case start_stopped(?MAX_RETRY_MS, State) of
-        #state{stopped = []} -> ok;
-        Left = #state{retry = Timer} -> receive {timeout, Timer, _} -> terminate(Reason, Left) end
+        #state{stopped = []} ->
+            ok;
+        Left ->
+            timer:sleep(?MAX_RETRY_MS),
+            terminate(Reason, Left)
     end.
 
 check_later(State) ->
     erlang:send_after(?CHECK_MS, self(), check),
     State.
 
-is_vm_stopping() -> element(1, init:get_status()) =:= stopping.
-
-%% Dependents usually start after their pool. Mix may load a library long before it starts any application.
+%% Dependents usually start after their pool. Mix may load a library long before it starts any
+%% application.
 is_vm_up() ->
-    not is_vm_stopping() andalso element(2, init:get_status()) =:= started
-        andalso applications(starting) =:= []
+    not hermod_dependent:is_vm_stopping()
+        andalso element(2, init:get_status()) =:= started
+        andalso hermod_dependent:applications(starting) =:= []
         andalso (whereis('Elixir.Mix.ProjectStack') =:= undefined
-                 orelse lists:keymember(hermod, 1, applications(started))).
-
-applications(Kind) ->
-    try proplists:get_value(Kind, application:info()) catch exit:_ -> [] end.
+                 orelse lists:keymember(hermod, 1, hermod_dependent:applications(started))).
 
 log(Name, Format, Arguments, #state{output = Output}) ->
-    hermod_output:event(Output, 0, error, "dependents: ~ts " ++ Format, [hermod_text:label(Name) | Arguments]).
+    Label = hermod_text:label(Name),
+    hermod_output:event(Output, 0, error, "dependents: ~ts " ++ Format, [Label | Arguments]).
+
+report(Event, #state{pool = Pool, request = Request}) ->
+    Pool ! {?MODULE, {Event, Request}},
+    ok.
 
 %% ---- finding
 
-find_all(State = #state{names = Names}) ->
-    State#state{found = lists:flatmap(fun(Name) -> find_or_log(Name, State) end, Names)}.
-
-%% A process that has just crashed, or is still stopped, has no name. Its supervisor is known from before.
-find_or_log(Name, State = #state{pool = Pool, found = Found}) ->
-    case {try find(Name, Pool) catch _:_ -> missing end, lists:keyfind(Name, 1, Found)} of
-        {{ok, Target}, _} -> [{Name, Target}];
-        {{error, Why}, _} -> log(Name, "cannot be restarted, because ~s", [Why], State), [];
-        {missing, false} -> log_missing(Name, State), [];
-        {missing, Known} -> [Known]
+find_all(Tables, State = #state{listed = Listed}) ->
+    case hermod_dependent:is_vm_stopping() of
+        true -> [];
+        false -> lists:flatmap(fun(Dependent) -> find(Dependent, Tables, State) end, Listed)
     end.
 
-%% The pool and its dependents may have stopped together during the search.
-log_missing(Name, State = #state{pool = Pool}) ->
+find({package_module, Module}, Tables, #state{pool = Pool}) ->
+    Likely = hermod_dependents_search:likely_callers(Module, callers(Tables)),
+    Shared = outside_blocks(Likely, Tables),
+    [{Module, Target} || {ok, Target} <- hermod_dependents_search:by_module(Module, Shared, Pool)];
+find({module, Module}, Tables, State = #state{pool = Pool}) ->
+    case hermod_options:check_dependents([{module, Module}]) of
+        ok -> ok;
+        {error, _} -> log(Module, "is not a module", [], State) % the library was loaded after boot
+    end,
+    Shared = outside_blocks(callers(Tables), Tables),
+    Results = lists:uniq(hermod_dependents_search:by_module(Module, Shared, Pool)),
+    lists:append([accept(Module, Result, State) || Result <- Results, Result =/= missing]);
+find(Name, _, State = #state{pool = Pool, found = Found}) ->
+    case {hermod_dependents_search:by_name(Name, Pool), lists:keyfind(Name, 1, Found)} of
+        {missing, {_, _} = Known} -> [Known]; % a process that has just crashed has no name
+        {Result, _} -> accept(Name, Result, State)
+    end.
+
+callers(#{claims := Claims}) -> hermod_claims:callers(Claims);
+callers(undefined) -> [].
+
+outside_blocks(Pids, Tables) ->
+    [Pid || Pid <- Pids, not hermod_bindings:is_in_block(Pid, map_get(bindings, Tables))].
+
+accept(Name, {ok, Target}, _) ->
+    [{Name, Target}];
+accept(Name, {error, Why}, State) ->
+    log(Name, "cannot be restarted, because ~s", [Why], State),
+    [];
+accept(Name, missing, State = #state{pool = Pool}) ->
     case is_process_alive(Pool) of
         true -> log(Name, "is neither a running process nor an application", [], State);
-        false -> ok
-    end.
-
-find(Name, Pool) ->
-    Needed = [kernel, stdlib, hermod | [App || {ok, App} <- [application:get_application(Pool)]]],
-    case {lists:keymember(Name, 1, application:loaded_applications()), lists:member(Name, Needed)} of
-        {true, true} -> {error, "the workers would stop with it"};
-        {true, false} -> {ok, {application, Name}};
-        {false, _} when is_atom(Name) -> find_child(whereis(Name), Pool);
-        {false, _} -> find_child(hermod_children:where(Name), Pool)
-    end.
-
-find_child(undefined, _) ->
-    missing;
-find_child(Pid, _) when node(Pid) =/= node() ->
-    {error, "it runs on another node"};
-find_child(Pid, Pool) ->
-    case {lists:member(Pid, [Pool | supervisors(Pool)]), supervisors(Pid), is_process_alive(Pid)} of
-        {_, _, false} -> missing;
-        {true, _, _} -> {error, "the workers would stop with it"};
-        {false, [], _} -> {error, "it has no supervisor"};
-        {false, [Parent | _], _} -> child(Parent, lists:keyfind(Pid, 2, supervisor:which_children(Parent)))
-    end.
-
-child(_, false) ->
-    missing;
-child(_, {undefined, _, _, _}) ->
-    {error, "its supervisor is dynamic; list that supervisor instead"};
-child(Supervisor, {Id, _, _, _}) ->
-    case supervisor:get_childspec(Supervisor, Id) of
-        {ok, #{restart := temporary}} -> {error, "it is a temporary child"};
-        {ok, _} -> {ok, {child, Supervisor, Id}}
-    end.
-
-%% Returns the supervisors above a process, the nearest first.
-supervisors(Pid) ->
-    [Supervisor || {parent, Parent} <- [process_info(Pid, parent)], is_pid(Parent), node(Parent) =:= node(),
-                   {supervisor, _, _} <- [proc_lib:translate_initial_call(Parent)],
-                   Supervisor <- [Parent | supervisors(Parent)]].
+        false -> ok % the pool and its dependents have stopped together
+    end,
+    [].
 
 %% ---- stopping and starting
 
-stop_found(State = #state{found = Found, stopped = Before}) ->
-    Stopped = [Entry || Entry = {_, Target} <- lists:reverse(Found),
-                        attempt(fun stop/1, Target) =:= ok orelse lists:member(Entry, Before)],
-    State#state{stopped = lists:reverse(Stopped)}.
+%% Decides what to stop, and later to start. What somebody else has stopped stays stopped.
+take(Request, Tables, State = #state{stopped = Stopped}) ->
+    Found = find_all(Tables, State),
+    Known = lists:uniq(fun({_, Target}) -> Target end, Found ++ Stopped),
+    Running = hermod_dependent:running([Target || {_, Target} <- Known]),
+    lists:foreach(fun hermod_dependent:prepare_stop/1, maps:keys(Running)),
+    Taken = [Entry || Entry = {_, Target} <- Known,
+                      is_map_key(Target, Running) orelse lists:keymember(Target, 2, Stopped)],
+    Changed = State#state{request = Request, found = Found, taken = Taken, stopped = Taken,
+                          retry = undefined},
+    {lists:append(maps:values(Running)), Changed}.
+
+last_first(#state{taken = Taken}) -> [Target || {_, Target} <- lists:reverse(Taken)].
+
+lose({lost, Request, Tables = #{loss := Loss}}, State) ->
+    {Members, Taken} = take(Request, Tables, State),
+    hermod_loss:add(Members, Loss),
+    stop_taken(Taken),
+    report(stopped, Taken),
+    Taken.
+
+stop_taken(State) ->
+    Requests = [hermod_dependent:request_stop(Target) || Target <- last_first(State)],
+    report(asked, State),
+    lists:foreach(fun hermod_dependent:await_stop/1, Requests).
+
+stop_each([], State) ->
+    report(stopped, State),
+    State;
+stop_each([Target | Rest], State) ->
+    Stop = fun() -> hermod_dependent:await_stop(hermod_dependent:request_stop(Target)) end,
+    case step(Stop, State) of
+        {lost, Stopped} -> Stopped;
+        _ -> stop_each(Rest, State)
+    end.
 
 start_stopped(_, State = #state{stopped = []}) ->
     State;
 start_stopped(Delay, State = #state{stopped = [{Name, Target} | Rest]}) ->
-    case attempt(fun start/1, Target) of
+    case step(fun() -> hermod_dependent:start(Target) end, State) of
+        {lost, Stopped} ->
+            Stopped;
         {error, Reason} ->
             log(Name, "failed to start, next attempt in ~b ms: ~0tP", [Delay, Reason, 30], State),
             State#state{retry = erlang:start_timer(Delay, self(), Delay)};
@@ -168,51 +216,22 @@ start_stopped(Delay, State = #state{stopped = [{Name, Target} | Rest]}) ->
             start_stopped(Delay, State#state{stopped = Rest})
     end.
 
-%% If a supervisor has exited, its successor starts all its children.
-attempt(Action, Target) ->
-    case is_vm_stopping() of
-        true -> skipped;
-        false -> try Action(Target) catch exit:_ -> skipped end
+%% Stops or starts one dependent. If the worker is lost meanwhile, that dependent may wait at the
+%% gate, and block its supervisor. So the known dependents are then stopped before any search.
+step(Action, State = #state{taken = Taken}) ->
+    {_, Monitor} = spawn_monitor(erlang, apply, [fun run_step/1, [Action]]),
+    receive
+        {'DOWN', Monitor, _, _, Result} ->
+            Result;
+        {lost, Request, _} = Lost ->
+            stop_taken(State#state{request = Request}),
+            receive {'DOWN', Monitor, _, _, _} -> ok end,
+            {lost, lose(Lost, State#state{stopped = Taken})}
     end.
 
-stop({child, Supervisor, Id}) ->
-    supervisor:terminate_child(Supervisor, Id);
-stop({application, App}) ->
-    case proplists:get_value(App, applications(started), temporary) of
-        temporary -> ok;
-        _ -> persistent_term:put({?MODULE, App}, permanent)
-    end,
-    application:stop(App).
-
-start({child, Supervisor, Id}) ->
-    case supervisor:restart_child(Supervisor, Id) of
-        {error, Reason} when Reason =/= running, Reason =/= restarting, Reason =/= not_found -> {error, Reason};
-        _ -> ok
-    end;
-start({application, App}) ->
-    case {application:start(App, temporary), persistent_term:get({?MODULE, App}, temporary)} of
-        {ok, permanent} -> keep_permanent(App, proplists:get_value(App, applications(running)));
-        {{error, {already_started, _}}, _} -> ok;
-        {Result, _} -> Result
-    end.
-
-%% OTP halts the VM if a permanent application fails to start, which a second crash of the worker can cause.
-%% So the application starts as a temporary one, and this process stops the VM if it crashes later.
-keep_permanent(_, undefined) ->
-    ok;
-keep_permanent(App, Master) ->
-    proc_lib:start(erlang, apply, [fun() ->
-        group_leader(whereis(init), self()),
-        Monitor = monitor(process, Master),
-        proc_lib:init_ack(ok),
-        receive {'DOWN', Monitor, _, _, Reason} -> permanent_exited(App, Reason) end
-    end, []]).
-
-permanent_exited(App, Reason) ->
-    case Reason =:= normal orelse is_vm_stopping() of
-        true ->
-            ok;
-        false ->
-            logger:error("hermod: stopping the VM, because the permanent application ~tp has exited", [App]),
-            init:stop(1)
+-spec run_step(fun(() -> ok | {error, term()})) -> no_return().
+run_step(Action) ->
+    case hermod_dependent:is_vm_stopping() of
+        true -> exit(skipped);
+        false -> exit(Action())
     end.

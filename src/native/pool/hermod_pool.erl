@@ -21,7 +21,7 @@
     credit := pid(), output := hermod_output:output(), claims := hermod_claims:claims(),
     is_first_start := boolean(), bindings := hermod_bindings:bindings(),
     child_number := pos_integer(), worker_number => pos_integer(),
-    origin => new | pending | template
+    loss := hermod_loss:loss(), origin => new | pending | template
 }.
 
 -type state() :: starting | running | stopping.
@@ -146,6 +146,7 @@ starting(Type, Event, Data = #starting{pool = Pool, deferred = Deferred}) ->
 is_part_of_start({hermod_worker, _, Event}) -> Event =/= outdated;
 is_part_of_start({hermod_lending, _, Event}) -> Event =:= opened;
 is_part_of_start({hermod_lending, _}) -> true;
+is_part_of_start({hermod_gate, _}) -> true;
 is_part_of_start({hermod_slot, _, _}) -> true;
 is_part_of_start({hermod_setup, _, _}) -> true;
 is_part_of_start(_) -> false.
@@ -213,6 +214,7 @@ while_stopping(Type, Event, Data = #stopping{pool = Pool}) ->
     end.
 
 is_part_of_stop({hermod_lending, _}) -> true;
+is_part_of_stop({hermod_gate, _}) -> true;
 is_part_of_stop({hermod_blocks, _}) -> true;
 is_part_of_stop({caller_exited, _, _, _, _}) -> true;
 is_part_of_stop(_) -> false.

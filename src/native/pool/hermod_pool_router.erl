@@ -34,7 +34,7 @@ new(Options = #{name := Name}) ->
     Bindings = hermod_bindings:new(Options),
     Context = #{pool => self(), options => Options, guard => hermod_guard:new(Options),
                 credit => Credit, output => Output, claims => hermod_claims:new(),
-                bindings => Bindings, is_first_start => true,
+                bindings => Bindings, is_first_start => true, loss => hermod_loss:new(Options),
                 child_number => hermod_handles:child_number(Name)},
     Pool = #pool{workers = hermod_pool_workers:new(Context),
                  slots = hermod_pool_slots:new(Context),
@@ -127,6 +127,8 @@ route({hermod_setup, Subject, Event}, Pool = #pool{workers = Workers}) ->
     after_setup(hermod_pool_setup:handle(Subject, Event, Workers), Pool);
 route({hermod_dependents, Event}, Pool) ->
     tell_slots({dependents, Event}, Pool);
+route({hermod_gate, Event}, Pool) ->
+    tell_slots({dependents, {gate, Event}}, Pool);
 route({hermod_slot, Index, fill}, Pool) ->
     tell_slots({slot, Index, fill}, Pool);
 route({'EXIT', Pid, Reason}, Pool = #pool{workers = Workers}) ->
@@ -170,12 +172,12 @@ on_worker(hung, Id, Pool = #pool{workers = Workers}) ->
     hermod_pool_workers:log(warning, Text, [], Id, Workers),
     tell_slot(unfit, Id, tell_slots({lost, Id}, Pool));
 on_worker(last_call, Id, Pool) ->
-    tell_slot(last_call, Id, tell_slots({lost, Id}, Pool));
+    tell_slot(last_call, Id, tell_slots({dependents, {last_call, Id}}, Pool));
 on_worker({drain_is_over, Handles}, Id, Pool = #pool{workers = Workers}) ->
     Format = "a replaced worker can drain no longer, so its ~b handles become stale; "
              "see the option drain",
     hermod_pool_workers:log(warning, Format, [Handles], Id, Workers),
-    Pool;
+    tell_slots({dependents, {drain_is_over, Id}}, Pool);
 on_worker(Event, Id, Pool) when Event =:= outdated; Event =:= idle; Event =:= cancelled;
                                 Event =:= stuck; Event =:= recovered ->
     tell_slot(Event, Id, Pool);

@@ -18,11 +18,13 @@
 -record(slots, {
     table :: #{pos_integer() => hermod_slot:slot()},
     dependents :: hermod_pool_dependents:dependents(),
+    refuse_at :: hermod_deadline:deadline() | undefined, % set while no worker can start
     restarting = [] :: [gen_statem:from()]
 }).
 -opaque slots() :: #slots{}.
 
 -define(PAUSE_MS, 1000).
+-define(PATIENCE_MS, 5000). % how long calls wait while workers fail to start
 
 -spec new(hermod_pool:context()) -> slots().
 new(Context = #{options := Options = #{size := Size}}) ->
@@ -53,24 +55,28 @@ handle({all, Event}, Slots = #slots{table = Table}, Workers) ->
     handle_all([{slot, Index, Event} || Index <- maps:keys(Table)], Slots, Workers);
 handle({restart, From}, Slots = #slots{restarting = Restarting}, Workers) ->
     Draining = hermod_pool_workers:with_status(retired, Workers),
+    {Lost, _} = handle_all([{lost, Id} || Id <- Draining], Slots, Workers),
     Retired = lists:foldl(fun hermod_pool_workers:retire_sockets/2, Workers, Draining),
     Outdated = hermod_pool_origin:handle(outdated, Retired),
-    handle({all, restart}, Slots#slots{restarting = [From | Restarting]}, Outdated);
+    handle({all, restart}, Lost#slots{restarting = [From | Restarting]}, Outdated);
 handle(replace, Slots, Workers) ->
     Current = lists:enumerate(current(Slots)),
     Events = [{slot, Index, {unfit, Id}} || {Index, Id} <- Current, Id =/= undefined],
     handle_all(Events, Slots, Workers);
-handle({lost, Id}, Slots = #slots{dependents = Dependents}, Workers) ->
-    {Stopping, Refusing} = hermod_pool_dependents:lose(Id, Dependents, Workers),
-    {Slots#slots{dependents = Stopping}, Refusing};
+handle({lost, Id}, Slots, Workers) ->
+    {tell_dependents({lost, Id}, Slots, Workers), Workers};
 handle({exited, Id, Reason}, Slots, Workers) ->
     Index = hermod_pool_workers:slot(Id, Workers),
     Event = {exited, Id, is_bad_start(Id, Reason, Workers), erlang:monotonic_time(millisecond)},
-    {Lost, Refusing} = handle({lost, Id}, Slots, Workers),
-    handle({slot, Index, Event}, Lost, hermod_pool_workers:exited(Id, Reason, Refusing));
+    Lost = tell_dependents({exited, Id}, Slots, Workers),
+    handle({slot, Index, Event}, Lost, hermod_pool_workers:exited(Id, Reason, Workers));
 handle({dependents, Event}, Slots = #slots{dependents = Before}, Workers) ->
-    {Due, Dependents, Changed} = hermod_pool_dependents:handle(Event, Before, Workers),
-    carry_out_all(Due, Slots#slots{dependents = Dependents}, Changed).
+    {Due, Dependents} = hermod_pool_dependents:handle(Event, Before, Workers),
+    carry_out_all(Due, Slots#slots{dependents = Dependents}, Workers).
+
+tell_dependents(Event, Slots = #slots{dependents = Before}, Workers) ->
+    {[], Dependents} = hermod_pool_dependents:handle(Event, Before, Workers),
+    Slots#slots{dependents = Dependents}.
 
 handle_all([], Slots, Workers) ->
     {Slots, Workers};
@@ -105,27 +111,24 @@ carry_out({start, Role}, Index, Slots, Workers) ->
 carry_out(pause, Index, Slots, Workers) ->
     erlang:send_after(?PAUSE_MS, self(), {hermod_slot, Index, fill}),
     {Slots, Workers};
-carry_out({serve, Id}, _, Slots = #slots{dependents = Dependents}, Workers) ->
+carry_out({serve, Id}, _, Slots, Workers) ->
     case hermod_pool_workers:serve(Id, Workers) of
         {ok, Serving} ->
-            {Slots#slots{dependents = hermod_pool_dependents:start(Dependents)}, Serving};
+            {tell_dependents(served, Slots#slots{refuse_at = undefined}, Serving), Serving};
         error ->
             {Slots, Workers}
     end;
 carry_out({drain, Id}, _, Slots, Workers) ->
     {Slots, hermod_pool_workers:drain(Id, Workers)};
 carry_out({retire, Id}, _, Slots, Workers) ->
-    {Slots, hermod_pool_workers:retire(Id, Workers)};
+    {tell_dependents({retiring, Id}, Slots, Workers), hermod_pool_workers:retire(Id, Workers)};
 carry_out({end_grace, Id}, _, Slots, Workers) ->
     hermod_worker:end_grace(hermod_pool_workers:pid(Id, Workers)),
     {Slots, Workers};
 carry_out(start_failed, _, Slots, Workers) ->
-    case could_calls_hang(Slots, Workers) of
-        true ->
-            Refused = hermod_pool_workers:refuse(load_failed, Workers),
-            {Slots, hermod_pool_workers:refuse(keep, Refused)};
-        false ->
-            {Slots, Workers}
+    case could_calls_hang(Workers) of
+        true -> refuse_if_due(Slots, Workers);
+        false -> {Slots, Workers}
     end;
 carry_out({restart_failed, Id}, _, Slots, Workers) ->
     Text = "the restart has failed, so the old worker stays",
@@ -133,18 +136,31 @@ carry_out({restart_failed, Id}, _, Slots, Workers) ->
     {Slots, Workers}.
 
 %% Calls of NIFs have no timeout by default.
-could_calls_hang(#slots{dependents = Dependents}, Workers) ->
+could_calls_hang(Workers) ->
     #{nif := Nif} = hermod_pool_workers:options(Workers),
-    Nif =/= undefined
-        andalso not hermod_pool_dependents:is_stopping(Dependents)
-        andalso hermod_pool_workers:with_status(serving, Workers) =:= [].
+    Nif =/= undefined andalso hermod_pool_workers:with_status(serving, Workers) =:= [].
+
+%% A supervisor repeats a failed init/1 at once. An error for each failed start of a worker would
+%% use up its max_restarts.
+refuse_if_due(Slots = #slots{refuse_at = undefined}, Workers) ->
+    {Slots#slots{refuse_at = hermod_deadline:new(?PATIENCE_MS)}, Workers};
+refuse_if_due(Slots = #slots{refuse_at = Deadline}, Workers) ->
+    case hermod_deadline:time_left(Deadline) of
+        0 ->
+            Refused = hermod_pool_workers:refuse(load_failed, Workers),
+            Next = hermod_deadline:new(?PATIENCE_MS),
+            {Slots#slots{refuse_at = Next}, hermod_pool_workers:refuse(keep, Refused)};
+        _ ->
+            {Slots, Workers}
+    end.
 
 %% Answers the requests for a restart, unless a slot still waits for its new worker.
 -spec answer_restarts(slots()) -> slots().
 answer_restarts(Slots = #slots{restarting = []}) ->
     Slots;
 answer_restarts(Slots = #slots{restarting = Restarting, table = Table}) ->
-    case lists:any(fun hermod_slot:is_starting/1, maps:values(Table)) of
+    IsStarting = lists:any(fun hermod_slot:is_starting/1, maps:values(Table)),
+    case IsStarting orelse hermod_pool_dependents:has_deferred(Slots#slots.dependents) of
         true ->
             Slots;
         false ->

@@ -1,0 +1,235 @@
+%% Supervisors survive the loss of a worker. Those of this suite allow no restart, and their
+%% children crash on any failed call. This module is also the callback module of both.
+-module(worker_dependents_SUITE).
+-include("conformance.hrl").
+-compile([export_all, nowarn_export_all]).
+-import(stateful, [call/2, value/2]).
+
+-define(NAMES, [keeper_a, keeper_b, keeper_c, keeper_d]).
+-define(BY_MODULE, {dependents, [{module, ?MODULE}]}).
+
+all() -> [Case || target:kind() =:= hermod, Case <- cases()].
+
+cases() ->
+    [named_dependents_in_calls, modules_in_replay_calls, modules_in_streams,
+     a_crash_while_dependents_start, a_crash_while_dependents_stop,
+     the_specification_may_name_the_module, bystanders_keep_running, a_stopped_child_stays_stopped,
+     a_missing_module_is_an_error, failed_starts_do_not_fail_init,
+     a_stale_handle_means_that_the_worker_has_exited,
+     defaults_follow_crashes_and_restarts, defaults_restart_after_the_drain,
+     options_change_the_defaults].
+
+init_per_suite(Config) ->
+    unruly:load_application(),
+    Config.
+end_per_suite(_) -> ok.
+
+end_per_testcase(_, _) ->
+    _ = logger:remove_handler(unruly),
+    [gen_server:stop(Pid) || {{supervisor, Pid}, _} <- get(), is_process_alive(Pid)],
+    stateful:stop().
+
+%% ---- the supervision tree
+
+supervise(Children) ->
+    {ok, Supervisor} = supervisor:start_link(?MODULE, {supervisor, Children}),
+    put({supervisor, Supervisor}, true),
+    Supervisor.
+
+%% The start function is not this module's, so only the process shows its module.
+keeper(Name) -> keeper(Name, fun() -> value(open, []) end).
+
+keeper(Name, Open) ->
+    Arguments = [{local, Name}, ?MODULE, {keeper, Name, Open, self()}, []],
+    #{id => Name, start => {gen_server, start_link, Arguments}}.
+
+init({supervisor, Children}) ->
+    {ok, {#{intensity => 0}, Children}};
+init({keeper, Name, Open, Test}) ->
+    Document = Open(),
+    Test ! {started, Name, Document},
+    {ok, Document}.
+
+handle_cast(Fun, Document) ->
+    Fun(Document),
+    {noreply, Document}.
+
+start_keepers(Names) ->
+    Supervisor = supervise(lists:map(fun keeper/1, Names)),
+    expect_started(Names),
+    Supervisor.
+
+expect_started(Names) ->
+    [?EXPECT({started, Name, Document}, stateful:os_pid(Document)) || Name <- Names].
+
+keep_calling(Names, Call) ->
+    Test = self(),
+    Loop = fun Loop(Document) -> Call(Document), Loop(Document) end,
+    Start = fun(Document) -> Test ! calling, Loop(Document) end,
+    [gen_server:cast(Name, Start) || Name <- Names],
+    [?EXPECT(calling) || _ <- Names].
+
+crash() -> ?assertEqual({error, {exit_status, 3}}, call(quit, [3])).
+
+survive(Call, Events) ->
+    start_keepers(?NAMES),
+    [begin
+         keep_calling(?NAMES, Call),
+         Event(),
+         expect_started(?NAMES)
+     end || Event <- Events].
+
+crashes() -> lists:duplicate(4, fun crash/0).
+
+%% Returns a fun that runs Action at its Nth calls.
+at_calls(Numbers, Action) ->
+    Count = atomics:new(1, []),
+    fun() -> lists:member(atomics:add_get(Count, 1, 1), Numbers) andalso Action() end.
+
+%% ---- crashes
+
+named_dependents_in_calls(_) ->
+    ok = stateful:start(nif, [{dependents, ?NAMES}]),
+    survive(fun stateful:os_pid/1, crashes()).
+
+modules_in_replay_calls(_) ->
+    ok = stateful:start(nif, [?BY_MODULE, {replay, [quit]}]),
+    start_keepers([keeper_a]),
+    gen_server:cast(keeper_a, fun(_) -> value(quit, [3]) end),
+    expect_started([keeper_a]).
+
+%% The library has no such stream, so a healthy worker makes it raise badarg.
+modules_in_streams(_) ->
+    ok = stateful:start(typed, [?BY_MODULE]),
+    Read = fun(Document) ->
+        {ok, Stream} = hermod:stream(stateful, pages, [Document]),
+        ?assertError(badarg, hermod:next(Stream))
+    end,
+    survive(Read, crashes()).
+
+a_crash_while_dependents_start(_) ->
+    ok = stateful:start(nif, [?BY_MODULE]),
+    Crash = at_calls([2], fun() ->
+        keep_calling([keeper_a], fun stateful:os_pid/1),
+        value(quit, [3])
+    end),
+    supervise([keeper(keeper_a), keeper(keeper_b, fun() -> Crash(), value(open, []) end)]),
+    expect_started([keeper_a, keeper_b]),
+    crash(),
+    ?EXPECT({started, keeper_a, _}),
+    expect_started([keeper_a, keeper_b]).
+
+a_crash_while_dependents_stop(_) ->
+    ok = stateful:start(nif, [{dependents, [keeper_a, keeper_b]}]),
+    start_keepers([keeper_a, keeper_b]),
+    keep_calling([keeper_a], fun stateful:os_pid/1),
+    gen_server:cast(keeper_b, fun(_) -> process_flag(trap_exit, true) end),
+    keep_calling([keeper_b], fun(_) -> receive {'EXIT', _, shutdown} -> value(quit, [3]) end end),
+    stateful:restart(),
+    expect_started([keeper_a, keeper_b]).
+
+failed_starts_do_not_fail_init(_) ->
+    SetUp = at_calls([2, 3], fun() -> {error, not_yet} end),
+    ok = stateful:start(nif, [{after_start, {erlang, apply, [SetUp, []]}}]),
+    crash(),
+    start_keepers([keeper_a]).
+
+%% Until it has exited, the worker holds its locks. The wait for that ends after a second.
+a_stale_handle_means_that_the_worker_has_exited(_) ->
+    ok = stateful:start(nif, []),
+    Document = value(open, []),
+    Old = stateful:os_pid(),
+    Path = stateful:new_path(),
+    spawn_link(fun() -> value(wait, [Path]) end),
+    target:wait(fun() -> filelib:is_file(Path) end),
+    Limit = hermod_deadline:new(1000),
+    stateful:restart(),
+    {ok, _} = timer:apply_after(100, file, delete, [Path]),
+    ?assertEqual({error, stale_handle}, call(state, [[Document]])),
+    ?assert(not unruly:runs(Old) orelse hermod_deadline:time_left(Limit) =:= 0).
+
+%% ---- what is restarted
+
+%% An Agent is such a child.
+the_specification_may_name_the_module(_) ->
+    ok = stateful:start(typed, [{dependents, [{module, gen_server}]}]),
+    survive(fun stateful:os_pid/1, [fun crash/0]).
+
+bystanders_keep_running(_) ->
+    ok = stateful:start(typed, [?BY_MODULE]),
+    start_keepers([keeper_a]),
+    supervise([keeper(keeper_b, fun() -> no_call end)]),
+    Test = self(),
+    {Block, Monitor} = spawn_monitor(fun() ->
+        hermod:isolate(stateful, fun() ->
+            Supervisor = start_keepers([keeper_c]),
+            Test ! in_block,
+            ?EXPECT(leave, gen_server:stop(Supervisor))
+        end)
+    end),
+    ?EXPECT(in_block),
+    Bystanders = [whereis(keeper_b), whereis(keeper_c)],
+    crash(),
+    expect_started([keeper_a]),
+    ?assertEqual(Bystanders, [whereis(keeper_b), whereis(keeper_c)]),
+    Block ! leave,
+    ?EXPECT({'DOWN', Monitor, _, _, normal}).
+
+a_stopped_child_stays_stopped(_) ->
+    ok = stateful:start(typed, [{dependents, [keeper_a, keeper_b]}]),
+    Supervisor = start_keepers([keeper_a, keeper_b]),
+    crash(),
+    expect_started([keeper_a, keeper_b]),
+    ok = supervisor:terminate_child(Supervisor, keeper_a),
+    crash(),
+    expect_started([keeper_b]),
+    ?assertEqual(undefined, whereis(keeper_a)).
+
+a_missing_module_is_an_error(_) ->
+    Options = [{dependents, [{module, misspelt}]}],
+    ?assertError(badarg, stateful:start(typed, Options)),
+    ok = logger:add_handler(unruly, unruly, #{config => self()}),
+    ok = stateful:start(nif, Options),
+    crash(),
+    unruly:logged("dependents: misspelt is not a module"),
+    ?assertMatch({error, {load_failed, _}}, hermod_nif_libraries:activate_all()). % as at boot
+
+%% ---- the defaults of known packages
+
+start_as_package(Given) ->
+    persistent_term:put(stateful, typed),
+    Common = [{name, stateful}, {timeout, ?PATIENCE}, {start_timeout, ?PATIENCE},
+              {load, filename:join(filename:dirname(unruly:library()), "stateful.so")}],
+    {ok, Options} = hermod_options:read(Common ++ Given),
+    {ok, _} = hermod_pool:start(stateful, Options#{package_dependents := [?MODULE]}).
+
+defaults_follow_crashes_and_restarts(_) ->
+    start_as_package([{max_calls, 1 bsl 30}]),
+    survive(fun stateful:os_pid/1, [fun crash/0, fun stateful:restart/0, fun crash/0]).
+
+defaults_restart_after_the_drain(_) ->
+    start_as_package([{max_calls, 20}, {drain, 300}]),
+    start_keepers([keeper_a]),
+    Drained = hermod_deadline:new(300),
+    keep_calling([keeper_a], fun stateful:os_pid/1),
+    expect_started([keeper_a]),
+    ?assertEqual(0, hermod_deadline:time_left(Drained)).
+
+options_change_the_defaults(_) ->
+    Exqlite = fun(Given) ->
+        Module = 'Elixir.Exqlite.Sqlite3NIF',
+        Options = hermod_nif_config:options({Module, app, Given}),
+        hermod_nif_config:package_dependents(Module, Options)
+    end,
+    [?assertEqual(['Elixir.DBConnection.Connection'], Exqlite(Given))
+     || Given <- [[], [{dependents, [poller]}], [{size, 1}], [{max_memory, 1 bsl 30}]]],
+    [?assertEqual([], Exqlite(Given)) || Given <- [[{dependents, []}], [{size, 2}]]],
+    Listed = fun(Module, Given) ->
+        proplists:get_value(dependents, hermod_nif_config:options({Module, app, Given}), [])
+    end,
+    ?assertEqual([pythonx, poller], Listed('Elixir.Pythonx.NIF', [{dependents, [poller]}])),
+    ?assertEqual([], Listed('Elixir.Pythonx.NIF', [{dependents, []}])),
+    ?assertEqual([], Listed(mqtree, [])),
+    ok = application:load({application, ejabberd, []}),
+    ?assertEqual([ejabberd], Listed(mqtree, [])),
+    ok = application:unload(ejabberd).

@@ -1,0 +1,88 @@
+%% @private
+%% Delays the error of a call until its caller can safely act on it, for at most a second.
+%% The pool closes the gate for two causes:
+%%
+%%   dependents   Their supervisors have not yet been asked to stop them. If they crashed on the
+%%                error now, they would use up max_restarts.
+%%   a worker     Its handles are stale, but it has not exited yet. A caller that opened its
+%%                database again would find the file locked.
+-module(hermod_gate).
+-export([pass/4]).
+-export([new/0, close/2, open/2, handle/2]).
+-export_type([gate/0, event/0]).
+
+-type cause() :: dependents | Worker :: pos_integer().
+-type event() :: {arrived, Worker :: pos_integer() | any, ReplyTo :: reference()}
+               | {expired, cause(), reference()}.
+
+-record(gate, {
+    causes = #{} :: #{cause() => reference()},
+    held = [] :: [{Worker :: pos_integer() | any, ReplyTo :: reference()}]
+}).
+-opaque gate() :: #gate{}.
+
+-define(MAX_MS, 1000). % a supervisor or a worker may itself be waiting for the failed caller
+
+%% ---- for callers
+
+-spec pass(hermod:reason(), Worker :: pos_integer() | any, hermod_deadline:deadline(),
+           hermod_children:child()) -> ok.
+pass(Reason, Worker, Deadline, #{pool := Pool, loss := Loss}) ->
+    case is_delayed(Reason, Loss) andalso hermod_children:find(Pool) =/= undefined of
+        true -> wait(Pool, Worker, min(?MAX_MS, hermod_deadline:time_left(Deadline)));
+        false -> ok
+    end.
+
+is_delayed(stale_handle, _) -> true;
+is_delayed(restarting, _) -> true;
+is_delayed(_, none) -> false;
+is_delayed(Reason, _) -> not (lists:member(Reason, [busy, timeout, reentrant]) orelse is_starter()).
+
+%% A supervisor that calls from a start_link function has to answer before the gate can open.
+is_starter() ->
+    case get('$initial_call') of
+        {supervisor, _, _} -> true;
+        _ -> false
+    end.
+
+wait(Pool, Worker, Ms) ->
+    Alias = monitor(process, Pool, [{alias, reply_demonitor}]),
+    Pool ! {?MODULE, {arrived, Worker, Alias}},
+    receive
+        {Alias, open} -> ok;
+        {'DOWN', Alias, _, _, _} -> ok
+    after Ms ->
+        demonitor(Alias, [flush]),
+        receive {Alias, open} -> ok after 0 -> ok end
+    end.
+
+%% ---- for the pool, which passes each {hermod_gate, event()} to handle/2
+
+-spec new() -> gate().
+new() -> #gate{}.
+
+-spec close(cause(), gate()) -> gate().
+close(Cause, Gate = #gate{causes = Causes}) ->
+    Ref = make_ref(),
+    erlang:send_after(?MAX_MS, self(), {?MODULE, {expired, Cause, Ref}}),
+    Gate#gate{causes = Causes#{Cause => Ref}}.
+
+-spec open(cause(), gate()) -> gate().
+open(Cause, #gate{causes = Causes, held = Held}) ->
+    lists:foldr(fun admit/2, #gate{causes = maps:remove(Cause, Causes)}, Held).
+
+-spec handle(event(), gate()) -> gate().
+handle({arrived, Worker, Alias}, Gate) ->
+    admit({Worker, Alias}, Gate);
+handle({expired, Cause, Ref}, Gate = #gate{causes = Causes}) ->
+    case Causes of
+        #{Cause := Ref} -> open(Cause, Gate);
+        #{} -> Gate
+    end.
+
+admit({Worker, _} = Caller, Gate = #gate{causes = Causes, held = Held})
+        when is_map_key(dependents, Causes); is_map_key(Worker, Causes) ->
+    Gate#gate{held = [Caller | Held]};
+admit({_, Alias}, Gate) ->
+    Alias ! {Alias, open},
+    Gate.

@@ -1,0 +1,48 @@
+%% @private
+%% The table of the dependents that are stopping, because their worker was lost. Their calls are
+%% refused, so that they can't give old state, such as an address, to the next worker.
+%%
+%% The table holds pids, so a process that has been restarted since the loss is served.
+-module(hermod_loss).
+-export([new/1, add/2, clear/1, is_stopping/2]).
+-export_type([loss/0, member/0]).
+
+-type loss() :: ets:table() | none.
+-type member() :: pid() | {application, term()}.
+
+%% A pool without dependents has no table.
+-spec new(hermod_options:options()) -> loss().
+new(#{dependents := [], package_dependents := []}) -> none;
+new(#{}) -> ets:new(?MODULE, [public, {read_concurrency, true}]).
+
+-spec add([member()], loss()) -> true.
+add(Members, Loss) ->
+    try
+        ets:insert(Loss, [{Key} || Key <- [lost | Members]])
+    catch
+        error:badarg -> true % the pool has exited
+    end.
+
+-spec clear(loss()) -> true.
+clear(Loss) -> ets:delete_all_objects(Loss).
+
+%% Returns true for a stopping dependent, and for the processes below it.
+-spec is_stopping(pid(), loss()) -> boolean().
+is_stopping(_, none) ->
+    false;
+is_stopping(Pid, Loss) ->
+    try
+        ets:member(Loss, lost) andalso is_member(Pid, Loss)
+    catch
+        error:badarg -> false % the pool has exited
+    end.
+
+is_member(Pid, Loss) ->
+    Applications = [{application, App} || {ok, App} <- [application:get_application(Pid)]],
+    lists:any(fun(Key) -> ets:member(Loss, Key) end, Applications ++ with_ancestors(Pid)).
+
+with_ancestors(Pid) ->
+    case process_info(Pid, parent) of
+        {parent, Parent} when node(Parent) =:= node() -> [Pid | with_ancestors(Parent)];
+        _ -> [Pid]
+    end.

@@ -1,0 +1,99 @@
+%% @private
+%% Stops and starts one dependent, through its supervisor or the application controller.
+-module(hermod_dependent).
+-export([running/1, prepare_stop/1, request_stop/1, await_stop/1, start/1]).
+-export([children/1, applications/1, is_vm_stopping/0]).
+-export_type([target/0]).
+
+-type target() :: {child, Supervisor :: pid(), Id :: term()} | {application, atom()}.
+
+%% Returns the targets that nobody has stopped, each with its entries for hermod_loss.
+-spec running([target()]) -> #{target() => [hermod_loss:member()]}.
+running(Targets) ->
+    Supervisors = lists:usort([Supervisor || {child, Supervisor, _} <- Targets]),
+    Children = [{{child, Supervisor, Id}, [Pid || is_pid(Pid)]}
+                || Supervisor <- Supervisors,
+                   {Id, Pid, _, _} <- children(Supervisor),
+                   Pid =/= undefined],
+    Applications = [{Target, [Target]} || Target = {application, App} <- Targets,
+                                          lists:keymember(App, 1, applications(running))],
+    maps:with(Targets, maps:from_list(Children ++ Applications)).
+
+%% Notes the type of an application, and that the exit of its present master is expected.
+-spec prepare_stop(target()) -> ok.
+prepare_stop({child, _, _}) ->
+    ok;
+prepare_stop({application, App}) ->
+    persistent_term:put({?MODULE, stopped, App}, master(App)),
+    case proplists:get_value(App, applications(started), temporary) of
+        temporary -> ok;
+        _ -> persistent_term:put({?MODULE, App}, permanent)
+    end.
+
+%% Sends the message of supervisor:terminate_child/2 or application:stop/1, which have no
+%% asynchronous form. A supervisor counts no restart for a child that exits after this.
+-spec request_stop(target()) -> gen_server:request_id().
+request_stop({child, Supervisor, Id}) ->
+    gen_server:send_request(Supervisor, {terminate_child, Id});
+request_stop({application, App}) ->
+    gen_server:send_request(application_controller, {stop_application, App}).
+
+-spec await_stop(gen_server:request_id()) -> ok.
+await_stop(Request) ->
+    _ = gen_server:receive_response(Request, infinity),
+    ok.
+
+-spec start(target()) -> ok | {error, term()}.
+start({child, Supervisor, Id}) ->
+    try supervisor:restart_child(Supervisor, Id) of
+        {error, Reason} when Reason =/= running, Reason =/= restarting, Reason =/= not_found ->
+            {error, Reason};
+        _ ->
+            ok
+    catch
+        exit:_ -> ok % the supervisor's successor starts all its children
+    end;
+start({application, App}) ->
+    case {application:start(App, temporary), persistent_term:get({?MODULE, App}, temporary)} of
+        {ok, permanent} -> keep_permanent(App, master(App));
+        {{error, {already_started, _}}, _} -> ok;
+        {Result, _} -> Result
+    end.
+
+master(App) -> proplists:get_value(App, applications(running)).
+
+%% OTP halts the VM if a permanent application fails to start, which a second crash of the worker
+%% can cause. So the application starts as a temporary one, and this process stops the VM if it
+%% crashes later.
+keep_permanent(_, undefined) ->
+    ok;
+keep_permanent(App, Master) ->
+    proc_lib:start(erlang, apply, [fun() ->
+        group_leader(whereis(init), self()),
+        Monitor = monitor(process, Master),
+        proc_lib:init_ack(ok),
+        receive {'DOWN', Monitor, _, _, Reason} -> permanent_exited(App, Master, Reason) end
+    end, []]).
+
+permanent_exited(App, Master, Reason) ->
+    IsExpected = persistent_term:get({?MODULE, stopped, App}) =:= Master,
+    case Reason =:= normal orelse IsExpected orelse is_vm_stopping() of
+        true ->
+            ok;
+        false ->
+            Format = "hermod: stopping the VM, because the permanent application ~tp has exited",
+            logger:error(Format, [App]),
+            init:stop(1)
+    end.
+
+%% Returns a supervisor's children in the order of their start.
+-spec children(pid()) -> [{Id :: term(), pid() | atom(), Type :: atom(), [module()] | dynamic}].
+children(Supervisor) ->
+    try lists:reverse(supervisor:which_children(Supervisor)) catch exit:_ -> [] end.
+
+-spec applications(running | started | starting) -> [tuple()].
+applications(Kind) ->
+    try proplists:get_value(Kind, application:info()) catch exit:_ -> [] end.
+
+-spec is_vm_stopping() -> boolean().
+is_vm_stopping() -> element(1, init:get_status()) =:= stopping.
