@@ -41,4 +41,5 @@ name(Module, App) ->
     end.
 
 value({ok, Value}) -> Value;
-value({error, Reason}) -> erlang:error({hermod, Reason}).
+value({error, Reason}) ->
+    erlang:error({hermod, Reason}, none, hermod_failure:advice({hermod, Reason})).

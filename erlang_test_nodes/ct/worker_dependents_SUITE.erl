@@ -15,7 +15,8 @@ cases() ->
      a_crash_while_dependents_start, a_crash_while_dependents_stop,
      the_specification_may_name_the_module, bystanders_keep_running, a_stopped_child_stays_stopped,
      a_missing_module_is_an_error, failed_starts_do_not_fail_init,
-     a_stale_handle_means_that_the_worker_has_exited,
+     a_stale_handle_means_that_the_worker_has_exited, a_stale_handle_names_the_option,
+     a_lasting_failure_reaches_the_caller,
      defaults_follow_crashes_and_restarts, defaults_restart_after_the_drain,
      options_change_the_defaults].
 
@@ -147,6 +148,24 @@ a_stale_handle_means_that_the_worker_has_exited(_) ->
     {ok, _} = timer:apply_after(100, file, delete, [Path]),
     ?assertEqual({error, stale_handle}, call(state, [[Document]])),
     ?assert(not unruly:runs(Old) orelse hermod_deadline:time_left(Limit) =:= 0).
+
+a_stale_handle_names_the_option(_) ->
+    ok = stateful:start(nif, []),
+    Document = value(open, []),
+    crash(),
+    Text = try
+        stateful_nif:state([Document])
+    catch
+        error:Exception when is_map(Exception) -> 'Elixir.Exception':message(Exception);
+        error:Reason:Stack -> erl_error:format_exception(error, Reason, Stack)
+    end,
+    ?assertNotEqual(nomatch, string:find(Text, "option dependents")).
+
+a_lasting_failure_reaches_the_caller(_) ->
+    SetUp = at_calls(lists:seq(2, 1000), fun() -> {error, never} end),
+    ok = stateful:start(nif, [{after_start, {erlang, apply, [SetUp, []]}}]),
+    crash(),
+    ?assertEqual({error, load_failed}, call(open, [])).
 
 %% ---- what is restarted
 

@@ -138,4 +138,5 @@ raise(Reason, Module, Function, Arguments) ->
               reason => Reason, os_pid => hermod_crash:take_os_pid(Reason)};
         {error, _} -> {hermod, Reason}
     end,
-    erlang:raise(error, Exception, [{Module, Function, Arity, []} | hermod_failure:callers()]).
+    Frame = {Module, Function, Arity, hermod_failure:advice(Exception)},
+    erlang:raise(error, Exception, [Frame | hermod_failure:callers()]).

@@ -1,7 +1,7 @@
 %% @private
 %% Raises the failure of a native function in its caller, with the explanations that the shells and Elixir print (EEP 54).
 -module(hermod_failure).
--export([raise/5, blame_result/5, blame_arguments/3, blame_limit/4, callers/0, format_error/2]).
+-export([raise/5, blame_result/5, blame_arguments/3, blame_limit/4, advice/1, callers/0, format_error/2]).
 
 %% Raises an error from a worker. Reasons that begin with hermod_ come from typed functions (c_src/otp/typed/call.c).
 -spec raise(Reason :: term(), Stack :: term(), module(), atom(), [term()]) -> no_return().
@@ -68,6 +68,16 @@ blame_arguments(Module, Function, Arguments) ->
 -spec blame_limit(unicode:chardata(), module(), atom(), [term()]) -> no_return().
 blame_limit(Text, Module, Function, Arguments) ->
     explained(system_limit, #{cause => #{general => unicode:characters_to_binary(Text)}}, Module, Function, length(Arguments)).
+
+%% Returns the location of a stack frame that explains this exception.
+%% Hermod.Error has its own text.
+-spec advice(term()) -> [{error_info, #{module := module(), cause := map()}}].
+advice({hermod, stale_handle}) ->
+    Text = <<"this handle belongs to a worker that has ended; "
+             "if a supervised process keeps it, list that process in the option dependents">>,
+    [{error_info, #{module => ?MODULE, cause => #{general => Text}}}];
+advice(_) ->
+    [].
 
 %% Returns the caller's stack trace without Hermod's own functions.
 -spec callers() -> erlang:stacktrace().
