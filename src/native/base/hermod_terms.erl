@@ -42,9 +42,19 @@ any_id(_, _) -> false.
 
 %% Also replaces the ids that funs have captured.
 -spec map_ids(fun((id()) -> id()), term()) -> term().
-map_ids(Replace, Term) ->
-    {Replaced, _} = mapfold(ids, Replace, [], Term),
-    Replaced.
+map_ids(Replace, Id) when is_pid(Id); is_port(Id); is_reference(Id) ->
+    Replace(Id);
+map_ids(Replace, [Head | Tail]) ->
+    [map_ids(Replace, Head) | map_ids(Replace, Tail)];
+map_ids(Replace, Tuple) when is_tuple(Tuple) ->
+    list_to_tuple(map_ids(Replace, tuple_to_list(Tuple)));
+map_ids(Replace, Map) when is_map(Map) ->
+    maps:from_list(map_ids(Replace, maps:to_list(Map)));
+map_ids(Replace, Fun) when is_function(Fun) ->
+    Old = captured(Fun),
+    with_captured(Fun, Old, map_ids(Replace, Old));
+map_ids(_, Term) ->
+    Term.
 
 -spec captured(function()) -> [term()].
 captured(Fun) ->
@@ -86,11 +96,6 @@ mapfold(pids, Fun, Acc, Pid) when is_pid(Pid) ->
     Fun(Pid, Acc);
 mapfold(pids, Fun, Acc, {Pid, [Kind | Reference]} = From) when is_pid(Pid), is_atom(Kind), is_reference(Reference) ->
     Fun(From, Acc);
-mapfold(ids, Fun, Acc, Id) when is_pid(Id); is_port(Id); is_reference(Id) ->
-    {Fun(Id), Acc};
-mapfold(ids, Fun, Acc, Closure) when is_function(Closure) ->
-    Old = captured(Closure),
-    {with_captured(Closure, Old, map_ids(Fun, Old)), Acc};
 mapfold(What, Fun, Acc, [_ | _] = List) ->
     mapfold_list(What, Fun, Acc, List, []);
 mapfold(What, Fun, Acc, Tuple) when is_tuple(Tuple) ->
