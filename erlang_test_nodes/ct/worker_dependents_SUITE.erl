@@ -18,7 +18,7 @@ cases() ->
      a_stale_handle_means_that_the_worker_has_exited, a_stale_handle_names_the_option,
      a_lasting_failure_reaches_the_caller,
      defaults_follow_crashes_and_restarts, defaults_restart_after_the_drain,
-     options_change_the_defaults].
+     defaults_follow_a_draining_worker, options_change_the_defaults].
 
 init_per_suite(Config) ->
     unruly:load_application(),
@@ -233,6 +233,18 @@ defaults_restart_after_the_drain(_) ->
     keep_calling([keeper_a], fun stateful:os_pid/1),
     expect_started([keeper_a]),
     ?assertEqual(0, hermod_deadline:time_left(Drained)).
+
+defaults_follow_a_draining_worker(_) ->
+    start_as_package([{max_calls, 20}, {drain, 10 * ?PATIENCE}]),
+    start_keepers([keeper_a]),
+    Kill = fun(OsPid) -> os:cmd("kill -9 " ++ integer_to_list(OsPid)) end,
+    [begin
+         keep_calling([keeper_a], fun stateful:os_pid/1),
+         target:wait(fun() -> map_get(draining, stateful:info()) =/= [] end),
+         #{draining := [#{os_pid := OsPid}]} = stateful:info(),
+         End(OsPid),
+         expect_started([keeper_a])
+     end || End <- [Kill, Kill, fun(_) -> stateful:restart() end]].
 
 options_change_the_defaults(_) ->
     Exqlite = fun(Given) ->

@@ -362,7 +362,11 @@ check_drain(Number, Lending = #lending{roster = Roster, sockets = Sockets}) ->
             notify(idle, Number),
             Lending#lending{roster = Checked};
         {over, 0} ->
-            set_status(Number, retired, Lending);
+            #{connection := Connection} = hermod_roster:route(Number, Roster),
+            case is_process_alive(Connection) of
+                true -> set_status(Number, retired, Lending);
+                false -> Lending % a crash has taken the handles, so its exit has to count as a loss
+            end;
         {over, Handles} ->
             notify({drain_is_over, Handles}, Number),
             set_status(Number, retired, Lending)

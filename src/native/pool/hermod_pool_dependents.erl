@@ -14,8 +14,10 @@
 -type workers() :: hermod_pool_workers:workers().
 -type deferred() :: {hermod_slot:effect(), Slot :: pos_integer()}.
 -type event() ::
-    {lost | last_call | drain_is_over | retiring | exited, hermod_pool_workers:id()}
+    {lost | hung | last_call | drain_is_over | retiring | exited, hermod_pool_workers:id()}
+  | {restart, Replaced :: hermod_pool_workers:id()}
   | served
+  | no_successor
   | resume
   | {asked | stopped, hermod_dependents:request()}
   | {gate, hermod_gate:event()}
@@ -87,8 +89,22 @@ handle(Event, Dependents, Workers) ->
     {[], update(Event, Dependents, Workers)}.
 
 update({lost, Id}, Dependents, Workers) ->
-    IsDraining = hermod_lending:status(Id, hermod_pool_workers:lending(Workers)) =:= draining,
-    case IsDraining orelse is_serving(Id, Workers) of
+    case is_draining(Id, Workers) orelse is_serving(Id, Workers) of
+        true -> lose(leave(Id, Dependents, Workers), Workers);
+        false -> Dependents
+    end;
+update({restart, Id}, Dependents, Workers) -> % the current worker is about to leave too
+    case is_draining(Id, Workers) of
+        true -> update({lost, Id}, Dependents#dependents{has_worker = false}, Workers);
+        false -> Dependents
+    end;
+update(no_successor, Dependents, Workers) ->
+    case hermod_pool_workers:with_status(serving, Workers) of
+        [] -> Dependents;
+        _ -> update(served, Dependents, Workers)
+    end;
+update({hung, Id}, Dependents, Workers) ->
+    case is_integer(hermod_pool_workers:slot(Id, Workers)) of
         true -> lose(leave(Id, Dependents, Workers), Workers);
         false -> Dependents
     end;
@@ -149,6 +165,9 @@ close_gate(Cause, Dependents = #dependents{gate = Gate}) ->
 
 open_gate(Cause, Dependents = #dependents{gate = Gate}) ->
     Dependents#dependents{gate = hermod_gate:open(Cause, Gate)}.
+
+is_draining(Id, Workers) ->
+    hermod_lending:status(Id, hermod_pool_workers:lending(Workers)) =:= draining.
 
 is_serving(Id, Workers) -> hermod_pool_workers:status(Id, Workers) =:= serving.
 

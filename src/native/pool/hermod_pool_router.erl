@@ -170,7 +170,7 @@ on_worker(hung, Id, Pool = #pool{workers = Workers}) ->
     Text = "a worker is replaced, because calls of exited processes hold all its threads "
            "of one kind",
     hermod_pool_workers:log(warning, Text, [], Id, Workers),
-    tell_slot(unfit, Id, tell_slots({lost, Id}, Pool));
+    tell_slot(unfit, Id, tell_slots({dependents, {hung, Id}}, Pool));
 on_worker(last_call, Id, Pool) ->
     tell_slot(last_call, Id, tell_slots({dependents, {last_call, Id}}, Pool));
 on_worker({drain_is_over, Handles}, Id, Pool = #pool{workers = Workers}) ->

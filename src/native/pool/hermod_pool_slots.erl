@@ -11,7 +11,6 @@
   | {all, fill | restart}
   | {restart, gen_statem:from()}
   | replace                         % all current workers are unfit
-  | {lost, id()}                    % the worker can serve no longer
   | {exited, id(), Reason :: term()}
   | {dependents, hermod_pool_dependents:event()}.
 
@@ -55,7 +54,8 @@ handle({all, Event}, Slots = #slots{table = Table}, Workers) ->
     handle_all([{slot, Index, Event} || Index <- maps:keys(Table)], Slots, Workers);
 handle({restart, From}, Slots = #slots{restarting = Restarting}, Workers) ->
     Draining = hermod_pool_workers:with_status(retired, Workers),
-    {Lost, _} = handle_all([{lost, Id} || Id <- Draining], Slots, Workers),
+    Lose = fun(Id, Before) -> tell_dependents({restart, Id}, Before, Workers) end,
+    Lost = lists:foldl(Lose, Slots, Draining),
     Retired = lists:foldl(fun hermod_pool_workers:retire_sockets/2, Workers, Draining),
     Outdated = hermod_pool_origin:handle(outdated, Retired),
     handle({all, restart}, Lost#slots{restarting = [From | Restarting]}, Outdated);
@@ -63,8 +63,6 @@ handle(replace, Slots, Workers) ->
     Current = lists:enumerate(current(Slots)),
     Events = [{slot, Index, {unfit, Id}} || {Index, Id} <- Current, Id =/= undefined],
     handle_all(Events, Slots, Workers);
-handle({lost, Id}, Slots, Workers) ->
-    {tell_dependents({lost, Id}, Slots, Workers), Workers};
 handle({exited, Id, Reason}, Slots, Workers) ->
     Index = hermod_pool_workers:slot(Id, Workers),
     Event = {exited, Id, is_bad_start(Id, Reason, Workers), erlang:monotonic_time(millisecond)},
@@ -106,7 +104,7 @@ carry_out({start, Role}, Index, Slots, Workers) ->
     Options = hermod_pool_workers:options(Workers),
     case hermod_pool_origin:start_worker(Id, Index, Options, Workers) of
         {ok, Started} -> handle({slot, Index, {started, Role, Id}}, Slots, Started);
-        error -> carry_out(pause, Index, Slots, Workers)
+        error -> carry_out(pause, Index, tell_dependents(no_successor, Slots, Workers), Workers)
     end;
 carry_out(pause, Index, Slots, Workers) ->
     erlang:send_after(?PAUSE_MS, self(), {hermod_slot, Index, fill}),
@@ -133,7 +131,7 @@ carry_out(start_failed, _, Slots, Workers) ->
 carry_out({restart_failed, Id}, _, Slots, Workers) ->
     Text = "the restart has failed, so the old worker stays",
     hermod_pool_workers:log(error, Text, [], Id, Workers),
-    {Slots, Workers}.
+    {tell_dependents(no_successor, Slots, Workers), Workers}.
 
 %% Calls of NIFs have no timeout by default.
 could_calls_hang(Workers) ->
