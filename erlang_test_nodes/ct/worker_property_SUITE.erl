@@ -137,7 +137,9 @@ check_step(Step = {Id, Action}, Run = #run{top = Top, actors = Actors, done = Do
         ?assert(is_process_alive(Top)),
         Next#run{done = [Step | Done]}
     catch
-        error:Why -> throw({{Why, {top_supervisor_lives, is_process_alive(Top)}}, [Step | Done]})
+        _:Reason:Stack ->
+            Why = #{reason => Reason, stack => Stack, is_top_alive => is_process_alive(Top)},
+            throw({Why, [Step | Done]})
     end.
 
 act({start, Starter, Id}, Actor, Run = #run{tasks = Tasks, actors = Actors}) ->
@@ -180,7 +182,8 @@ act(restart, _, Run) ->
     ok = stateful:restart(),
     target:wait(fun() -> not lists:any(fun unruly:runs/1, Before) end),
     Run;
-act({ask_owners, History}, _, Run) ->
+act({ask_owners, History}, _, Run = #run{top = Top}) ->
+    _ = supervisor:count_children(Top), % waits for the stops that the last crash has requested
     States = [await_owner(Name, Run) || Name <- ?OWNERS],
     lists:foldl(fun(State, Acc) -> check_state(State, shared, History, Acc) end, Run, States).
 
@@ -198,7 +201,9 @@ await_owner(Name, #run{top = Top}) ->
         State =/= down andalso {true, State}
     end).
 
-shared_workers() -> [OsPid || #{os_pid := OsPid} <- maps:get(programs, stateful:info())].
+%% A worker that is starting may have no OS pid yet.
+shared_workers() ->
+    [OsPid || #{os_pid := OsPid} <- maps:get(programs, stateful:info()), is_integer(OsPid)].
 
 workers_of(Scope, #run{workers = Workers}) ->
     [OsPid || {OsPid, Served} <- maps:to_list(Workers), Served =:= Scope].
