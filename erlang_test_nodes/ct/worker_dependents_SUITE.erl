@@ -12,6 +12,7 @@ all() -> [Case || target:kind() =:= hermod, Case <- cases()].
 
 cases() ->
     [named_dependents_in_calls, modules_in_replay_calls, modules_in_streams,
+     a_stream_or_a_replay_call_makes_a_user,
      a_crash_while_dependents_start, a_crash_while_dependents_stop,
      the_specification_may_name_the_module, bystanders_keep_running, a_stopped_child_stays_stopped,
      a_missing_module_is_an_error, failed_starts_do_not_fail_init,
@@ -107,6 +108,18 @@ modules_in_streams(_) ->
         ?assertError(badarg, hermod:next(Stream))
     end,
     survive(Read, crashes()).
+
+a_stream_or_a_replay_call_makes_a_user(_) ->
+    ok = stateful:start(typed, [?BY_MODULE, {replay, [open]}]),
+    Read = fun() ->
+        {ok, Stream} = hermod:stream(stateful, pages, []),
+        ?assertError(badarg, hermod:next(Stream))
+    end,
+    supervise([keeper(keeper_a)]),
+    supervise([keeper(keeper_b, Read)]),
+    [?EXPECT({started, Name, _}) || Name <- [keeper_a, keeper_b]],
+    crash(),
+    [?EXPECT({started, Name, _}) || Name <- [keeper_a, keeper_b]].
 
 a_crash_while_dependents_start(_) ->
     ok = stateful:start(nif, [?BY_MODULE]),

@@ -8,7 +8,7 @@
 %% A claim is one row, so the pool can clean up after a caller that was killed between any two steps.
 -module(hermod_claims).
 -export([new/0, claim/2, release/2, count/1, all/1, pass_turn/2]).
--export([new_loan/2, find/2, callers/1]).
+-export([new_loan/2, find/2, callers/1, note_caller/1]).
 -export([list/2, offer/3, insert/3, is_claimed/2, is_offered/2, take/2, forget_caller/2, in_turn/2]).
 -export_type([claims/0, claim/0, loan/0, key/0, class/0]).
 
@@ -54,6 +54,15 @@ claim(Call = #{worker := Worker, class := Class, kind := Kind},
         end
     catch
         error:badarg -> none % the pool has exited
+    end.
+
+%% Lists this process among the callers, although another process makes its call.
+-spec note_caller(claims()) -> ok.
+note_caller(Claims) ->
+    try last_socket(Claims) of
+        _ -> ok
+    catch
+        error:badarg -> ok % the pool has exited
     end.
 
 last_socket(#claims{pool = Pool, callers = Callers}) ->

@@ -27,7 +27,8 @@ call(Child = #{number := Number, bindings := Bindings, module := Module}, Functi
     end.
 
 %% Another process makes the call, so that a killed caller can't leave a setting in only one worker.
-run(Child, Call, Request) ->
+run(Child = #{claims := Claims}, Call, Request) ->
+    hermod_claims:note_caller(Claims),
     Alias = alias([reply]),
     {_, Monitor} = spawn_monitor(fun() -> Alias ! {Alias, run_and_record(Child, Call, Request)} end),
     receive

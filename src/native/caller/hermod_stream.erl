@@ -25,6 +25,7 @@ open(Child = #{module := Module, max_unread := MaxBytes}, Function, Arguments, T
     start_span(Child, Stream),
     try hermod_call:prepare(Child, exported_name(Function), Sent, Timeout, stream) of
         {ok, Request} ->
+            hermod_claims:note_caller(map_get(claims, Child)),
             Token = hermod_weak:new(Stream#stream.token),
             Buffer = hermod_stream_buffer:start(Request, MaxBytes, Token),
             {ok, Stream#stream{buffer = Buffer, timeout = hermod_call:timeout(Request)}};
