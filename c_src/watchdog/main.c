@@ -61,7 +61,7 @@ struct watchdog {
     struct memory_watch memory;
     int64_t next_growth_ms;
     bool is_ready, has_crashed, ignores_sigterm;
-    bool is_template, may_have_forks;
+    bool is_template, is_unfit, may_have_forks;
     unsigned frames;
 };
 
@@ -223,6 +223,17 @@ static void pass_growth(struct watchdog *watchdog) {
     report_text(stdout, REPORT_GROWN, "", 0);
 }
 
+static void on_template_line(struct watchdog *watchdog, const char *text, size_t size) {
+    static const char reason[] = "the library has left a socket open, which the sandbox cannot confine";
+    if (watchdog->sandbox && is_line(text, size, WATCHDOG_HAS_SOCKET)) {
+        watchdog->is_unfit = true;
+        report_text(stdout, REPORT_UNFIT, reason, sizeof reason - 1);
+        return;
+    }
+    watchdog->may_have_forks = pass_rest(text, size, WATCHDOG_TEMPLATE, REPORT_FROZEN);
+    watchdog->is_unfit = pass_rest(text, size, WATCHDOG_NO_TEMPLATE, REPORT_UNFIT);
+}
+
 /* Native code may write to this socket by mistake, so all other lines are skipped. */
 static void on_control_line(void *arg, const char *text, size_t size, bool is_cut) {
     struct watchdog *watchdog = arg;
@@ -237,9 +248,8 @@ static void on_control_line(void *arg, const char *text, size_t size, bool is_cu
     } else if (watchdog->has_crashed && watchdog->frames < MAX_FRAMES) {
         watchdog->frames++;
         report_text(stdout, REPORT_FRAME, text, size);
-    } else if (watchdog->is_template && !watchdog->may_have_forks) {
-        watchdog->may_have_forks = pass_rest(text, size, WATCHDOG_TEMPLATE, REPORT_FROZEN);
-        pass_rest(text, size, WATCHDOG_NO_TEMPLATE, REPORT_UNFIT);
+    } else if (watchdog->is_template && !watchdog->may_have_forks && !watchdog->is_unfit) {
+        on_template_line(watchdog, text, size);
     }
 }
 

@@ -2,6 +2,7 @@
  * A watchdog has to be its worker's parent. So the template starts a process that first forks the worker, and then
  * runs hermod-watchdog. That process comes from vfork, so the page tables are copied only once.
  */
+#include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
@@ -19,6 +20,7 @@
 #include "worker/template.h"
 
 enum { THREAD_EXIT_MS = 200, RETRY_MS = 10, EXIT_CANNOT_RUN = 127 };
+enum { TEMPLATE_SOCKETS = 2, FORK_SOCKETS = 2 }; /* the control socket, and the listener or the start socket */
 enum { WATCHDOG_END, FORK_END };
 
 /* What connects a fork's watchdog to the VM and to the fork. A descriptor that is not open is -1. */
@@ -55,6 +57,21 @@ static bool has_descendants(void) {
     return child == 0;
 }
 
+/* A sandbox forbids new sockets, but an open one can send to any address. Returns -1 on failure. */
+static int count_sockets(void) {
+    DIR *descriptors = opendir("/proc/self/fd");
+    if (!descriptors)
+        return -1;
+    int count = 0;
+    for (const struct dirent *entry; (entry = readdir(descriptors));) {
+        struct stat file;
+        if (entry->d_name[0] != '.' && fstat((int)strtol(entry->d_name, NULL, 10), &file) == 0)
+            count += S_ISSOCK(file.st_mode);
+    }
+    closedir(descriptors);
+    return count;
+}
+
 /* The kernel chooses an abstract name of five hexadecimal digits: unix(7). */
 static bool template_listen(struct sockaddr_un *address) {
     socklen_t size = sizeof *address;
@@ -79,6 +96,8 @@ static void template_begin(void) {
         template_refuse("the library has started a process");
     if (!template_listen(&address))
         template_refuse("the template cannot open a socket");
+    if (count_sockets() != TEMPLATE_SOCKETS)
+        child_life_report(WATCHDOG_HAS_SOCKET, "");
     fflush(NULL); /* otherwise each fork would write what is buffered */
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, &template.signal_mask);
@@ -150,11 +169,16 @@ static __attribute__((noinline)) bool template_fork(const struct channels *chann
 
 /* ---- in the fork ---- */
 
-/* Takes the socket. A library's pthread_atfork handler may have started a thread, which the sandbox would miss. */
+/* Takes the socket. The sandbox would miss a thread or a socket from a library's pthread_atfork handler. */
 static bool fork_enter_sandbox(int start) {
-    if (has_one_thread())
+    const char *problem = NULL;
+    if (!has_one_thread())
+        problem = "starts a thread";
+    else if (count_sockets() != FORK_SOCKETS)
+        problem = "opens a socket";
+    if (!problem)
         return prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && sandbox_enter_from(start);
-    fputs("hermod: the library starts a thread in each fork, so it cannot have both fork and sandbox\n", stderr);
+    fprintf(stderr, "hermod: the library %s in each fork, so it cannot have both fork and sandbox\n", problem);
     return false;
 }
 

@@ -11,7 +11,7 @@ all() ->
     case {target:kind(), os:type() =:= {unix, linux} andalso os:getenv("HERMOD_VARIANT") =/= "portable"} of
         {hermod, true} -> [forks_share_only_the_set_up, a_fork_is_watched, a_fork_has_its_own_sandbox,
                            forks_outlive_their_template, forks_end_with_the_vm, only_the_vm_gets_a_fork,
-                           threads_and_processes_prevent_forks];
+                           threads_and_processes_prevent_forks, no_socket_enters_a_sandbox];
         {hermod, false} -> [this_build_starts_workers_anew];
         {beam, _} -> []
     end.
@@ -169,6 +169,24 @@ ask_in_vain() ->
 threads_and_processes_prevent_forks(_) ->
     starts_anew([{env, [{"WITH_THREAD", "1"}]}], "has started threads"),
     starts_anew([{env, [{"WITH_PROCESS", "1"}]}], "has started a process").
+
+no_socket_enters_a_sandbox(_) ->
+    WithSocket = {env, [{"WITH_SOCKET", "1"}]},
+    each([[WithSocket]], fun(Child) ->
+        ?assertEqual(1, act(Child, has_socket)),
+        ?assertNotEqual(act(Child, set_up_by), act(Child, os_pid))
+    end),
+    each([[WithSocket | Sandbox] || Sandbox <- sandboxes()], fun(Child) ->
+        logged("has left a socket open"),
+        ?assertEqual(0, act(Child, has_socket))
+    end),
+    process_flag(trap_exit, true),
+    [try
+         ?assertError(_, start(unruly, [{env, [{"WITH_SOCKET_IN_FORK", "1"}]} | Sandbox])),
+         logged("opens a socket in each fork")
+     after
+         stop(unruly)
+     end || Sandbox <- sandboxes()].
 
 this_build_starts_workers_anew(_) -> starts_anew([], "build for Linux").
 

@@ -5,11 +5,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 enum { MODEL_BYTES = 16 << 20 };
 
-static int set_up_by, counter;
+static int set_up_by, counter, udp = -1;
 static char *volatile model;
 
 static void *hang(void *unused) {
@@ -24,10 +25,18 @@ static void fill_model(void) {
         memset(model, 1, MODEL_BYTES);
 }
 
+static void open_socket(void) {
+    udp = socket(AF_INET, SOCK_DGRAM, 0);
+}
+
 static void set_up(void) {
     pthread_t thread;
     set_up_by = getpid();
     fill_model();
+    if (getenv("WITH_SOCKET"))
+        open_socket();
+    if (getenv("WITH_SOCKET_IN_FORK"))
+        pthread_atfork(NULL, NULL, open_socket);
     if (getenv("WITH_THREAD"))
         pthread_create(&thread, NULL, hang, NULL);
     if (getenv("WITH_PROCESS") && fork() == 0)
@@ -44,6 +53,8 @@ static int perform(const char *what) {
         return ++counter;
     if (strcmp(what, "has_path") == 0)
         return getenv("PATH") != NULL;
+    if (strcmp(what, "has_socket") == 0)
+        return udp >= 0;
     if (strcmp(what, "print") == 0)
         return printf("printed by %d\n", (int)getpid());
     if (strcmp(what, "abort") == 0)
