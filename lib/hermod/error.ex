@@ -45,7 +45,7 @@ defmodule Hermod.Error do
   defp explain(:busy),
     do:
       "no worker was free in time, so the call did not start; raise the option size for more workers, " <>
-        "or the option timeout to wait longer"
+        "or the option timeout to wait longer; if the system refused to start a worker, the log says so"
 
   defp explain(:closed), do: "this handle is closed"
 

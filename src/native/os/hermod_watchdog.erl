@@ -66,11 +66,22 @@ read({tcp, Port, Line}, Watchdog = #watchdog{port = Port}) ->
 read({tcp_closed, Port}, Watchdog = #watchdog{port = Port, os_pid = 0}) -> {not_forked, Watchdog};
 %% The watchdog itself has failed or was killed. Its worker notices that and kills itself.
 read({Port, {exit_status, Status}}, Watchdog = #watchdog{port = Port}) when Status =< 128 -> {{ended, {exit_status, Status}}, Watchdog};
-read({Port, {exit_status, 128 + 15}}, Watchdog = #watchdog{port = Port}) -> {{ended, {signal, sigterm}}, Watchdog};
-read({Port, {exit_status, _}}, Watchdog = #watchdog{port = Port}) -> {{ended, {signal, sigkill}}, Watchdog};
+read({Port, {exit_status, Status}}, Watchdog = #watchdog{port = Port}) ->
+    killed(Status - 128, os:type(), Watchdog);
 read({tcp_closed, Port}, Watchdog = #watchdog{port = Port}) -> {{ended, {signal, sigkill}}, Watchdog};
 read({'EXIT', Port, _}, Watchdog = #watchdog{port = Port}) -> {{ended, {signal, sigkill}}, Watchdog};
 read(_, _) -> unknown.
+
+killed(9, _, Watchdog) ->
+    {{ended, {signal, sigkill}}, Watchdog};
+killed(15, _, Watchdog) ->
+    {{ended, {signal, sigterm}}, Watchdog};
+killed(31, {unix, linux}, Watchdog) ->
+    Line = <<"hermod-watchdog was killed by a system call filter, such as SystemCallFilter=">>,
+    {{ended, {signal, sigsys}}, remember(Line, Watchdog)};
+killed(Signal, _, Watchdog) ->
+    Line = <<"hermod-watchdog was killed by signal ", (integer_to_binary(Signal))/binary>>,
+    {{ended, {signal, sigkill}}, remember(Line, Watchdog)}.
 
 report(?REPORT($P, Number), Watchdog) ->
     OsPid = binary_to_integer(Number),

@@ -310,6 +310,12 @@ on_watchdog({out_of_memory, Bytes}, State, Data) ->
 on_watchdog({ended, {signal, sigterm}}, starting, Data = #data{retries = Retries}) when Retries > 0 ->
     hermod_watchdog:close(Data#data.watchdog),
     start_without_template(Data#data{retries = Retries - 1});
+on_watchdog({ended, {signal, sigsys} = Status}, starting,
+            Data = #data{context = #{options := #{sandbox := #{}}}}) ->
+    Problem = <<"a system call filter has killed a starting worker with SIGSYS; "
+                "a sandbox needs this line in a systemd unit: SystemCallFilter=seccomp "
+                "landlock_create_ruleset landlock_add_rule landlock_restrict_self">>,
+    ended(Status, Data#data{why = {sandbox, Problem}});
 on_watchdog({ended, Status}, _, Data = #data{why = disconnected, connection = Connection})
         when Status =/= {signal, sigkill}, is_pid(Connection) -> % it had exited by itself, and the report was late
     ended(Status, Data#data{why = undefined});
@@ -421,7 +427,12 @@ with_memory_hint(Why, _) ->
     Why.
 
 report_end(Data = #data{watchdog = Watchdog, why = Why, status = Status}) ->
+    HasStarted = os_pid(Data) =/= 0,
     case Why of
+        undefined when not HasStarted ->
+            Lines = hermod_watchdog:last_lines(Watchdog),
+            report_no_start(lists:join("; ", [hermod_report:cause(Status) | Lines]), Data);
+        {sandbox, Problem} when not HasStarted -> report_no_start(Problem, Data);
         undefined -> hermod_watchdog:log_crash(Watchdog, Status, #{calls => calls(Data), sandbox => sandbox(Data)});
         replaced -> ok;
         finished -> ok;
@@ -435,6 +446,9 @@ report_end(Data = #data{watchdog = Watchdog, why = Why, status = Status}) ->
         template -> ok;
         _ -> hermod_telemetry:worker_stopped(option(name, Data), os_pid(Data), Reason)
     end.
+
+report_no_start(Text, #data{context = #{output := Output}}) ->
+    hermod_output:event(Output, 0, error, "a worker cannot be started: ~ts", [Text]).
 
 report_kill(Text, Data = #data{context = #{output := Output}}) ->
     Event = {event, warning, "the worker (~b) was ended: ~ts", [os_pid(Data), Text], calls(Data)},

@@ -14,7 +14,19 @@ start_error(Reason) -> Reason.
 %% For a block whose worker has failed to start.
 -spec block_error(term()) -> hermod:reason().
 block_error({shutdown, #{why := Why}}) when element(1, Why) =:= sandbox; Why =:= out_of_memory -> Why;
+block_error({shutdown, #{why := {cannot_start, Reason}}})
+        when Reason =:= eagain; Reason =:= emfile; Reason =:= enfile; Reason =:= system_limit ->
+    busy;
+block_error({shutdown, #{why := undefined, status := {exit_status, _}, last_lines := Lines}}) ->
+    case lists:any(fun is_out_of_pids/1, Lines) of
+        true -> busy;
+        false -> load_failed
+    end;
 block_error(_) -> load_failed.
+
+%% Hermod's programs print this before they exit, if the system refuses them a process or a thread.
+is_out_of_pids(Line) ->
+    re:run(Line, "^hermod[a-z -]*: .*: Resource temporarily unavailable$") =/= nomatch.
 
 %% For the calls that were running.
 -spec call_error(term()) -> hermod:reason().
