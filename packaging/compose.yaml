@@ -1,10 +1,10 @@
 # Runs iex in one container and Hermod in another. The nodes connect automatically:
 #
-#     docker compose -f packaging/compose.yaml up -d
+#     docker compose -p multinode -f packaging/compose.yaml up -d
 #     docker attach multinode-node1-1             # iex; `:erlang.nodes' shows the Hermod node. Ctrl-P Ctrl-Q detaches
 #
+# With docker-compose 1, the container is called multinode_node1_1.
 # To run your own application, mount its folder in node1 and use `iex ... -S mix'.
-name: multinode
 services:
   node1:
     image: ${ELIXIR_IMAGE:-docker.io/library/elixir:1.18}
