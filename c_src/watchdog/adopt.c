@@ -38,13 +38,14 @@ bool adoption_read(struct adoption *adoption, const char *numbers) {
     return true;
 }
 
-bool adoption_name(const struct adoption *adoption, char *const *command, bool has_sandbox) {
+bool adoption_name(const struct adoption *adoption, char *const *command, bool has_sandbox, const char *temporary) {
     struct fork_identity identity = {.has_sandbox = has_sandbox};
     struct timeval limit = {.tv_sec = START_SECONDS};
     if (!command[1] || strlen(command[0]) >= sizeof identity.listen || strlen(command[1]) >= sizeof identity.cookie)
         return false;
     strcpy(identity.listen, command[0]);
     strcpy(identity.cookie, command[1]);
+    snprintf(identity.temporary, sizeof identity.temporary, "%s", temporary);
     setsockopt(adoption->start, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
     (void)!write(adoption->start, &identity, sizeof identity); /* if the fork has died, that is reported next */
     return true;

@@ -20,6 +20,6 @@ struct adoption {
 /* Waits for the VM's arguments. Returns false if they or the numbers are malformed. */
 bool adoption_read(struct adoption *adoption, const char *numbers);
 /* Sends the fork its identity. Returns false if `command` is no address and cookie. */
-bool adoption_name(const struct adoption *adoption, char *const *command, bool has_sandbox);
+bool adoption_name(const struct adoption *adoption, char *const *command, bool has_sandbox, const char *temporary);
 
 #endif

@@ -36,7 +36,9 @@
 #include "watchdog/memory.h"
 #include "watchdog/options.h"
 #include "watchdog/report.h"
+#include "watchdog/temporary.h"
 #include "worker/child_life.h"
+#include "worker/temporary_descriptor.h"
 
 enum {
     ORPHAN_MS = 2000,     /* how long a worker may take to stop gracefully after its VM has gone */
@@ -54,6 +56,7 @@ enum source { ORDERS, SIGNALS, CONTROL, OUTPUT, SYSTEM_CALLS, SOURCES };
 struct watchdog {
     pid_t worker;
     const struct sandbox_options *sandbox; /* NULL: none */
+    const char *temporary;                 /* the sandbox's folder, or NO_TEMPORARY_FOLDER */
     struct pollfd sources[SOURCES];
     int64_t kill_at_ms; /* 0: the VM is still there */
     struct output_lines output;
@@ -99,8 +102,16 @@ static int watch_signals(void) {
     return ends[0];
 }
 
+static void add_temporary_folder(struct watchdog *watchdog, struct sandbox_options *sandbox) {
+    char *folder = temporary_create(sandbox->temporary_parents);
+    if (!folder)
+        return;
+    watchdog->temporary = folder;
+    sandbox_add_temporary(sandbox, folder, watchdog->is_template ? TEMPORARY_DESCRIPTOR_PATH : folder);
+}
+
 /* The limit makes stacks and malloc's arenas small enough for the forks. */
-static void run_template(char **command, const struct sandbox_options *sandbox) {
+static void run_template(char **command, const struct sandbox_options *sandbox, const char *temporary) {
     struct rlimit limit;
     platform_adopt_orphans();
     if (!sandbox) {
@@ -111,7 +122,8 @@ static void run_template(char **command, const struct sandbox_options *sandbox) 
         limit.rlim_cur = sandbox->memory_bytes;
         setrlimit(RLIMIT_AS, &limit);
     }
-    execve(command[0], command, sandbox->environment);
+    if (temporary_descriptor_open(temporary))
+        execve(command[0], command, sandbox->environment);
 }
 
 /* The VM ignores some signals, and exec would pass that on. */
@@ -124,7 +136,7 @@ static _Noreturn void become_worker(const struct watchdog *watchdog, int control
     dup2(output, STDOUT_FILENO);
     dup2(output, STDERR_FILENO);
     if (watchdog->is_template)
-        run_template(command, sandbox);
+        run_template(command, sandbox, watchdog->temporary);
     else if (!sandbox)
         execv(command[0], command);
     else if (sandbox_enter())
@@ -147,6 +159,7 @@ static bool start_worker(struct watchdog *watchdog, char **command) {
     int control[2], output[2], signals = watch_signals();
     if (signals < 0 || socketpair(AF_UNIX, SOCK_STREAM, 0, control) != 0 || !keep_private(control) || pipe(output) != 0 || !keep_private(output))
         return false;
+    temporary_remove_abandoned();
     bool is_confined = watchdog->sandbox && !watchdog->is_template;
     if (is_confined && !sandbox_prepare(watchdog->sandbox))
         return false;
@@ -168,7 +181,8 @@ static bool start_worker(struct watchdog *watchdog, char **command) {
 static bool adopt_worker(struct watchdog *watchdog, const struct adoption *adoption, char **command) {
     int signals = watch_signals(), system_calls = -1;
     if (signals < 0 || fcntl(adoption->control, F_SETFL, O_NONBLOCK) != 0 ||
-        fcntl(adoption->output, F_SETFL, O_NONBLOCK) != 0 || !adoption_name(adoption, command, watchdog->sandbox))
+        fcntl(adoption->output, F_SETFL, O_NONBLOCK) != 0 ||
+        !adoption_name(adoption, command, watchdog->sandbox, watchdog->temporary))
         return false;
     watchdog->worker = adoption->worker;
     report_number(stdout, REPORT_PID, (uint64_t)watchdog->worker);
@@ -368,6 +382,7 @@ static void end_worker(struct watchdog *watchdog) {
         for (int i = 0; i < LAST_READS && read_source(watchdog, source); i++)
             continue;
     output_lines_end(&watchdog->output);
+    temporary_remove();
     report_end(stdout, status);
 }
 
@@ -413,8 +428,12 @@ int main(int count, char **arguments) {
         watchdog.ignores_sigterm = true;
         platform_adopt_orphans();
     }
+    watchdog.temporary = NO_TEMPORARY_FOLDER;
+    if (watchdog.sandbox)
+        add_temporary_folder(&watchdog, &sandbox);
     if (!(adopts ? adopt_worker(&watchdog, &adoption, command) : start_worker(&watchdog, command))) {
         fprintf(stderr, "hermod: cannot start a worker: %s\n", strerror(errno));
+        temporary_remove();
         return EXIT_FAILURE;
     }
     watch_worker(&watchdog);

@@ -1,5 +1,6 @@
 #include "watchdog/options.h"
 
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -48,9 +49,9 @@ static void append(char **list, char *item) {
 }
 
 /* Returns "NAME=VALUE" from the environment, or NULL. */
-static char *find_variable(const char *name) {
+static char *find_variable(char *const *environment, const char *name) {
     size_t size = strlen(name);
-    for (char **variable = environ; *variable; variable++)
+    for (char *const *variable = environment; *variable; variable++)
         if (strncmp(*variable, name, size) == 0 && (*variable)[size] == '=')
             return *variable;
     return NULL;
@@ -73,7 +74,13 @@ static bool take_option(struct sandbox_options *options, const char *name, char 
     else if (strcmp(name, "--library") == 0)
         append(options->libraries, value);
     else if (strcmp(name, "--keep") == 0)
-        append(options->environment, find_variable(value));
+        append(options->environment, find_variable(environ, value));
+    else if (strcmp(name, "--package") == 0)
+        append(options->package_files, value);
+    else if (strcmp(name, "--private") == 0)
+        append(options->private_paths, value);
+    else if (strcmp(name, "--temporary") == 0)
+        append(options->temporary_parents, value);
     else
         return false;
     return true;
@@ -83,13 +90,24 @@ char **sandbox_parse(char **arguments, struct sandbox_options *options) {
     size_t room = 1;
     while (arguments[room - 1])
         room++;
-    char **lists = calloc(4 * room, sizeof *lists);
+    char **lists = calloc(7 * room, sizeof *lists);
     if (!lists)
         return NULL;
     *options = (struct sandbox_options){
-        .read = lists, .write = lists + room, .libraries = lists + 2 * room, .environment = lists + 3 * room, .report = report_event};
+        .read = lists, .write = lists + room, .libraries = lists + 2 * room, .environment = lists + 3 * room,
+        .package_files = lists + 4 * room, .private_paths = lists + 5 * room, .temporary_parents = lists + 6 * room,
+        .report = report_event};
     for (; *arguments && strncmp(*arguments, "--", 2) == 0; arguments += 2)
         if (!arguments[1] || !take_option(options, arguments[0], arguments[1]))
             return NULL;
     return *arguments ? arguments : NULL;
+}
+
+/* Each list has a free slot, because an option takes two arguments. */
+void sandbox_add_temporary(struct sandbox_options *options, char *folder, const char *name) {
+    static char variable[sizeof "TMPDIR=" + PATH_MAX];
+    append(options->write, folder);
+    snprintf(variable, sizeof variable, "TMPDIR=%s", name);
+    if (!find_variable(options->environment, "TMPDIR"))
+        append(options->environment, variable);
 }

@@ -10,6 +10,7 @@
 #ifndef HM_WORKER_TEMPLATE_H
 #define HM_WORKER_TEMPLATE_H
 
+#include <limits.h>
 #include <stdbool.h>
 #include <sys/types.h>
 
@@ -24,6 +25,7 @@ struct fork_identity {
     char listen[128]; /* as the value of --listen */
     char cookie[256];
     bool has_sandbox;
+    char temporary[PATH_MAX]; /* for temporary_descriptor_open */
 };
 
 /*

@@ -18,6 +18,7 @@
 #include "worker/child_life.h"
 #include "worker/sandbox/enter.h"
 #include "worker/template.h"
+#include "worker/temporary_descriptor.h"
 
 enum { THREAD_EXIT_MS = 200, RETRY_MS = 10, EXIT_CANNOT_RUN = 127 };
 enum { TEMPLATE_SOCKETS = 2, FORK_SOCKETS = 2 }; /* the control socket, and the listener or the start socket */
@@ -193,7 +194,7 @@ static struct fork_identity *fork_begin(const struct channels *channels) {
         _exit(EXIT_CANNOT_RUN);
     if (!identity.has_sandbox)
         close(start);
-    else if (!fork_enter_sandbox(start))
+    else if (!temporary_descriptor_open(identity.temporary) || !fork_enter_sandbox(start))
         _exit(EXIT_CANNOT_RUN);
     sigaction(SIGCHLD, &template.on_child, NULL);
     sigprocmask(SIG_SETMASK, &template.signal_mask, NULL);

@@ -10,7 +10,7 @@ all() ->
         hermod -> [a_child_is_confined, a_nif_library_is_confined, the_log_names_each_denial_once,
                    the_log_names_a_replaced_folder, a_crash_names_its_line, memory_is_limited, too_little_memory_is_named,
                    threads_are_limited, the_environment_is_that_of_env, proc_self_is_the_worker, a_missing_path_is_named,
-                   the_c_library_reads_its_files, fonts_take_one_word, a_worker_has_no_capabilities,
+                   the_c_library_reads_its_files, a_worker_has_no_capabilities,
                    without_landlock, without_seccomp, below_another_listener];
         beam -> []
     end.
@@ -167,19 +167,6 @@ the_c_library_reads_its_files(_) ->
     Attempts = [{character_set, "UTF-16LE"}, {character_set, "EUC-JP"}, {locale, "C.UTF-8"}
                 | [{time_zone, "Asia/Tokyo"} || filelib:is_file("/usr/share/zoneinfo/Asia/Tokyo")]],
     ?assertEqual({[ok || _ <- Attempts], []}, outcomes_and_denials(true, Attempts)).
-
-fonts_take_one_word(_) ->
-    Patterns = ["/usr/share/fonts/*", "/etc/fonts/conf.d/*", "/var/cache/fontconfig/*"],
-    case [{read, Path} || Pattern <- Patterns, Path <- filelib:wildcard(Pattern), filelib:is_file(Path)] of
-        [] ->
-            {skip, "this system has no fonts"};
-        Reads ->
-            {Outcomes, [Advice]} = outcomes_and_denials(true, Reads),
-            ?assertEqual([eacces], lists:usort(Outcomes)),
-            ?assertMatch({match, _}, re:run(Advice, "read: \\[:fonts\\]")),
-            ?assertEqual({[ok || _ <- Reads], []}, outcomes_and_denials([{read, [fonts]}], Reads)),
-            ?assertMatch({[eacces], [_]}, outcomes_and_denials([{read, [fonts]}], [{read, folder("other")}]))
-    end.
 
 %% ---- the log
 

@@ -27,10 +27,8 @@ bool path_is_beneath(const char *path, const char *top);
 
 /* ---- system_files.c ---- */
 
-/* Grants the files that C libraries and language runtimes read. */
-void system_files_grant_basics(pid_t worker);
-void system_files_grant_fonts(void);
-bool system_files_are_fonts_granted(void);
+/* Grants the system's libraries, their data, fonts, and the package's files. */
+void system_files_grant(pid_t worker, const struct sandbox_options *options);
 bool system_files_is_for_fonts(const char *path);
 
 /* ---- loader.c ---- */

@@ -71,9 +71,7 @@ static bool grant(const char *path, enum file_access access) {
 
 static bool grant_named(const char *option, char *const *paths, enum file_access access) {
     for (; *paths; paths++)
-        if (access == ACCESS_READ && strcmp(*paths, SANDBOX_FONTS) == 0)
-            system_files_grant_fonts();
-        else if (!grant(*paths, access))
+        if (!grant(*paths, access))
             return report_mistake(option, *paths);
     return true;
 }
@@ -152,7 +150,7 @@ static bool set_up(int channel, const char *program) {
     int landlock_error = landlock_open() ? 0 : errno;
     if (!grant_named("read", options->read, ACCESS_READ) || !grant_named("write", options->write, ACCESS_WRITE))
         return false;
-    system_files_grant_basics(supervisor.worker);
+    system_files_grant(supervisor.worker, options);
     if (program && !landlock_error)
         loader_grant(program, options->libraries, options->environment);
     if (!restrict_worker(channel, &outcome))

@@ -25,14 +25,14 @@ enum sandbox_event {
     SANDBOX_DENIAL,  /* a denial, or why none is reported; the text may hold any byte that the worker chose */
 };
 
-/* In the list `read`, this stands for the system's fonts. */
-#define SANDBOX_FONTS ":fonts"
-
 /* Each list ends with NULL. */
 struct sandbox_options {
     bool is_optional;
     uint64_t memory_bytes; /* 0: no limit */
     char **read, **write, **libraries, **environment;
+    char **package_files;     /* patterns of glob(7), which are readable like the system's files */
+    char **private_paths;     /* only `read` and `write` may cover these */
+    char **temporary_parents; /* where to try to create the temporary folder */
     void (*report)(enum sandbox_event event, const char *text);
 };
 

@@ -85,10 +85,6 @@ static void report_file(const struct call *call, const char *real, enum file_acc
     bool is_own = strncmp(real, own, size) == 0, writes = access == ACCESS_WRITE;
     if (writes && system_files_is_for_fonts(real)) /* as in check_entry */
         return;
-    if (system_files_is_for_fonts(real) && !system_files_are_fonts_granted()) {
-        report(call, "was denied reading the system's fonts; the sandbox option read: [:fonts] can allow that");
-        return;
-    }
     report(call, "was denied %s %s%s; the sandbox option %s can allow that", writes ? "writing" : "reading", is_own ? "/proc/self/" : "",
            is_own ? real + size : real, writes ? "write" : "read");
 }

@@ -3,13 +3,14 @@
 %% docs/native/nif-packages.md describes each entry.
 %% It is a module because a booting release needs it before it can read files.
 -module(hermod_packages).
--export([defaults/1, dependent_modules/1, problems/3, all/0]).
+-export([defaults/1, dependent_modules/1, plugins/1, problems/3, all/0]).
 -export_type([fact/0, setting/0]).
 
 -type setting() :: {config, App :: atom(), Key :: atom()} | {env, string()}.
 -type fact() :: {default, {atom(), term()}}
               | {default_unless, [setting()], {atom(), term()}}     % applies if none of the settings exists
               | {default_with, App :: atom(), {atom(), term()}}     % applies if App is loaded
+              | {plugins, Pattern :: string()}
               | {problem, string()}
               | {problem_with, App :: atom(), string()}             % applies if the project has that application
               | {one_worker, Reason :: string()}.
@@ -27,6 +28,10 @@ default(_) -> [].
 -spec dependent_modules(module()) -> [module()].
 dependent_modules(Module) ->
     [Holder || {dependents, Listed} <- defaults(Module), {module, Holder} <- Listed].
+
+%% Returns patterns of glob(7) for the system's folders that only this package's sandbox may read.
+-spec plugins(module()) -> [string()].
+plugins(Module) -> [Pattern || {plugins, Pattern} <- facts(Module)].
 
 exists({config, App, Key}) -> application:get_env(App, Key) =/= undefined;
 exists({env, Name}) -> os:getenv(Name) =/= false.
@@ -52,7 +57,9 @@ all() ->
     #{'Elixir.Vix.Nif' =>
           [{default, {replay, [nif_vips_cache_set_max, nif_vips_cache_set_max_files, nif_vips_cache_set_max_mem,
                                nif_vips_concurrency_set, nif_vips_leak_set]}},
-           {default, {ignore_stale, [nif_g_object_unref, nif_g_boxed_unref]}}],
+           {default, {ignore_stale, [nif_g_object_unref, nif_g_boxed_unref]}},
+           {plugins, "/usr/lib/vips-modules-*"},
+           {plugins, "/usr/local/lib/vips-modules-*"}],
       'Elixir.Exqlite.Sqlite3NIF' =>
           [{default, {replay, [set_log_hook]}},
            {default, {dependents, [{module, 'Elixir.DBConnection.Connection'}]}}],

@@ -4,7 +4,7 @@
 -export([read/2, watchdog_options/3, memory_hint/2]).
 -export_type([sandbox/0]).
 
--type sandbox() :: #{read := [file:filename() | fonts], write := [file:filename()], memory := pos_integer() | infinity, optional := boolean()}.
+-type sandbox() :: #{read := [file:filename()], write := [file:filename()], memory := pos_integer() | infinity, optional := boolean()}.
 
 -define(DEFAULTS, #{read => [], write => [], memory => infinity, optional => false}).
 -define(MIN_MEMORY, 50000000). % a worker's own libraries and stacks need much of this
@@ -23,7 +23,8 @@ read(Given, _) ->
     refuse("expected true, false or a keyword list, got ~tp", [Given]).
 
 option({Key, Paths}, App, Sandbox) when Key =:= read; Key =:= write ->
-    Sandbox#{Key := map_get(Key, Sandbox) ++ [path(Key, Path, App) || Path <- paths(Paths)]};
+    Named = [Path || Path <- paths(Paths), {Key, Path} =/= {read, fonts}], % fonts need no option
+    Sandbox#{Key := map_get(Key, Sandbox) ++ [path(Key, Path, App) || Path <- Named]};
 option({memory, Bytes}, _, Sandbox) when is_integer(Bytes), Bytes >= ?MIN_MEMORY; Bytes =:= infinity -> Sandbox#{memory := Bytes};
 option({memory, Other}, _, _) -> refuse("memory must be a number of bytes, at least ~b, got ~tp", [?MIN_MEMORY, Other]);
 option({optional, Flag}, _, Sandbox) when is_boolean(Flag) -> Sandbox#{optional := Flag};
@@ -34,10 +35,8 @@ paths([C | _] = Path) when is_integer(C) -> [Path];
 paths(Paths) when length(Paths) >= 0 -> Paths;
 paths(Path) -> [Path].
 
-path(read, fonts, _) ->
-    fonts;
 path(Key, Given, _) when is_atom(Given) ->
-    refuse("~ts must be a list of paths, but ~tp is not a path; only read takes an atom, fonts", [Key, Given]);
+    refuse("~ts must be a list of paths, but ~tp is not a path", [Key, Given]);
 path(Key, Given, App) ->
     try
         [_ | _] = Path = hermod_system:os_text(Given),
@@ -59,7 +58,7 @@ watchdog_options(false, _, _) ->
     [];
 watchdog_options(#{read := Read, write := Write, memory := Memory, optional := IsOptional}, Libraries, Variables) ->
     Options = [{"--sandbox", [if IsOptional -> "optional"; true -> "required" end]},
-               {"--read", [case Path of fonts -> ":fonts"; _ -> Path end || Path <- Read]}, {"--write", Write},
+               {"--read", Read}, {"--write", Write},
                {"--memory", [integer_to_list(Memory) || is_integer(Memory)]}, {"--library", Libraries}, {"--keep", Variables}],
     lists:append([[Name, Value] || {Name, Values} <- Options, Value <- Values]).
 

@@ -17,9 +17,7 @@ sandbox(false) ->
 sandbox(Sandbox = #{read := Read, write := Write}) ->
     Sandbox#{read := lists:map(fun path/1, Read), write := lists:map(fun path/1, Write)}.
 
--spec path(file:filename() | fonts) -> file:filename() | fonts.
-path(fonts) ->
-    fonts;
+-spec path(file:filename()) -> file:filename().
 path(Path) ->
     case is_missing(Path) of
         true -> search(filename:split(Path), Path);

@@ -259,9 +259,9 @@ open_watchdog(new, Listen, Cookie, Data = #data{context = #{options := Options, 
 open_watchdog(Template, Listen, Cookie, Data = #data{context = #{output := Output}}) ->
     hermod_watchdog:fork(Template, watchdog_options([], Data) ++ [Listen, Cookie], option(max_lines, Data), Output).
 
-watchdog_options(Variables, Data) ->
+watchdog_options(Variables, Data = #data{context = #{options := Options}}) ->
     Sandbox = hermod_sandbox_options:watchdog_options(sandbox(Data), option(load, Data), Variables),
-    memory_options(Data) ++ Sandbox.
+    memory_options(Data) ++ Sandbox ++ hermod_sandbox_defaults:watchdog_options(Options).
 
 sandbox(Data = #data{context = #{options := Options = #{sandbox := Sandbox}}}) ->
     case is_map(Sandbox) andalso hermod_command:needs_address_space(Options) of

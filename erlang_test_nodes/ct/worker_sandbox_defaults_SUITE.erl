@@ -1,0 +1,186 @@
+%% What `sandbox: true' allows without further options. The library is c_src/sandbox.
+-module(worker_sandbox_defaults_SUITE).
+-include("conformance.hrl").
+-compile([export_all, nowarn_export_all]).
+-import(worker_sandbox_SUITE, [attempt/2, built/1, environment/1, folder/1,
+                               outcomes_and_denials/2, request/2]).
+
+all() ->
+    case target:kind() of
+        hermod -> [fonts_and_libraries_are_readable, a_fork_reads_them_too,
+                   folders_of_applications_stay_closed, a_release_closes_its_folder,
+                   a_dependency_reads_its_priv, the_applications_priv_stays_closed,
+                   each_worker_has_a_temporary_folder, each_fork_has_a_temporary_folder,
+                   a_deep_folder_is_removed, abandoned_folders_are_removed, env_can_set_tmpdir,
+                   a_worker_starts_without_a_folder];
+        beam -> []
+    end.
+
+init_per_suite(Config) -> worker_sandbox_SUITE:init_per_suite(Config).
+
+end_per_suite(_) -> ok.
+
+end_per_testcase(_, _) ->
+    os:unsetenv("RELEASE_ROOT"),
+    worker_sandbox_SUITE:stop().
+
+start(Options, Variables) ->
+    Common = [{load, built("attempts.so")}, {sandbox, true}, environment(Variables)],
+    unruly:start(Common ++ Options).
+
+%% ---- the system's files
+
+libraries() ->
+    [Path || Folder <- ["/usr/lib/*-linux-gnu", "/usr/lib64", "/usr/lib"],
+             Path <- filelib:wildcard(Folder ++ "/libevent_extra*.so.*")].
+
+public_files() ->
+    Patterns = ["/usr/share/fonts/*", "/etc/fonts/conf.d/*", "/var/cache/fontconfig/*",
+                "/etc/ImageMagick-?/policy.xml", "/etc/ld.so.cache", "/proc/filesystems"],
+    Found = lists:flatmap(fun filelib:wildcard/1, Patterns),
+    lists:filter(fun filelib:is_file/1, libraries() ++ Found).
+
+fonts_and_libraries_are_readable(_) ->
+    Reads = [{read, Path} || Path <- public_files()],
+    Expected = {[ok || _ <- Reads], []},
+    ?assertEqual(Expected, outcomes_and_denials(true, Reads)),
+    ?assertEqual(Expected, outcomes_and_denials([{read, [fonts]}], Reads)).
+
+a_fork_reads_them_too(_) ->
+    start([{fork, true}], []),
+    ?assertEqual([], [Path || Path <- public_files(), attempt(read, Path) =/= ok]).
+
+folders_of_applications_stay_closed(_) ->
+    start([], []),
+    Folders = ["/etc", "/usr/lib", "/usr/local/lib", "/usr/share", "/tmp", "/var/tmp", "."],
+    ?assertEqual([], [Folder || Folder <- Folders, attempt(read, Folder) =:= ok]).
+
+%% A link makes a folder of libraries the release's folder. Only the libraries stay readable.
+a_release_closes_its_folder(_) ->
+    case libraries() of
+        [] ->
+            {skip, "this system has no shared libevent"};
+        [Library | _] ->
+            Release = folder("release") ++ "/current",
+            ok = file:make_symlink(filename:dirname(Library), Release),
+            os:putenv("RELEASE_ROOT", Release),
+            start([], []),
+            ?assertEqual(eacces, attempt(read, Release)),
+            ?assertEqual(ok, attempt(read, Library))
+    end.
+
+%% ---- the package's files
+
+a_dependency_reads_its_priv(_) ->
+    ?assertEqual([<<"ok">>, <<"eacces">>, <<"eacces">>], attempts_in_package("dependency")).
+
+the_applications_priv_stays_closed(_) ->
+    ?assertEqual([<<"eacces">>, <<"eacces">>, <<"eacces">>], attempts_in_package("probe")).
+
+%% The application that lists the module is probe.
+attempts_in_package(App) ->
+    Package = folder("package[1]*"),
+    Library = Package ++ "/priv/native/attempts_nif",
+    {_, Original, File} = code:get_object_code(attempts_nif),
+    {ok, Code} = file:read_file(built("attempts_nif.so")),
+    write(Library ++ ".so", Code),
+    write(Package ++ "/priv/data", ""),
+    write(Package ++ "/ebin/attempts_nif.beam", Original),
+    write(Package ++ "/ebin/" ++ App ++ ".app", ""),
+    Options = [{start_timeout, ?PATIENCE}, {sandbox, true}, environment([])],
+    {ok, Beam} = hermod_nif_patch:patch(Original, probe, Options),
+    _ = code:purge(attempts_nif),
+    {module, _} = code:load_binary(attempts_nif, File, Beam),
+    ok = attempts_nif:load(Library),
+    Attempts = [{read, "/priv/data"}, {write, "/priv/data"}, {read, "/file"}],
+    [attempts_nif:here(request(What, Package ++ Name)) || {What, Name} <- Attempts].
+
+write(File, Bytes) ->
+    ok = filelib:ensure_dir(File),
+    ok = file:write_file(File, Bytes).
+
+%% ---- the temporary folder
+
+workers() ->
+    #{programs := Workers} = hermod:info(unruly),
+    [integer_to_list(Pid) || #{os_pid := Pid} <- Workers].
+
+%% Returns a worker's TMPDIR, and the same folder as the VM sees it.
+temporary_folder(Worker) ->
+    {ok, Variables} = file:read_file("/proc/" ++ Worker ++ "/environ"),
+    Entries = binary:split(Variables, <<0>>, [global]),
+    case [binary_to_list(Name) || <<"TMPDIR=", Name/binary>> <- Entries] of
+        [Name = "/proc/self" ++ Rest] ->
+            {ok, Real} = file:read_link("/proc/" ++ Worker ++ Rest),
+            {Name, Real};
+        [Name] ->
+            {Name, Name}
+    end.
+
+each_worker_has_a_temporary_folder(_) ->
+    start([], []),
+    check_temporary_folder(temporary_folder(hd(workers()))).
+
+each_fork_has_a_temporary_folder(_) ->
+    start([{fork, true}], []),
+    Folder = {Name = "/proc/self/" ++ _, Real} = temporary_folder(hd(workers())),
+    write(Real ++ "/upload", ""),
+    InBlock = fun() -> {attempt(read, Name ++ "/upload"), attempt(create, Name ++ "/new")} end,
+    ?assertEqual({enoent, ok}, hermod:isolate(unruly, InBlock)),
+    check_temporary_folder(Folder).
+
+check_temporary_folder({Name, Real}) ->
+    write(Real ++ "/upload", ""),
+    ?assertEqual(ok, attempt(read, Name ++ "/upload")),
+    ?assertEqual(ok, attempt(create, Name ++ "/new")),
+    ?assertEqual(ok, attempt(mkdir, Name ++ "/new")),
+    ?assertEqual(eacces, hermod:isolate(unruly, fun() -> attempt(read, Real ++ "/upload") end)),
+    kill_and_await_removal(Real).
+
+kill_and_await_removal(Folder) ->
+    "" = os:cmd("kill -KILL " ++ hd(workers())),
+    unruly:logged("the worker .* ended"),
+    ?assertNot(filelib:is_file(Folder)).
+
+%% The deepest path is longer than PATH_MAX.
+a_deep_folder_is_removed(_) ->
+    start([], []),
+    {_, Folder} = temporary_folder(hd(workers())),
+    {Top, Next, Outside} = {Folder ++ "/0", Folder ++ "/next", folder("outside")},
+    write(Top ++ "/file", ""),
+    ok = file:make_symlink(Outside, Top ++ "/link"),
+    Deepen = fun(_) ->
+        Below = filename:join(Next, lists:duplicate(200, $a)),
+        ok = file:make_dir(Next),
+        ok = file:rename(Top, Below),
+        ok = file:change_mode(Below, 0),
+        ok = file:rename(Next, Top)
+    end,
+    lists:foreach(Deepen, lists:seq(1, 30)),
+    kill_and_await_removal(Folder),
+    ?assert(filelib:is_file(Outside ++ "/file")).
+
+%% The folder of a running worker stays, however old it is.
+abandoned_folders_are_removed(_) ->
+    start([], []),
+    {_, Used} = temporary_folder(hd(workers())),
+    Pattern = filename:dirname(Used) ++ "/hermod-worker-XXXXXX",
+    Abandoned = string:trim(os:cmd("mktemp -d " ++ Pattern)),
+    write(Abandoned ++ "/upload", ""),
+    [ok = file:change_time(Folder, {{2020, 1, 1}, {0, 0, 0}}) || Folder <- [Used, Abandoned]],
+    ok = hermod:isolate(unruly, fun() -> attempt(read, "/dev/zero") end),
+    ?assertEqual([Used], lists:filter(fun filelib:is_dir/1, [Used, Abandoned])).
+
+env_can_set_tmpdir(_) ->
+    start([], [{"TMPDIR", "/chosen"}]),
+    ?assertMatch({"/chosen", _}, temporary_folder(hd(workers()))).
+
+a_worker_starts_without_a_folder(_) ->
+    Arguments = ["10", "all", "--sandbox", "required", "--temporary", folder("parent") ++ "/file",
+                 "/bin/sh", "-c", "echo ${TMPDIR-none}"],
+    Port = open_port({spawn_executable, hermod_system:watchdog()}, [{line, 80}, {args, Arguments}]),
+    receive
+        {Port, {data, {eol, [1, $O | Line]}}} -> ?assertEqual("none", Line)
+    after ?PATIENCE ->
+        error(no_output)
+    end.
