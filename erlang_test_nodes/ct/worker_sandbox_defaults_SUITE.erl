@@ -12,7 +12,7 @@ all() ->
                    a_dependency_reads_its_priv, the_applications_priv_stays_closed,
                    each_worker_has_a_temporary_folder, each_fork_has_a_temporary_folder,
                    a_deep_folder_is_removed, abandoned_folders_are_removed, env_can_set_tmpdir,
-                   a_worker_starts_without_a_folder];
+                   a_worker_starts_without_a_folder, a_denial_at_boot_is_logged_once];
         beam -> []
     end.
 
@@ -184,3 +184,24 @@ a_worker_starts_without_a_folder(_) ->
     after ?PATIENCE ->
         error(no_output)
     end.
+
+%% ---- the log
+
+%% Like a release that loads its NIFs, this VM has no default log handler yet.
+a_denial_at_boot_is_logged_once(_) ->
+    Arguments = ["-noinput", "+S", "1", "-pa", os:getenv("TEST_EBIN"),
+                 "-kernel", "logger", "[{handler, default, undefined}]",
+                 "-s", ?MODULE_STRING, "warn_at_boot", "-s", "init", "stop"],
+    {0, Output} = worker_sandbox_SUITE:run(os:find_executable("erl"), Arguments),
+    ?assertMatch({[_], _}, {binary:matches(Output, <<"was denied">>), Output}).
+
+warn_at_boot() ->
+    unruly:load_application(),
+    {_, Output} = hermod_output:start_link(early, [], 10),
+    hermod_output:write(Output, 0, {once, <<"a worker was denied">>}),
+    hermod_output:flush(Output),
+    ok = logger:add_handler(unruly, unruly, #{config => self()}),
+    ok = logger:add_handlers([{handler, default, logger_std_h, #{}}]),
+    unruly:logged("was denied"),
+    hermod_output:flush(Output),
+    logger_std_h:filesync(default).

@@ -37,6 +37,7 @@
     logged :: #{line | event | crash => pos_integer()} | undefined, % the counts of this second; undefined while there is nothing to log
     kernel_kills = unknown :: non_neg_integer() | unknown, % see hermod_report:memory/3
     warned = #{} :: #{binary() => true},
+    held = [] :: [{OsPid :: non_neg_integer(), binary()}], % see release_held/2; the newest first
     locations = #{} :: #{term() => unicode:chardata()}      % caches the locations of this second's crashes
 }).
 
@@ -49,6 +50,8 @@
 -define(MAX_WARNED, 1000). % the most `once' warnings that this process ever logs
 -define(MAX_CRASHES, 200).
 -define(STOP_MS, 500).
+-define(HOLD_MS, 50).
+-define(MAX_HOLDS, 100).
 
 %% Starts the process, linked to the caller. Returns its pid, and the value that the other functions take.
 -spec start_link(hermod:name(), Loaded :: [file:filename()], MaxLines :: pos_integer()) -> {pid(), output()}.
@@ -107,8 +110,7 @@ handle_cast({OsPid, {once, Text}}, State = #state{warned = Warned, counts = Coun
         true ->
             {noreply, State};
         false ->
-            log(warning, "~ts", [hermod_text:printable(Text)], State#state{os_pid = OsPid}),
-            {noreply, State#state{warned = Warned#{Text => true}}}
+            {noreply, warn({OsPid, Text}, State#state{warned = Warned#{Text => true}})}
     end;
 handle_cast(Message, State = #state{logged = undefined}) ->
     erlang:send_after(1000, self(), second_is_over),
@@ -129,12 +131,32 @@ handle_cast({OsPid, Item}, State = #state{counts = Counts, logged = Logged}) ->
 handle_info(second_is_over, State) ->
     log_dropped(State),
     {noreply, State#state{logged = undefined, locations = #{}}};
+handle_info({release_held, HoldsLeft}, State) ->
+    {noreply, release_held(HoldsLeft, State)};
 handle_info(_, State) ->
     {noreply, State}.
 
 -spec terminate(term(), #state{}) -> ok.
 terminate(_, State) ->
-    log_dropped(State).
+    log_dropped(release_held(0, State)).
+
+warn(Warning, State = #state{held = []}) -> release_held(?MAX_HOLDS, State#state{held = [Warning]});
+warn(Warning, State = #state{held = Held}) -> State#state{held = [Warning | Held]}.
+
+%% A release loads NIFs while OTP's handler `simple' is in place. That handler prints each event,
+%% and later passes it to the default handler, which prints it again. So `once' warnings wait.
+release_held(HoldsLeft, State = #state{held = Held}) ->
+    case HoldsLeft > 0 andalso lists:member(simple, logger:get_handler_ids()) of
+        true ->
+            erlang:send_after(?HOLD_MS, self(), {release_held, HoldsLeft - 1}),
+            State;
+        false ->
+            Log = fun({OsPid, Text}) ->
+                log(warning, "~ts", [hermod_text:printable(Text)], State#state{os_pid = OsPid})
+            end,
+            lists:foreach(Log, lists:reverse(Held)),
+            State#state{held = []}
+    end.
 
 limit(line, #state{max_lines = Max}) -> Max;
 limit(event, _) -> ?MAX_EVENTS;
