@@ -211,7 +211,7 @@ end:
 }
 
 void platform_end_first(void) {
-    static const char score[] = "500";
+    static const char score[] = "1000";
     char text[16] = "";
     int fd = open("/proc/self/oom_score_adj", O_RDWR | O_CLOEXEC);
     if (fd < 0)

@@ -1,8 +1,7 @@
 /*
- * watchdog/memory: decides when a worker has to be killed for its memory. It reads Linux's /proc and cgroup files.
+ * watchdog/memory: decides when a worker has to be killed for its memory. It reads Linux's /proc.
  *
- *     --memory-limit BYTES    the most memory that the worker may have
- *     --cgroup FOLDER         a cgroup, v1 or v2, that the worker must not fill; may be repeated
+ *     --memory-limit BYTES    the most memory that the worker may have, with what is swapped out
  *
  * Pages of files do not count, because the kernel can drop them. Each worker needs its own copy of the struct.
  */
@@ -13,18 +12,11 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-enum { MEMORY_CGROUPS = 8, MEMORY_EXCEEDED = -2 };
-
-struct memory_cgroup {
-    const char *folder;
-    int64_t calm_bytes; /* the worker's least size since the cgroup last had plenty of room */
-};
+enum { MEMORY_EXCEEDED = -2 };
 
 /* A zeroed struct has no limit. */
 struct memory_watch {
     int64_t limit_bytes;
-    struct memory_cgroup cgroups[MEMORY_CGROUPS];
-    int cgroup_count;
     int64_t worker_bytes, next_ms; /* the last sample, and when the next one is due */
 };
 

@@ -82,7 +82,7 @@ ready_line(_) ->
     ?assertEqual(?NODE ++ " is ready: port " ++ Number ++ ", pid " ++ integer_to_list(OsPid) ++ ", cookie from $HERMOD_COOKIE", binary_to_list(Line)),
     {error, econnrefused} = gen_tcp:connect({127, 0, 0, 2}, list_to_integer(Number), []),
     {ok, Score} = file:read_file("/proc/" ++ integer_to_list(OsPid) ++ "/oom_score_adj"),
-    ?assert(binary_to_integer(string:trim(Score)) >= 500),
+    ?assertEqual(<<"1000">>, string:trim(Score)),
     os:cmd("kill -INT " ++ integer_to_list(OsPid)), % Ctrl-C, if it came
     port_command(Port, "q"),
     ?assertEqual({0, []}, the_end(Port)).

@@ -19,7 +19,9 @@ end_per_suite(_) -> ok.
 init_per_group(Kind, Config) -> [{kind, Kind} | Config].
 end_per_group(_, _) -> ok.
 
-end_per_testcase(_, _) -> stateful:stop().
+end_per_testcase(_, _) ->
+    _ = logger:remove_handler(unruly),
+    stateful:stop().
 
 start(Config, Limit) ->
     ok = stateful:start(?config(kind, Config), [Limit, {drain, 10 * ?PATIENCE}]).
@@ -32,11 +34,13 @@ max_calls_holds_for_a_holder(Config) ->
 
 %% The first call of leak/1 may return a handle for all that Hermod knows, so it follows its caller.
 growth_ends_a_drain(Config) ->
+    _ = logger:add_handler(unruly, unruly, #{config => self()}),
     Options = [max_memory(), {max_calls, 5}, {drain, 10 * ?PATIENCE}],
     ok = stateful:start(?config(kind, Config), Options),
     Old = hold(document),
     wear_out(Old),
     ok = value(leak, [2 * stateful:megabytes_of_limit()]),
+    unruly:logged("become stale; it has kept growing beyond max_memory"),
     await_exit(Old),
     ?assertEqual({error, stale_handle}, call(touch, [get(document)])).
 

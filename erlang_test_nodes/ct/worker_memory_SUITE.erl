@@ -11,7 +11,7 @@ all() ->
         hermod -> [sigterm_ends_no_worker, sigterm_fails_no_start,
                    a_stop_runs_destructors, a_halt_runs_destructors, a_reader_blocks_no_flush,
                    memory_limit_interrupts_a_call, a_tiny_memory_limit_is_named,
-                   limited_cgroups_are_found, a_full_cgroup_ends_only_a_growing_worker,
+                   memory_limit_needs_proc,
                    dropped_handles_do_not_pile_up, an_idle_worker_shrinks, max_memory_spares_a_fresh_worker];
         beam -> []
     end.
@@ -105,53 +105,8 @@ a_tiny_memory_limit_is_named(_) ->
         error:{badmatch, {error, {_, Text}}} -> ?assertMatch("the options of memory_nif: memory_limit: " ++ _, Text)
     end.
 
-limited_cgroups_are_found(_) ->
-    Proc = path(target:unique("proc")),
-    Find = fun() -> hermod_memory_limit:watchdog_options(container, Proc) end,
-    ?assertMatch({error, _}, hermod_memory_limit:watchdog_options(1000, Proc)),
-    write(Proc, "cgroup", "4:memory:/docker/a\n1:cpu:/\n0::/pod/a:b\n"),
-    write(Proc, "mountinfo", ["1 0 0:1 /docker/a ", Proc, "/v\\0401 rw - cgroup cgroup rw,memory\n",
-                              "2 0 0:2 / ", Proc, "/v2 rw shared:4 - cgroup2 cgroup2 rw\n"]),
-    write(Proc, "v 1/memory.limit_in_bytes", "9223372036854771712\n"),
-    write(Proc, "v2/pod/a:b/memory.max", "max\n"),
-    ?assertMatch({error, _}, Find()),
-    write(Proc, "v 1/memory.limit_in_bytes", "1000\n"),
-    write(Proc, "v2/pod/memory.max", "1000\n"),
-    ?assertEqual({ok, ["--cgroup", list_to_binary([Proc, "/v 1"]), "--cgroup", list_to_binary([Proc, "/v2/pod"])]},
-                 Find()).
-
-a_full_cgroup_ends_only_a_growing_worker(_) ->
-    fill_cgroup("memory.max", "memory.current", "inactive_file "),
-    fill_cgroup("memory.limit_in_bytes", "memory.usage_in_bytes", "total_active_file ").
-
-%% The cgroup is a folder of plain files. At first most of its memory is page cache.
-fill_cgroup(Limit, Usage, Cache) ->
-    Folder = path(target:unique("cgroup")),
-    [write(Folder, Name, integer_to_list(200 * ?MIB)) || Name <- [Limit, Usage]],
-    write(Folder, "memory.stat", [Cache, integer_to_list(100 * ?MIB)]),
-    [Steady, Growing] = [shell_in(Folder), shell_in(Folder)],
-    Grow = "x=$(printf %4000000s .)\n",
-    port_command(Steady, Grow),
-    lists:foreach(fun survives_samples/1, [Steady, Growing]),
-    write(Folder, "memory.stat", [Cache, "0"]),
-    port_command(Growing, Grow),
-    ?EXPECT({Growing, {data, {eol, <<1, $K, _/binary>>}}}, ok),
-    ?EXPECT({Growing, {data, {eol, <<1, "Ssigkill">>}}}, ok),
-    survives_samples(Steady),
-    [port_close(Port) || Port <- [Steady, Growing], port_command(Port, "k")].
-
-shell_in(Cgroup) ->
-    open_port({spawn_executable, hermod_system:watchdog()},
-              [binary, {line, 100}, {args, ["100", "all", "--cgroup", Cgroup, "/bin/sh"]}]).
-
-survives_samples(Shell) ->
-    Ping = fun() -> port_command(Shell, "echo here\n"), ?EXPECT({Shell, {data, {eol, <<1, "Ohere">>}}}, ok) end,
-    {os_pid, Watchdog} = erlang:port_info(Shell, os_pid),
-    Sleeps = fun() -> list_to_integer(status(Watchdog, "voluntary_ctxt_switches")) end,
-    Ping(),
-    Before = Sleeps(),
-    target:wait(fun() -> Sleeps() > Before + 3 end),
-    Ping().
+memory_limit_needs_proc(_) ->
+    ?assertMatch({error, _}, hermod_memory_limit:watchdog_options(1000, path("no_proc"))).
 
 %% ---- freeing
 

@@ -1,10 +1,10 @@
 %% @private
 %% Emits :telemetry events if the application has that library. Hermod does not depend on it.
 %%
-%% The events are [hermod, call | stream, start | stop | exception] and [hermod, program, start | stop].
+%% The events are [hermod, call | stream, start | stop | exception] and [hermod, program, start | stop | memory].
 %% Times are in native units.
 -module(hermod_telemetry).
--export([is_wanted/0, call/4, start/4, finish/5, worker_started/2, worker_stopped/3]).
+-export([is_wanted/0, call/4, start/4, finish/5, worker_started/2, worker_stopped/3, report_memory/1]).
 -export_type([span/0]).
 
 -type span() :: {call | stream, Start :: integer(), Metadata :: map()}.
@@ -60,6 +60,28 @@ worker_started(Name, OsPid) ->
 -spec worker_stopped(hermod:name(), OsPid :: non_neg_integer(), Reason :: term()) -> ok.
 worker_stopped(Name, OsPid, Reason) ->
     emit(stop, Name, #{os_pid => OsPid, reason => Reason}).
+
+%% Returns the process that measures the workers and runs the handlers, if there is one.
+-spec report_memory([#{name := hermod:name(), os_pid := non_neg_integer()}]) -> pid() | undefined.
+report_memory(Workers) ->
+    try
+        case erlang:function_exported(telemetry, execute, 3) andalso not is_booting() of
+            true -> spawn(fun() -> lists:foreach(fun emit_memory/1, Workers) end);
+            false -> undefined
+        end
+    catch
+        error:system_limit -> undefined % the process table is full
+    end.
+
+%% A release loads telemetry before it starts it. An event would then make telemetry log a warning.
+is_booting() ->
+    erlang:module_loaded(telemetry_handler_table)
+        andalso whereis(telemetry_handler_table) =:= undefined.
+
+emit_memory(Worker = #{os_pid := OsPid}) ->
+    Bytes = hermod_system:resident_bytes(OsPid),
+    Measurements = #{monotonic_time => erlang:monotonic_time(), memory => Bytes},
+    Bytes > 0 andalso telemetry:execute([hermod, program, memory], Measurements, Worker).
 
 emit(What, Name, Metadata) ->
     case erlang:function_exported(telemetry, execute, 3) of % it is loaded if a handler is attached; asking the code server might block

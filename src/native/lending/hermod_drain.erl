@@ -2,7 +2,7 @@
 %% Decides how long a replaced worker keeps serving its handles.
 -module(hermod_drain).
 -export([follows_max_calls/1, new/3, check/5]).
--export_type([drain/0]).
+-export_type([drain/0, limit/0]).
 
 -record(drain, {
     until_ms :: integer(),
@@ -12,6 +12,7 @@
     linger_ms :: non_neg_integer()
 }).
 -opaque drain() :: #drain{}.
+-type limit() :: drain | max_memory. % the option that has ended a drain
 
 -define(DEFAULT_MS, 30000).
 -define(COLLECT_MS, 1000).
@@ -40,9 +41,9 @@ has_grown(#{os_pid := OsPid}, #drain{max_bytes = Max}) -> hermod_system:resident
 
 %% An idle process holds the handles that it has dropped, so the holders are made to collect their garbage.
 -spec check(hermod_route:route(), IsBusy :: boolean(), IsOneTooMany :: boolean(),
-            NowMs :: integer(), drain()) -> drain() | over.
+            NowMs :: integer(), drain()) -> drain() | {over, limit()}.
 check(_, _, IsOneTooMany, NowMs, #drain{until_ms = UntilMs}) when IsOneTooMany; NowMs >= UntilMs ->
-    over;
+    {over, drain};
 check(Route = #{handles := Handles}, IsBusy, _, NowMs, Drain) ->
     LingerMs = case hermod_route:had_handles(Route) of
         true -> Drain#drain.linger_ms;
@@ -52,12 +53,12 @@ check(Route = #{handles := Handles}, IsBusy, _, NowMs, Drain) ->
         true when NowMs >= Drain#drain.collect_at_ms ->
             case has_grown(Route, Drain) of
                 true ->
-                    over;
+                    {over, max_memory};
                 false ->
                     hermod_route:tell(Route, collect_holders),
                     Drain#drain{used_at_ms = NowMs, collect_at_ms = NowMs + ?COLLECT_MS}
             end;
         true -> Drain#drain{used_at_ms = NowMs};
-        false when NowMs >= Drain#drain.used_at_ms + LingerMs -> over;
+        false when NowMs >= Drain#drain.used_at_ms + LingerMs -> {over, drain};
         false -> Drain
     end.

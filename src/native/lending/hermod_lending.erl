@@ -13,7 +13,8 @@
 -export_type([lending/0, status/0, message/0, event/0]).
 
 -type status() :: hermod_roster:status().
--type event() :: opened | last_call | idle | cancelled | stuck | recovered | hung | {drain_is_over, Handles :: pos_integer()}.
+-type event() :: opened | last_call | idle | cancelled | stuck | recovered | hung
+               | {drain_is_over, hermod_drain:limit(), Handles :: pos_integer()}.
 
 -type key() :: hermod_claims:key().
 -type call() :: hermod_call_info:call().
@@ -361,14 +362,14 @@ check_drain(Number, Lending = #lending{roster = Roster, sockets = Sockets}) ->
         {idle, Checked} ->
             notify(idle, Number),
             Lending#lending{roster = Checked};
-        {over, 0} ->
+        {over, _, 0} ->
             #{connection := Connection} = hermod_roster:route(Number, Roster),
             case is_process_alive(Connection) of
                 true -> set_status(Number, retired, Lending);
                 false -> Lending % a crash has taken the handles, so its exit has to count as a loss
             end;
-        {over, Handles} ->
-            notify({drain_is_over, Handles}, Number),
+        {over, Limit, Handles} ->
+            notify({drain_is_over, Limit, Handles}, Number),
             set_status(Number, retired, Lending)
     end.
 

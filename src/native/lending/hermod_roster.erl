@@ -129,7 +129,7 @@ count_call(_, Number, Roster = #roster{options = Options}) ->
 %% Checks a draining worker. `idle' means that its successor may start. If the worker has handles,
 %% the successor does not wait for the end of its calls.
 -spec check_drain(pos_integer(), IsBusy :: boolean(), roster()) ->
-          {ok | idle, roster()} | {over, Handles :: non_neg_integer()}.
+          {ok | idle, roster()} | {over, hermod_drain:limit(), Handles :: non_neg_integer()}.
 check_drain(Number, IsBusy, Roster = #roster{options = #{size := Size}}) ->
     Worker = #worker{route = Route, drain = Drain, calls_left = Left} = worker(Number, Roster),
     Newer = [Other || Other <- numbers(Roster), Other > Number,
@@ -138,8 +138,8 @@ check_drain(Number, IsBusy, Roster = #roster{options = #{size := Size}}) ->
     Checked = hermod_drain:check(Route, IsBusy, IsOneTooMany, now_ms(), Drain),
     Handles = handles(Number, Roster),
     case Checked of
-        over ->
-            {over, Handles};
+        {over, Limit} ->
+            {over, Limit, Handles};
         Next when Left =:= 0, Handles > 0 orelse not IsBusy ->
             {idle, store(Worker#worker{drain = Next, calls_left = infinity}, Roster)};
         Next ->

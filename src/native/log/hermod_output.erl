@@ -95,7 +95,7 @@ drop(_, Counts) -> atomics:add(Counts, ?DROPPED_EVENTS, 1).
 
 -spec init(#state{}) -> {ok, #state{}}.
 init(State) ->
-    {ok, State#state{kernel_kills = hermod_memory_limit:kernel_kills("/proc/self")}}.
+    {ok, State#state{kernel_kills = hermod_cgroup:kernel_kills("/proc/self")}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, ok | {error, unknown_call}, #state{}}.
 handle_call(flush, _, State) ->

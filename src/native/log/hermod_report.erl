@@ -60,7 +60,7 @@ metadata(_) -> #{}.
 %% the kills that are accounted for, and returns the new number of those.
 -spec memory(report(), kills(), Proc :: string()) -> {iolist(), kills()}.
 memory(#{status := {signal, sigkill}}, Before, Proc) ->
-    case hermod_memory_limit:kernel_kills(Proc) of
+    case hermod_cgroup:kernel_kills(Proc) of
         Now when Now =:= unknown; Before =:= unknown ->
             {"\n  the system may have run out of memory, or another process has sent the signal", Now};
         Now when Now > Before ->

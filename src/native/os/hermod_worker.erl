@@ -14,7 +14,7 @@
 -module(hermod_worker).
 -behaviour(gen_statem).
 
--export([start_link/1, launch/2, freeze/1]).
+-export([start_link/1, launch/2, freeze/1, set_up/1]).
 -export([cancel/4, recovered/1, end_grace/1, interrupt/2, disconnected/1, demand/2, stop/2, kill/2]).
 -export([callback_mode/0, init/1, handle_event/4]).
 -export_type([event/0, ending/0, why/0]).
@@ -51,12 +51,14 @@
     cancelled :: {CallId :: pos_integer(), Function :: atom(), timeout | caller} | undefined,
     fresh_bytes = 0 :: non_neg_integer(), % its size when it became ready, if it has servers
     last_bytes = 0 :: non_neg_integer(), % its size when it exceeded memory_limit
+    watched :: hermod_memory_watch:worker() | undefined,
     why :: why(),
     status = {signal, sigkill} :: hermod_watchdog:status()
 }).
 
 -define(CANCEL_MS, 50).
 -define(MEMORY_MS, 1000).
+-define(REJOIN_MS, 100).
 -define(MAX_PING_MS, 1000).
 -define(END_MS, 1000).    % how long a worker may take to exit after it was killed or closed its connection
 -define(REPORT_MS, 5000). % how much longer a starved watchdog may take to say why a connection has closed
@@ -74,6 +76,10 @@ launch(Worker, Source) -> gen_statem:cast(Worker, {launch, Source}).
 %% Ends the set-up of a worker whose origin is `template'. The event `template' or `no_template' follows.
 -spec freeze(pid()) -> ok.
 freeze(Worker) -> gen_statem:cast(Worker, freeze).
+
+%% Reports that after_start and the calls of replay have run.
+-spec set_up(pid()) -> ok.
+set_up(Worker) -> gen_statem:cast(Worker, set_up).
 
 %% Tells the running function that its caller no longer waits for it. The worker is killed after `grace', unless
 %% recovered/1 comes first.
@@ -175,6 +181,17 @@ handle_event(info, {'EXIT', Connection, _}, frozen, Data = #data{connection = Co
     {keep_state, Data#data{connection = undefined}};
 handle_event(info, {'EXIT', Connection, _}, State, Data = #data{connection = Connection}) ->
     kill(disconnected, State, Data#data{connection = undefined});
+
+%% The container's memory
+handle_event(cast, set_up, running, Data = #data{watched = Watched = #{}}) ->
+    {keep_state, Data#data{watched = hermod_memory_watch:set_up(Watched)}};
+handle_event(info, {hermod_memory_watch, kill, Bytes}, State, Data) ->
+    kill(out_of_memory, State, Data#data{last_bytes = Bytes});
+handle_event(info, {hermod_memory_watch, _, process, _, Reason}, _, _) ->
+    Ms = if Reason =:= normal -> 0; true -> ?REJOIN_MS end,
+    {keep_state_and_data, {{timeout, rejoin}, Ms, rejoin}};
+handle_event({timeout, rejoin}, _, _, Data = #data{watched = Watched = #{}}) ->
+    {keep_state, Data#data{watched = hermod_memory_watch:join(Watched)}};
 
 %% Reports of the watchdog
 handle_event(info, Message, State, Data = #data{watchdog = Watchdog}) when State =/= draining ->
@@ -281,9 +298,15 @@ memory_options(Data) ->
             []
     end.
 
+watch_memory(Data = #data{context = #{output := Output}}) ->
+    MayKill = option(memory_limit, Data) =:= container andalso origin(Data) =/= template,
+    Worker = #{name => option(name, Data), os_pid => os_pid(Data), output => Output,
+               may_kill => MayKill, is_set_up => false},
+    Data#data{watched = hermod_memory_watch:join(Worker)}.
+
 on_watchdog({started, _} = Event, _, Data) ->
     notify_pool(Event, Data),
-    {keep_state, Data};
+    {keep_state, watch_memory(Data)};
 on_watchdog(ready, starting, Data = #data{context = Context, listener = Listener}) ->
     {ok, Connection} = hermod_connection:start_link(Context, os_pid(Data), Listener),
     {next_state, connecting, Data#data{connection = Connection}};

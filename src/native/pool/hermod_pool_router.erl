@@ -173,10 +173,13 @@ on_worker(hung, Id, Pool = #pool{workers = Workers}) ->
     tell_slot(unfit, Id, tell_slots({dependents, {hung, Id}}, Pool));
 on_worker(last_call, Id, Pool) ->
     tell_slot(last_call, Id, tell_slots({dependents, {last_call, Id}}, Pool));
-on_worker({drain_is_over, Handles}, Id, Pool = #pool{workers = Workers}) ->
-    Format = "a replaced worker can drain no longer, so its ~b handles become stale; "
-             "see the option drain",
-    hermod_pool_workers:log(warning, Format, [Handles], Id, Workers),
+on_worker({drain_is_over, Limit, Handles}, Id, Pool = #pool{workers = Workers}) ->
+    Format = "a replaced worker can drain no longer, so its ~b handles become stale; ~s",
+    Cause = case Limit of
+        drain -> "see the option drain";
+        max_memory -> "it has kept growing beyond max_memory"
+    end,
+    hermod_pool_workers:log(warning, Format, [Handles, Cause], Id, Workers),
     tell_slots({dependents, {drain_is_over, Id}}, Pool);
 on_worker(Event, Id, Pool) when Event =:= outdated; Event =:= idle; Event =:= cancelled;
                                 Event =:= stuck; Event =:= recovered ->

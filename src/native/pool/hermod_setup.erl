@@ -5,7 +5,7 @@
 %% Each step runs in a process of its own, which is linked to the pool and pinned to its worker.
 -module(hermod_setup).
 -export([new/2, recorded/1, may_record/2, record/4, activate/1]).
--export([add_block/3, add/3, progress/2, remove/2, workers/1]).
+-export([add_block/3, add/3, progress/2, is_new/2, remove/2, workers/1]).
 -export([start/2, finished/4, restart/1, exited/3, is_retrying/1]).
 -export_type([setup/0, call/0, progress/0]).
 
@@ -107,6 +107,10 @@ add(Id, Serial, Setup) -> store(Id, #worker{serial = Serial}, Setup).
 
 -spec progress(id(), setup()) -> progress().
 progress(Id, #setup{workers = Workers}) -> (map_get(Id, Workers))#worker.serial.
+
+%% A worker is new until its first set-up has ended, and again from activate/1 to the next end.
+-spec is_new(id(), setup()) -> boolean().
+is_new(Id, #setup{workers = Workers}) -> (map_get(Id, Workers))#worker.is_new.
 
 %% Also ends the worker's set-up.
 -spec remove(id(), setup()) -> setup().
