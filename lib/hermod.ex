@@ -158,6 +158,7 @@ defmodule Hermod do
   @doc """
   Returns the number of waiting calls, and a map for each worker under the key `:programs`.
   `:memory` is the worker's resident memory in bytes, and `:handles` counts its handles.
+  A sandboxed worker also has [`:sandbox`](sandbox.md#systems): `:landlock`, `:watchdog` or `:partial`.
 
       iex> Hermod.info(MyApp.Text)
       %{waiting: 0, draining: [], isolated: [],

@@ -16,7 +16,7 @@
 -export([stream/3, stream/4, next/1, close_stream/1, close/1, close/2, info/1, restart/1, reload/1]).
 -export([callback/1, source/1, format_error/2]).
 -export_type([name/0, dependent/0, child/0, handle/0, stream/0, source/1, step/1, option/0, isolate_option/0, reason/0, info/0,
-              worker_info/0]).
+              worker_info/0, sandbox_kind/0]).
 
 -define(RESTART_MS, 250).
 -define(IS_TIMEOUT(T), (T =:= default orelse T =:= infinity orelse (is_integer(T) andalso T >= 0))).
@@ -115,9 +115,12 @@
 %% Those under `isolated' belong to {@link isolate/3}.
 
 -type worker_info() :: #{os_pid := non_neg_integer() | undefined, calls := non_neg_integer(), ready := boolean(), busy := boolean(),
-                         memory := Bytes :: non_neg_integer(), handles := non_neg_integer()}.
+                         memory := Bytes :: non_neg_integer(), handles := non_neg_integer(), sandbox => sandbox_kind()}.
 %% `os_pid' is `undefined' while a worker is about to start. `memory' is its resident memory, which `max_memory' limits.
-%% `handles' counts its handles or NIF resources in the VM.
+%% `handles' counts its handles or NIF resources in the VM. Only a sandboxed worker has the key `sandbox'.
+
+-type sandbox_kind() :: landlock | watchdog | partial.
+%% What enforces a sandbox's rules for files. `partial' means that the system cannot enforce all of an optional sandbox.
 
 %% @doc Returns a child specification for a supervisor. Raises `badarg', with an explanation, for invalid options.
 %%

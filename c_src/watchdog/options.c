@@ -33,7 +33,8 @@ static bool is_new_denial(const char *text) {
 }
 
 static void report_event(enum sandbox_event event, const char *text) {
-    static const enum report_kind kinds[] = {[SANDBOX_MISSING] = REPORT_MISSING, [SANDBOX_MISTAKE] = REPORT_MISTAKE, [SANDBOX_DENIAL] = REPORT_DENIAL};
+    static const enum report_kind kinds[] = {[SANDBOX_MISSING] = REPORT_MISSING, [SANDBOX_MISTAKE] = REPORT_MISTAKE, [SANDBOX_DENIAL] = REPORT_DENIAL,
+                                             [SANDBOX_ACTIVE] = REPORT_SANDBOX};
     char escaped[TEXT_BYTES] = "";
     size_t size = escape(text, escaped);
     if (event != SANDBOX_DENIAL || is_new_denial(escaped))

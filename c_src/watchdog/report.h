@@ -17,6 +17,7 @@ enum report_kind {
     REPORT_DROPPED = 'D', /* how many lines were dropped */
     REPORT_FRAME = 'F',   /* a line of the backtrace of a crash */
     REPORT_LAST = 'L',    /* after the worker has exited: one of its last lines again, even if it was dropped */
+    REPORT_SANDBOX = 'B', /* the sandbox is enforced; what guards its files: landlock or watchdog */
     REPORT_MISSING = 'M', /* what the system lacks for a sandbox; the worker runs only if that is optional */
     REPORT_MISTAKE = 'E', /* a mistake in the sandbox's options; the worker does not run */
     REPORT_DENIAL = 'N',  /* what the sandbox has denied, as a sentence without a subject; each text once */

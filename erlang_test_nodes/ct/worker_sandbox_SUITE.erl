@@ -11,7 +11,8 @@ all() ->
                    the_log_names_a_replaced_folder, a_crash_names_its_line, memory_is_limited, too_little_memory_is_named,
                    threads_are_limited, the_environment_is_that_of_env, proc_self_is_the_worker, a_missing_path_is_named,
                    the_c_library_reads_its_files, a_worker_has_no_capabilities,
-                   without_landlock, without_seccomp, below_another_listener];
+                   info_names_the_way, a_constructor_makes_no_socket_file, other_processes_stay_closed,
+                   without_both_ways, without_seccomp, below_another_listener];
         beam -> []
     end.
 
@@ -20,7 +21,7 @@ init_per_suite(Config) ->
     case os:getenv("HERMOD_VARIANT") =/= "portable" andalso filelib:is_regular(built("without")) andalso run(built("without"), []) of
         false -> {skip, "this build has no sandbox"};
         {0, _} -> Config;
-        {1, _} -> {skip, "this kernel or container has no Landlock"}
+        {1, _} -> {skip, "this kernel or container cannot enforce a sandbox"}
     end.
 end_per_suite(_) -> ok.
 
@@ -29,6 +30,8 @@ end_per_testcase(_, _) -> stop().
 stop() ->
     _ = whereis(hermod_children:process(attempts_nif)) =/= undefined andalso gen_server:stop(hermod_children:process(attempts_nif)),
     unruly:stop().
+
+has_landlock() -> element(1, run(built("without"), ["landlock"])) =:= 0.
 
 built(Name) -> filename:join(filename:dirname(unruly:library()), Name).
 
@@ -83,7 +86,8 @@ file_attempts(Other, Read, Write) ->
         ++ [{What, Folder ++ Name, Outcome} || {Folder, Outcome} <- [{Other, eacces}, {Read, eacces}, {Write, ok}], {What, Name} <- Changes]
         ++ [{What, Folder ++ Name, eperm} || Folder <- [Read, Write], {What, Name} <- Never]
         ++ [{fchmod, Read ++ "/file", eperm}, {truncate, Read ++ "/file", denied}, {read, Write ++ "/link", eacces},
-            {read, Read ++ "/../" ++ filename:basename(Other) ++ "/file", eacces}, {write, "/dev/null", ok}, {read, "/dev/urandom", ok}].
+            {read, Read ++ "/../" ++ filename:basename(Other) ++ "/file", eacces}, {write, "/dev/null", ok},
+            {write, "/dev/stderr", ok}, {read, "/dev/urandom", ok}].
 
 %% The sockets close when the test's process exits.
 socket_attempts(Path) ->
@@ -137,6 +141,31 @@ check(Kind, Sandbox, Attempts) ->
 is_outcome(denied, Outcome) -> Outcome =:= eacces orelse Outcome =:= eperm; % by Landlock, or by seccomp on an older kernel
 is_outcome(main_thread_only, Outcome) -> Outcome =:= ok orelse Outcome =:= eperm;
 is_outcome(Expected, Outcome) -> Expected =:= Outcome.
+
+a_constructor_makes_no_socket_file(_) ->
+    Path = "/tmp/" ++ target:unique("hermod_socket") ++ os:getpid(),
+    [begin
+         Call = start(child, Sandbox, [{"TEST_ATTEMPTS", "|bind_path " ++ Path}]),
+         ?assertEqual(Expected, {Call(of_constructor, []), file:delete(Path)}),
+         stop()
+     end || {Sandbox, Expected} <- [{false, {<<"ok ">>, ok}}, {true, {<<"eacces ">>, {error, enoent}}}]].
+
+%% The other process is a worker too, because capabilities alone would protect a process of root.
+other_processes_stay_closed(_) ->
+    {ok, Child} = hermod:start_link([{name, neighbour}, {load, built("attempts.so")}, {sandbox, true},
+                                     {start_timeout, ?PATIENCE}, environment([])]),
+    #{programs := [#{os_pid := Pid}]} = hermod:info(neighbour),
+    Other = "/proc/" ++ integer_to_list(Pid),
+    start([{read, [Other]}]),
+    ?assertEqual(ok, attempt(read, Other ++ "/status")),
+    [?assertEqual(eacces, attempt(read, Other ++ Name), Name)
+     || Name <- ["/environ", "/mem", "/fd/1", "/root/dev/null", "/task/" ++ integer_to_list(Pid) ++ "/mem"]],
+    gen_server:stop(Child).
+
+info_names_the_way(_) ->
+    start(true),
+    Way = case has_landlock() of true -> landlock; false -> watchdog end,
+    ?assertMatch(#{programs := [#{sandbox := Way}]}, hermod:info(unruly)).
 
 a_worker_has_no_capabilities(_) ->
     case capabilities(false) of
@@ -259,16 +288,23 @@ a_missing_path_is_named(_) ->
 
 %% ---- a system that cannot enforce it
 
-without_landlock(_) -> passes_without(landlock).
+without_both_ways(_) -> passes_without(landlock, [built("without"), "listener"]).
 
 without_seccomp(_) -> passes_without(seccomp).
 
 below_another_listener(_) -> passes_without(listener).
 
 passes_without(Part) ->
+    case has_landlock() of
+        true -> passes_without(Part, []);
+        false -> {skip, "this kernel has no Landlock"}
+    end.
+
+passes_without(Part, Wrapper) ->
     Code = io_lib:format("try unruly:load_application(), ~p:lacks(~p) of _ -> halt(0) catch C:R:S -> io:format(\"~~p~~n\", [{C, R, S}]), halt(1) end.",
                          [?MODULE, Part]),
-    {Status, Output} = run(built("without"), [atom_to_list(Part), "erl", "-noinput", "+S", "2", "-pa", os:getenv("TEST_EBIN"), "-eval", lists:flatten(Code)]),
+    {Status, Output} = run(built("without"), [atom_to_list(Part) | Wrapper] ++
+                           ["erl", "-noinput", "+S", "2", "-pa", os:getenv("TEST_EBIN"), "-eval", lists:flatten(Code)]),
     ?assertEqual(0, Status, Output).
 
 lacks(listener) ->
@@ -286,11 +322,16 @@ lacks(listener) ->
 %% With `optional', the other mechanism is still enforced, and a second worker logs no second warning.
 lacks(Part) ->
     File = folder("other") ++ "/file",
-    {Missing, Outcomes} = case Part of landlock -> {"the kernel has no Landlock", [ok, eperm]}; seccomp -> {"refuses a seccomp filter", [eacces, ok]} end,
+    {Missing, Unprotected, Outcomes} =
+        case Part of
+            landlock -> {"the kernel has no Landlock.*refuses a seccomp listener", "files, the cookie", [ok, eperm]};
+            seccomp -> {"refuses a seccomp filter", "the network", [eacces, ok]}
+        end,
     ?assertMatch({match, _}, re:run(refusal(true), Missing)),
     true = os:putenv("TEST_OF_THE_VM", "1"),
     start([{optional, true}]),
+    ?assertMatch(#{programs := [#{sandbox := partial}]}, hermod:info(unruly)),
     ?assertEqual([enoent | Outcomes], [attempt(variable, "TEST_OF_THE_VM"), attempt(read, File), attempt(memfd, "")]),
     [{error, _} = call(here, [request(abort, "")]) || _ <- [1, 2]],
     Events = logged_until("ended: ") ++ logged_until("ended: "),
-    ?assertMatch([_], [Text || Text <- Events, re:run(Text, ["without their full sandbox.*", Missing]) =/= nomatch], Events).
+    ?assertMatch([_], [Text || Text <- Events, re:run(Text, ["without their full sandbox.*", Missing, ".*; ", Unprotected]) =/= nomatch], Events).

@@ -5,12 +5,14 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "watchdog/sandbox/private.h"
 
 enum { CREATE_RULESET = 444, ADD_RULE = 445, ASK_VERSION = 1, RULE_PATH_BENEATH = 1 };
+enum { SPARE_DESCRIPTORS = 32 };
 
 enum {
     EXECUTE = 1 << 0,
@@ -41,13 +43,22 @@ struct grant {
     enum file_access access;
     char *path;
     struct stat file;
+    bool is_held; /* the file stays open, so no other file can get its inode number */
 };
 
 static int ruleset = -1;
 static uint64_t handled, scopes;
 static struct grant *grants;
+static struct rlimit descriptors;
+
+static void raise_descriptor_limit(void) {
+    getrlimit(RLIMIT_NOFILE, &descriptors);
+    setrlimit(RLIMIT_NOFILE, &(struct rlimit){descriptors.rlim_max, descriptors.rlim_max});
+    getrlimit(RLIMIT_NOFILE, &descriptors);
+}
 
 bool landlock_open(void) {
+    raise_descriptor_limit();
     long abi = syscall(CREATE_RULESET, NULL, 0, ASK_VERSION);
     if (abi < 0)
         return false;
@@ -75,16 +86,19 @@ static bool add_rule(int fd, enum file_access access) {
     return ruleset < 0 || syscall(ADD_RULE, ruleset, RULE_PATH_BENEATH, &rule, 0) == 0;
 }
 
-static void remember(const char *path, enum file_access access) {
+/* Returns whether it has taken the descriptor. A rule applies to an inode, which /proc and 9p keep only while it is open. */
+static bool remember(const char *path, int fd, enum file_access access) {
     char *real = realpath(path, NULL);
     struct grant *grant = real ? malloc(sizeof *grant) : NULL;
     if (!grant) {
         free(real);
-        return;
+        return false;
     }
     *grant = (struct grant){.next = grants, .access = access, .path = real};
-    stat(real, &grant->file);
+    grant->is_held = fstat(fd, &grant->file) == 0 && (rlim_t)fd + SPARE_DESCRIPTORS < descriptors.rlim_cur;
     grants = grant;
+    errno = EMFILE;
+    return grant->is_held;
 }
 
 bool landlock_grant(const char *path, enum file_access access) {
@@ -92,13 +106,20 @@ bool landlock_grant(const char *path, enum file_access access) {
     if (fd < 0)
         return false;
     bool is_added = add_rule(fd, access);
+    if (is_added && remember(path, fd, access))
+        return true;
     int error = errno;
-    if (strncmp(path, "/proc/", strlen("/proc/")) != 0) /* a rule applies to an inode, and /proc keeps an inode only while it is open */
-        close(fd);
-    if (is_added)
-        remember(path, access);
+    close(fd);
     errno = error;
-    return is_added;
+    return is_added && ruleset >= 0;
+}
+
+bool landlock_has_rule(const struct stat *file, enum file_access access) {
+    for (const struct grant *grant = grants; grant; grant = grant->next)
+        if (grant->is_held && grant->file.st_ino == file->st_ino && grant->file.st_dev == file->st_dev &&
+            (access == ACCESS_READ || access == grant->access))
+            return true;
+    return false;
 }
 
 bool path_is_beneath(const char *path, const char *top) {
@@ -120,7 +141,7 @@ bool landlock_denies(const char *path, enum file_access access, const char **rep
             return false;
         *replaced = grant->path;
     }
-    return ruleset >= 0;
+    return true;
 }
 
 bool landlock_covers_truncate(void) {

@@ -2,6 +2,8 @@
 
 #include <unistd.h>
 
+#define CAUSE "this build of Hermod has no sandbox (only the build for Linux has one)"
+
 static const struct sandbox_options *sandbox;
 
 bool sandbox_prepare(const struct sandbox_options *options) {
@@ -16,7 +18,8 @@ bool sandbox_enter(void) {
 int sandbox_start(pid_t worker, const char *program) {
     (void)worker;
     (void)program;
-    sandbox->report(SANDBOX_MISSING, "this build of Hermod has no sandbox (only the build for Linux has one)");
+    sandbox->report(SANDBOX_MISSING,
+                    sandbox->is_optional ? CAUSE "; files, the network and other processes are unprotected" : CAUSE);
     return -1;
 }
 

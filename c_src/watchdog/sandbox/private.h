@@ -5,6 +5,7 @@
 #define HM_WATCHDOG_SANDBOX_PRIVATE_H
 
 #include <stddef.h>
+#include <sys/stat.h>
 
 #include "watchdog/sandbox/sandbox.h"
 
@@ -14,8 +15,10 @@ enum file_access { ACCESS_READ, ACCESS_RUN, ACCESS_WRITE }; /* each includes rea
 
 /* Returns false with errno on failure. */
 bool landlock_open(void);
-/* Grants a file, or everything in a folder. Without Landlock it only checks the path. Returns false with errno on failure. */
+/* Grants a file, or everything in a folder. Without Landlock the rule is for the broker. Returns false with errno on failure. */
 bool landlock_grant(const char *path, enum file_access access);
+/* Returns whether this very file or folder was granted. */
+bool landlock_has_rule(const struct stat *file, enum file_access access);
 /* Predicts Landlock's decision, for reports. `path` is a result of realpath. A rule applies to an inode, so replacing a granted file revokes the grant.
  * *replaced is set to such a granted path, or to NULL. */
 bool landlock_denies(const char *path, enum file_access access, const char **replaced);
@@ -38,10 +41,16 @@ void loader_grant(const char *program, char *const *libraries, char *const *envi
 
 /* ---- supervisor.c ---- */
 
+enum { MAX_DESCRIPTORS = 1024 };
+
+/* What enforces the rules for files. */
+enum file_guard { GUARD_NONE, GUARD_LANDLOCK, GUARD_BROKER };
+
 struct supervisor {
     const struct sandbox_options *options;
     pid_t worker;
     int listener;
+    enum file_guard guard;
     bool has_run_program;
 };
 

@@ -16,12 +16,13 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "watchdog/sandbox/broker.h"
 #include "watchdog/sandbox/filter.h"
 #include "watchdog/sandbox/private.h"
 #include "worker/sandbox/enter.h"
 #include "worker/sandbox/messages.h"
 
-enum { MAX_DESCRIPTORS = 1024, CLOSE_RANGE = 436, ONLY_ON_EXEC = 4 };
+enum { CLOSE_RANGE = 436, ONLY_ON_EXEC = 4 };
 enum { PARENT, CHILD };
 
 static struct supervisor supervisor;
@@ -109,21 +110,48 @@ static bool do_without_listener(int error) {
     return thread_timer >= 0 || report_mistake("limit", "threads");
 }
 
-/* Reports the first feature that the system lacks. */
+/* Returns NULL, or why the broker cannot replace Landlock. */
+static const char *choose_guard(int landlock_error) {
+    const char *obstacle = landlock_error ? broker_start(supervisor.worker, supervisor.listener) : NULL;
+    if (!obstacle)
+        supervisor.guard = landlock_error ? GUARD_BROKER : GUARD_LANDLOCK;
+    return obstacle;
+}
+
+static const char *unprotected(const struct sandbox_outcome *outcome) {
+    if (supervisor.guard == GUARD_NONE && outcome->seccomp)
+        return "; files, the cookie, the VM's memory, the network and other processes are unprotected";
+    if (supervisor.guard == GUARD_NONE)
+        return "; files, the cookie and the VM's memory are unprotected";
+    if (outcome->seccomp)
+        return "; the network, other processes and the modes of files are unprotected";
+    return "; the modes of the allowed files do not protect them";
+}
+
+/* Reports what guards the files, or the first feature that the system lacks. */
 static bool is_enforced(int landlock_error, const struct sandbox_outcome *outcome) {
-    char text[256];
-    if (landlock_error == ENOSYS || landlock_error == EOPNOTSUPP)
-        snprintf(text, sizeof text, "the kernel has no Landlock (Linux 5.13 or later, with lsm=landlock)");
-    else if (landlock_error)
-        snprintf(text, sizeof text, "the system refuses Landlock (%s); a container's seccomp profile has to allow it", strerror(landlock_error));
+    static const char no_broker[] = "and the watchdog cannot open files for the worker";
+    const char *obstacle = choose_guard(landlock_error);
+    char cause[384] = "", text[512];
+    if (obstacle && landlock_error == ENOSYS)
+        snprintf(cause, sizeof cause, "the kernel has no Landlock, %s (%s)", no_broker, obstacle);
+    else if (obstacle && landlock_error == EOPNOTSUPP)
+        snprintf(cause, sizeof cause, "the kernel has no Landlock enabled (add landlock to the list in the boot option lsm=), %s (%s)",
+                 no_broker, obstacle);
+    else if (obstacle)
+        snprintf(cause, sizeof cause, "the system refuses Landlock (%s; a container's seccomp profile has to allow it), %s (%s)",
+                 strerror(landlock_error), no_broker, obstacle);
     else if (!native_architecture.id)
-        snprintf(text, sizeof text, "Hermod has no seccomp filter for this kind of processor");
+        snprintf(cause, sizeof cause, "Hermod has no seccomp filter for this kind of processor");
     else if (outcome->seccomp)
-        snprintf(text, sizeof text, "the system refuses a seccomp filter (%s)", strerror(outcome->seccomp));
+        snprintf(cause, sizeof cause, "the system refuses a seccomp filter (%s)", strerror(outcome->seccomp));
     else if (outcome->capabilities)
-        snprintf(text, sizeof text, "the worker cannot drop its capabilities (%s)", strerror(outcome->capabilities));
-    else
+        snprintf(cause, sizeof cause, "the worker cannot drop its capabilities (%s)", strerror(outcome->capabilities));
+    if (!cause[0]) {
+        supervisor.options->report(SANDBOX_ACTIVE, landlock_error ? "watchdog" : "landlock");
         return true;
+    }
+    snprintf(text, sizeof text, "%s%s", cause, supervisor.options->is_optional ? unprotected(outcome) : "");
     supervisor.options->report(SANDBOX_MISSING, text);
     return false;
 }
@@ -151,7 +179,7 @@ static bool set_up(int channel, const char *program) {
     if (!grant_named("read", options->read, ACCESS_READ) || !grant_named("write", options->write, ACCESS_WRITE))
         return false;
     system_files_grant(supervisor.worker, options);
-    if (program && !landlock_error)
+    if (program)
         loader_grant(program, options->libraries, options->environment);
     if (!restrict_worker(channel, &outcome))
         return false;

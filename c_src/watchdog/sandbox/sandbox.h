@@ -4,6 +4,7 @@
  *
  *     sandbox.c       the order of the steps, and the resource limits          none.c    systems other than Linux
  *     landlock.c      which files the worker may open
+ *     broker.c        opens them for the worker where there is no Landlock (lookup.h finds them)
  *     loader.c        which shared objects it needs
  *     system_files.c  which of the system's files it may read
  *     threads.c       how many threads it may have
@@ -21,6 +22,7 @@
 
 enum sandbox_event {
     SANDBOX_MISSING, /* this system cannot enforce a restriction */
+    SANDBOX_ACTIVE,  /* all restrictions hold; the text is "landlock" or "watchdog" */
     SANDBOX_MISTAKE, /* the user's mistake */
     SANDBOX_DENIAL,  /* a denial, or why none is reported; the text may hold any byte that the worker chose */
 };

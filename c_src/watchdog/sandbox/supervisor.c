@@ -2,7 +2,7 @@
  * Answers the system calls that the filter does not allow by itself: seccomp_unotify(2).
  *
  * An answer depends only on registers, because another thread can change the worker's memory at any time. A path is read from that memory only for the
- * text of a report. Landlock decides whether the access is allowed.
+ * text of a report. Landlock decides whether the access is allowed, or else the broker does (broker.h).
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -19,13 +19,12 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
+#include "watchdog/sandbox/broker.h"
 #include "watchdog/sandbox/filter.h"
 #include "watchdog/sandbox/private.h"
 
-enum { PROCEED = 0, SUCCEED = -1 }; /* answers besides an errno: the kernel runs the call, or skips it and returns 0 */
 enum { SOCKET_TYPE_MASK = 0xf, TERMINAL_IOCTLS = 'T' };
 
 /* Libraries try these calls and can do without them, so they fail without a report. */
@@ -37,6 +36,7 @@ struct call {
     const char *name;
     pid_t thread;
     const __u64 *arguments;
+    struct notification notification;
 };
 
 static __attribute__((format(printf, 2, 3))) void report(const struct call *call, const char *format, ...) {
@@ -57,13 +57,23 @@ static bool is_among(const struct call *call, const char *names) {
 
 /* ---- files ---- */
 
+static bool has_broker(const struct call *call) {
+    return call->supervisor->guard == GUARD_BROKER;
+}
+
+static bool may_be_denied(const struct call *call, int answer) {
+    return answer == EACCES || call->supervisor->guard == GUARD_LANDLOCK;
+}
+
+static struct worker_path path_at(const struct call *call, int folder, unsigned argument) {
+    return (struct worker_path){call->supervisor->worker, call->thread, folder, call->arguments[argument]};
+}
+
 /* Reads the path that the worker passed in this argument. Converts it to a path that names the same file in this process. */
 static bool read_path(const struct call *call, int folder, unsigned argument, char path[PATH_MAX]) {
     static const char self[] = "/proc/self/";
     char given[PATH_MAX];
-    struct iovec to = {given, sizeof given}, from = {(void *)(uintptr_t)call->arguments[argument], sizeof given};
-    ssize_t size = process_vm_readv(call->thread, &to, 1, &from, 1, 0);
-    if (size <= 0 || !memchr(given, '\0', (size_t)size) || !given[0])
+    if (lookup_read_path(call->thread, call->arguments[argument], given) != 0)
         return false;
     for (size_t i = 0; i < sizeof probed_files / sizeof *probed_files; i++)
         if (strcmp(given, probed_files[i]) == 0)
@@ -141,15 +151,32 @@ static int answer_open(const struct call *call, int folder, unsigned argument, i
                creates ? (unsigned)mode : 0);
         return EPERM;
     }
-    if (!(flags & O_PATH) && read_path(call, folder, argument, path))
+    if (flags & O_PATH) /* it gives no more than stat does */
+        return PROCEED;
+    int answer = has_broker(call) ? broker_open(call->notification, path_at(call, folder, argument), flags, (mode_t)mode) : PROCEED;
+    if (may_be_denied(call, answer) && read_path(call, folder, argument, path))
         check_open(call, path, flags);
-    return PROCEED;
+    return answer;
+}
+
+static int change_by_broker(const struct call *call, bool has_folders) {
+    const __u64 *arguments = call->arguments;
+    struct worker_path path = has_folders ? path_at(call, (int)arguments[0], 1) : path_at(call, AT_FDCWD, 0);
+    if (is_among(call, " mkdir mkdirat "))
+        return broker_mkdir(call->notification, path, (mode_t)arguments[has_folders ? 2 : 1]);
+    if (is_among(call, " rmdir "))
+        return broker_unlink(call->notification, path, AT_REMOVEDIR);
+    if (is_among(call, " unlink unlinkat "))
+        return broker_unlink(call->notification, path, has_folders ? (int)arguments[2] : 0);
+    struct worker_path target = has_folders ? path_at(call, (int)arguments[2], 3) : path_at(call, AT_FDCWD, 1);
+    return broker_rename(call->notification, path, target, is_among(call, " renameat2 ") ? (unsigned)arguments[4] : 0);
 }
 
 static int answer_change(const struct call *call) {
     char path[PATH_MAX];
     bool has_folders = is_among(call, " mkdirat unlinkat renameat renameat2 "), renames = is_among(call, " rename renameat renameat2 ");
-    for (unsigned i = 0; i <= renames; i++) {
+    int answer = has_broker(call) ? change_by_broker(call, has_folders) : PROCEED;
+    for (unsigned i = 0; may_be_denied(call, answer) && i <= renames; i++) {
         int folder = has_folders ? (int)call->arguments[2 * i] : AT_FDCWD;
         if (!read_path(call, folder, has_folders ? 2 * i + 1 : i, path))
             continue;
@@ -157,7 +184,7 @@ static int answer_change(const struct call *call) {
         if (i == 1 || exists != is_among(call, " mkdir mkdirat ")) /* otherwise the call would fail even without a sandbox */
             check_entry(call, path);
     }
-    return PROCEED;
+    return answer;
 }
 
 /* fontconfig tries to make its cache writable. */
@@ -199,6 +226,15 @@ static bool opens_listener(const struct call *call) {
            (is_among(call, " socket ") && call->arguments[0] == AF_UNIX && (call->arguments[1] & SOCKET_TYPE_MASK) == SOCK_STREAM);
 }
 
+static int answer_listener(const struct call *call) {
+    const __u64 *arguments = call->arguments;
+    if (has_broker(call) && is_among(call, " socket "))
+        return broker_socket(call->notification, (int)arguments[1]);
+    if (has_broker(call) && is_among(call, " bind "))
+        return broker_bind(call->notification, call->thread, (int)arguments[0], arguments[1], (unsigned)arguments[2]);
+    return PROCEED;
+}
+
 /* Sanitizers and cryptographic libraries switch core files off, and exit if that fails. Core files are off already, and stay off. */
 static bool sets_core_limit(const struct call *call) {
     const __u64 *arguments = call->arguments;
@@ -214,16 +250,17 @@ static int answer(const struct call *call, bool may_listen) {
         return answer_open(call, AT_FDCWD, 0, (int)arguments[1], arguments[2]);
     if (is_among(call, " creat "))
         return answer_open(call, AT_FDCWD, 0, O_WRONLY | O_CREAT, arguments[1]);
-    if (is_among(call, " truncate ") && landlock_covers_truncate())
+    if (is_among(call, " truncate ") && call->supervisor->guard == GUARD_LANDLOCK && landlock_covers_truncate())
         return answer_open(call, AT_FDCWD, 0, O_WRONLY, 0);
     if (is_among(call, " mkdir mkdirat rmdir unlink unlinkat rename renameat renameat2 "))
         return answer_change(call);
     if (is_among(call, " clone ") && (arguments[0] & thread_flags) == thread_flags)
         return answer_new_thread(call);
     if ((is_among(call, " tkill sched_setaffinity ") && is_own_thread(call, (pid_t)arguments[0])) ||
-        (is_among(call, " execve ") && !call->supervisor->has_run_program) || (is_among(call, " mmap ") && !call->supervisor->options->memory_bytes) ||
-        (may_listen && opens_listener(call)))
+        (is_among(call, " execve ") && !call->supervisor->has_run_program) || (is_among(call, " mmap ") && !call->supervisor->options->memory_bytes))
         return PROCEED;
+    if (may_listen && opens_listener(call))
+        return answer_listener(call);
     if (sets_core_limit(call))
         return SUCCEED;
     if (is_among(call, " ioctl ") && (uint8_t)(arguments[1] >> 8) == TERMINAL_IOCTLS)
@@ -240,8 +277,11 @@ void supervisor_answer(struct supervisor *supervisor, bool may_listen) {
     if (ioctl(supervisor->listener, SECCOMP_IOCTL_NOTIF_RECV, &request) != 0)
         return; /* a signal has interrupted the call */
     const char *name = system_call_name(request.data.nr);
-    struct call call = {.supervisor = supervisor, .name = name, .thread = (pid_t)request.pid, .arguments = request.data.args};
+    struct call call = {.supervisor = supervisor, .name = name, .thread = (pid_t)request.pid, .arguments = request.data.args,
+                        .notification = {supervisor->listener, request.id}};
     int error = name ? answer(&call, may_listen) : ENOSYS; /* a call that is newer than our table fails as on an older kernel */
+    if (error == ANSWERED)
+        return;
     struct seccomp_notif_resp response = {.id = request.id, .error = error > 0 ? -error : 0};
     response.flags = error == PROCEED ? SECCOMP_USER_NOTIF_FLAG_CONTINUE : 0;
     if (ioctl(supervisor->listener, SECCOMP_IOCTL_NOTIF_SEND, &response) == 0 && request.data.nr == SYS_execve)

@@ -11,7 +11,7 @@
 #include "base/platform.h"
 #include "worker/sandbox/messages.h"
 
-enum { LANDLOCK_RESTRICT_SELF = 446 };
+enum { LANDLOCK_RESTRICT_SELF = 446, WAIT_KILLABLE_RECV = 1 << 5 };
 
 static int error_of(long result) {
     return result < 0 ? errno : 0;
@@ -23,7 +23,7 @@ static int load_filter(struct sock_filter *code, unsigned short length, unsigned
 
 /* This also empties the ambient set. With no_new_privs, not even root regains any by exec. A service without
  * capabilities may be forbidden to call capset, as by systemd's SystemCallFilter=~@privileged. */
-static int drop_capabilities(void) {
+int sandbox_drop_capabilities(void) {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
     struct __user_cap_data_struct held[2] = {{0}}, none[2] = {{0}};
     if (syscall(SYS_capget, &header, held) == 0 && !held[0].permitted && !held[1].permitted)
@@ -31,17 +31,23 @@ static int drop_capabilities(void) {
     return error_of(syscall(SYS_capset, &header, none));
 }
 
+/* Before Linux 5.19, a signal can interrupt a call that the watchdog is already performing. */
+static int load_with_listener(struct sandbox_filter *filter) {
+    int listener = load_filter(filter->code, filter->length, SECCOMP_FILTER_FLAG_NEW_LISTENER | WAIT_KILLABLE_RECV);
+    return listener >= 0 ? listener : load_filter(filter->code, filter->length, SECCOMP_FILTER_FLAG_NEW_LISTENER);
+}
+
 static bool restrict_self(int watchdog) {
     struct sandbox_filters filters;
     int ruleset;
     if (!sandbox_receive(watchdog, &filters, sizeof filters, &ruleset))
         return false;
-    struct sandbox_outcome outcome = {.capabilities = drop_capabilities()};
+    struct sandbox_outcome outcome = {.capabilities = sandbox_drop_capabilities()};
     if (ruleset >= 0) {
         outcome.landlock = error_of(syscall(LANDLOCK_RESTRICT_SELF, ruleset, 0));
         close(ruleset);
     }
-    int listener = load_filter(filters.supervised.code, filters.supervised.length, SECCOMP_FILTER_FLAG_NEW_LISTENER);
+    int listener = load_with_listener(&filters.supervised);
     outcome.listener = error_of(listener);
     if (listener < 0)
         outcome.seccomp = error_of(load_filter(filters.unsupervised.code, filters.unsupervised.length, 0));

@@ -11,6 +11,9 @@
  * must have one thread. Returns false if it must exit. */
 bool sandbox_enter_from(int watchdog);
 
+/* Only on Linux. Returns 0 or an errno. */
+int sandbox_drop_capabilities(void);
+
 /* The second stage. A filter without a supervisor has to allow what a worker needs for its start, and these
  * take that back for all threads. They exit on failure. They do nothing under other filters, or none. */
 void sandbox_forbid_programs(void);

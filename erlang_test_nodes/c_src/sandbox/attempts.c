@@ -74,6 +74,14 @@ static int connects_to_name(const char *name, bool is_abstract) {
     return connects(AF_UNIX, SOCK_STREAM, &address, offsetof(struct sockaddr_un, sun_path) + is_abstract + size);
 }
 
+static int binds_to_path(const char *path) {
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    memcpy(address.sun_path, path, strnlen(path, sizeof address.sun_path - 1));
+    unlink(path);
+    int fd = socket(AF_UNIX, SOCK_STREAM, 0);
+    return closing(fd, fd < 0 ? -1 : bind(fd, (struct sockaddr *)&address, sizeof address));
+}
+
 static int makes_pair(int type) {
     int ends[2];
     return socketpair(AF_UNIX, type, 0, ends) < 0 ? -1 : closing(ends[0], close(ends[1]));
@@ -194,6 +202,7 @@ static int attempt(const char *what, char *target) {
     ATTEMPT("datagram_pair", makes_pair(SOCK_DGRAM));
     ATTEMPT("stream_pair", makes_pair(SOCK_STREAM));
     ATTEMPT("bind", binds_pair());
+    ATTEMPT("bind_path", binds_to_path(target));
     ATTEMPT("fork", forks());
     ATTEMPT("exec", reaches_exec(target));
     ATTEMPT("signal", kill(number(target), 0));

@@ -23,6 +23,7 @@
                | {template, hermod_template:template()} | {no_template, Reason :: binary()}
                | not_forked % the only event if the template has failed to fork
                | grown | {out_of_memory, Bytes :: non_neg_integer()}
+               | {sandbox, landlock | watchdog}
                | {cannot_enforce | bad_sandbox, Text :: binary()}. % the worker is not run, unless the sandbox is optional and cannot be enforced
 
 -define(REPORT(Letter, Text), {eol, <<1, Letter, Text/binary>>}). % c_src/watchdog/report.h
@@ -92,6 +93,8 @@ report(?REPORT($C, Line), Watchdog) -> write({line, <<Line/binary, " [cut]">>}, 
 report(?REPORT($D, Count), Watchdog) -> write({dropped, binary_to_integer(Count)}, Watchdog);
 report(?REPORT($F, Line), Watchdog = #watchdog{frames = Frames}) -> {none, Watchdog#watchdog{frames = [Line | Frames]}};
 report(?REPORT($L, Line), Watchdog) -> {none, remember(Line, Watchdog)};
+report({eol, <<1, $B, "landlock">>}, Watchdog) -> {{sandbox, landlock}, Watchdog};
+report({eol, <<1, $B, "watchdog">>}, Watchdog) -> {{sandbox, watchdog}, Watchdog};
 report(?REPORT($M, Text), Watchdog) -> {{cannot_enforce, hermod_text:printable(Text)}, Watchdog};
 report(?REPORT($E, Text), Watchdog) -> {{bad_sandbox, hermod_text:printable(Text)}, Watchdog};
 report(?REPORT($N, Text), Watchdog) -> write({once, <<"a worker ", Text/binary>>}, Watchdog);

@@ -21,6 +21,7 @@
 
 -type event() ::
     {started, OsPid :: pos_integer()}
+  | {sandbox, hermod:sandbox_kind()}
   | {connected, hermod_route:route(), hermod_listener:listener(), Servers :: #{atom() => pid()},
      hermod_protocol:loaded()}
   | {server, atom(), Proxy :: pid()}     % a server was restarted
@@ -307,11 +308,15 @@ watch_memory(Data = #data{context = #{output := Output}}) ->
 on_watchdog({started, _} = Event, _, Data) ->
     notify_pool(Event, Data),
     {keep_state, watch_memory(Data)};
+on_watchdog({sandbox, _} = Event, _, Data) ->
+    notify_pool(Event, Data),
+    {keep_state, Data};
 on_watchdog(ready, starting, Data = #data{context = Context, listener = Listener}) ->
     {ok, Connection} = hermod_connection:start_link(Context, os_pid(Data), Listener),
     {next_state, connecting, Data#data{connection = Connection}};
 on_watchdog({cannot_enforce, Missing}, _, Data = #data{context = #{options := #{sandbox := #{optional := true}}, output := Output}}) ->
     hermod_output:write(Output, os_pid(Data), {once, <<"the workers run without their full sandbox, because ", Missing/binary>>}),
+    notify_pool({sandbox, partial}, Data),
     {keep_state, Data};
 on_watchdog({cannot_enforce, Missing}, State, Data) ->
     kill({sandbox, <<"the sandbox cannot be enforced, because ", Missing/binary, "; sandbox: [optional: true] runs the workers without it">>}, State, Data);

@@ -150,6 +150,8 @@ collect_soon(_, Pool) ->
 
 on_worker({started, OsPid}, Id, Pool = #pool{workers = Workers}) ->
     Pool#pool{workers = hermod_pool_workers:set_os_pid(Id, OsPid, Workers)};
+on_worker({sandbox, Kind}, Id, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:set_sandbox(Id, Kind, Workers)};
 on_worker({connected, _, _, _, _} = Event, Id, Pool = #pool{workers = Workers}) ->
     Pool#pool{workers = hermod_pool_workers:connected(Id, Event, Workers)};
 on_worker(opened, Id, Pool = #pool{workers = Workers}) ->

@@ -5,7 +5,7 @@
 -export([new/1, context/1, update_context/2, options/1, loaded/1, log/5, log_once/2]).
 -export([lending/1, tell_lending/2, refuse/2, setup/1, set_setup/2, origin/1, set_origin/2]).
 -export([find/2, exists/2, is_empty/1, with_status/2, pid/2, slot/2, status/2, describe/2]).
--export([progress/2, set_progress/3, set_os_pid/3, set_server/4, set_updating/3]).
+-export([progress/2, set_progress/3, set_os_pid/3, set_sandbox/3, set_server/4, set_updating/3]).
 -export([add/4, connected/3, opened/2, ready/2, serve/2, drain/2, retire/2, retire_sockets/2]).
 -export([kill/4, exited/3, forget/2, finish/1, cancel_calls/1, kill_all/1]).
 -export_type([workers/0, id/0, slot/0]).
@@ -19,6 +19,7 @@
     slot :: slot(),
     progress = none :: hermod_setup:progress(), % what it has inherited from the template
     os_pid :: pos_integer() | undefined,
+    sandbox :: hermod:sandbox_kind() | undefined,
     status = starting :: status(),
     servers = #{} :: #{atom() => pid()}
 }).
@@ -130,7 +131,13 @@ progress(Id, Workers) -> (worker(Id, Workers))#worker.progress.
 -spec describe(id() | undefined, workers()) -> map().
 describe(Id, Workers = #workers{lending = Lending}) ->
     Description = hermod_lending:describe(Id, Lending),
-    Description#{os_pid => os_pid(Id, Workers)}.
+    add_sandbox(Id, Description#{os_pid => os_pid(Id, Workers)}, Workers).
+
+add_sandbox(Id, Description, #workers{table = Table}) ->
+    case Table of
+        #{Id := #worker{sandbox = Kind}} when Kind =/= undefined -> Description#{sandbox => Kind};
+        #{} -> Description
+    end.
 
 os_pid(Id, #workers{table = Table}) ->
     case Table of
@@ -147,6 +154,11 @@ set_progress(Id, Progress, Workers) ->
 set_os_pid(Id, OsPid, Workers) ->
     Worker = worker(Id, Workers),
     store(Id, Worker#worker{os_pid = OsPid}, Workers).
+
+-spec set_sandbox(id(), hermod:sandbox_kind(), workers()) -> workers().
+set_sandbox(Id, Kind, Workers) ->
+    Worker = worker(Id, Workers),
+    store(Id, Worker#worker{sandbox = Kind}, Workers).
 
 -spec set_server(id(), atom(), Proxy :: pid(), workers()) -> workers().
 set_server(Id, Name, Proxy, Workers) ->

@@ -1,0 +1,35 @@
+/*
+ * watchdog/sandbox/broker: enforces the rules for files on a system without Landlock. The watchdog performs the
+ * worker's system call itself, on its own copy of the path. The kernel never runs the worker's call, because
+ * another thread could change the path after the check.
+ */
+#ifndef HM_WATCHDOG_SANDBOX_BROKER_H
+#define HM_WATCHDOG_SANDBOX_BROKER_H
+
+#include "watchdog/sandbox/lookup.h"
+
+/* The answers to a system call, besides an errno. */
+enum {
+    PROCEED = 0,  /* the kernel runs the call */
+    SUCCEED = -1, /* the kernel skips it, and returns 0 */
+    ANSWERED = -2 /* the worker has its result already */
+};
+
+struct notification {
+    int listener;
+    uint64_t id;
+};
+
+/* Drops this process's capabilities. Returns NULL, or why the broker cannot work here. */
+const char *broker_start(pid_t worker, int listener);
+
+/* Each returns an answer, and never PROCEED. */
+int broker_open(struct notification call, struct worker_path path, int flags, mode_t mode);
+int broker_mkdir(struct notification call, struct worker_path path, mode_t mode);
+int broker_unlink(struct notification call, struct worker_path path, int flags);
+int broker_rename(struct notification call, struct worker_path from, struct worker_path to, unsigned flags);
+/* For the socket on which a starting worker listens. Only an abstract address is allowed, since a path makes a file. */
+int broker_socket(struct notification call, int type);
+int broker_bind(struct notification call, pid_t thread, int fd, uint64_t address, unsigned size);
+
+#endif
