@@ -85,5 +85,6 @@ $(foreach r,version symbol duplicate function size,$(call fixture,subject,refuse
 ifeq ($(shell uname -s),Linux)
 $(call fixture,subject,attempts.so,sandbox/as_native.c sandbox/attempts.c,$(NATIVE) -D_GNU_SOURCE -O0)
 $(call fixture,subject,attempts_nif.so,sandbox/as_nif.c sandbox/attempts.c,$(NIF) -D_GNU_SOURCE -O0)
+$(call fixture,subject,file_calls.so,sandbox/file_calls.c,$(NATIVE) -D_GNU_SOURCE -O0)
 $(call fixture,subject,without,sandbox/without.c,$(NATIVE) -O0)
 endif
