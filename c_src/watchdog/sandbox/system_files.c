@@ -15,14 +15,8 @@
 
 #include "watchdog/sandbox/private.h"
 
-#if defined __aarch64__
-#define PROCESSOR "aarch64"
-#elif defined __riscv
-#define PROCESSOR "riscv64"
-#else
-#define PROCESSOR "x86_64"
-#endif
-#define TRIPLET PROCESSOR "-linux-gnu"
+#define FOR_EACH_PROCESSOR(before, after) (before "x86_64" after), (before "aarch64" after), (before "riscv64" after)
+#define TRIPLETS_IN(folder) FOR_EACH_PROCESSOR(folder "/", "-linux-gnu")
 
 static const char *const basics[] = {
     "/dev/zero", "/dev/random", "/dev/urandom",
@@ -30,7 +24,7 @@ static const char *const basics[] = {
     "/sys/devices/system/cpu/online", "/sys/devices/system/cpu/possible", "/sys/devices/system/node",
     "/proc/cpuinfo", "/proc/filesystems",
     /* where the dynamic linker looks up names */
-    "/etc/ld.so.cache", ("/etc/ld-musl-" PROCESSOR ".path"),
+    "/etc/ld.so.cache", FOR_EACH_PROCESSOR("/etc/ld-musl-", ".path"),
     /* locales */
     "/usr/lib/locale", "/usr/share/locale", "/usr/share/locale-langpack", "/usr/share/i18n/locales",
     "/etc/locale.alias",
@@ -48,10 +42,10 @@ static const char *const fonts[] = {
     "/usr/share/poppler", NULL};
 
 static const char *const library_folders[] = {
-    ("/usr/lib/" TRIPLET), "/usr/lib64", "/usr/lib", ("/usr/local/lib/" TRIPLET), "/usr/local/lib64",
+    TRIPLETS_IN("/usr/lib"), "/usr/lib64", "/usr/lib", TRIPLETS_IN("/usr/local/lib"), "/usr/local/lib64",
     "/usr/local/lib", NULL};
 /* On most systems, /lib is a link to /usr/lib. */
-static const char *const unmerged_library_folders[] = {("/lib/" TRIPLET), "/lib64", "/lib", NULL};
+static const char *const unmerged_library_folders[] = {TRIPLETS_IN("/lib"), "/lib64", "/lib", NULL};
 
 /* These are granted in a library folder that cannot be granted as a whole. */
 static const char *const library_names[] = {"*.so", "*.so.[0-9]*", NULL};
