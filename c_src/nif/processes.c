@@ -1,6 +1,8 @@
 /*
  * nif/processes: the functions of erl_nif.h for the VM's processes, ports and environment. Almost every function asks the VM one question.
  */
+#include <stdlib.h>
+
 #include "nif/messages.h"
 #include "nif/questions.h"
 
@@ -58,7 +60,11 @@ int enif_getenv(const char *key, char *value, size_t *value_size) {
     size_t size = strlen(key);
     int result = -1;
     memcpy(enif_make_new_binary(&env, size, &name), key, size);
-    if (enif_inspect_binary(&env, question_ask(&env, "getenv", name), &found)) {
+    ERL_NIF_TERM answer = question_ask(&env, "getenv", name);
+    char *own = enif_is_identical(answer, enif_make_atom(&env, "own")) ? getenv(key) : NULL;
+    if (own)
+        found = (ErlNifBinary){.size = strlen(own), .data = (unsigned char *)own};
+    if (own || enif_inspect_binary(&env, answer, &found)) {
         result = found.size >= *value_size;
         if (result == 0) {
             memcpy(value, found.data, found.size);

@@ -12,6 +12,7 @@ all() ->
                    a_dependency_reads_its_priv, the_applications_priv_stays_closed,
                    each_worker_has_a_temporary_folder, each_fork_has_a_temporary_folder,
                    a_deep_folder_is_removed, abandoned_folders_are_removed, env_can_set_tmpdir,
+                   enif_getenv_names_the_folder,
                    a_worker_starts_without_a_folder, a_denial_at_boot_is_logged_once];
         beam -> []
     end.
@@ -170,6 +171,11 @@ abandoned_folders_are_removed(_) ->
     [ok = file:change_time(Folder, {{2020, 1, 1}, {0, 0, 0}}) || Folder <- [Used, Abandoned]],
     ok = hermod:isolate(unruly, fun() -> attempt(read, "/dev/zero") end),
     ?assertEqual([Used], lists:filter(fun filelib:is_dir/1, [Used, Abandoned])).
+
+enif_getenv_names_the_folder(_) ->
+    _ = attempts_in_package("dependency"),
+    File = binary_to_list(attempts_nif:tmpdir()) ++ "/new",
+    ?assertEqual(<<"ok">>, attempts_nif:here(request(create, File))).
 
 env_can_set_tmpdir(_) ->
     start([], [{"TMPDIR", "/chosen"}]),

@@ -36,6 +36,15 @@ static ERL_NIF_TERM of_constructor(ErlNifEnv *env, int count, const ERL_NIF_TERM
     return answer(env, attempts_of_constructor());
 }
 
-static ErlNifFunc functions[] = {{"here", 1, here, 0}, {"in_thread", 1, in_thread, 0}, {"of_constructor", 0, of_constructor, 0}};
+static ERL_NIF_TERM tmpdir(ErlNifEnv *env, int count, const ERL_NIF_TERM arguments[]) {
+    char value[REQUEST_BYTES];
+    size_t size = sizeof value;
+    (void)count;
+    (void)arguments;
+    return enif_getenv("TMPDIR", value, &size) == 0 ? answer(env, value) : enif_make_badarg(env);
+}
+
+static ErlNifFunc functions[] = {{"here", 1, here, 0}, {"in_thread", 1, in_thread, 0}, {"of_constructor", 0, of_constructor, 0},
+                                 {"tmpdir", 0, tmpdir, 0}};
 
 ERL_NIF_INIT(attempts_nif, functions, NULL, NULL, NULL, NULL)

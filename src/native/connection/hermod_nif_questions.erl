@@ -48,6 +48,8 @@ answer({print, _}, Bytes, Questions) when Bytes > ?MAX_PRINTED ->
     {<<"(a term that is too large to print)">>, Questions};
 answer({inflate, {Size, _}}, _, Questions = #questions{max_inflated = Max}) when Size > Max ->
     {false, Questions};
+answer({getenv, <<"TMPDIR">>}, _, Questions = #questions{env = Env}) when is_list(Env) ->
+    {own, Questions}; % the watchdog has set it
 answer({getenv, Name}, _, Questions = #questions{env = Env}) when is_list(Env) ->
     {hd([hermod_system:file_bytes(Value) || {Key, Value} <- Env, Value =/= false, hermod_system:file_bytes(Key) =:= Name] ++ [false]), Questions};
 answer({What, Argument}, _, Questions) ->
