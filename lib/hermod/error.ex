@@ -21,6 +21,12 @@ defmodule Hermod.Error do
   def message(%{name: name, arity: nil, reason: :not_started}),
     do: "Hermod.isolate: #{inspect(name)} is neither a running child nor listed under nifs: in mix.exs"
 
+  def message(%{name: name, arity: nil, reason: :busy}),
+    do:
+      "Hermod.isolate(#{inspect(name)}): no worker was ready in time, so the block did not run; " <>
+        "raise the option max_isolated for more blocks at a time, or the block's timeout to wait longer; " <>
+        "if the system refused to start a worker, the log says so"
+
   def message(%{name: name, arity: nil, reason: reason}),
     do: "Hermod.isolate(#{inspect(name)}): #{explain(reason)}"
 
@@ -52,8 +58,8 @@ defmodule Hermod.Error do
   defp explain(:stale_handle),
     do:
       "this handle belongs to a worker that has ended. If a supervised process keeps it, " <>
-        "list that process in the option dependents. A process that was started in a block " <>
-        "that lost its worker gets this error too"
+        "list that process in the option dependents. A handle from Hermod.isolate ends with its block, " <>
+        "so return plain data. The tasks of a block that lost its worker get this error too"
 
   defp explain(:different_workers),
     do:

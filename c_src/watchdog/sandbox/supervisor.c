@@ -40,7 +40,7 @@ struct call {
 };
 
 static __attribute__((format(printf, 2, 3))) void report(const struct call *call, const char *format, ...) {
-    char text[PATH_MAX + 128];
+    char text[PATH_MAX + 256];
     va_list values;
     va_start(values, format);
     vsnprintf(text, sizeof text, format, values);
@@ -95,7 +95,8 @@ static void report_file(const struct call *call, const char *real, enum file_acc
     bool is_own = strncmp(real, own, size) == 0, writes = access == ACCESS_WRITE;
     if (writes && system_files_is_for_fonts(real)) /* as in check_entry */
         return;
-    report(call, "was denied %s %s%s; the sandbox option %s can allow that", writes ? "writing" : "reading", is_own ? "/proc/self/" : "",
+    report(call, "was denied %s %s%s; the sandbox option %s can allow that, but give one request's file to Hermod.isolate",
+           writes ? "writing" : "reading", is_own ? "/proc/self/" : "",
            is_own ? real + size : real, writes ? "write" : "read");
 }
 

@@ -14,6 +14,12 @@ defmodule Hermod.ErrorTest do
     assert message(:busy, nil) =~ "Hermod.isolate(MyApp.Native): "
   end
 
+  test "names the option that gives a call or a block more workers" do
+    assert message(:busy) =~ "option size"
+    assert message(:busy, nil) =~ "option max_isolated"
+    refute message(:busy, nil) =~ "option size"
+  end
+
   test "says where a missing child belongs" do
     assert message(:not_started) =~ "supervisor"
     assert message(:not_started, nil) =~ "nifs: in mix.exs"
