@@ -641,7 +641,7 @@ check-prebuilt: all ## cross-build for x86-64 Linux and aarch64-macos, or TARGET
 
 # ---- packages, archives, images: packaging/ ----
 
-.PHONY: docs hex check-hex deb dist check-packages check-containers
+.PHONY: docs hex check-hex deb dist check-packages check-containers check-guest
 docs: ## build the manual and the Elixir, Erlang and C references in doc/; needs Hex and Elixir 1.15 or later
 	@scripts/bootstrap docs
 	@MIX_ENV=docs mix do deps.get + docs
@@ -668,14 +668,19 @@ check-containers: ## build the image, and run it next to an iex container
 	@scripts/bootstrap containers
 	@test/distribution/containers
 
+check-guest: ## test the service, the image and a sandboxed release under systemd and Docker, in qemu; PART=node for one part
+	@scripts/bootstrap guest
+	@test/guest/run $(PART)
+
 .PHONY: release-check
-release-check: ## run the checks that only a release needs: portable code, archives for all systems, Hex package, Debian packages, image
+release-check: ## run the checks that only a release needs: portable code, archives for all systems, Hex package, Debian packages, image, guest
 	@mix help hex.build >/dev/null 2>&1 </dev/null || { echo 'release-check needs Hex: mix local.hex'; exit 1; }
 	@$(MAKE) --no-print-directory portable
 	@$(MAKE) --no-print-directory $(jobs) check-prebuilt BUILT_TARGETS=
 	@test/distribution/hex
 	@$(MAKE) --no-print-directory check-packages
 	@$(MAKE) --no-print-directory check-containers
+	@$(MAKE) --no-print-directory check-guest
 
 .PHONY: bootstrap clean help
 bootstrap: ## install every package that building, testing and developing needs
