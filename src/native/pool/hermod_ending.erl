@@ -17,6 +17,9 @@ block_error({shutdown, #{why := Why}}) when element(1, Why) =:= sandbox; Why =:=
 block_error({shutdown, #{why := {cannot_start, Reason}}})
         when Reason =:= eagain; Reason =:= emfile; Reason =:= enfile; Reason =:= system_limit ->
     busy;
+%% A NIF worker closes each call socket for which it gets no thread.
+block_error({shutdown, #{why := {no_connection, _}}}) ->
+    busy;
 block_error({shutdown, #{why := undefined, status := {exit_status, _}, last_lines := Lines}}) ->
     case lists:any(fun is_out_of_pids/1, Lines) of
         true -> busy;

@@ -8,6 +8,7 @@ block_error(Why, Lines) ->
 a_limit_of_the_system_means_busy_test() ->
     Reasons = [eagain, emfile, enfile, system_limit],
     [?assertEqual(busy, block_error({cannot_start, Reason}, [])) || Reason <- Reasons],
+    ?assertEqual(busy, block_error({no_connection, closed}, [])),
     Lines = [<<"hermod: cannot start a worker: Resource temporarily unavailable">>,
              <<"hermod-nif: cannot start a thread: Resource temporarily unavailable">>],
     [?assertEqual(busy, block_error(undefined, [Line])) || Line <- Lines].
