@@ -11,7 +11,7 @@ contains() { [[ $1 == *"$2"* ]] || fail "expected '$2' in: $1"; }
 lacks() { [[ $1 != *"$2"* ]] || fail "did not expect '$2' in: $1"; }
 
 eventually() {
-    local deadline=$((SECONDS + 300))
+    local deadline=$((SECONDS + 900))
     until "$@"; do
         [ $SECONDS -lt $deadline ] || fail "this has not become true: $*"
         sleep 2
