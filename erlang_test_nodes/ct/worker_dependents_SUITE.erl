@@ -86,6 +86,7 @@ crashes() -> lists:duplicate(4, fun crash/0).
 %% Returns a fun that runs Action at its Nth calls.
 at_calls(Numbers, Action) ->
     Count = atomics:new(1, []),
+    put(Count, kept), % the copy of the fun in a patched module does not keep the array alive
     fun() -> lists:member(atomics:add_get(Count, 1, 1), Numbers) andalso Action() end.
 
 %% ---- crashes
