@@ -37,19 +37,27 @@ crash(Config, How, Arguments, Check) ->
             Check(Daemon)
     end.
 
+%% Without addr2line, a frame has only its library and offset.
+-spec frame(string()) -> string().
+frame(WithLine) ->
+    case os:find_executable("addr2line") of
+        false -> ".*unruly.so.*0x";
+        _ -> WithLine
+    end.
+
 -spec a_crash_has_its_line(list()) -> term().
 a_crash_has_its_line(Config) ->
     crash(Config, write, [], fun(Daemon) ->
         ?assertEqual(128 + 11, target:await_exit(Daemon)),
         target:await_line(Daemon, "error node.crash .* SIGSEGV"),
-        target:await_line(Daemon, "#0 fail at .*ends.c:17 ")
+        target:await_line(Daemon, "#0 " ++ frame("fail at .*ends.c:17 "))
     end).
 
 -spec a_json_log_stays_json(list()) -> term().
 a_json_log_stays_json(Config) ->
     crash(Config, abort, ["--log-format", "json"], fun(Daemon) ->
         ?assertEqual(128 + 6, target:await_exit(Daemon)),
-        target:await_line(Daemon, "node.crash.* at .*ends.c:19 "),
+        target:await_line(Daemon, "node.crash" ++ frame(".* at .*ends.c:19 ")),
         Lines = target:lines(Daemon),
         ?assertEqual([], [Line || Line <- Lines, re:run(Line, "^{.*}$") =:= nomatch])
     end).
