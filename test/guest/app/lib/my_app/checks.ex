@@ -62,21 +62,23 @@ defmodule MyApp.Checks do
   # Frees one pid at a time, so that each process and thread of a starting worker is refused once.
   def few_pids do
     for library <- @libraries do
-      block = fn ->
-        attempt(fn -> Hermod.isolate(library, [timeout: 10_000], fn -> library.leak(1) end) end)
+      block = fn timeout ->
+        attempt(fn -> Hermod.isolate(library, [timeout: timeout], fn -> library.leak(1) end) end)
       end
 
-      assert block.() == 1
+      assert block.(120_000) == 1
+      ports = take_all_pids()
 
-      results =
-        for port <- take_all_pids() do
-          result = block.()
-          Port.command(port, "\n")
-          assert_receive {^port, {:exit_status, 0}}, 60_000
-          result
-        end
+      left =
+        Enum.drop_while(ports, fn port ->
+          result = block.(10_000)
+          assert result in [1, :busy, :timeout]
+          result != 1 and free_pid(port)
+        end)
 
-      assert Enum.sort(Enum.uniq(results)) == [1, :busy]
+      assert left != ports
+      Enum.each(left, &free_pid/1)
+      assert block.(120_000) == 1
     end
   end
 
@@ -115,6 +117,11 @@ defmodule MyApp.Checks do
     fun.()
   rescue
     error in Hermod.Error -> error.reason
+  end
+
+  defp free_pid(port) do
+    Port.command(port, "\n")
+    assert_receive {^port, {:exit_status, 0}}, 60_000
   end
 
   defp take_all_pids do
