@@ -111,7 +111,9 @@ pids_run_out() {
 
 # ---- memory
 
+# With a lower swappiness the kernel also drops the programs' code, which qemu then has to translate again and again.
 add_swap() {
+    echo 200 >/proc/sys/vm/swappiness
     trap 'swapoff /swap; rm /swap' EXIT
     (umask 077 && fallocate -l 1G /swap)
     mkswap /swap
@@ -133,7 +135,7 @@ leak_with_memory_high() { in_unit container 'endless_leak()' MemoryHigh=160M Mem
 
 leak_with_swap() {
     add_swap
-    in_docker container 'large_job(200); endless_leak()' --memory 128m --memory-swap 384m
+    in_docker container 'large_job(165); endless_leak()' --memory 160m --memory-swap 288m
 }
 
 fixed_limit_counts_swap() {
