@@ -9,7 +9,7 @@ all() -> [{group, Kind} || target:kind() =:= hermod, Kind <- [nif, typed]].
 
 groups() ->
     Cases = [max_calls_holds_for_a_holder, growth_ends_a_drain, calls_do_not_collect_a_large_heap],
-    [{nif, Cases}, {typed, Cases}].
+    [{nif, Cases}, {typed, [signatures_choose_the_worker | Cases]}].
 
 init_per_suite(Config) ->
     unruly:load_application(),
@@ -32,14 +32,27 @@ max_calls_holds_for_a_holder(Config) ->
     ?assertMatch([Old, Old, Old, New, New] when New =/= Old, [os_pid() || _ <- lists:seq(1, 5)]),
     ?assertEqual([Old], value(state, [[get(document), value(open, [])]])).
 
-%% The first call of leak/1 may return a handle for all that Hermod knows, so it follows its caller.
+signatures_choose_the_worker(Config) ->
+    start(Config, {max_calls, 5}),
+    Old = hold(document),
+    {nil, 0} = value(find, [0]),
+    wear_out(Old),
+    ok = value(set, [7]), % its first call
+    ?assertEqual([Old], value(state, [[get(document)]])),
+    {Found, 1} = value(find, [1]),
+    ?assertEqual([Old], value(state, [[get(document), Found]])).
+
+%% Both of these calls may return a handle, so they follow their caller. A NIF's first call does.
+grow(nif, Megabytes) -> value(leak, [Megabytes]);
+grow(typed, Megabytes) -> value(find, [Megabytes]).
+
 growth_ends_a_drain(Config) ->
     _ = logger:add_handler(unruly, unruly, #{config => self()}),
     Options = [max_memory(), {max_calls, 5}, {drain, 10 * ?PATIENCE}],
     ok = stateful:start(?config(kind, Config), Options),
     Old = hold(document),
     wear_out(Old),
-    ok = value(leak, [2 * stateful:megabytes_of_limit()]),
+    grow(?config(kind, Config), 2 * stateful:megabytes_of_limit()),
     unruly:logged("become stale; it has kept growing beyond max_memory"),
     await_exit(Old),
     ?assertEqual({error, stale_handle}, call(touch, [get(document)])).
@@ -50,12 +63,14 @@ calls_do_not_collect_a_large_heap(Config) ->
     leak(),
     wear_out(Old),
     put(state, lists:seq(1, 1000000)),
+    BeganMs = erlang:monotonic_time(millisecond),
     garbage_collect(),
     Tracer = spawn_link(fun() -> receive stop -> ok end end),
     erlang:trace(self(), true, [garbage_collection, {tracer, Tracer}]),
     [?assertMatch({Old, New} when New =/= Old, {os_pid(value(open, [])), os_pid()})
-     || _ <- lists:seq(1, 50)],
+     || _ <- lists:seq(1, 200)],
     erlang:trace(self(), false, [garbage_collection]),
     {messages, Events} = process_info(Tracer, messages),
     Tracer ! stop,
-    ?assert(length([Event || Event = {trace, _, gc_major_start, _} <- Events]) < 25).
+    Seconds = (erlang:monotonic_time(millisecond) - BeganMs) div 1000,
+    ?assert(length([Event || Event = {trace, _, gc_major_start, _} <- Events]) =< Seconds + 3).

@@ -7,7 +7,7 @@
  *
  * Each definition and each named type has a signature: HM_SIGNATURE and a text. The compiler
  * finds these in the linked file, and generates the Elixir and Erlang functions from them.
- * src/build/hermod_signature.erl has the grammar.
+ * hermod_signature.erl has the grammar.
  */
 #ifndef HERMOD_CODEC_H
 #define HERMOD_CODEC_H

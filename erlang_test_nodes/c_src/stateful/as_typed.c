@@ -14,6 +14,8 @@ HM_HANDLE(document, struct document, document_free)
 HM_LIST(documents, document)
 HM_LIST(numbers, int)
 HM_OPTIONAL(optional_int, int)
+HM_OPTIONAL(optional_document, document)
+HM_TUPLE(finding, (optional_document, document), (int, megabytes))
 
 HM_SETUP((optional_int, setting)) {
     if (setting.is_set)
@@ -34,12 +36,21 @@ HM_DEF(void, leak_and_wait, (int, megabytes), (string, path)) {
     stateful_wait(path);
 }
 
-HM_DEF(document, open) {
+static struct document *document_open(void) {
     struct document *document = malloc(sizeof *document);
     if (!document)
         abort();
     stateful_open(document);
     return document;
+}
+
+HM_DEF(document, open) { return document_open(); }
+
+/* Finds a document only at the cost of some memory. */
+HM_DEF(finding, find, (int, megabytes)) {
+    if (megabytes == 0) return (struct finding){0};
+    stateful_leak(megabytes);
+    return (struct finding){{true, document_open()}, megabytes};
 }
 
 HM_DEF(numbers, state, (documents, documents)) {

@@ -6,7 +6,7 @@
 -module(hermod_bindings).
 -export([new/1, find_pin/1, find_worker/2, makers/1, is_draining/1, is_running/2]).
 -export([set_worker/3, pin/3, unpin/2, count/4, note_use/2, heir/2, forget/2]).
--export([pins/1, is_in_block/2]).
+-export([pins/1, is_in_block/2, collects_in_calls/3]).
 -export_type([bindings/0]).
 
 -record(bindings, {
@@ -22,8 +22,8 @@
 -type status() :: serving | isolated | {draining, hermod_route:route()}.
 
 -define(SWEEP_MS, 1000).
+-define(COLLECT_MS, 1000).
 -define(SMALL_WORDS, 20000). % a heap up to this size is collected without a pause
--define(WORDS_PER_MS, 2000). % the pause grows by 1 ms for this many further words
 -define(HANDLE_WORDS, 200).  % sweeping a handle costs as much as collecting this many words
 
 %% Called by the pool. Typed functions take turns at creating handles, so they are bound only to a draining worker.
@@ -98,8 +98,8 @@ bound(Pid, Before, Function, Bindings) ->
     end.
 
 %% A loop that makes and drops handles holds none only just before it makes the next one. Without a
-%% collection at that moment, it would never leave a draining worker. The pause between collections
-%% grows with their cost, so their share of the time is the same for any large heap.
+%% collection at that moment, it would never leave a draining worker. So the drain's collection,
+%% which is due once a second, takes place here. Calls add further ones only for a small heap.
 still_holds(Pid, Route = #{number := Worker}, Holders) ->
     Key = {{collect_at, Pid}, Worker},
     NowMs = erlang:monotonic_time(millisecond),
@@ -112,11 +112,20 @@ still_holds(Pid, Route = #{number := Worker}, Holders) ->
             case {ets:lookup(Holders, {Pid, Worker}), process_info(Pid, total_heap_size)} of
                 {[{_, Handles}], {_, HeapWords}} ->
                     Words = HeapWords + Handles * ?HANDLE_WORDS,
-                    PauseMs = (Words - ?SMALL_WORDS) div ?WORDS_PER_MS,
+                    PauseMs = if Words > ?SMALL_WORDS -> ?COLLECT_MS; true -> 0 end,
                     ets:insert(Holders, {Key, erlang:monotonic_time(millisecond) + PauseMs});
                 _ ->
                     false
             end
+    end.
+
+%% Returns whether the calls of a holder take care of the drain's collections. See still_holds/3.
+-spec collects_in_calls(pid(), Worker :: pos_integer(), bindings()) -> boolean().
+collects_in_calls(Pid, Worker, #bindings{holders = Holders}) ->
+    try ets:lookup_element(Holders, {{collect_at, Pid}, Worker}, 2) of
+        DueMs -> erlang:monotonic_time(millisecond) < DueMs + ?COLLECT_MS
+    catch
+        error:badarg -> false
     end.
 
 %% Returns whether any worker drains.

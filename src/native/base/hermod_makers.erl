@@ -1,17 +1,37 @@
 %% @private
 %% Knows which functions of a child make handles. Only their calls follow a process to a draining
-%% worker. NIFs and handlers declare no result type, so callers note what each function returns.
+%% worker. A typed function's signature tells. NIFs, handlers and streams declare no result type,
+%% so callers note what each of them returns.
 -module(hermod_makers).
 -export([new/1, note_handle/2, note_value/3, may_make_handle/2]).
 -export_type([makers/0]).
 
--opaque makers() :: ets:table() | none. % {name(), HasMadeHandle :: boolean()}
+-opaque makers() :: ets:table() | none. % {name(), MakesHandles :: boolean()}
 -type name() :: {atom(), arity()}.
 
 %% Called by the pool. The workers of a child without these limits never drain.
 -spec new(hermod_options:options()) -> makers().
-new(#{max_memory := infinity, max_calls := infinity}) -> none;
-new(#{}) -> ets:new(?MODULE, [public, {read_concurrency, true}]).
+new(#{max_memory := infinity, max_calls := infinity}) ->
+    none;
+new(Options) ->
+    Makers = ets:new(?MODULE, [public, {read_concurrency, true}]),
+    ets:insert(Makers, declared(Options)),
+    Makers.
+
+-spec declared(hermod_options:options()) -> [{name(), boolean()}].
+declared(#{nif := undefined, load := Files}) ->
+    [{{Name, length(Parameters)}, makes_handles(Function, Types)}
+     || File <- Files,
+        {ok, #{functions := Functions, types := Types}} <- [hermod_signature:read([File])],
+        Function = #{name := Name, kind := Kind, parameters := Parameters} <- Functions,
+        Kind =/= stream];
+declared(#{}) ->
+    [].
+
+%% A callback or a source can also pass handles during the call.
+makes_handles(#{result := Result, parameters := Parameters}, Types) ->
+    Callbacks = [Type || {_, Type} <- Parameters, hermod_signature:wrapper(Type, Types) =/= none],
+    lists:any(fun(Type) -> hermod_signature:has_handle(Type, Types) end, [Result | Callbacks]).
 
 -spec note_handle(name(), makers()) -> boolean().
 note_handle(_, none) ->

@@ -66,11 +66,12 @@ numbers(Pid, #holders{by_pid = ByPid}) -> related(Pid, ByPid).
 
 %% Makes each holder collect its garbage. The connection then receives {garbage_collect, {hermod_holders, Pid}, _}.
 -spec collect(holders()) -> ok.
-collect(#holders{by_pid = ByPid}) -> collect(ets:first(ByPid), ByPid).
+collect(Holders = #holders{by_pid = ByPid}) -> collect(ets:first(ByPid), Holders).
 
-collect({Pid, _}, ByPid) ->
-    _ = garbage_collect(Pid, [{async, {?MODULE, Pid}}]),
-    collect(ets:next(ByPid, {Pid, last}), ByPid);
+collect({Pid, _}, Holders = #holders{worker = Worker, bindings = Bindings, by_pid = ByPid}) ->
+    _ = hermod_bindings:collects_in_calls(Pid, Worker, Bindings)
+        orelse garbage_collect(Pid, [{async, {?MODULE, Pid}}]),
+    collect(ets:next(ByPid, {Pid, last}), Holders);
 collect('$end_of_table', _) ->
     ok.
 

@@ -16,7 +16,7 @@
 %%                tuple(type...), variant(type...), packed(type), list_or_binary(type), function(result, type...)
 %%                or source(type)
 -module(hermod_signature).
--export([read/1, find/1, parse/1, check/1, failure/1, wrapper/2]).
+-export([read/1, find/1, parse/1, check/1, failure/1, wrapper/2, has_handle/2]).
 -export_type([api/0, native_function/0, type/0, meaning/0]).
 
 -define(MARK, <<"\177hermod1 ">>).
@@ -80,6 +80,15 @@ wrapper({source, _}, _) -> source;
 wrapper({optional, Type}, Types) -> wrapper(Type, Types);
 wrapper({named, Name}, Types) -> wrapper(maps:get(Name, Types, term), maps:remove(Name, Types));
 wrapper(_, _) -> none.
+
+%% Returns whether a value of this type can contain a handle.
+-spec has_handle(meaning(), Types :: #{binary() => meaning()}) -> boolean().
+has_handle({handle, _}, _) ->
+    true;
+has_handle(Type, Types) ->
+    Names = uses(Type),
+    Others = maps:without(Names, Types), % a type may contain itself
+    lists:any(fun(Name) -> has_handle(maps:get(Name, Types, term), Others) end, Names).
 
 check_places(Signature, Text, Types) ->
     case [Type || Type <- inner_types(Signature),
