@@ -147,11 +147,11 @@ objects(_) -> 0.
 entries(OsPid, Folder) -> filelib:wildcard(lists:concat(["/proc/", OsPid, "/", Folder, "/*"])).
 
 %% A NIF library opens call sockets when it needs them, up to one for each scheduler. Each socket has a process
-%% and a row, and each kind of dirty NIF has two rows.
+%% and two rows.
 spare(nif, Opened) ->
     Most = lists:sum([erlang:system_info(Item)
                       || Item <- [schedulers_online, dirty_cpu_schedulers_online, dirty_io_schedulers]]),
-    #{sockets => Most - 1, threads => Most, descriptors => Opened, processes => Opened, rows => Opened + 4};
+    #{sockets => Most - 1, threads => Most, descriptors => Opened, processes => Opened, rows => 2 * Opened};
 spare(_, _) ->
     #{}.
 

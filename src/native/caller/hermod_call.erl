@@ -222,12 +222,12 @@ ask_pool(Message, Request = #request{child = #{pool := Pool}}) ->
     end.
 
 %% The worker of the caller's handles may have begun to drain since the call was prepared.
-confirm(Loan = #{key := Key, route := #{number := Number}},
+confirm(Loan = #{route := #{number := Number}},
         Request = #request{call = Call = #{worker := any}, name = Name}) ->
     #{bindings := Bindings, claims := Claims} = Request#request.child,
     case hermod_bindings:is_draining(Bindings) andalso hermod_bindings:find_worker(Name, Bindings) of
         Bound when is_integer(Bound), Bound =/= Number ->
-            hermod_claims:release(Key, Claims),
+            hermod_claims:release(Loan, Claims),
             borrow(Request#request{call = Call#{worker := Bound}});
         _ ->
             use(Loan, Request)
@@ -241,13 +241,13 @@ use(Loan = #{key := Key, route := Route},
     StartedAt = case Request of #request{started_at = undefined} -> erlang:monotonic_time(); _ -> Request#request.started_at end,
     case is_refused(Request) orelse try_start(Loan, Request) of
         true ->
-            hermod_claims:release(Key, Claims),
+            hermod_claims:release(Loan, Claims),
             {{error, restarting}, undefined};
         {complete, Answer} ->
-            hermod_claims:release(Key, Claims),
+            hermod_claims:release(Loan, Claims),
             {Answer, StartedAt};
         not_started ->
-            hermod_claims:release(Key, Claims),
+            hermod_claims:release(Loan, Claims),
             wait({wait, Call}, Request);
         unsent -> % the worker had exited before the call
             _ = ask_pool({lost, Key}, Request),
@@ -304,7 +304,7 @@ give_up(#{key := Key, route := Route}, Request = #request{child = #{grace := Gra
 %% ---- sending
 
 start(Loan, Request = #request{call = #{kind := resumed, id := Id}}) ->
-    send(hermod_nif_protocol:resume(Id), Loan, Request);
+    enter(hermod_nif_protocol:resume(Id), Loan, Request);
 start(Loan = #{route := Route = #{home := Home}}, Request = #request{call = #{id := Id}}) ->
     report({started, map_get(worker, Route), Id}, Request),
     case hermod_route:is_usable(Route) of
@@ -316,7 +316,7 @@ start(Loan = #{route := Route = #{home := Home}}, Request = #request{call = #{id
                     give(Route, Request),
                     bind(Route, Request),
                     Request#request.chosen_by =:= setup orelse hermod_route:count_call(Route),
-                    send(Protocol:request(Id, Owner, Encoded, Home), Loan, Request);
+                    enter(Protocol:request(Id, Owner, Encoded, Home), Loan, Request);
                 timeout -> {complete, {error, busy}};
                 closed -> unusable(Route)
             end;
@@ -364,10 +364,23 @@ give(#{given := undefined}, _) -> ok;
 give(#{given := Given}, #request{owner = Owner, has_ids = HasIds, arguments = Arguments}) ->
     hermod_given:add(hermod_given:keys(if HasIds -> [Owner | Arguments]; true -> Owner end), Given).
 
+%% If this process exits inside an ordinary NIF, other calls wait for that NIF (hermod_order).
+enter(Body, Loan = #{key := Key},
+      Request = #request{child = #{is_nif := true, claims := Claims}, call = #{class := 0}}) ->
+    Inside = hermod_claims:inside(Claims),
+    hermod_inside:enter(Key, Inside),
+    try send(Body, Loan, Request) after hermod_inside:leave(Inside) end;
+enter(Body, Loan, Request) ->
+    send(Body, Loan, Request).
+
 send(Body, Loan = #{socket := Socket, route := Route}, Request = #request{call = Call}) ->
     #{claims := Claims, max_pollers := MaxPollers, is_concurrent := IsConcurrent} = Request#request.child,
     MayYield = IsConcurrent orelse hermod_route:had_handles(Route),
-    MayPoll = hermod_claims:count(Claims) =< MaxPollers,
+    Calls = case Request of
+        #request{answers = 0} -> map_get(calls, Loan);
+        _ -> hermod_claims:count(Claims)
+    end,
+    MayPoll = Calls =< MaxPollers,
     Flags = if MayPoll -> ?MAY_POLL; true -> 0 end bor if MayYield -> ?MAY_YIELD; true -> 0 end,
     case hermod_exchange:send(Socket, Flags, hermod_route:sent(Route), Body, deadline(Request)) of
         ok when MayPoll -> read(hermod_exchange:poll(Loan), Loan, Request);
@@ -459,9 +472,14 @@ note_value(Value, #request{name = Name, child = #{bindings := Bindings}}) ->
 note_handle(#request{name = Name, child = #{bindings := Bindings}}) ->
     hermod_makers:note_handle(Name, hermod_bindings:makers(Bindings)).
 
+note_first_handle(Route, Claims) ->
+    hermod_route:set_had_handles(Route),
+    hermod_claims:note_first_handle(Claims).
+
 call_back(Question, Loan = #{route := Route}, Request = #request{call = #{id := Id}}) ->
     case hermod_callbacks:is_offered(Question, Request#request.arguments) of
         true ->
+            hermod_claims:note_callback(map_get(claims, Request#request.child)),
             hermod_route:enter_callback(Route, Id),
             Reply = case report({callback, Question}, Request) of ok -> error; Given -> Given end,
             hermod_route:leave_callback(Route, Id),
@@ -504,7 +522,7 @@ localize(Signal = #{has_handles := true, payload := {ok, Term}},
          Loan = #{key := Key, route := Route}, Request) ->
     #request{child = #{claims := Claims, bindings := Bindings}, call = Call, owner = Owner, answers = Answers} = Request,
     #{number := Worker, handles := Handles} = Route,
-    hermod_route:set_had_handles(Route),
+    _ = hermod_route:had_handles(Route) orelse note_first_handle(Route, Claims),
     note_handle(Request),
     {Local, Exports} = hermod_handles:from_wire(Term, Handles),
     hermod_bindings:count(Owner, Worker, length(Exports), Bindings),

@@ -14,6 +14,7 @@
     child :: pos_integer(),
     claims :: hermod_claims:claims(),
     questions :: hermod_nif_questions:questions(),
+    had_handles = false :: boolean(),
     sends_left = 0 :: non_neg_integer(), % how many messages the worker may still send without waiting
     encoded = #{} :: #{CallId :: pos_integer() => #{reference() => []}} % see hold_encoded/2
 }).
@@ -90,6 +91,10 @@ receivers(#{payload := Payload}, _) ->
     {hermod_nif_questions:receivers(Payload), defer}.
 
 -spec signal(hermod_guard:signal(), boolean(), #state{}) -> result().
+signal(Signal = #{has_handles := true, payload := {ok, _}}, HasCapacity,
+       State = #state{had_handles = false}) ->
+    hermod_claims:note_first_handle(State#state.claims),
+    signal(Signal, HasCapacity, State#state{had_handles = true});
 signal(#{control := {question, Id}, payload := {refused, Excess, _}}, _, State) ->
     Warning = {warn, "a message or question of the library was refused: ~ts", [hermod_text:explain(Excess)]},
     {[Warning | [frame(<<$N, Id:64>>) || Id > 0]], State};

@@ -23,31 +23,26 @@ is_idle(Pid) -> process_info(Pid, [message_queue_len, status]) =:= [{message_que
 %% Waits for what code that was written for the VM relies on. There the destructor of a collected resource runs
 %% before the next call, and no process exits inside an ordinary NIF.
 -spec await_library(hermod_claims:claims(), hermod_claims:loan(), hermod_deadline:deadline()) -> ok.
-await_library(Claims, Loan = #{route := Route = #{handles := Handles}}, Deadline) ->
-    case other_calls(Claims, Loan) of
-        [] ->
+await_library(Claims, Loan = #{route := Route = #{number := Number, handles := Handles}}, Deadline) ->
+    case hermod_claims:is_alone(Loan, Claims) of
+        true ->
             case hermod_handles:may_be_collected(Handles) of
                 true -> _ = hermod_route:ask(Route, sweep_latest, Deadline), ok;
                 false -> ok
             end;
-        Others ->
-            await_ends([Claim || Claim = #{call := #{class := 0, caller := Pid}} <- Others,
-                                 not is_process_alive(Pid)],
-                       Claims, Deadline)
-    end.
-
-other_calls(Claims, #{key := Own, route := #{number := Number}}) ->
-    case hermod_claims:count(Claims) of
-        1 -> [];
-        _ -> [Claim || Claim = #{key := Key, worker := Worker} <- hermod_claims:all(Claims),
-                       Worker =:= Number, Key =/= Own]
+        false ->
+            Dead = hermod_inside:dead(hermod_claims:inside(Claims)),
+            Running = [Claim || {Pid, Key = {Worker, _, _}} <- Dead, Worker =:= Number,
+                                Claim = #{call := Call} <- hermod_claims:find(Key, Claims),
+                                map_get(caller, Call) =:= Pid],
+            await_ends(Running, Claims, Deadline)
     end.
 
 await_ends([], _, _) ->
     ok;
-await_ends(Dead = [Claim = #{since_us := Since} | Others], Claims, Deadline) ->
+await_ends(Dead = [#{key := Key, since_us := Since} | Others], Claims, Deadline) ->
     IsRecent = erlang:monotonic_time(microsecond) < Since + ?DEAD_CALL_US,
-    case IsRecent andalso hermod_deadline:time_left(Deadline) > 0 andalso lists:member(Claim, hermod_claims:all(Claims)) of
+    case IsRecent andalso hermod_deadline:time_left(Deadline) > 0 andalso hermod_claims:is_claimed(Key, Claims) of
         true -> pause(), await_ends(Dead, Claims, Deadline);
         false -> await_ends(Others, Claims, Deadline)
     end.

@@ -6,13 +6,14 @@
 -module(hermod_call_socket).
 -behaviour(gen_server).
 
--export([start_link/4, replace/2]).
+-export([start_link/5, replace/2]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2]).
 
 -record(state, {
     pool = self() :: pid(),
     route :: hermod_route:route(),
     listener :: hermod_listener:listener(),
+    class :: hermod_claims:class(),
     index :: non_neg_integer(),
     patience_ms :: pos_integer() | optional,
     loan :: hermod_claims:loan() | undefined
@@ -25,10 +26,11 @@
 
 %% If the worker does not accept the socket within PatienceMs, it is killed. If it does not accept an
 %% `optional' one, this process exits normally.
--spec start_link(hermod_route:route(), hermod_listener:listener(), Index :: non_neg_integer(),
-                 PatienceMs :: pos_integer() | optional) -> pid().
-start_link(Route, Listener, Index, PatienceMs) ->
-    State = #state{route = Route, listener = Listener, index = Index, patience_ms = PatienceMs},
+-spec start_link(hermod_route:route(), hermod_listener:listener(), hermod_claims:class(),
+                 Index :: non_neg_integer(), PatienceMs :: pos_integer() | optional) -> pid().
+start_link(Route, Listener, Class, Index, PatienceMs) ->
+    State = #state{route = Route, listener = Listener, class = Class, index = Index,
+                   patience_ms = PatienceMs},
     {ok, Pid} = gen_server:start_link(?MODULE, State, []),
     Pid.
 
@@ -83,7 +85,7 @@ handle_continue(open, State = #state{patience_ms = Ms}) -> open(hermod_deadline:
 open(Deadline, State = #state{pool = Pool, route = Route}) ->
     case {connect(Deadline, State), hermod_deadline:time_left(Deadline)} of
         {{ok, Socket}, _} ->
-            Loan = #{key := Key} = hermod_claims:new_loan(Socket, Route),
+            Loan = #{key := Key} = hermod_claims:new_loan(Socket, State#state.class, Route),
             hermod_route:tell(Route, {opened, Key}),
             Pool ! {hermod_lending, {opened, self(), Loan}},
             {noreply, State#state{loan = Loan}};

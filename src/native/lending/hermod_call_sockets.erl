@@ -1,7 +1,7 @@
 %% @private
 %% The call sockets of a pool's workers, and which of them are offered to callers. hermod_lending keeps this state.
 -module(hermod_call_sockets).
--export([new/2, find/2, of_worker/2, claimed/2, with_status/3, is_busy/2, shut_down/2]).
+-export([new/2, find/2, of_worker/2, claimed/2, with_status/3, is_busy/2, can_open/4, shut_down/2]).
 -export([set_status/3, open/5, take/2, close/3, close_all/1, offer/3]).
 -export_type([sockets/0, socket/0, offers/0]).
 
@@ -19,16 +19,15 @@
 -type status() :: opening | open | {abandoned, SinceMs :: integer()} | stuck
                 | {lost, ReplyTo :: reference()}.
 
-%% The calls for which each worker's sockets are offered. `own' stands for the class of the socket.
--type offers() :: #{Worker :: pos_integer() =>
-                        {Targets :: [pos_integer() | any], own | [hermod_claims:class()]}}.
+%% The queues to whose calls the sockets of each worker and class are offered.
+-type offers() :: #{{Worker :: pos_integer(), hermod_claims:class()} => [hermod_claims:queue()]}.
 
 -record(sockets, {
     claims :: hermod_claims:claims(),
     patience_ms :: pos_integer(),
-    by_key = #{} :: #{hermod_claims:key() | pid() => socket()},  % under its owner while it opens
-    listed :: term(),                                            % what the callers' lists were last made from
-    offered = [] :: [hermod_claims:key()]
+    %% A socket is under its owner while it opens.
+    by_worker = #{} :: #{pos_integer() => #{hermod_claims:key() | pid() => socket()}},
+    offered = #{} :: #{hermod_claims:key() => [hermod_claims:queue()]}
 }).
 -opaque sockets() :: #sockets{}.
 
@@ -37,12 +36,17 @@ new(#{start_timeout := StartMs, max_silence := SilenceMs}, Claims) ->
     #sockets{claims = Claims, patience_ms = max(StartMs, SilenceMs)}.
 
 -spec find(hermod_claims:key(), sockets()) -> socket() | undefined.
-find(Key, #sockets{by_key = ByKey}) -> maps:get(Key, ByKey, undefined).
+find(Key = {Number, _, _}, #sockets{by_worker = ByWorker}) ->
+    case ByWorker of
+        #{Number := #{Key := Socket}} -> Socket;
+        #{} -> undefined
+    end.
 
 -spec of_worker(pos_integer() | all, sockets()) -> [socket()].
-of_worker(all, #sockets{by_key = ByKey}) -> maps:values(ByKey);
-of_worker(Number, #sockets{by_key = ByKey}) ->
-    [Socket || Socket = #{worker := Worker} <- maps:values(ByKey), Worker =:= Number].
+of_worker(all, #sockets{by_worker = ByWorker}) ->
+    lists:flatmap(fun maps:values/1, maps:values(ByWorker));
+of_worker(Number, #sockets{by_worker = ByWorker}) ->
+    maps:values(maps:get(Number, ByWorker, #{})).
 
 -spec with_status(status(), pos_integer(), sockets()) -> [socket()].
 with_status(Wanted, Number, Sockets) ->
@@ -58,25 +62,42 @@ claimed(Number, Sockets = #sockets{claims = Claims}) ->
                hermod_claims:is_claimed(Key, Claims)].
 
 -spec set_status(socket(), status(), sockets()) -> sockets().
-set_status(Socket = #{loan := #{key := Key}}, Status, Sockets = #sockets{by_key = ByKey}) ->
-    Sockets#sockets{by_key = ByKey#{Key => Socket#{status := Status}}}.
+set_status(Socket = #{loan := #{key := Key}}, Status, Sockets) ->
+    store(Key, Socket#{status := Status}, Sockets).
 
-%% Opens one socket of a class at a time, up to Max.
+store(Id, Socket = #{worker := Number}, Sockets = #sockets{by_worker = ByWorker}) ->
+    Own = maps:get(Number, ByWorker, #{}),
+    Sockets#sockets{by_worker = ByWorker#{Number => Own#{Id => Socket}}}.
+
+delete(Id, #{worker := Number}, Sockets = #sockets{by_worker = ByWorker}) ->
+    case maps:remove(Id, map_get(Number, ByWorker)) of
+        Own when map_size(Own) > 0 -> Sockets#sockets{by_worker = ByWorker#{Number := Own}};
+        _ -> Sockets#sockets{by_worker = maps:remove(Number, ByWorker)}
+    end.
+
+%% A worker opens one socket of a class at a time, up to Max.
+-spec can_open(pos_integer(), hermod_claims:class(), Max :: pos_integer(), sockets()) -> boolean().
+can_open(Number, Class, Max, Sockets) ->
+    Statuses = statuses(Class, of_worker(Number, Sockets)),
+    length(Statuses) < Max andalso not lists:member(opening, Statuses).
+
+statuses(Wanted, All) -> [Status || #{class := Class, status := Status} <- All, Class =:= Wanted].
+
 -spec open(hermod_route:route(), hermod_listener:listener(), hermod_claims:class(),
            Max :: pos_integer(), sockets()) -> sockets().
 open(Route = #{number := Number}, Listener, Class, Max, Sockets) ->
-    #sockets{by_key = ByKey, patience_ms = PatienceMs} = Sockets,
-    All = of_worker(Number, Sockets),
-    Statuses = [Status || #{class := C, status := Status} <- All, C =:= Class],
-    case length(Statuses) < Max andalso not lists:member(opening, Statuses) of
+    #sockets{patience_ms = PatienceMs} = Sockets,
+    case can_open(Number, Class, Max, Sockets) of
         true ->
+            All = of_worker(Number, Sockets),
+            Statuses = statuses(Class, All),
             [Index | _] = lists:seq(0, length(All)) -- [I || #{index := I} <- All],
             Patience = if Statuses =:= [] -> PatienceMs; true -> optional end,
-            try hermod_call_socket:start_link(Route, Listener, Index, Patience) of
+            try hermod_call_socket:start_link(Route, Listener, Class, Index, Patience) of
                 Owner ->
                     Socket = #{owner => Owner, worker => Number, class => Class, index => Index,
                                status => opening, loan => undefined},
-                    Sockets#sockets{by_key = ByKey#{Owner => Socket}}
+                    store(Owner, Socket, Sockets)
             catch
                 error:system_limit -> Sockets % the process table is full; the next check tries again
             end;
@@ -86,13 +107,13 @@ open(Route = #{number := Number}, Listener, Class, Max, Sockets) ->
 
 %% Removes the socket of this owner, and any claim of it.
 -spec take(Owner :: pid(), sockets()) -> {socket(), [hermod_claims:claim()], sockets()} | error.
-take(Owner, Sockets = #sockets{by_key = ByKey, claims = Claims}) ->
-    case [Socket || Socket = #{owner := Pid} <- maps:values(ByKey), Pid =:= Owner] of
+take(Owner, Sockets = #sockets{claims = Claims}) ->
+    case [Socket || Socket = #{owner := Pid} <- of_worker(all, Sockets), Pid =:= Owner] of
         [Socket = #{loan := #{key := Key}}] ->
-            Taken = hermod_claims:take(Key, Claims),
-            {Socket, Taken, Sockets#sockets{by_key = maps:remove(Key, ByKey)}};
+            Taken = hermod_claims:remove(Key, Claims),
+            {Socket, Taken, delete(Key, Socket, Sockets)};
         [Socket] ->
-            {Socket, [], Sockets#sockets{by_key = maps:remove(Owner, ByKey)}};
+            {Socket, [], delete(Owner, Socket, Sockets)};
         [] ->
             error
     end.
@@ -119,28 +140,18 @@ close(Number, Reason, Sockets) ->
     end, Sockets, of_worker(Number, Sockets) -- Borrowed).
 
 -spec close_all(sockets()) -> ok.
-close_all(#sockets{by_key = ByKey}) ->
-    maps:foreach(fun(_, #{owner := Owner}) -> exit(Owner, shutdown) end, ByKey).
+close_all(Sockets) ->
+    lists:foreach(fun(#{owner := Owner}) -> exit(Owner, shutdown) end, of_worker(all, Sockets)).
 
-%% Offers the open sockets of these workers, except those of the awaited classes. The only socket of a worker
-%% that is not concurrent serves all its classes.
--spec offer(offers(),
-            Awaited :: [{pos_integer(), hermod_claims:class()}], sockets()) -> sockets().
-offer(Workers, Awaited, Sockets = #sockets{by_key = ByKey, claims = Claims, offered = Before}) ->
-    Open = [{Number, Class, Key}
-            || {Key, #{status := open, worker := Number, class := Class}} <- maps:to_list(ByKey),
-               is_map_key(Number, Workers)],
-    case Sockets of
-        #sockets{listed = {Workers, Open}} -> ok;
-        _ -> hermod_claims:list(lists:flatmap(fun(Socket) -> listings(Socket, Workers) end, Open), Claims)
-    end,
-    Keys = [Key || {Number, Class, Key} <- Open, not lists:member({Number, Class}, Awaited)],
-    Loans = [map_get(loan, map_get(Key, ByKey)) || Key <- Keys -- Before],
-    hermod_claims:offer(Loans, Before -- Keys, Claims),
-    Sockets#sockets{listed = {Workers, Open}, offered = Keys}.
-
-listings({Number, Own, Key}, Workers) ->
-    {Targets, Served} = map_get(Number, Workers),
-    Classes = case Served of own -> [Own]; _ -> Served end,
-    Socket = {Number, Key},
-    [{{Target, Class}, Socket} || Target <- Targets, Class <- Classes].
+%% Offers the open sockets of these workers and classes, and withdraws all other offers.
+-spec offer(hermod_claims:choice(), offers(), sockets()) -> sockets().
+offer(Choice, Offers, Sockets = #sockets{claims = Claims, offered = Before}) ->
+    Rows = [{Key, map_get({Number, Class}, Offers), Loan}
+            || #{status := open, loan := Loan = #{key := Key = {Number, Class, _}}}
+                   <- of_worker(all, Sockets),
+               is_map_key({Number, Class}, Offers)],
+    Offered = maps:from_list([{Key, Queues} || {Key, Queues, _} <- Rows]),
+    Changed = [Row || Row = {Key, Queues, _} <- Rows, maps:get(Key, Before, []) =/= Queues],
+    Withdrawn = [Key || Key <- maps:keys(Before), not is_map_key(Key, Offered)],
+    hermod_claims:offer(Choice, Changed, Withdrawn, Claims),
+    Sockets#sockets{offered = Offered}.

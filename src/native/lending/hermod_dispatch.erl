@@ -1,47 +1,56 @@
 %% @private
 %% Chooses which waiting call gets which socket. It changes nothing; hermod_lending does that.
 -module(hermod_dispatch).
--export([awaited/2, next_call/4, by_preference/5]).
+-export([awaited/3, next_call/4, by_preference/4, short_queues/2]).
 
--type awaited() :: [{Worker :: pos_integer(), hermod_claims:class()}].
-
-%% Returns the workers and classes for whose sockets a call waits.
--spec awaited(hermod_roster:roster(), hermod_waiting:waiting()) -> awaited().
-awaited(Roster, Waiting) ->
-    [{Number, Class} || hermod_waiting:count(Waiting) > 0,
-                        Number <- hermod_roster:numbers(Roster),
-                        Class <- maps:keys(hermod_roster:capacity(Number, Roster)),
-                        next_call(Number, Class, Roster, Waiting) =/= none].
+%% Returns the worker's classes for whose sockets a call waits.
+-spec awaited(Worker :: pos_integer(), hermod_roster:roster(), hermod_waiting:waiting()) ->
+          [hermod_claims:class()].
+awaited(Number, Roster, Waiting) ->
+    [Class || hermod_waiting:count(Waiting) > 0,
+              Class <- maps:keys(hermod_roster:capacity(Number, Roster)),
+              next_call(Number, Class, Roster, Waiting) =/= none].
 
 %% Returns the call that gets the worker's next free socket of this class.
 -spec next_call(Worker :: pos_integer(), hermod_claims:class(), hermod_roster:roster(),
                 hermod_waiting:waiting()) -> hermod_call_info:call() | none.
 next_call(Number, SocketClass, Roster, Waiting) ->
-    Classes = hermod_roster:classes(Number, SocketClass, Roster),
-    Own = [{Number, Class} || Class <- Classes],
-    case hermod_roster:takes(Number, Roster) of
-        all -> hermod_waiting:oldest([{any, Class} || Class <- Classes] ++ Own, Waiting);
-        nothing -> none;
-        setup -> only_setup(hermod_waiting:oldest(Own, Waiting));
-        _ -> hermod_waiting:oldest(Own, Waiting)
+    Takes = hermod_roster:takes(Number, Roster),
+    Queues = hermod_roster:queues(Number, SocketClass, Takes, Roster),
+    case hermod_waiting:oldest(Queues, Waiting) of
+        #{is_setup := false} when Takes =:= setup -> none;
+        Oldest -> Oldest
     end.
 
-only_setup(Call = #{is_setup := true}) -> Call;
-only_setup(_) -> none.
-
-%% Returns the awaited sockets in the order in which they are lent. A stream blocks the calls with
+%% Returns the free sockets in the order in which they are lent. A stream blocks the calls with
 %% its worker's handles, so it gets the worker with the fewest handles.
--spec by_preference(awaited(), hermod_roster:roster(), hermod_waiting:waiting(),
+-spec by_preference(hermod_roster:roster(), hermod_waiting:waiting(),
                     hermod_call_sockets:sockets(), hermod_claims:claims()) ->
           [hermod_call_sockets:socket()].
-by_preference(Awaited, Roster, Waiting, Sockets, Claims) ->
-    All = hermod_call_sockets:of_worker(all, Sockets),
-    Open = [{Number, Key} || #{worker := Number, class := Class, loan := #{key := Key}} <- All,
-                             lists:member({Number, Class}, Awaited)],
+by_preference(Roster, Waiting, Sockets, Claims) ->
+    Free = [Socket || hermod_waiting:count(Waiting) > 0,
+                      Socket = #{loan := #{key := Key}}
+                          <- hermod_call_sockets:of_worker(all, Sockets),
+                      not hermod_claims:is_claimed(Key, Claims)],
+    ByWorker = maps:groups_from_list(fun(#{worker := Number}) -> Number end, Free),
+    Workers = maps:keys(ByWorker),
     Ordered = case hermod_waiting:oldest([{any, 0}], Waiting) of
         #{kind := stream} ->
-            lists:sort([{hermod_roster:handles(Number, Roster), Key} || {Number, Key} <- Open]);
+            Ranked = [{hermod_roster:handles(Number, Roster), Number} || Number <- Workers],
+            [Number || {_, Number} <- lists:sort(Ranked)];
         _ ->
-            hermod_claims:in_turn(lists:sort(Open), Claims)
+            hermod_claims:in_turn(Workers, Claims)
     end,
-    [hermod_call_sockets:find(Key, Sockets) || {_, Key} <- Ordered].
+    [Socket || Number <- Ordered, Socket <- map_get(Number, ByWorker)].
+
+%% Returns the queues for which the pool could open a socket, or replace a stuck worker.
+-spec short_queues(hermod_roster:roster(), hermod_call_sockets:sockets()) ->
+          #{hermod_claims:queue() => []}.
+short_queues(Roster, Sockets) ->
+    Stuck = [{any, 0} || #{status := stuck} <- hermod_call_sockets:of_worker(all, Sockets)],
+    Growing = [Queue || Number <- hermod_roster:numbers(Roster),
+                        {Class, Max} <- maps:to_list(hermod_roster:capacity(Number, Roster)),
+                        hermod_call_sockets:can_open(Number, Class, Max, Sockets),
+                        Takes <- [hermod_roster:takes(Number, Roster)],
+                        Queue <- hermod_roster:queues(Number, Class, Takes, Roster)],
+    maps:from_keys(Stuck ++ Growing, []).

@@ -32,6 +32,7 @@
   | {opened, Owner :: pid(), hermod_claims:loan()}
   | {owner_exited, pid(), Reason :: term()}
   | {stuck, key()}
+  | first_handle
   | check.
 
 -record(lending, {
@@ -41,6 +42,8 @@
     roster :: hermod_roster:roster(),
     sockets :: hermod_call_sockets:sockets(),
     waiting :: hermod_waiting:waiting(),
+    choice = [] :: hermod_claims:choice(),         % as of the last settle/1
+    short = #{} :: #{hermod_claims:queue() => []}, % likewise; see hermod_dispatch:short_queues/2
     is_checking = false :: boolean()
 }).
 -opaque lending() :: #lending{}.
@@ -53,7 +56,7 @@ new(#{options := Options = #{size := Size, nif := Nif, is_concurrent := IsConcur
         undefined -> #{0 => 1};
         _ -> maps:from_list(lists:zip([0, 1, 2], hermod_nif_protocol:schedulers()))
     end,
-    Waiting = hermod_waiting:new(Size, if IsConcurrent -> Capacity; true -> maps:from_keys(maps:keys(Capacity), 1) end),
+    Waiting = hermod_waiting:new(Size, if IsConcurrent -> Capacity; true -> maps:from_keys(maps:keys(Capacity), 1) end, Claims),
     #lending{options = Options, claims = Claims, bindings = Bindings, waiting = Waiting,
              roster = hermod_roster:new(Options, Capacity, Bindings),
              sockets = hermod_call_sockets:new(Options, Claims)}.
@@ -161,24 +164,23 @@ handle({free, Key}, Lending) ->
     reuse(Key, Lending);
 handle({{yield, Key, Call}, Alias}, Lending = #lending{claims = Claims}) ->
     Queued = handle({{wait, Call}, Alias}, Lending),
-    _ = hermod_claims:take(Key, Claims),
+    hermod_claims:take(Key, Claims),
     handle({free, Key}, Queued);
 handle({new_caller, Pid}, Lending) ->
     erlang:monitor(process, Pid, [{tag, caller_exited}]),
     Lending;
 handle({caller_exited, Pid, Reason}, Lending = #lending{claims = Claims, bindings = Bindings}) ->
-    hermod_claims:forget_caller(Pid, Claims),
+    Keys = hermod_claims:forget_caller(Pid, Claims),
     hermod_bindings:forget(Pid, Bindings),
     Left = leave_queue(Pid, Lending),
-    Held = [Claim || Claim = #{call := #{caller := Caller}} <- hermod_claims:all(Claims),
-                     Caller =:= Pid],
     Why = case Reason of {hermod_stream, timeout} -> timeout; _ -> caller end,
-    lists:foldl(fun(Claim, L) -> abandon(Claim, Why, L) end, Left, Held);
+    lists:foldl(fun(Key, L) -> take_from(Pid, Key, Why, L) end, Left, Keys);
 handle({withdraw, Call = #{caller := Pid}}, Lending = #lending{claims = Claims}) ->
-    Keys = [Key || #{key := Key, call := Other} <- hermod_claims:all(Claims), Other =:= Call],
+    Keys = [Key || #{key := Key, call := Other} <- hermod_claims:last_lent(Pid, Claims),
+                   Other =:= Call],
     case [socket(Key, Lending) || Key <- Keys] of
         [#{status := open, loan := #{key := Key}}] -> % the socket came too late, and is unused
-            _ = hermod_claims:take(Key, Claims),
+            hermod_claims:take(Key, Claims),
             drop_steps(Call, Lending),
             settle(Lending);
         _ ->
@@ -209,6 +211,7 @@ handle({opened, Owner, Loan}, Lending = #lending{sockets = Sockets}) ->
     case hermod_call_sockets:take(Owner, Sockets) of
         {Socket, Ended, Rest} ->
             Opened = set_socket(Socket#{loan := Loan}, open, Lending#lending{sockets = Rest}),
+            hermod_claims:add(map_get(key, Loan), Lending#lending.claims),
             note_opened(Socket, Opened),
             settle(lists:foldl(fun note_duration/2, Opened, Ended));
         error ->
@@ -226,8 +229,22 @@ handle({owner_exited, Owner, Reason}, Lending = #lending{sockets = Sockets}) ->
     end;
 handle({stuck, Key}, Lending) ->
     note_stuck(Key, Lending);
+handle(first_handle, Lending) ->
+    settle(Lending);
 handle(check, Lending) ->
     check(Lending).
+
+%% A caller may have been killed before it could report that its socket is free.
+take_from(Pid, Key, Why, Lending = #lending{claims = Claims}) ->
+    case hermod_claims:find(Key, Claims) of
+        [Claim = #{call := #{caller := Pid}}] -> abandon(Claim, Why, Lending);
+        [_] -> Lending;
+        [] ->
+            case hermod_claims:is_offered(Key, Claims) of
+                true -> Lending;
+                false -> reuse(Key, Lending)
+            end
+    end.
 
 note_duration(#{worker := Number, call := Call, since_us := Since}, Lending) ->
     #lending{roster = Roster, waiting = Waiting} = Lending,
@@ -248,11 +265,12 @@ note_opened(#{worker := Number}, #lending{roster = Roster}) ->
 
 join_queue(Call, Alias, Lending = #lending{waiting = Waiting}) ->
     #{worker := Number, class := Class, is_setup := IsSetup, is_nested := IsNested} = Call,
-    IsFirst = IsSetup orelse hermod_waiting:count({Number, Class}, Waiting) =:= 0,
+    IsFirst = hermod_waiting:count({Number, Class}, Waiting) =:= 0,
     Queued = Lending#lending{waiting = hermod_waiting:add(Call, Alias, Waiting)},
     if
         IsNested -> end_deadlock(settle(Queued));
-        IsFirst -> settle(Queued);
+        IsSetup; IsFirst, map_get(kind, Call) =:= stream -> settle(Queued);
+        IsFirst -> serve_first({Number, Class}, Queued);
         true -> Queued
     end.
 
@@ -276,53 +294,73 @@ drop_steps(_, _) ->
 
 %% ---- loans
 
-%% Brings offers, loans, sockets and workers up to date. It runs after each change, except while
-%% calls just pass through a queue that is not empty.
+%% Brings offers, loans, sockets and workers up to date. It visits all of them, so it runs after
+%% each change of a worker or a socket, but not for calls that just pass through a queue.
 settle(Lending) ->
     Updated = lists:foldl(fun update_worker/2, Lending, workers(Lending)),
-    Lent = lend_all(awaited(Updated), Updated),
-    Awaited = awaited(Lent),
-    Offered = update_offers(Awaited, Lent),
-    Settle = fun(Number, Before) ->
-        Classes = [Class || {Worker, Class} <- Awaited, Worker =:= Number],
-        settle_worker(Number, Classes, Before)
-    end,
-    keep_checking(lists:foldl(Settle, Offered, workers(Offered))).
+    Offered = update_offers(lend_all(Updated)),
+    Settled = lists:foldl(fun settle_worker/2, Offered, workers(Offered)),
+    #lending{roster = Roster, sockets = Sockets} = Settled,
+    keep_checking(Settled#lending{short = hermod_dispatch:short_queues(Roster, Sockets)}).
 
-awaited(#lending{roster = Roster, waiting = Waiting}) -> hermod_dispatch:awaited(Roster, Waiting).
+update_offers(Lending = #lending{roster = Roster, sockets = Sockets, options = Options}) ->
+    Choice = hermod_roster:choice(Roster),
+    ForCallers = case Options of #{max_calls := infinity} -> Choice; #{} -> [] end,
+    Offered = hermod_call_sockets:offer(ForCallers, hermod_roster:offers(Roster), Sockets),
+    Lending#lending{sockets = Offered, choice = Choice}.
 
-update_offers(Awaited, Lending = #lending{roster = Roster, sockets = Sockets}) ->
-    Offers = hermod_roster:offers(Roster),
-    Lending#lending{sockets = hermod_call_sockets:offer(Offers, Awaited, Sockets)}.
+lend_all(Lending) ->
+    #lending{roster = Roster, waiting = Waiting, sockets = Sockets, claims = Claims} = Lending,
+    Preferred = hermod_dispatch:by_preference(Roster, Waiting, Sockets, Claims),
+    lists:foldl(fun lend/2, Lending, Preferred).
 
-lend_all([], Lending) ->
-    Lending;
-lend_all(Awaited, Lending) ->
-    Withdrawn = update_offers(Awaited, Lending),
-    #lending{roster = Roster, waiting = Waiting, sockets = Sockets, claims = Claims} = Withdrawn,
-    Preferred = hermod_dispatch:by_preference(Awaited, Roster, Waiting, Sockets, Claims),
-    lists:foldl(fun lend/2, Withdrawn, Preferred).
+%% Looks for a socket that was free before the queue got its mark. Callers report all later ones.
+%% An older call of another queue may get that socket, and then the search is repeated.
+serve_first(Queue = {Target, Class}, Lending = #lending{claims = Claims, short = Short}) ->
+    Choice = case Target of any -> Lending#lending.choice; _ -> [Target] end,
+    Try = fun(Key) -> if_lendable(Key, Lending) end,
+    IsWaiting = hermod_waiting:count(Queue, Lending#lending.waiting) > 0,
+    case IsWaiting andalso hermod_claims:find_free(Choice, Class, Try, Claims) of
+        false -> Lending;
+        none when is_map_key(Queue, Short) -> settle(Lending);
+        none -> keep_checking(Lending);
+        Key -> serve_first(Queue, reuse(Key, Lending))
+    end.
 
-%% Lends a socket that has become free.
+if_lendable(Key, Lending = #lending{claims = Claims}) ->
+    IsFree = not hermod_claims:is_claimed(Key, Claims),
+    case IsFree andalso next_call(socket(Key, Lending), Lending) of
+        #{} -> Key;
+        _ -> none
+    end.
+
+next_call(#{status := open, worker := Number, class := Class}, Lending) ->
+    hermod_dispatch:next_call(Number, Class, Lending#lending.roster, Lending#lending.waiting);
+next_call(_, _) ->
+    none.
+
+%% Lends a socket that has become free. A worker on its way out may now have no work left.
 reuse(Key, Lending) ->
     case socket(Key, Lending) of
-        Socket = #{worker := Number, class := Class} ->
-            Lent = #lending{roster = Roster, waiting = Waiting} = lend(Socket, Lending),
-            Next = hermod_dispatch:next_call(Number, Class, Roster, Waiting),
-            case Next =:= none orelse hermod_roster:is_changing(Number, Roster) of
+        Socket = #{worker := Number} ->
+            Lent = #lending{roster = Roster} = lend(Socket, Lending),
+            Status = hermod_roster:status(Number, Roster),
+            Stays = Status =:= serving orelse Status =:= isolated,
+            MayBeDone = not Stays andalso next_call(Socket, Lent) =:= none,
+            case MayBeDone orelse hermod_roster:is_changing(Number, Roster) of
                 true -> settle(Lent);
                 false -> Lent
             end;
-        undefined ->
+        undefined -> % a late caller has put a closed socket back into the index
+            _ = hermod_claims:remove(Key, Lending#lending.claims),
             Lending
     end.
 
-lend(Socket = #{status := open}, Lending) ->
-    #{worker := Number, class := Class, loan := Loan = #{key := Key}} = Socket,
-    #lending{roster = Roster, waiting = Waiting, claims = Claims} = Lending,
-    Call = hermod_dispatch:next_call(Number, Class, Roster, Waiting),
-    IsClaimed = Call =/= none andalso hermod_claims:insert({Number, Key}, Call, Claims),
-    case IsClaimed andalso hermod_waiting:take(Call, Waiting) of
+lend(Socket = #{worker := Number, loan := Free = #{key := Key}}, Lending) ->
+    #lending{waiting = Waiting, claims = Claims} = Lending,
+    Call = next_call(Socket, Lending),
+    Loan = Call =/= none andalso hermod_claims:lend(Free, Call, Claims),
+    case Loan =/= false andalso hermod_waiting:take(Call, Waiting) of
         false ->
             Lending;
         {{ok, Alias}, Left} ->
@@ -330,12 +368,10 @@ lend(Socket = #{status := open}, Lending) ->
             Alias ! {Alias, {ok, Loan}},
             Counted;
         {too_late, Left} ->
-            _ = hermod_claims:take(Key, Claims),
+            hermod_claims:take(Key, Claims),
             drop_steps(Call, Lending),
             lend(Socket, Lending#lending{waiting = Left})
-    end;
-lend(_, Lending) ->
-    Lending.
+    end.
 
 count_call(Call, Number, Lending = #lending{roster = Roster}) ->
     case hermod_roster:count_call(Call, Number, Roster) of
@@ -373,7 +409,8 @@ check_drain(Number, Lending = #lending{roster = Roster, sockets = Sockets}) ->
             set_status(Number, retired, Lending)
     end.
 
-settle_worker(Number, Awaited, Lending = #lending{roster = Roster}) ->
+settle_worker(Number, Lending = #lending{roster = Roster, waiting = Waiting}) ->
+    Awaited = hermod_dispatch:awaited(Number, Roster, Waiting),
     Status = hermod_roster:status(Number, Roster),
     IsDone = Status =:= retired andalso Awaited =:= [] andalso is_idle(Number, Lending),
     case Status of
@@ -429,7 +466,7 @@ abandon(Claim = #{key := Key, call := #{id := Id}}, Why, Lending) ->
         #{} ->
             Lending;
         undefined ->
-            _ = hermod_claims:take(Key, Lending#lending.claims),
+            _ = hermod_claims:remove(Key, Lending#lending.claims),
             Lending
     end.
 
@@ -470,7 +507,7 @@ report_stuck(Number, Lending = #lending{waiting = Waiting, sockets = Sockets}) -
 
 %% ---- the periodic check
 
-%% A caller may be killed or suspended before it has reported a free socket. So a timer runs while
+%% A caller may be suspended before it has reported a free socket. So a timer runs while
 %% the pool waits for one.
 keep_checking(Lending = #lending{is_checking = false, roster = Roster}) ->
     IsServing = fun(Number) -> hermod_roster:status(Number, Roster) =:= serving end,

@@ -13,7 +13,7 @@
          finish/1, update_concurrency/2, count_call/3, check_drain/3]).
 -export([numbers/1, is_member/2, status/2, route/2, pid/2, listener/2, handles/2, describe/3,
          is_concurrent/2, is_changing/2, is_finishing/1, why_stop/2]).
--export([capacity/2, takes/2, classes/3, offers/1, refusal/2]).
+-export([capacity/2, takes/2, queues/4, choice/1, offers/1, refusal/2]).
 -export_type([roster/0, status/0, capacity/0, description/0]).
 
 -type status() :: starting | serving | isolated | draining | retired | stopping
@@ -21,6 +21,8 @@
 
 %% How many calls of each class a worker runs at a time.
 -type capacity() :: #{hermod_claims:class() => pos_integer()}.
+
+-type takes() :: all | own | setup | resumed | nothing.
 
 -type description() :: #{calls := non_neg_integer(), handles := non_neg_integer(),
                          ready := boolean(), busy := boolean()}.
@@ -213,15 +215,21 @@ capacity(Number, #roster{workers = Workers, capacity = Capacity}) ->
         #worker{} -> #{0 => 1}
     end.
 
-%% Returns the classes of calls that run on the worker's sockets of this class.
--spec classes(pos_integer(), hermod_claims:class(), roster()) -> [hermod_claims:class()].
-classes(Number, Class, #roster{workers = Workers, capacity = Capacity}) ->
-    case map_get(Number, Workers) of
-        #worker{is_concurrent = true} -> [Class];
-        #worker{} -> maps:keys(Capacity)
+%% Returns the queues whose calls run on the worker's sockets of this class. The only socket of a
+%% worker that is not concurrent serves all classes.
+-spec queues(pos_integer(), hermod_claims:class(), takes(), roster()) -> [hermod_claims:queue()].
+queues(_, _, nothing, _) ->
+    [];
+queues(Number, Class, Takes, #roster{workers = Workers, capacity = Capacity}) ->
+    #worker{is_concurrent = IsConcurrent} = map_get(Number, Workers),
+    case {IsConcurrent orelse map_size(Capacity) =:= 1, Takes} of
+        {true, all} -> [{any, Class}, {Number, Class}];
+        {true, _} -> [{Number, Class}];
+        {false, all} -> [{any, 0}, {any, 1}, {any, 2}, {Number, 0}, {Number, 1}, {Number, 2}];
+        {false, _} -> [{Number, 0}, {Number, 1}, {Number, 2}]
     end.
 
--spec takes(pos_integer(), roster()) -> all | own | setup | resumed | nothing.
+-spec takes(pos_integer(), roster()) -> takes().
 takes(Number, #roster{workers = Workers}) ->
     #worker{status = Status, is_updating = IsUpdating, route = Route} = map_get(Number, Workers),
     case hermod_route:is_usable(Route) of
@@ -233,18 +241,25 @@ takes(Number, #roster{workers = Workers}) ->
         true -> nothing
     end.
 
-%% Returns the workers whose sockets callers may claim by themselves. The pool counts the calls for
+%% Returns the workers that take the calls for any worker.
+-spec choice(roster()) -> hermod_claims:choice().
+choice(Roster) ->
+    Serving = [Number || Number <- numbers(Roster), takes(Number, Roster) =:= all],
+    IsConcurrent = fun(Number) -> is_concurrent(Number, Roster) end,
+    case length(Serving) < 2 orelse lists:any(IsConcurrent, Serving) of
+        true -> Serving;
+        false -> idle
+    end.
+
+%% Returns the sockets that callers may claim by themselves. The pool counts the calls for
 %% max_calls, so it offers no socket then.
 -spec offers(roster()) -> hermod_call_sockets:offers().
-offers(Roster = #roster{workers = Workers, capacity = Capacity}) ->
-    maps:filtermap(fun(Number, #worker{calls_left = Left, is_concurrent = IsConcurrent}) ->
-        Classes = if IsConcurrent -> own; true -> maps:keys(Capacity) end,
-        case Left =:= infinity andalso takes(Number, Roster) of
-            all -> {true, {[Number, any], Classes}};
-            own -> {true, {[Number], Classes}};
-            _ -> false
-        end
-    end, Workers).
+offers(Roster = #roster{workers = Workers}) ->
+    maps:from_list([{{Number, Class}, queues(Number, Class, Takes, Roster)}
+                    || {Number, #worker{calls_left = infinity}} <- maps:to_list(Workers),
+                       Takes <- [takes(Number, Roster)],
+                       Takes =:= all orelse Takes =:= own,
+                       Class <- maps:keys(capacity(Number, Roster))]).
 
 %% Returns why a call can't wait for its worker.
 -spec refusal(hermod_call_info:call(), roster()) -> hermod:reason() | keep.

@@ -3,22 +3,24 @@
 %%
 %% Each class of calls has a queue for the calls that any worker can run, and one for each worker's handles.
 %% hermod_queue decides which calls get `busy', and this module tells their callers.
+%% A queue is marked in hermod_claims while it has calls, so that no new call overtakes them.
 -module(hermod_waiting).
--export([new/2, count/1, count/2, calls/1, oldest/2, add/3, remove/2, take/2, note_duration/3, refuse/3, forget_worker/2]).
+-export([new/3, count/1, count/2, calls/1, oldest/2, add/3, remove/2, take/2, note_duration/3, refuse/3, forget_worker/2]).
 -export_type([waiting/0, target/0]).
 
--type target() :: {Worker :: pos_integer() | any, hermod_claims:class()}.
+-type target() :: hermod_claims:queue().
 
 -record(waiting, {
     size :: pos_integer(),
     capacity :: hermod_roster:capacity(),
+    claims :: hermod_claims:claims(),
     queues = #{} :: #{target() => hermod_queue:queue()},
     callers = #{} :: #{pid() => hermod_call_info:call()}
 }).
 -opaque waiting() :: #waiting{}.
 
--spec new(Workers :: pos_integer(), hermod_roster:capacity()) -> waiting().
-new(Size, Capacity) -> #waiting{size = Size, capacity = Capacity}.
+-spec new(Workers :: pos_integer(), hermod_roster:capacity(), hermod_claims:claims()) -> waiting().
+new(Size, Capacity, Claims) -> #waiting{size = Size, capacity = Capacity, claims = Claims}.
 
 -spec count(waiting()) -> non_neg_integer().
 count(#waiting{callers = Callers}) -> map_size(Callers).
@@ -35,12 +37,18 @@ calls(#waiting{callers = Callers}) -> maps:values(Callers).
 
 %% Returns the oldest call in these queues.
 -spec oldest([target()], waiting()) -> hermod_call_info:call() | none.
-oldest(Targets, #waiting{queues = Queues}) ->
-    Heads = [hermod_queue:oldest(Queue) || Target <- Targets, #{Target := Queue} <- [Queues]],
-    case hermod_call_info:sort([Call || Call <- Heads, Call =/= none]) of
-        [] -> none;
-        [Oldest | _] -> Oldest
-    end.
+oldest(Targets, #waiting{queues = Queues}) -> oldest(Targets, Queues, none).
+
+oldest([Target | Targets], Queues, Best) when is_map_key(Target, Queues) ->
+    oldest(Targets, Queues, older(hermod_queue:oldest(map_get(Target, Queues)), Best));
+oldest([_ | Targets], Queues, Best) ->
+    oldest(Targets, Queues, Best);
+oldest([], _, Best) ->
+    Best.
+
+older(Call, none) -> Call;
+older(Call = #{position := Own}, #{position := Other}) when Own < Other -> Call;
+older(_, Best) -> Best.
 
 -spec add(hermod_call_info:call(), ReplyTo :: reference(), waiting()) -> waiting().
 add(Call = #{caller := Caller}, Alias, Waiting = #waiting{callers = Callers}) ->
@@ -102,7 +110,13 @@ queue(#{worker := Worker, class := Class},
     end.
 
 store(#{worker := Worker, class := Class}, Queue, Waiting = #waiting{queues = Queues}) ->
-    Waiting#waiting{queues = Queues#{{Worker, Class} => Queue}}.
+    Target = {Worker, Class},
+    case {count(Target, Waiting) > 0, hermod_queue:size(Queue) > 0} of
+        {false, true} -> hermod_claims:mark(Target, Waiting#waiting.claims);
+        {true, false} -> hermod_claims:unmark(Target, Waiting#waiting.claims);
+        _ -> ok
+    end,
+    Waiting#waiting{queues = Queues#{Target => Queue}}.
 
 forget(#{caller := Caller}, Waiting = #waiting{callers = Callers}) ->
     Waiting#waiting{callers = maps:remove(Caller, Callers)}.
