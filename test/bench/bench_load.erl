@@ -161,6 +161,8 @@ figure(blocks, _, _) ->
     bench_blocks:run();
 figure(nifs, _, _) ->
     bench_nifs:run(all);
+figure(many, _, _) ->
+    bench_many:run();
 figure(overload, _, _) ->
     bench_overload:run();
 figure(browsers, _, _) ->
