@@ -90,17 +90,29 @@ with_entries(Entries, Queue) ->
 %% Records how long a call took. Returns the waiting calls that can no longer finish in time. They have to be answered with `busy'.
 -spec finished(Function :: atom(), Us :: integer(), queue()) -> {[entry()], queue()}.
 finished(Function, Us, Queue = #queue{entries = Entries, durations = Durations, served = Served, recent = Recent}) ->
-    Queue1 = Queue#queue{durations = Durations#{Function => lists:sublist([Us | maps:get(Function, Durations, [])], ?SAMPLES)}},
+    Queue1 = Queue#queue{durations = Durations#{Function => add_sample(Us, maps:get(Function, Durations, []))}},
     case gb_trees:is_empty(Entries) of
         true -> {[], Queue1};
-        false -> forecast(Queue1#queue{served = Served + 1, recent = lists:sublist([Us | Recent], ?SAMPLES)})
+        false -> forecast(Queue1#queue{served = Served + 1, recent = add_sample(Us, Recent)})
     end.
 
-%% The mean excludes the slowest call. Calls that arrived before there was a forecast are reviewed after 4, 8, 16 ... finished calls, which keeps the cost low.
+%% Only the newest samples count. The others are dropped in batches, which saves a copy per call.
+add_sample(Us, Samples) when length(Samples) < 2 * ?SAMPLES -> [Us | Samples];
+add_sample(Us, Samples) -> lists:sublist([Us | Samples], ?SAMPLES).
+
+%% The mean excludes the slowest call.
+mean(Samples, Count, Sum, _) when Samples =:= []; Count =:= ?SAMPLES ->
+    Sum div (Count - 1);
+mean([Us | Samples], Count, Sum, Slowest) when Us > Slowest ->
+    mean(Samples, Count + 1, Sum + Slowest, Us);
+mean([Us | Samples], Count, Sum, Slowest) ->
+    mean(Samples, Count + 1, Sum + Us, Slowest).
+
+%% Calls that arrived before there was a forecast are reviewed after 4, 8, 16 ... finished calls, which keeps the cost low.
 forecast(Queue = #queue{served = Served}) when Served < ?MIN_SAMPLES ->
     {[], Queue};
 forecast(Queue = #queue{served = Served, recent = Recent}) ->
-    Queue1 = Queue#queue{mean_us = max(1, (lists:sum(Recent) - lists:max(Recent)) div (length(Recent) - 1))},
+    Queue1 = Queue#queue{mean_us = max(1, mean(Recent, 0, 0, 0))},
     case Served band (Served - 1) of
         0 -> review(to_list(Queue1), 1, [], Queue1);
         _ -> {[], Queue1}
@@ -125,6 +137,7 @@ left_ms(#{deadline := Deadline}) -> Deadline - erlang:monotonic_time(millisecond
 needed_ms(#{kind := stream}, _) -> % a stream's timeout covers only the wait for its first item
     0;
 needed_ms(#{function := Function}, #queue{durations = Durations, served = Served}) ->
-    SlowestFirst = lists:reverse(lists:sort(maps:get(Function, Durations, [0]))),
+    Newest = lists:sublist(maps:get(Function, Durations, [0]), ?SAMPLES),
+    SlowestFirst = lists:reverse(lists:sort(Newest)),
     Position = if Served < ?SAMPLES -> length(SlowestFirst) div 2 + 1; true -> min(2, length(SlowestFirst)) end,
     1.2 * lists:nth(Position, SlowestFirst) / 1000.
