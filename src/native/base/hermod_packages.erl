@@ -3,13 +3,14 @@
 %% docs/native/nif-packages.md describes each entry.
 %% It is a module because a booting release needs it before it can read files.
 -module(hermod_packages).
--export([defaults/1, dependent_modules/1, plugins/1, problems/3, all/0]).
+-export([defaults/1, dependent_modules/1, plugins/1, small_calls/1, problems/3, all/0]).
 -export_type([fact/0, setting/0]).
 
 -type setting() :: {config, App :: atom(), Key :: atom()} | {env, string()}.
 -type fact() :: {default, {atom(), term()}}
               | {default_unless, [setting()], {atom(), term()}}     % applies if none of the settings exists
               | {default_with, App :: atom(), {atom(), term()}}     % applies if App is loaded
+              | {small_calls, AtOnce :: pos_integer()}
               | {plugins, Pattern :: string()}
               | {problem, string()}
               | {problem_with, App :: atom(), string()}             % applies if the project has that application
@@ -32,6 +33,16 @@ dependent_modules(Module) ->
 %% Returns patterns of glob(7) for the system's folders that only this package's sandbox may read.
 -spec plugins(module()) -> [string()].
 plugins(Module) -> [Pattern || {plugins, Pattern} <- facts(Module)].
+
+%% Returns how many processes usually make the package's many small calls at once, or else 0.
+%% Its worker runs at least that many calls of each class at a time. A socket is taken for a whole
+%% round trip, whereas a scheduler of the VM is taken only while the NIF runs.
+-spec small_calls(module()) -> non_neg_integer().
+small_calls(Module) ->
+    case lists:keyfind(small_calls, 1, facts(Module)) of
+        {_, AtOnce} -> AtOnce;
+        false -> 0
+    end.
 
 exists({config, App, Key}) -> application:get_env(App, Key) =/= undefined;
 exists({env, Name}) -> os:getenv(Name) =/= false.
@@ -62,6 +73,7 @@ all() ->
            {plugins, "/usr/local/lib/vips-modules-*"}],
       'Elixir.Exqlite.Sqlite3NIF' =>
           [{default, {replay, [set_log_hook]}},
+           {small_calls, 10}, % the default size of Ecto's pool
            {default, {dependents, [{module, 'Elixir.DBConnection.Connection'}]}}],
       mqtree =>
           [{default_with, ejabberd, {dependents, [ejabberd]}}],

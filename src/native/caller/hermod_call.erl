@@ -7,7 +7,8 @@
 -module(hermod_call).
 -export([run/4, run_uncancelled/4, prepare/5, timeout/1, set_watch/2, perform/2]).
 -export_type([request/0, event/0]).
--compile({inline, [deadline/1, report/2, timeout/3, give/2, try_start/2]}). % every call runs these
+-compile({inline, [deadline/1, report/2, timeout/3, give/2, try_start/2, home/1, encode/2,
+                   is_refused/1, note_value/2, await_connection/3]}). % every call runs these
 
 -record(request, {
     child :: hermod_children:child(),
@@ -384,7 +385,7 @@ send(Body, Loan = #{socket := Socket, route := Route}, Request = #request{call =
     Flags = if MayPoll -> ?MAY_POLL; true -> 0 end bor if MayYield -> ?MAY_YIELD; true -> 0 end,
     case hermod_exchange:send(Socket, Flags, hermod_route:sent(Route), Body, deadline(Request)) of
         ok when MayPoll -> read(hermod_exchange:poll(Loan), Loan, Request);
-        ok -> read(<<>>, Loan, Request);
+        ok -> read(hermod_exchange:poll_among_many(Loan, Request#request.child), Loan, Request);
         timeout when Request#request.answers > 0 -> timeout;
         timeout -> {incomplete, {error, timeout_reason(Call)}};
         unsent when map_get(kind, Call) =/= resumed, Request#request.answers =:= 0 -> unsent;

@@ -4,7 +4,7 @@
 %% Waking a sleeping process takes longer than a small call. So the caller polls briefly before it waits, and
 %% yields to other processes meanwhile. It stops polling when that has not helped lately.
 -module(hermod_exchange).
--export([send/5, poll/1, read/4]).
+-export([send/5, poll/1, poll_among_many/2, read/4]).
 
 -type deadline() :: hermod_deadline:deadline().
 
@@ -15,6 +15,7 @@
 -define(MISS_COST, 2).             % a poll in vain costs as much as this many successful ones save
 -define(MAX_DEBT, 8).
 -define(SKIPPED_POLLS, 16).
+-define(TRIES, 8).
 
 %% ---- writing
 
@@ -80,6 +81,28 @@ poll_until(Socket, EndUs) ->
                 true -> poll_until(Socket, EndUs);
                 false -> <<>>
             end
+    end.
+
+%% Like poll/1, when too many calls run for that. A small call is often answered while the other
+%% callers have their turn, and a few reads cost less than a select.
+-spec poll_among_many(hermod_claims:loan(), hermod_children:child()) -> binary().
+poll_among_many(#{socket := Socket, calls := Calls},
+                #{is_nif := true, module := Module, options := #{busy_wait := true}})
+        when Calls > 1 ->
+    case hermod_packages:small_calls(Module) of
+        0 -> <<>>;
+        _ -> poll_times(Socket, ?TRIES)
+    end;
+poll_among_many(_, _) ->
+    <<>>.
+
+poll_times(_, 0) ->
+    <<>>;
+poll_times(Socket, Tries) ->
+    erlang:yield(),
+    case socket:recv(Socket, 0, [], 0) of
+        {Tag, Bytes} when Tag =/= error -> Bytes;
+        _ -> poll_times(Socket, Tries - 1)
     end.
 
 %% Reads and checks the next answer. Buffer has the bytes that were read before, and Rest those after the answer.

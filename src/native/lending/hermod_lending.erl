@@ -54,12 +54,17 @@
 new(#{options := Options = #{size := Size, nif := Nif, is_concurrent := IsConcurrent}, claims := Claims, bindings := Bindings}) ->
     Capacity = case Nif of
         undefined -> #{0 => 1};
-        _ -> maps:from_list(lists:zip([0, 1, 2], hermod_nif_protocol:schedulers()))
+        _ -> nif_capacity(Options)
     end,
     Waiting = hermod_waiting:new(Size, if IsConcurrent -> Capacity; true -> maps:from_keys(maps:keys(Capacity), 1) end, Claims),
     #lending{options = Options, claims = Claims, bindings = Bindings, waiting = Waiting,
              roster = hermod_roster:new(Options, Capacity, Bindings),
              sockets = hermod_call_sockets:new(Options, Claims)}.
+
+nif_capacity(#{module := Module}) ->
+    Least = hermod_packages:small_calls(Module),
+    Counts = [max(Least, Count) || Count <- hermod_nif_protocol:schedulers()],
+    maps:from_list(lists:zip([0, 1, 2], Counts)).
 
 %% ---- workers
 
