@@ -15,6 +15,8 @@
     worker := pos_integer() | any,   % the number of the worker that owns the call's handles
     is_setup := boolean(),           % calls of a set-up come first, and count towards no limit
     watch => hermod_stream_watch:watch(), % only of a stream
+    other_workers => non_neg_integer(),   % of other nodes, which also serve the waiting calls
+    origin => #{name => atom(), request_id => term()}, % describes an owner on another node
     class := hermod_claims:class(),
     timeout := timeout(),
     deadline := hermod_deadline:deadline()

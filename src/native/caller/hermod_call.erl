@@ -6,6 +6,7 @@
 %% `busy' always means that the function did not run.
 -module(hermod_call).
 -export([run/4, run_uncancelled/4, prepare/5, timeout/1, set_watch/2, perform/2]).
+-export([perform_if_free/2, perform_tentatively/3, stop_waiting/1]).
 -export_type([request/0, event/0]).
 -compile({inline, [deadline/1, report/2, timeout/3, give/2, try_start/2, home/1, encode/2,
                    is_refused/1, note_value/2, await_connection/3]}). % every call runs these
@@ -21,6 +22,7 @@
     encoded :: iodata(),
     home :: hermod_home:home() | none, % the VM's name in `encoded', if that has ids
     has_ids :: boolean(),
+    is_tentative = false :: boolean(),
     observer :: fun((event()) -> term()) | undefined,
     answers = 0 :: non_neg_integer(), % how many items and callbacks have been read
     started_at :: integer() | undefined
@@ -28,6 +30,7 @@
 -opaque request() :: #request{}.
 
 -type event() :: queued | {started, Worker :: pid(), CallId :: pos_integer()} | {item, term(), Bytes :: non_neg_integer()}
+               | {waiting, reference()} | offer % see perform_tentatively/3
                | {callback, hermod_callbacks:question()}. % the observer returns the reply
 
 -define(MAX_REQUEST_BYTES, 16#7fff0000).
@@ -152,6 +155,31 @@ encode(Term, #{is_nif := IsNif}) ->
 perform(Request = #request{call = Call}, Observer) ->
     element(1, exchange(Request#request{call = Call#{caller := self()}, observer = Observer})).
 
+%% Returns `none' if a call that any worker can run would have to ask the pool for one.
+-spec perform_if_free(request(), fun((event()) -> term())) ->
+          {hermod_result:answer(), StartedAt :: integer() | undefined} | none.
+perform_if_free(Request = #request{call = Call = #{worker := any}, child = Child}, Observer) ->
+    case hermod_claims:claim(Call, map_get(claims, Child)) of
+        {ok, Loan} -> confirm(Loan, Request#request{observer = Observer});
+        none -> none
+    end;
+perform_if_free(Request, Observer) ->
+    exchange(Request#request{observer = Observer}).
+
+%% Reserves a worker for a call that may also run elsewhere. The observer gets {waiting, Ticket}
+%% instead of `queued'. It answers `offer' with `decline', or with {accept, Final}. Final is a
+%% request with the same function and handles. Changes replace keys of hermod_call_info:call().
+-spec perform_tentatively(request(), Changes :: map(), fun((event()) -> term())) ->
+          hermod_result:answer().
+perform_tentatively(Request = #request{call = Call}, Changes, Observer) ->
+    perform(Request#request{call = maps:merge(Call, Changes), is_tentative = true}, Observer).
+
+%% Lets a tentative call leave the queue with `busy', unless it already has its worker.
+-spec stop_waiting(Ticket :: reference()) -> ok.
+stop_waiting(Alias) ->
+    Alias ! {Alias, timeout},
+    ok.
+
 report(_, #request{observer = undefined}) -> ok;
 report(Event, #request{observer = Observer}) -> Observer(Event).
 
@@ -212,7 +240,7 @@ tell_pool(Message, #request{child = #{pool := Pool}}) ->
 ask_pool(Message, Request = #request{child = #{pool := Pool}}) ->
     Alias = erlang:monitor(process, Pool, [{alias, reply_demonitor}]),
     tell_pool({Message, Alias}, Request),
-    report(queued, Request),
+    report(if Request#request.is_tentative -> {waiting, Alias}; true -> queued end, Request),
     receive
         {Alias, Reply} -> Reply;
         {'DOWN', Alias, _, _, noproc} when element(1, Message) =:= wait -> {error, not_started};
@@ -237,6 +265,15 @@ confirm(Loan, Request) ->
     use(Loan, Request).
 
 %% Each outcome ends the loan in its own way.
+use(Loan = #{key := Key}, Request = #request{is_tentative = true, call = Call}) ->
+    case report(offer, Request) of
+        {accept, Final} ->
+            use(Loan, Final#request{call = Call, observer = Request#request.observer});
+        decline -> % release/2 would count this as a very short call
+            _ = hermod_claims:take(Key, map_get(claims, Request#request.child)),
+            tell_pool({free, Key}, Request),
+            {{error, busy}, undefined}
+    end;
 use(Loan = #{key := Key, route := Route},
     Request = #request{child = #{claims := Claims}, call = Call}) ->
     StartedAt = case Request of #request{started_at = undefined} -> erlang:monotonic_time(); _ -> Request#request.started_at end,

@@ -41,7 +41,7 @@ to_list(#queue{entries = Entries}) -> gb_trees:values(Entries).
 has_time(#{timeout := Timeout}, #queue{mean_us = Mean}) when Timeout =:= infinity; Mean =:= 0 ->
     true;
 has_time(Call = #{timeout := Timeout}, Queue = #queue{entries = Entries}) ->
-    WaitMs = wait_ms(gb_trees:size(Entries) + 1, Queue),
+    WaitMs = wait_ms(gb_trees:size(Entries) + 1, Call, Queue),
     WaitMs < Timeout / 10 orelse WaitMs + needed_ms(Call, Queue) < left_ms(Call) - Timeout / 10.
 
 %% A call that could not start in its first worker gets its old position.
@@ -123,12 +123,13 @@ review([], _, TooLate, Queue) ->
     {TooLate, Queue};
 review([Entry = {Call = #{position := Key, timeout := Timeout}, _} | Entries], Position, TooLate,
        Queue) ->
-    case Timeout =/= infinity andalso wait_ms(Position - 1, Queue) > 2 * left_ms(Call) of
+    case Timeout =/= infinity andalso wait_ms(Position - 1, Call, Queue) > 2 * left_ms(Call) of
         true -> review(Entries, Position, [Entry | TooLate], element(2, remove(Key, Queue)));
         false -> review(Entries, Position + 1, TooLate, Queue)
     end.
 
-wait_ms(CallsAhead, #queue{mean_us = Mean, workers = Workers}) -> CallsAhead * Mean / Workers / 1000.
+wait_ms(CallsAhead, Call, #queue{mean_us = Mean, workers = Workers}) ->
+    CallsAhead * Mean / (Workers + maps:get(other_workers, Call, 0)) / 1000.
 
 left_ms(#{deadline := Deadline}) -> Deadline - erlang:monotonic_time(millisecond).
 
