@@ -163,6 +163,8 @@ figure(nifs, _, _) ->
     bench_nifs:run(all);
 figure(many, _, _) ->
     bench_many:run();
+figure(machines, _, _) ->
+    bench_machines:run();
 figure(overload, _, _) ->
     bench_overload:run();
 figure(browsers, _, _) ->

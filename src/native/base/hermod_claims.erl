@@ -12,8 +12,8 @@
 %% 3. A key is noted in the caller's row before it is claimed. So the pool can clean up after a
 %%    caller that was killed between any two steps, without a search.
 -module(hermod_claims).
--export([new/0, claim/2, release/2, note_caller/1, note_callback/1, note_first_handle/1,
-         pass_turn/2]).
+-export([new/0, claim/2, release/2, release_unused/2, note_caller/1, note_callback/1,
+         note_first_handle/1, pass_turn/2]).
 -export([count/1, all/1, find/2, callers/1, inside/1, is_alone/2, is_claimed/2, is_offered/2]).
 -export([find_free/4, in_turn/2]).
 -export([new_loan/3, add/2, remove/2, offer/4, mark/2, unmark/2, lend/3, last_lent/2, take/2,
@@ -97,18 +97,21 @@ choice(Worker, _) -> [Worker].
 %% A caller prefers its last socket of a worker, so that it keeps its thread.
 claim_among([Worker], Last = {Worker, _, _}, Call, Claims) ->
     case try_claim(Last, Last, Call, Claims) of
-        none -> claim_among([Worker], none, Call, Claims);
+        none -> claim_in([Worker], Call, Claims);
         Found -> Found
     end;
 claim_among(Choice, _, #{kind := stream}, _) when Choice =:= idle; length(Choice) > 1 ->
     none; % the pool chooses the worker of a stream
 claim_among(Workers = [_, _ | _], Last, Call, Claims) ->
-    [Best | Others] = in_turn(Workers, Claims),
+    Best = best(Workers, Claims),
     case claim_among([Best], Last, Call, Claims) of
-        none -> first(fun(Worker) -> claim_among([Worker], none, Call, Claims) end, Others);
+        none -> claim_in(lists:delete(Best, Workers), Call, Claims);
         Found -> Found
     end;
-claim_among(Choice, _, Call = #{class := Class}, Claims) ->
+claim_among(Choice, _, Call, Claims) ->
+    claim_in(Choice, Call, Claims).
+
+claim_in(Choice, Call = #{class := Class}, Claims) ->
     find_free(Choice, Class, fun(Key) -> try_claim(Key, none, Call, Claims) end, Claims).
 
 try_claim(Key, Noted, Call = #{worker := Worker, class := Class}, Claims) ->
@@ -122,8 +125,7 @@ try_claim(Key, Noted, Call = #{worker := Worker, class := Class}, Claims) ->
                 [{_, Queues, Loan}] ->
                     {ok, Loan#{calls := Calls}};
                 _ ->
-                    take(Key, Claims),
-                    tell_pool({free, Key}, Claims),
+                    release_unused(Key, Claims),
                     none
             end
     end.
@@ -152,6 +154,15 @@ release(#{key := Key, calls := Calls}, Claims = #claims{claims = Table}) ->
             {false, [Row]} -> tell_pool({released, to_claim(Row)}, Claims);
             {false, []} -> tell_pool({free, Key}, Claims)
         end
+    catch
+        error:badarg -> ok % the pool has exited
+    end.
+
+-spec release_unused(key(), claims()) -> ok.
+release_unused(Key, Claims) ->
+    try
+        take(Key, Claims),
+        tell_pool({free, Key}, Claims)
     catch
         error:badarg -> ok % the pool has exited
     end.
@@ -287,16 +298,31 @@ first(Try, [Item | Items]) ->
 -spec in_turn([pos_integer()], claims()) -> [pos_integer()].
 in_turn([], _) ->
     [];
-in_turn(Workers, #claims{claims = Table, shared = Shared}) ->
+in_turn(Workers, Claims = #claims{shared = Shared}) ->
     Last = atomics:get(Shared, ?TURN),
-    Ranked = [{calls_of(Worker, Table), Worker =< Last, Worker} || Worker <- Workers],
+    Count = fun(Worker, Counts) -> Counts#{Worker => maps:get(Worker, Counts, 0) + 1} end,
+    Calls = lists:foldl(Count, #{}, busy_workers(Claims)),
+    Ranked = [{maps:get(Worker, Calls, 0), Worker =< Last, Worker} || Worker <- Workers],
     [Worker || {_, _, Worker} <- lists:sort(Ranked)].
 
-calls_of(Worker, Table) ->
-    case is_of(Worker, ets:next(Table, {Worker, 0, 0})) of
-        true -> ets:select_count(Table, [{{{Worker, '_', '_'}, '_', '_'}, [], [true]}]);
-        false -> 0
+%% Returns the head of in_turn/2 without ranking the others. Workers is sorted.
+best(Workers, Claims = #claims{shared = Shared}) ->
+    Least = least_busy(Workers, busy_workers(Claims)),
+    next_after(atomics:get(Shared, ?TURN), Least, hd(Least)).
+
+least_busy(Workers, Busy) ->
+    case Workers -- Busy of
+        [] -> least_busy(Workers, Busy -- Workers);
+        Idle -> Idle
     end.
+
+next_after(Last, [Worker | _], _) when Worker > Last -> Worker;
+next_after(Last, [_ | Workers], First) -> next_after(Last, Workers, First);
+next_after(_, [], First) -> First.
+
+%% Lists a worker once for each of its calls.
+busy_workers(#claims{claims = Table}) ->
+    ets:select(Table, [{{{'$1', '_', '_'}, '_', '_'}, [], ['$1']}]).
 
 %% ---- for the pool
 

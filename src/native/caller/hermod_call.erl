@@ -270,8 +270,7 @@ use(Loan = #{key := Key}, Request = #request{is_tentative = true, call = Call}) 
         {accept, Final} ->
             use(Loan, Final#request{call = Call, observer = Request#request.observer});
         decline -> % release/2 would count this as a very short call
-            _ = hermod_claims:take(Key, map_get(claims, Request#request.child)),
-            tell_pool({free, Key}, Request),
+            hermod_claims:release_unused(Key, map_get(claims, Request#request.child)),
             {{error, busy}, undefined}
     end;
 use(Loan = #{key := Key, route := Route},

@@ -187,7 +187,7 @@ handle({withdraw, Call = #{caller := Pid}}, Lending = #lending{claims = Claims})
         [#{status := open, loan := #{key := Key}}] -> % the socket came too late, and is unused
             hermod_claims:take(Key, Claims),
             drop_steps(Call, Lending),
-            settle(Lending);
+            reuse(Key, Lending);
         _ ->
             leave_queue(Pid, Lending)
     end;
@@ -283,12 +283,11 @@ leave_queue(Pid, Lending = #lending{waiting = Waiting}) ->
     case hermod_waiting:remove(Pid, Waiting) of
         {none, _} ->
             Lending;
-        {Call = #{worker := Number, class := Class}, Left} ->
+        {Call = #{kind := resumed}, Left} -> % a retired worker may have waited only for this call
             drop_steps(Call, Lending),
-            case hermod_waiting:count({Number, Class}, Left) of
-                0 -> settle(Lending#lending{waiting = Left});
-                _ -> Lending#lending{waiting = Left}
-            end
+            settle(Lending#lending{waiting = Left});
+        {_, Left} ->
+            Lending#lending{waiting = Left}
     end.
 
 %% Lets the worker forget a NIF that has yielded, and will not be resumed.

@@ -247,7 +247,7 @@ choice(Roster) ->
     Serving = [Number || Number <- numbers(Roster), takes(Number, Roster) =:= all],
     IsConcurrent = fun(Number) -> is_concurrent(Number, Roster) end,
     case length(Serving) < 2 orelse lists:any(IsConcurrent, Serving) of
-        true -> Serving;
+        true -> lists:sort(Serving);
         false -> idle
     end.
 

@@ -11,12 +11,12 @@ defmodule EctoBench do
   @top Path.expand("../../..", __DIR__)
   @turns 25
 
-  @typep row :: {String.t(), work :: atom(), per_turn :: pos_integer(), limit :: float(), target :: float()}
+  @typep row :: {String.t(), work :: term(), per_turn :: pos_integer(), limit :: float(), target :: float()}
 
   @all_cores [
     {"Repo.get", :get, 200, 3.3, 2.2},
     {"Repo.insert", :insert, 100, 3.3, 2.6},
-    {"ten processes, 50 gets each", :ten, 1, 4.5, 2.2}
+    {"ten processes, 50 gets each", {:ten, :get}, 1, 4.5, 2.2}
   ]
   @one_core [{"Repo.get on one core", :get, 100, 3.0, 2.5}]
 

@@ -19,7 +19,7 @@ defmodule EctoBench.Work do
   @moduledoc false
   alias EctoBench.{Item, Repo}
 
-  @type work :: :get | :insert | :ten
+  @type work :: :get | :insert | {:ten, :get | :insert}
 
   @table """
   pragma journal_mode = wal;
@@ -65,8 +65,8 @@ defmodule EctoBench.Work do
   defp run(:get), do: %Item{id: 7} = Repo.get(Item, 7)
   defp run(:insert), do: Repo.insert!(%Item{name: "an item", price: 1.5, count: 3})
 
-  defp run(:ten) do
-    gets = fn -> Enum.each(1..50, fn _ -> run(:get) end) end
-    Task.await_many(for(_ <- 1..10, do: Task.async(gets)), :infinity)
+  defp run({:ten, work}) do
+    repeat = fn -> Enum.each(1..50, fn _ -> run(work) end) end
+    Task.await_many(for(_ <- 1..10, do: Task.async(repeat)), :infinity)
   end
 end
