@@ -438,7 +438,10 @@ const hm_node_name *hm_node_find(hm_node *node, const char *name) {
             return NULL;
         name = whole;
     }
-    return name && is_node_name(name) ? names_intern(node->names, name, strlen(name)) : NULL;
+    const hm_node_name *found = name && is_node_name(name) ? names_intern(node->names, name, strlen(name)) : NULL;
+    if (found)
+        node_name_set_explicit(found);
+    return found;
 }
 
 int hm_connect(hm_node *node, const hm_node_name *name, hm_connect_done *done, void *arg) {

@@ -31,6 +31,7 @@ struct hm_node_name {
     uint8_t size;        /* which of SLOT_BYTES */
     bool kept;           /* names_intern was asked for it: it does not go with the last claim */
     bool held;           /* the sweep under way has seen somebody who has it */
+    bool is_explicit;
     char encoded[];
 };
 
@@ -331,6 +332,14 @@ uint64_t names_refused(const struct names *names) {
 
 size_t names_count(const struct names *names) {
     return names->count;
+}
+
+void node_name_set_explicit(const hm_node_name *name) {
+    ((hm_node_name *)(uintptr_t)name)->is_explicit = true;
+}
+
+bool node_name_is_explicit(const hm_node_name *name) {
+    return name->is_explicit;
 }
 
 struct bytes node_name_bytes(const hm_node_name *name) {

@@ -34,6 +34,10 @@ size_t names_count(const struct names *names);
 size_t names_max(const struct names *names);
 uint64_t names_refused(const struct names *names); /* times that the cap was reached */
 
+/* A name is explicit if the program has given it as text, and has not just read it from a term. */
+void node_name_set_explicit(const hm_node_name *name);
+bool node_name_is_explicit(const hm_node_name *name);
+
 struct bytes node_name_bytes(const hm_node_name *name);   /* the text; also terminated by NUL */
 struct bytes node_name_encoded(
     const hm_node_name *name); /* the atom in external format, SMALL_ATOM_UTF8 or ATOM_UTF8 */

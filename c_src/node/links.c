@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "node/fanout.h"
+#include "node/gateway.h"
 #include "node/peers.h"
 #include "node/reasons.h"
 #include "node/route.h"
@@ -59,7 +60,7 @@ static void on_owed(evutil_socket_t fd, short what, void *arg);
 static struct link *add(hm_process *process, hm_pid other) {
     struct hm_node *node = process->node;
     struct peer *peer = NULL;
-    if (other.node != node->name && !(peer = peers_get(node, other.node)))
+    if (other.node != node->name && !(peer = peers_get(node, gateway_for_pids(node, other.node))))
         return NULL;
     if (peer && !node->owed_links_timer && !(node->owed_links_timer = evtimer_new(node->base, on_owed, node)))
         return NULL;
@@ -181,7 +182,7 @@ void links_free(struct hm_node *node) {
 /* ---- links ---- */
 
 static int tell(hm_process *process, enum control_kind kind, hm_pid other, uint64_t id) {
-    struct peer *peer = peers_get(process->node, other.node);
+    struct peer *peer = peers_get(process->node, gateway_for_pids(process->node, other.node));
     if (!peer)
         return HM_ENOMEM;
     struct control control = {.kind = kind, .from = process->pid, .to = other, .id = id};
@@ -236,7 +237,7 @@ int links_add(hm_process *process, hm_pid other) {
 
 /* A peer that has no UNLINK_ID: waiting for its ack would make us deaf for its links. */
 static bool never_acknowledges(const struct hm_node *node, hm_pid other) {
-    const struct peer *peer = peers_find(node, other.node);
+    const struct peer *peer = peers_find(node, gateway_for_pids(node, other.node));
     struct channel *channel = peer ? peer_channel(peer) : NULL;
     return channel && !(channel_flags(channel) & FLAG_UNLINK_ID);
 }
@@ -283,7 +284,7 @@ bool links_on_link(hm_process *process, hm_pid from) {
         hide(known, false);
     if (!add(process, from)) {
         log_error(&process->node->log, "link.memory", "no memory for a link; it is answered as broken");
-        struct peer *peer = peers_find(process->node, from.node);
+        struct peer *peer = peers_find(process->node, gateway_for_pids(process->node, from.node));
         if (route_exit(process->node, process->pid, from, ATOM_TERM("system_limit"), true) != HM_OK && peer)
             peers_cut(peer);
         return false;

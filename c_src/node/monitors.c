@@ -3,6 +3,7 @@
 #include <event2/event.h>
 
 #include "base/clock.h"
+#include "node/gateway.h"
 #include "node/refkey.h"
 
 #define HASH_FUNCTION REFKEY_HASH_FUNCTION
@@ -191,7 +192,7 @@ static void fire(struct hm_node *node, struct monitor *monitor, hm_term reason, 
         return;
     }
     struct bytes name = bytes_of(monitor->name, monitor->name_size);
-    struct peer *peer = peers_find(node, monitor->watcher_pid.node);
+    struct peer *peer = peers_find(node, gateway_for_pids(node, monitor->watcher_pid.node));
     struct control control = {
         .kind = CONTROL_DOWN, .from = monitor->target_pid, .name = name, .to = monitor->watcher_pid, .ref = monitor->ref};
     if (peer && peer_is_up(peer) && peers_send(peer, &control, reason, shared) == HM_ENOMEM)
@@ -244,7 +245,7 @@ void monitors_free(struct hm_node *node) {
 int monitors_add(hm_process *watcher, hm_address target, const struct monitor_down *down, hm_ref *ref) {
     struct hm_node *node = watcher->node;
     struct bytes name = target.name ? bytes_of(target.name, strlen(target.name)) : (struct bytes){0};
-    const hm_node_name *on = target.name ? (target.node ? target.node : node->name) : target.pid.node;
+    const hm_node_name *on = gateway_for_address(node, target);
     struct peer *peer = NULL;
     if (!on)
         return HM_EINVAL;
@@ -384,7 +385,7 @@ void monitors_fail(struct hm_node *node, const hm_ref *ref, hm_term reason) {
 
 void monitors_on_demonitor(struct hm_node *node, struct peer *peer, const hm_ref *ref) {
     struct monitor *monitor = find(node, ref);
-    if (monitor && !monitor->watcher && monitor->watcher_pid.node == peer_name(peer))
+    if (monitor && !monitor->watcher && gateway_for_pids(node, monitor->watcher_pid.node) == peer_name(peer))
         drop(node, monitor);
 }
 

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/platform.h"
+#include "node/gateway.h"
 #include "node/peers.h"
 #include "node/registry.h"
 #include "node/route.h"
@@ -150,7 +151,7 @@ static bool posted_must_wait(struct hm_node *node, struct posted *posted) {
     const hm_node_name *name = posted_peer(node, posted);
     if (!name)
         return mailbox_is_busy(node, posted->to);
-    struct peer *peer = peers_get(node, name);
+    struct peer *peer = peers_get(node, gateway_for_address(node, posted->to));
     if (!peer || peer_is_up(peer))
         return hm_is_busy(node, name);
     if (peer_can_queue(peer, posted->term_bytes))

@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "node/gateway.h"
+
 struct ready_wait {
     struct message message; /* must be first: it is freed as a message */
     STAILQ_ENTRY(ready_wait) link;
@@ -53,18 +55,19 @@ static int wait_in(struct ready_waits *waits, const hm_process *self, hm_peer_re
 }
 
 int hm_when_ready(hm_process *self, const hm_node_name *name, hm_peer_ready *ready, void *arg) {
-    return wait_in(hm_is_busy(self->node, name) ? &peer_relations(peers_find(self->node, name))->ready_waits : NULL, self, ready, arg);
+    struct peer *peer = peers_find(self->node, gateway_for_pids(self->node, name));
+    return wait_in(hm_is_busy(self->node, name) ? &peer_relations(peer)->ready_waits : NULL, self, ready, arg);
 }
 
 bool hm_has_room(hm_process *self, const hm_node_name *name) {
-    const struct peer *peer = peers_find(self->node, name);
+    const struct peer *peer = peers_find(self->node, gateway_for_pids(self->node, name));
     return !peer || !peer_is_up(peer) || channel_has_room(peer_channel(peer), self->pid);
 }
 
 int hm_when_room(hm_process *self, const hm_node_name *name, hm_peer_ready *ready, void *arg) {
     if (hm_has_room(self, name))
         return wait_in(NULL, self, ready, arg);
-    struct peer *peer = peers_find(self->node, name);
+    struct peer *peer = peers_find(self->node, gateway_for_pids(self->node, name));
     channel_want_room(peer_channel(peer));
     return wait_in(&peer_relations(peer)->room_waits, self, ready, arg);
 }

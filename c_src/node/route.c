@@ -3,6 +3,7 @@
 #include "etf/build.h"
 #include "node/aliases.h"
 #include "node/fanout.h"
+#include "node/gateway.h"
 #include "node/links.h"
 #include "node/peers.h"
 #include "node/registry.h"
@@ -45,7 +46,7 @@ hm_term route_give(const struct hm_node *node, const hm_node_name *to, hm_build 
 }
 
 static int send_one(struct hm_node *node, hm_pid from, hm_address to, hm_term message, struct block *shared, bool is_of_many) {
-    const hm_node_name *on = to.name ? (to.node ? to.node : node->name) : to.pid.node;
+    const hm_node_name *on = gateway_for_address(node, to);
     if (!on)
         return HM_EINVAL;
     if (node->trace)
@@ -102,7 +103,7 @@ int route_send_many(struct hm_node *node, hm_pid from, const hm_pid to[], size_t
             if (node->trace)
                 node->trace->on_send(node, from, hm_to_pid(to[i]), NULL, message);
             if (!peer || peer_name(peer) != to[i].node)
-                peer = peers_get(node, to[i].node);
+                peer = peers_get(node, gateway_for_pids(node, to[i].node));
             control.to = to[i];
             error = peer ? send_one_of_many(peer, sender, &control, message, shared) : HM_ENOMEM;
             if (error == HM_OK && !node->trace)
@@ -137,7 +138,7 @@ int route_send_alias(struct hm_node *node, hm_pid from, const hm_ref *ref, hm_te
             node->counters.dead_letters++;
         return HM_OK;
     }
-    struct peer *peer = ref->node ? peers_get(node, ref->node) : NULL;
+    struct peer *peer = ref->node ? peers_get(node, gateway_for_pids(node, ref->node)) : NULL;
     if (!peer)
         return HM_ENOMEM;
     struct control control = {.kind = CONTROL_SEND_ALIAS, .from = from, .ref = *ref};
@@ -152,7 +153,7 @@ int route_exit(struct hm_node *node, hm_pid from, hm_pid to, hm_term reason, boo
         bool kill = !from_link && hm_is_atom(reason, "kill");
         return process ? process_deliver_exit(process, from, reason, kill) : HM_OK;
     }
-    struct peer *peer = to.node ? peers_get(node, to.node) : NULL;
+    struct peer *peer = to.node ? peers_get(node, gateway_for_pids(node, to.node)) : NULL;
     if (!peer)
         return HM_ENOMEM;
     if (from_link && !peer_takes_signals(peer))

@@ -4,6 +4,7 @@
  */
 #include "node/spawn_out.h"
 
+#include "node/gateway.h"
 #include "node/refkey.h"
 
 #define HASH_FUNCTION REFKEY_HASH_FUNCTION
@@ -182,7 +183,7 @@ int spawn_out_start(hm_process *self, const struct spawn_out_request *request, h
         return HM_EINVAL;
     if (!request->node || request->node == node->name)
         return spawn_here(self, request, arity, ref);
-    struct peer *peer = peers_get(node, request->node);
+    struct peer *peer = peers_get(node, gateway_for_names(node, request->node));
     struct spawn_out *spawn = peer ? add(self, peer, request) : NULL;
     if (!spawn)
         return HM_ENOMEM;

@@ -43,7 +43,7 @@ static int check(const struct channel *channel, struct bytes range, size_t *size
 }
 
 /* BEAM closes the connection when a process of another node than the peer speaks; here as well, or a peer
- * could forge exits and monitors of anybody. */
+ * could forge exits and monitors of anybody. Only a worker's VM speaks for its whole cluster. */
 static bool from_is_peers(const struct channel *channel, const struct control *control) {
     switch (control->kind) {
     case CONTROL_LINK:
@@ -54,7 +54,7 @@ static bool from_is_peers(const struct channel *channel, const struct control *c
     case CONTROL_MONITOR:
     case CONTROL_DEMONITOR:
     case CONTROL_SPAWN_REQUEST:
-        return control->from.node == channel->peer;
+        return control->from.node == channel->peer || channel->calls;
     default:
         return true;
     }

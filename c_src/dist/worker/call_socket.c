@@ -156,3 +156,7 @@ void call_socket_free(struct call_socket *calls) {
     output_fini(&calls->output);
     free(calls);
 }
+
+const hm_node_name *call_socket_vm(const struct call_socket *calls) {
+    return calls->channel->peer;
+}

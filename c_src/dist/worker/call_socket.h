@@ -23,6 +23,7 @@ void call_socket_take_leave(struct call_socket *calls);
 /* Closes all sockets. Only call_socket_free may follow. */
 void call_socket_stop(struct call_socket *calls);
 void call_socket_free(struct call_socket *calls);
+const hm_node_name *call_socket_vm(const struct call_socket *calls);
 
 /* Takes a non-blocking socket that the listener has accepted. If `calls` is NULL, closes it. */
 void call_socket_accept(struct call_socket *calls, int fd);

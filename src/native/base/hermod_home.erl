@@ -56,8 +56,11 @@ encode_away(Term, Home) ->
             erlang:term_to_iovec(Term)
     end.
 
-%% Encodes a pid of this VM, without the version byte. The cost is the same under any name.
+%% Encodes a pid, without the version byte. The cost is the same under any name.
 -spec encode_pid(pid(), home()) -> binary().
+encode_pid(Pid, Home) when node(Pid) =/= node() ->
+    <<?VERSION, Bytes/binary>> = iolist_to_binary(encode(Pid, Home)),
+    Bytes;
 encode_pid(Pid, {Name, _, Creation}) ->
     Bytes = term_to_binary(Pid),
     Skipped = byte_size(Bytes) - 12,

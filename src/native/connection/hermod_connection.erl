@@ -273,7 +273,8 @@ handle(Signal = #{has_handles := true, payload := {ok, Term}},
        State = #state{route = Route, sweeps = Sweeps}) ->
     {Local, Exports} = hermod_handles:from_wire(Term, map_get(handles, Route)),
     {Receivers, _} = (State#state.protocol):receivers(Signal, State#state.protocol_state),
-    Holders = lists:foldl(fun(Pid, H) -> hermod_holders:add_receiver(Pid, Exports, H) end, State#state.holders, Receivers -- [aliases]),
+    Pids = lists:filter(fun erlang:is_pid/1, Receivers),
+    Holders = lists:foldl(fun(Pid, H) -> hermod_holders:add_receiver(Pid, Exports, H) end, State#state.holders, Pids),
     hermod_route:set_had_handles(Route),
     Noted = State#state{sweeps = hermod_sweeps:add(Exports, Sweeps), holders = Holders},
     deliver(Signal#{payload := {ok, Local}}, Noted);

@@ -15,7 +15,8 @@
 -export_type([account/0, receiver/0]).
 
 %% The VM does not tell who owns an alias. Messages to aliases count against the longest mailbox.
--type receiver() :: pid() | aliases.
+%% Messages to another node count while they wait in this VM (hermod_courier).
+-type receiver() :: pid() | aliases | {node, node()}.
 -type spending() :: #{receiver() => {Bytes :: non_neg_integer(), Largest :: non_neg_integer()}}.
 
 -record(account, {
@@ -162,6 +163,9 @@ check_mailbox(aliases, State = #state{max = Max}) ->
         false ->
             State
     end;
+check_mailbox({node, Node} = Receiver, State) ->
+    Bytes = min(unread_bytes(Receiver, State), hermod_courier:backlog(Node)),
+    update(Receiver, fun(Unread) -> Unread#unread{bytes = Bytes} end, State);
 check_mailbox(Pid, State) ->
     update(Pid, fun(Unread) -> reduce_bound(Pid, Unread) end, State).
 

@@ -3,6 +3,7 @@
 %%
 %% The table has a size limit. Above it, the older half is forgotten, except for the pids of live processes. From then
 %% on, the pid of any exited process counts as given, since the worker can do nothing with it.
+%% Pids of other nodes are counted apart, so that references don't displace them.
 -module(hermod_given).
 -export([new/0, keys/1, add/2, has/2]).
 -export_type([given/0, id/0, key/0]).
@@ -50,6 +51,10 @@ is_local_pid(Id) -> is_pid(Id) andalso node(Id) =:= node().
 forget(Given) ->
     ets:insert(Given, {has_forgotten, true}),
     Oldest = lists:keysort(2, [Entry || Entry = {Key, _} <- ets:tab2list(Given), not is_atom(Key)]),
-    _ = [ets:delete_object(Given, Entry) || Entry = {Key, _} <- lists:sublist(Oldest, max(0, length(Oldest) - ?KEPT)),
+    IsRemote = fun({Key, _}) -> is_pid(Key) andalso not is_local_pid(Key) end,
+    {Remote, Others} = lists:partition(IsRemote, Oldest),
+    _ = [ets:delete_object(Given, Entry) || Entry = {Key, _} <- surplus(Remote) ++ surplus(Others),
                                             not (is_local_pid(Key) andalso is_process_alive(Key))],
     ets:insert(Given, {limit, ets:info(Given, size) + ?KEPT}).
+
+surplus(Oldest) -> lists:sublist(Oldest, max(0, length(Oldest) - ?KEPT)).

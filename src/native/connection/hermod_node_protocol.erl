@@ -82,7 +82,7 @@ request(Id, Caller, Encoded, Home) ->
     Pids = [hermod_home:encode_pid(Caller, Home), hermod_home:encode_pid(leader(Caller), Home)],
     [<<?PASS_THROUGH, ?VERSION, ?SMALL_TUPLE_EXT, 6, ?SMALL_INTEGER_EXT, ?SPAWN_REQUEST, ?CALL_REF(Id)>>, Pids, ?EXECUTE_CALL, Encoded].
 
-%% In an rpc the group leader is on another node, which the worker can't reach.
+%% In an rpc the group leader is on another node. The worker's output stays on this one.
 leader(Caller) ->
     case group_leader() of
         Leader when node(Leader) =:= node() -> Leader;

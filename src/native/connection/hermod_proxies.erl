@@ -1,11 +1,10 @@
 %% @private
-%% The proxies and relays of one connection (hermod_proxy), and the translation of pids between the worker and the VM.
+%% The proxies of one connection (hermod_proxy), and the translation of pids between the worker and the VM.
 %%
-%% A pid of the worker is replaced by its proxy anywhere in a term, and the proxy is replaced by that pid on the way back. A pid of another
-%% node is replaced by a relay only inside tuples, up to three deep. That is where `From' and similar pids appear.
+%% A pid of the worker is replaced by its proxy anywhere in a term, and the proxy is replaced by that pid on the way back.
 -module(hermod_proxies).
 -export([new/1, count/1, find/2, target/2, ensure/3, remove/2, set_link/4, links/2, is_linked/3]).
--export([to_vm/3, to_worker/2, with_relays/2, remove_relay/2]).
+-export([to_vm/3, to_worker/2]).
 -export_type([proxies/0]).
 -dialyzer(no_improper_lists).
 
@@ -13,13 +12,9 @@
     peer :: node(),
     by_target = #{} :: #{pid() => pid()},                       % process of the worker => its proxy
     by_proxy = #{} :: #{pid() => {pid(), #{pid() => true}}},    % proxy => {its target, the processes that the target has linked to}
-    link_count = 0 :: non_neg_integer(),
-    relays = #{} :: #{pid() => pid()},                          % process of another node => its relay
-    remotes = #{} :: #{pid() => pid()}                          % relay => its process of another node
+    link_count = 0 :: non_neg_integer()
 }).
 -opaque proxies() :: #proxies{}.
-
--define(RELAY_DEPTH, 3).
 
 -spec new(node()) -> proxies().
 new(Peer) ->
@@ -107,34 +102,3 @@ replace(Translate, OldKind, NewKind, Term) ->
             {Translate(Pid), Acc}
     end,
     element(1, hermod_terms:mapfold_pids(Replace, [], Term)).
-
-%% ---- processes of other nodes
-
-%% Replaces the pids of other nodes in a message for the worker by relays.
--spec with_relays(term(), proxies()) -> {term(), proxies()}.
-with_relays(Message, Proxies) when node() =:= nonode@nohost -> {Message, Proxies};
-with_relays(Message, Proxies) -> with_relays(Message, ?RELAY_DEPTH, Proxies).
-
-with_relays(Pid, _, Proxies = #proxies{relays = Relays, remotes = Remotes}) when is_pid(Pid), node(Pid) =/= node() ->
-    case Relays of
-        #{Pid := Relay} ->
-            {Relay, Proxies};
-        #{} ->
-            Relay = hermod_proxy:start_relay(Pid),
-            {Relay, Proxies#proxies{relays = Relays#{Pid => Relay}, remotes = Remotes#{Relay => Pid}}}
-    end;
-with_relays([alias | Reference] = Tag, _, Proxies) when is_reference(Reference), node(Reference) =/= node() ->
-    {[relayed | Tag], Proxies};
-with_relays(Tuple, Depth, Proxies) when is_tuple(Tuple), Depth > 0 ->
-    {Elements, Proxies1} = lists:mapfoldl(fun(Element, P) -> with_relays(Element, Depth - 1, P) end, Proxies, tuple_to_list(Tuple)),
-    {list_to_tuple(Elements), Proxies1};
-with_relays(Term, _, Proxies) ->
-    {Term, Proxies}.
-
-%% Does nothing if the process is not a relay.
--spec remove_relay(pid(), proxies()) -> proxies().
-remove_relay(Relay, Proxies = #proxies{relays = Relays, remotes = Remotes}) ->
-    case maps:take(Relay, Remotes) of
-        {Remote, Remotes1} -> Proxies#proxies{relays = maps:remove(Remote, Relays), remotes = Remotes1};
-        error -> Proxies
-    end.

@@ -1,16 +1,14 @@
 %% @private
-%% Proxy and relay processes. They are needed because the emulator has no connection to a worker, and a worker has none to other nodes.
+%% Proxy processes. They are needed because the emulator has no connection to a worker.
 %%
 %% A proxy represents a process of a worker in the VM. It forwards its messages to the connection. It exits when the worker's process
 %% does, with the same reason. So calls, casts, monitors, links and sys work as with a process written in Erlang.
 %%
-%% A relay represents a process of another node to a worker. It forwards its messages to that process, and exits with it.
-%%
-%% Neither can be a gen_server, which would answer system messages itself. They hibernate whenever their mailbox is empty, so they hold no code while they
-%% wait, and survive a code purge.
+%% It can't be a gen_server, which would answer system messages itself. It hibernates whenever its mailbox is empty, so it holds no code while it
+%% waits, and survives a code purge.
 -module(hermod_proxy).
--export([start_link/0, link/2, unlink/3, stop/2, flush/2, start_relay/1, deliver/2, no_reply/3]).
--export([init/1, proxy/1, init_relay/1, relay/2]).
+-export([start_link/0, link/2, unlink/3, stop/2, flush/2, to_deliver/1, no_reply/2]).
+-export([init/1, proxy/1]).
 -export_type([report/0]).
 -dialyzer(no_improper_lists).
 
@@ -65,9 +63,9 @@ init(Connection) ->
 proxy(Connection) ->
     receive
         {?MODULE, {stop, Reason}} ->
-            exit(Reason);
+            exit_after_replies(Reason);
         {'EXIT', Connection, Reason} ->
-            exit(Reason);
+            exit_after_replies(Reason);
         {?MODULE, {flush, Alias}} when is_reference(Alias) ->
             Alias ! {Alias, flushed};
         {?MODULE, {link, Pid}} when is_pid(Pid) ->
@@ -87,51 +85,33 @@ proxy(Connection) ->
 report(Connection, Report) ->
     Connection ! {?MODULE, self(), Report}.
 
-%% ---- relays
-
--spec start_relay(pid()) -> pid().
-start_relay(Remote) ->
-    proc_lib:spawn_link(?MODULE, init_relay, [Remote]).
-
--spec init_relay(pid()) -> no_return().
-init_relay(Remote) ->
-    erlang:hibernate(?MODULE, relay, [Remote, erlang:monitor(process, Remote)]).
-
-%% A remote alias reaches the worker as [relayed | Tag], so that the reply comes here and does not go to the alias.
--spec relay(pid(), reference()) -> no_return().
-relay(Remote, Monitor) ->
-    receive
-        {'DOWN', Monitor, _, _, Reason} -> exit(Reason);
-        {[relayed | [alias | Alias] = Tag], Reply} when is_reference(Alias) -> deliver(Alias, {Tag, Reply});
-        Message -> deliver(Remote, Message)
-    after 0 ->
-        erlang:hibernate(?MODULE, relay, [Remote, Monitor])
-    end,
-    ?MODULE:relay(Remote, Monitor).
+%% The exit must not overtake a reply that waits for a busy node.
+-spec exit_after_replies(term()) -> no_return().
+exit_after_replies(Reason) ->
+    [{_, Watchers}, {_, Links}] = process_info(self(), [monitored_by, links]),
+    Nodes = lists:usort([node(Pid) || Pid <- Watchers ++ Links, node(Pid) =/= node()]),
+    lists:foreach(fun hermod_courier:flush_unless_silent/1, Nodes),
+    exit(Reason).
 
 %% ---- messages from a worker
 
-%% Delivers a worker's message. If a server's reply could not be sent, only this one call fails. The caller monitors the
+%% Returns what the receiver of a worker's message gets. If a server's reply could not be sent, only this one call fails. The caller monitors the
 %% proxy, which keeps running, so its 'DOWN' message is created here.
--spec deliver(pid() | reference(), term()) -> ok.
-deliver(To, {Tag, {?NO_REPLY, Server, Reason}} = Message) ->
+-spec to_deliver(term()) -> term().
+to_deliver({Tag, {?NO_REPLY, Server, Reason}} = Message) ->
     case monitor_of(Tag) of
-        undefined -> To ! Message;
-        Monitor -> To ! {'DOWN', Monitor, process, Server, Reason}
-    end,
-    ok;
-deliver(To, Message) ->
-    To ! Message,
-    ok.
+        undefined -> Message;
+        Monitor -> {'DOWN', Monitor, process, Server, Reason}
+    end;
+to_deliver(Message) ->
+    Message.
 
-%% Fails the call that has this tag, if it is the tag of a call.
--spec no_reply(pid() | reference(), Tag :: term(), Reason :: term()) -> ok.
-no_reply(To, [relayed | _] = Tag, Reason) ->
-    deliver(To, {Tag, {?NO_REPLY, self(), Reason}});
-no_reply(To, Tag, Reason) ->
+%% Returns the message that fails the call with this tag, if it is the tag of a call.
+-spec no_reply(Tag :: term(), Reason :: term()) -> {ok, tuple()} | none.
+no_reply(Tag, Reason) ->
     case monitor_of(Tag) of
-        undefined -> ok;
-        _ -> deliver(To, {Tag, {?NO_REPLY, self(), Reason}})
+        undefined -> none;
+        Monitor -> {ok, {'DOWN', Monitor, process, self(), Reason}}
     end.
 
 %% Finds the caller's monitor in the tags of gen:call/4 and gen_server:multi_call/4.

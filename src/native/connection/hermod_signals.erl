@@ -14,7 +14,7 @@
 -record(signals, {
     home :: hermod_home:home(),                       % the VM's name, as the worker knows it
     max_processes :: non_neg_integer(),
-    max_spawned_bytes :: pos_integer(),
+    max_unread :: pos_integer(),
     proxies :: hermod_proxies:proxies(),
     servers = #{} :: #{pid() => atom()},              % proxy => the name of its server
     lookups = #{} :: #{reference() => atom()},        % pending requests for the pid of a server
@@ -30,12 +30,13 @@
 -define(LOOKUP_AGAIN_MS, 50).
 -define(MONITORS_PER_PROCESS, 10). % links count, too
 -define(MIN_MONITORS, 1000).
+-define(MAX_PROXY_BACKLOG, 100000).
 
 %% Creates the state, and asks the worker for the pids of its servers.
 -spec new(Peer :: node(), hermod_home:home(), Servers :: [atom()], hermod_options:options()) ->
           signals().
 new(Peer, Home, Servers, #{max_processes := MaxProcesses, max_unread := MaxUnread}) ->
-    Signals = #signals{home = Home, max_processes = MaxProcesses, max_spawned_bytes = MaxUnread,
+    Signals = #signals{home = Home, max_processes = MaxProcesses, max_unread = MaxUnread,
                        proxies = hermod_proxies:new(Peer)},
     lists:foldl(fun look_up/2, Signals, Servers).
 
@@ -47,9 +48,10 @@ home(#signals{home = Home}) -> Home.
 take_commands(Signals = #signals{commands = Commands, proxies = Proxies}) ->
     {[{has_proxies, element(1, hermod_proxies:count(Proxies)) > 0} | lists:reverse(Commands)], Signals#signals{commands = []}}.
 
-%% Kills the spawned processes, which may trap exits. Proxies and relays exit with the connection through their links.
+%% Kills the spawned processes, which may trap exits. Proxies exit with the connection through their links.
 -spec close(signals()) -> ok.
-close(#signals{spawned = Spawned}) ->
+close(#signals{spawned = Spawned, monitors = Monitors}) ->
+    maps:foreach(fun(Monitor, {_, _, What}) -> unwatch(What, Monitor) end, Monitors),
     maps:foreach(fun(Pid, _) -> exit(Pid, kill) end, Spawned).
 
 command(Command, Signals = #signals{commands = Commands}) -> Signals#signals{commands = [Command | Commands]}.
@@ -97,6 +99,16 @@ may_monitor(#signals{max_processes = Max, proxies = Proxies, monitors = Monitors
     {_, Links} = hermod_proxies:count(Proxies),
     map_size(Monitors) + Links < max(?MIN_MONITORS, ?MONITORS_PER_PROCESS * Max).
 
+may_link(From, Signals) -> may_monitor(Signals) andalso not is_stuck(From, Signals).
+
+%% A proxy that links to a process of a busy node is suspended. Its commands must not pile up.
+is_stuck(Target, #signals{proxies = Proxies}) ->
+    Proxy = hermod_proxies:find(Target, Proxies),
+    case is_pid(Proxy) andalso process_info(Proxy, [status, message_queue_len]) of
+        [{status, suspended}, {message_queue_len, Length}] -> Length > ?MAX_PROXY_BACKLOG;
+        _ -> false
+    end.
+
 %% ---- from the worker
 
 %% Returns the processes whose mailboxes may get the signal's payload. One reply to an alias per pending call is not
@@ -108,24 +120,29 @@ receivers(#{control := {send, Alias}, payload := {ok, {[alias | Alias], _}}},
 receivers(#{control := {Kind, To}}, _) when Kind =:= send; Kind =:= exit ->
     case resolve(To) of
         undefined -> [];
-        Alias when is_reference(Alias) -> [aliases];
-        Pid -> [Pid]
+        Found -> [receiver(Found)]
     end;
+receivers(#{control := {monitor, _, Pid, _}}, _) when node(Pid) =/= node() ->
+    [receiver(Pid)];
 receivers(#{control := {down, Target, _}}, #signals{proxies = Proxies}) ->
     case hermod_proxies:find(Target, Proxies) of
         undefined -> [];
-        Proxy -> hermod_proxies:links(Proxy, Proxies)
+        Proxy -> [Pid || Pid <- hermod_proxies:links(Proxy, Proxies), node(Pid) =:= node()]
     end;
 receivers(_, _) ->
     [].
 
-%% A worker cannot send to ports, to other nodes, or to the connection itself.
+receiver(To) when node(To) =/= node() -> {node, node(To)};
+receiver(Alias) when is_reference(Alias) -> aliases;
+receiver(Pid) -> Pid.
+
+%% A worker cannot send to ports, to handles, or to the connection itself.
 resolve(Name) when is_atom(Name) ->
     case whereis(Name) of
         Pid when is_pid(Pid) -> Pid;
         _ -> undefined
     end;
-resolve(To) when node(To) =/= node(); To =:= self() ->
+resolve(To) when node(To) =:= ?HANDLE_NODE; To =:= self() ->
     undefined;
 resolve(To) ->
     To.
@@ -143,21 +160,26 @@ handle(Signal = #{control := Control, size := Size}, Signals) ->
     {Payload, Signals1} = localize(Signal, Signals),
     handle(Control, Payload, Size, Signals1).
 
-handle({send, To}, Payload, _, Signals) ->
+handle({send, To}, Payload, Size, Signals) ->
     case {resolve(To), Payload} of
         {undefined, _} ->
             Signals; % as on every node, a message to an unknown receiver is dropped
         {Receiver, {ok, Message}} ->
-            hermod_proxy:deliver(Receiver, Message),
-            count_replies(if is_reference(Receiver) -> -1; true -> 0 end, Signals);
+            Passed = pass({send, Receiver, hermod_proxy:to_deliver(Message)}, Size, Signals),
+            count_replies(if is_reference(Receiver) -> -1; true -> 0 end, Passed);
         {Receiver, {refused, Excess, Tag}} ->
-            hermod_proxy:no_reply(Receiver, Tag, system_limit),
-            refused("a message from the worker", Excess, Signals)
+            Refused = refused("a message from the worker", Excess, Signals),
+            case hermod_proxy:no_reply(Tag, system_limit) of
+                {ok, Down} -> pass({send, Receiver, Down}, 0, Refused);
+                none -> Refused
+            end
     end;
-handle({exit, To}, Payload, _, Signals) ->
+handle({exit, To}, Payload, Size, Signals) ->
     {Reason, Signals1} = exit_reason(Payload, Signals),
-    _ = [exit(Pid, Reason) || Pid <- [resolve(To)], is_pid(Pid)],
-    Signals1;
+    case resolve(To) of
+        undefined -> Signals1;
+        Pid -> pass({exit, Pid, Reason}, Size, Signals1)
+    end;
 handle({down, Target, _}, Payload, _, Signals = #signals{proxies = Proxies}) ->
     case hermod_proxies:find(Target, Proxies) of
         undefined ->
@@ -168,7 +190,7 @@ handle({down, Target, _}, Payload, _, Signals = #signals{proxies = Proxies}) ->
             forget_proxy(Proxy, Signals1)
     end;
 handle({link, From, To}, _, _, Signals) ->
-    case resolve(To) =/= undefined andalso may_monitor(Signals) andalso proxy(From, Signals) of
+    case resolve(To) =/= undefined andalso may_link(From, Signals) andalso proxy(From, Signals) of
         {Proxy, Signals1} when is_pid(Proxy) ->
             hermod_proxy:link(Proxy, To),
             Signals1;
@@ -176,8 +198,8 @@ handle({link, From, To}, _, _, Signals) ->
             refuse_watching(To, {?PAYLOAD_EXIT, To, From}, Signals)
     end;
 handle({unlink, From, To, Id}, _, _, Signals = #signals{proxies = Proxies}) ->
-    case hermod_proxies:find(From, Proxies) of
-        Proxy when is_pid(Proxy), node(To) =:= node() ->
+    case not is_stuck(From, Signals) andalso hermod_proxies:find(From, Proxies) of
+        Proxy when is_pid(Proxy) ->
             hermod_proxy:unlink(Proxy, To, Id),
             Signals;
         _ ->
@@ -192,14 +214,33 @@ handle({demonitor, Ref}, _, _, Signals) ->
     remove_monitor(Ref, Signals);
 handle({spawn, From, Ref, _, _, _, _}, {refused, Excess, _}, _, Signals) ->
     refuse_spawn(From, Ref, Excess, Signals);
-handle({spawn, From, Ref, _, _, _, _}, _, Size, Signals = #signals{spawned_bytes = Bytes, max_spawned_bytes = Max}) when Bytes > 0, Bytes + Size > Max ->
+handle({spawn, From, Ref, _, _, _, _}, _, Size, Signals = #signals{spawned_bytes = Bytes, max_unread = Max}) when Bytes > 0, Bytes + Size > Max ->
     refuse_spawn(From, Ref, spawned_bytes, Signals);
 handle(Request = {spawn, From, Ref, Leader, _, _, _}, {ok, Arguments}, Size, Signals) ->
-    {LocalLeader, Signals1} = local_leader(Leader, Signals),
+    {LocalLeader, Signals1} = local_leader(Leader, node(From), Signals),
     case processes_left(Signals1) > 0 of
         true -> spawn_here(Request, LocalLeader, Arguments, Size, Signals1);
         false -> refuse_spawn(From, Ref, {max_processes, Signals#signals.max_processes}, Signals1)
     end.
+
+pass(Signal = {_, To, _}, Size, Signals = #signals{max_unread = Max}) when node(To) =/= node() ->
+    log_drop(hermod_courier:pass(Signal, Size, Max), node(To), Signals);
+pass({send, To, Message}, _, Signals) ->
+    To ! Message,
+    Signals;
+pass({exit, Pid, Reason}, _, Signals) ->
+    exit(Pid, Reason),
+    Signals.
+
+log_drop(overflow, Node, Signals = #signals{max_unread = Max}) ->
+    Format = "messages to the node ~p are dropped, because it has stopped reading "
+             "and its messages have reached max_unread (~b bytes)",
+    command({warn, Format, [Node, Max]}, Signals);
+log_drop(system_limit, Node, Signals) ->
+    Format = "a signal to the node ~p was refused: the VM's process or atom table is nearly full",
+    command({warn, Format, [Node]}, Signals);
+log_drop(_, _, Signals) ->
+    Signals.
 
 count_replies(0, Signals) -> Signals;
 count_replies(Change, Signals = #signals{replies_due = Due}) -> Signals#signals{replies_due = max(0, Due + Change)}.
@@ -217,18 +258,27 @@ refuse_watching(What, Control, Signals) ->
 
 add_monitor(Pid, For = {From, Ref, What}, Signals) ->
     Signals1 = #signals{monitors = Monitors, monitor_refs = Refs} = remove_monitor(Ref, Signals),
-    case may_monitor(Signals1) of
-        true ->
-            Monitor = erlang:monitor(process, Pid),
+    case may_monitor(Signals1) andalso watch(Pid, Signals1) of
+        {ok, Monitor} ->
             Signals1#signals{monitors = Monitors#{Monitor => For}, monitor_refs = Refs#{Ref => Monitor}};
         false ->
-            refuse_watching(Pid, {?PAYLOAD_MONITOR_P_EXIT, What, From, Ref}, Signals1)
+            refuse_watching(Pid, {?PAYLOAD_MONITOR_P_EXIT, What, From, Ref}, Signals1);
+        Refusal ->
+            Logged = log_drop(Refusal, node(Pid), Signals1),
+            send({?PAYLOAD_MONITOR_P_EXIT, What, From, Ref}, noconnection, Logged)
     end.
+
+watch(Pid, #signals{max_unread = Max}) when node(Pid) =/= node() -> hermod_courier:watch(Pid, Max);
+watch(Pid, _) -> {ok, erlang:monitor(process, Pid)}.
+
+unwatch(Pid, Monitor) when node(Pid) =/= node() -> hermod_courier:unwatch(Pid, Monitor);
+unwatch(_, Monitor) -> erlang:demonitor(Monitor).
 
 remove_monitor(Ref, Signals = #signals{monitors = Monitors, monitor_refs = Refs}) ->
     case maps:take(Ref, Refs) of
         {Monitor, Refs1} ->
-            erlang:demonitor(Monitor),
+            #{Monitor := {_, _, What}} = Monitors,
+            _ = unwatch(What, Monitor),
             Signals#signals{monitors = maps:remove(Monitor, Monitors), monitor_refs = Refs1};
         error ->
             Signals
@@ -236,9 +286,9 @@ remove_monitor(Ref, Signals = #signals{monitors = Monitors, monitor_refs = Refs}
 
 %% ---- functions of the VM
 
-local_leader(Leader, Signals) when node(Leader) =:= node() ->
+local_leader(Leader, Peer, Signals) when node(Leader) =/= Peer ->
     {Leader, Signals};
-local_leader(Leader, Signals) ->
+local_leader(Leader, _, Signals) ->
     case proxy(Leader, Signals) of
         {undefined, _} -> {group_leader(), Signals};
         Found -> Found
@@ -295,15 +345,17 @@ info({hermod_proxy, Proxy, Report}, Signals = #signals{proxies = Proxies}) ->
         undefined -> Signals;
         Target -> from_proxy(Report, Proxy, Target, Signals)
     end;
-info({'DOWN', Monitor, process, _, Reason}, Signals = #signals{monitors = Monitors}) when is_map_key(Monitor, Monitors) ->
+info({'DOWN', Monitor, process, Pid, Reason}, Signals = #signals{monitors = Monitors}) when is_map_key(Monitor, Monitors) ->
     #{Monitor := {From, Ref, What}} = Monitors,
-    send({?PAYLOAD_MONITOR_P_EXIT, What, From, Ref}, Reason, remove_monitor(Ref, Signals));
+    IsCourier = is_pid(What) andalso Pid =/= What,
+    Why = if IsCourier -> noconnection; true -> Reason end,
+    send({?PAYLOAD_MONITOR_P_EXIT, What, From, Ref}, Why, remove_monitor(Ref, Signals));
 info({'EXIT', Pid, _}, Signals = #signals{spawned = Spawned, spawned_bytes = Bytes}) when is_map_key(Pid, Spawned) ->
     {Size, Spawned1} = maps:take(Pid, Spawned),
     Signals#signals{spawned = Spawned1, spawned_bytes = Bytes - Size};
 info({'EXIT', Pid, _}, Signals = #signals{proxies = Proxies}) when is_pid(Pid) ->
     case hermod_proxies:target(Pid, Proxies) of
-        undefined -> Signals#signals{proxies = hermod_proxies:remove_relay(Pid, Proxies)};
+        undefined -> Signals;
         Target -> forget_proxy(Pid, send({?PAYLOAD_EXIT2, self(), Target}, kill, Signals)) % the proxy was killed
     end;
 info({?MODULE, look_up, Name}, Signals) ->
@@ -319,13 +371,11 @@ from_proxy({message, {'EXIT', Pid, Reason}}, Proxy, Target, Signals = #signals{p
     case hermod_proxies:is_linked(Proxy, Pid, Proxies) of
         true ->
             send({?PAYLOAD_EXIT, Pid, Target}, Reason, Signals#signals{proxies = hermod_proxies:set_link(Proxy, Pid, false, Proxies)});
-        false -> % the worker accepts signals only from processes of this node
-            {Sender, Proxies1} = hermod_proxies:with_relays(Pid, Proxies),
-            send({?PAYLOAD_EXIT2, if node(Sender) =:= node() -> Sender; true -> Proxy end, Target}, Reason, Signals#signals{proxies = Proxies1})
+        false ->
+            send({?PAYLOAD_EXIT2, Pid, Target}, Reason, Signals)
     end;
 from_proxy({message, {[hermod | Alias], Reply}}, Proxy, _, Signals) when is_reference(Alias) ->
     send({?ALIAS_SEND, Proxy, Alias}, {[alias | Alias], Reply}, Signals);
-from_proxy({message, Message}, Proxy, Target, Signals = #signals{proxies = Proxies}) ->
-    {Relayed, Proxies1} = hermod_proxies:with_relays(Message, Proxies),
-    Calls = case Relayed of {_, {_, [alias | _]}, _} -> 1; _ -> 0 end,
-    send({?SEND_SENDER, Proxy, Target}, Relayed, count_replies(Calls, Signals#signals{proxies = Proxies1})).
+from_proxy({message, Message}, Proxy, Target, Signals) ->
+    Calls = case Message of {_, {_, [alias | _]}, _} -> 1; _ -> 0 end,
+    send({?SEND_SENDER, Proxy, Target}, Message, count_replies(Calls, Signals)).
