@@ -48,6 +48,8 @@ defmodule Hermod do
 
   An application can have [several libraries](building.md#several-libraries), each with its own module.
 
+  With `cluster: true`, calls also run in the workers of [other machines](machines.md).
+
   ## NIF packages
 
   `hermod: [nifs: [:vix]]` in `mix.exs` runs an unchanged [NIF package](nifs.md) in workers. `isolate/3`,
@@ -144,21 +146,18 @@ defmodule Hermod do
   """
   @spec close(handle(), timeout() | :default) :: :ok
   def close(handle, timeout \\ :default) do
-    with {:error, reason} <- :hermod.close(handle, timeout),
-         do:
-           raise(Hermod.Error,
-             name: __MODULE__,
-             function: :close,
-             arity: 1,
-             reason: reason,
-             os_pid: :hermod_crash.take_os_pid(reason)
-           )
+    with {:error, reason} <- :hermod.close(handle, timeout) do
+      {os_pid, node} = :hermod_crash.take(reason)
+      call = [name: __MODULE__, function: :close, arity: 1]
+      raise Hermod.Error, call ++ [reason: reason, os_pid: os_pid, node: node]
+    end
   end
 
   @doc """
   Returns the number of waiting calls, and a map for each worker under the key `:programs`.
   `:memory` is the worker's resident memory in bytes, and `:handles` counts its handles.
   A sandboxed worker also has [`:sandbox`](sandbox.md#systems): `:landlock`, `:watchdog` or `:partial`.
+  With `cluster: true`, it lists the workers of [all nodes](machines.md#inspecting-and-restarting).
 
       iex> Hermod.info(MyApp.Text)
       %{waiting: 0, draining: [], isolated: [],

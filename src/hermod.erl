@@ -27,8 +27,8 @@
 -type name() :: atom() | {global, term()} | {via, module(), term()}.
 %% The name under which a child is registered.
 
--type child() :: name() | pid().
-%% The name or the pid of a child.
+-type child() :: name() | {atom(), node()} | pid().
+%% The name or the pid of a child. The child may be <a href="machines.md">on another node</a>.
 
 -type handle() :: reference().
 %% A reference to an object in a worker. The object is destroyed by {@link close/1}, or when no process holds the handle.
@@ -48,7 +48,8 @@
   | {library, atom()}
   | {load, file:filename_all() | [file:filename_all()]}
   | {module, atom()}
-  | {size, pos_integer()}
+  | {size, non_neg_integer()}
+  | {cluster, boolean()}
   | {timeout, timeout()}
   | {setup, [{atom(), term()}]}
   | {servers, [atom()]}
@@ -92,7 +93,7 @@
 %% Why a call returned no value.
 %% <ul>
 %% <li>`{signal, Signal}', `{exit_status, Status}': the worker crashed or exited during the call.</li>
-%% <li>`disconnected': the worker closed its connection, and was killed.</li>
+%% <li>`disconnected': the worker closed its connection, and was killed. Or the connection to its node was lost.</li>
 %% <li>`protocol_error': the worker sent malformed data, and was killed.</li>
 %% <li>`forbidden': the worker did something that its sandbox forbids, and was killed.</li>
 %% <li>`timeout': the call started, but did not finish in time.</li>
@@ -115,9 +116,10 @@
 %% Those under `isolated' belong to {@link isolate/3}.
 
 -type worker_info() :: #{os_pid := non_neg_integer() | undefined, calls := non_neg_integer(), ready := boolean(), busy := boolean(),
-                         memory := Bytes :: non_neg_integer(), handles := non_neg_integer(), sandbox => sandbox_kind()}.
+                         memory := Bytes :: non_neg_integer(), handles := non_neg_integer(), sandbox => sandbox_kind(), node => node()}.
 %% `os_pid' is `undefined' while a worker is about to start. `memory' is its resident memory, which `max_memory' limits.
 %% `handles' counts its handles or NIF resources in the VM. Only a sandboxed worker has the key `sandbox'.
+%% The workers of a child with `cluster', or of one on another node, have the key `node'.
 
 -type sandbox_kind() :: landlock | watchdog | partial.
 %% What enforces a sandbox's rules for files. `partial' means that the system cannot enforce all of an optional sandbox.
@@ -130,9 +132,10 @@
 child_spec(Options) ->
     case hermod_member:is_member(Options) orelse hermod_options:read(Options) of
         true -> hermod_member:child_spec(Options);
-        {ok, #{name := Name, shutdown := ShutdownMs}} ->
+        {ok, Read = #{name := Name, shutdown := ShutdownMs}} ->
             %% The workers get that long to stop. The extra time is for killing those that don't.
-            #{id => Name, start => {?MODULE, start_link, [Options]}, type => worker, shutdown => ShutdownMs + 2000};
+            StopMs = hermod_cluster_member:drain_ms(Read) + ShutdownMs + 2000,
+            #{id => Name, start => {?MODULE, start_link, [Options]}, type => worker, shutdown => StopMs};
         {error, Problem} ->
             refuse(Options, Problem)
     end.
@@ -148,8 +151,8 @@ start_link(Options) ->
                 {error, Misspelt} -> refuse(Options, Misspelt)
             end,
             Program = hermod_system:program(),
-            case [File || File <- [Program | Files], not filelib:is_regular(File)] of
-                [] -> hermod_pool:start_link(Read#{load := [filename:absname(File) || File <- Files]});
+            case [File || File <- [Program | Files], map_get(size, Read) > 0, not filelib:is_regular(File)] of
+                [] -> hermod_pool:start_link(hermod_cluster_member:add_to(Read#{load := [filename:absname(File) || File <- Files]}));
                 [Program | _] -> hermod_system:check_program();
                 [Missing | _] -> {error, {no_native_code, Missing, "was it compiled? mix.exs needs compilers: [:hermod] ++ Mix.compilers()"}}
             end;
@@ -171,7 +174,10 @@ call(Name, Function, Arguments) ->
 %% The timeout is in milliseconds, and includes the wait for a free worker. The call is cancelled when it times out, or when the calling process exits.
 -spec call(child(), atom(), [term()], timeout() | default) -> {ok, term()} | {error, reason()}.
 call(Name, Function, Arguments, Timeout) when is_atom(Function), is_list(Arguments), ?IS_TIMEOUT(Timeout) ->
-    hermod_caller:call(Name, Function, Arguments, Timeout).
+    case hermod_children:find(Name) of
+        Child = #{cluster := false} -> hermod_caller:call_child(Child, Function, Arguments, Timeout);
+        _ -> hermod_cluster:call(Name, Function, Arguments, Timeout)
+    end.
 
 timeout(default, #{timeout := Timeout}) -> Timeout;
 timeout(Timeout, _) -> Timeout.
@@ -216,8 +222,8 @@ stream(Name, Function, Arguments) ->
 -spec stream(child(), atom(), [term()], timeout() | default) -> {ok, stream()} | {error, reason()}.
 stream(Name, Function, Arguments, Timeout) when is_atom(Function), is_list(Arguments), ?IS_TIMEOUT(Timeout) ->
     case hermod_children:find(Name) of
-        undefined -> {error, hermod_children:why_missing()};
-        Child -> hermod_stream:open(Child, Function, Arguments, Timeout)
+        Child = #{cluster := false} -> hermod_stream:open(Child, Function, Arguments, Timeout);
+        _ -> hermod_cluster:stream(Name, Function, Arguments, Timeout)
     end.
 
 %% @doc Returns the next item of a stream, or `done' at its end. Raises any exception of the C function. Call it from the process that started the stream.
@@ -243,11 +249,14 @@ close(Handle) ->
 close(Handle, Timeout) when ?IS_TIMEOUT(Timeout) ->
     Name = case hermod_handles:child_of(Handle) of
         {ok, Found} -> Found;
-        error -> erlang:error(badarg, [Handle, Timeout], [{error_info, #{cause => #{1 => "not a handle"}}}])
+        error ->
+            Cause = "not a handle" ++ hermod_failure:other_node(Handle),
+            erlang:error(badarg, [Handle, Timeout], [{error_info, #{cause => #{1 => Cause}}}])
     end,
-    Result = case hermod_children:find(Name) of
-        undefined -> {error, not_started};
-        Child -> hermod_call:run_uncancelled(Child#{module := hermod_typed}, close, [Handle], timeout(Timeout, Child))
+    Result = case {hermod_cluster:close(Name, Handle, Timeout), hermod_children:find(Name)} of
+        {local, undefined} -> {error, not_started};
+        {local, Child} -> hermod_call:run_uncancelled(Child#{module := hermod_typed}, close, [Handle], timeout(Timeout, Child));
+        {Remote, _} -> Remote
     end,
     case Result of
         {error, Reason} when Reason =/= stale_handle, Reason =/= not_started, Reason =/= stopped, Reason =/= busy -> Result;
@@ -258,7 +267,7 @@ close(Handle, Timeout) when ?IS_TIMEOUT(Timeout) ->
 %% Exits with `{noproc, _}' if no child or package of that name is running.
 -spec info(child()) -> info().
 info(Name) ->
-    Infos = lists:map(fun hermod_pool:info/1, hermod_nif:children_of(Name)),
+    Infos = lists:map(fun hermod_cluster_pools:info/1, hermod_nif:children_of(Name)),
     lists:foldl(fun(Info, Sum) -> maps:merge_with(fun(waiting, A, B) -> A + B; (_, A, B) -> A ++ B end, Sum, Info) end, #{}, Infos).
 
 %% @doc Replaces the workers of a child or of a NIF package.
@@ -267,7 +276,7 @@ info(Name) ->
 %% workers are ready, or after 250 ms if they take longer. Logs a warning if no child or package of that name is running.
 -spec restart(child()) -> ok.
 restart(Name) ->
-    case lists:member(ok, [hermod_pool:restart(Child, ?RESTART_MS) || Child <- hermod_nif:children_of(Name)]) of
+    case lists:member(ok, [hermod_cluster_pools:restart(Child, ?RESTART_MS) || Child <- hermod_nif:children_of(Name)]) of
         true -> ok;
         false -> logger:warning("hermod: ~0tp was not restarted: it is no running child or listed NIF package",
                                 [Name], #{hermod => Name})

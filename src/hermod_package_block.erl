@@ -8,7 +8,14 @@
 -spec run(hermod:child(), [hermod:isolate_option()], fun(() -> Value)) ->
           {ok, Value} | {error, hermod:reason()} | {bad_option, binary()}.
 run(Name, Given, Fun) ->
-    run_with(hermod_nif:children_of(Name), Given, Fun).
+    case hermod_cluster_route:address(Name) of
+        local -> run_with(hermod_nif:children_of(Name), Given, Fun);
+        _ -> stays_local(<<"the child is on another node">>)
+    end.
+
+stays_local(Why) ->
+    {bad_option, <<"isolate needs a worker on this node, but ", Why/binary,
+                   "; run the whole block there, with erpc or FLAME">>}.
 
 run_with([], _, Fun) ->
     {ok, Fun()};
@@ -18,6 +25,8 @@ run_with([Name | Others], Given, Fun) ->
         Error -> Error
     end.
 
+enter(#{options := #{size := 0}}, _, _) ->
+    stays_local(<<"the child has workers only on other nodes (size: 0)">>);
 enter(Child = #{options := Options}, Given, Fun) ->
     case hermod_options:read_block(Given, Options) of
         {ok, Own} ->

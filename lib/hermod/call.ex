@@ -96,12 +96,15 @@ defmodule Hermod.Call do
   defp value!({:ok, value}, _, _, _), do: value
 
   defp value!({:error, reason}, name, function, arguments) do
+    {os_pid, node} = :hermod_crash.take(reason)
+
     raise Hermod.Error,
       name: name,
       function: function,
       arity: length(arguments),
       reason: reason,
-      os_pid: :hermod_crash.take_os_pid(reason)
+      os_pid: os_pid,
+      node: node
   end
 
   # Turns the errors that hermod_failure raises for typed functions into Elixir's exceptions

@@ -6,15 +6,18 @@ defmodule Hermod.Error do
 
   If the worker ended during the call, `os_pid` is its OS process id. The log's [report](crashes.md) has the
   same number. Otherwise `os_pid` is `nil`.
+
+  If the call failed on [another node](machines.md), `node` names it. Otherwise `node` is `nil`.
   """
-  defexception [:name, :function, :arity, :reason, :os_pid]
+  defexception [:name, :function, :arity, :reason, :os_pid, :node]
 
   @type t :: %__MODULE__{
           name: :hermod.child(),
           function: atom(),
           arity: arity() | nil,
           reason: :hermod.reason(),
-          os_pid: pos_integer() | nil
+          os_pid: pos_integer() | nil,
+          node: node() | nil
         }
 
   @impl true
@@ -30,9 +33,26 @@ defmodule Hermod.Error do
   def message(%{name: name, arity: nil, reason: reason}),
     do: "Hermod.isolate(#{inspect(name)}): #{explain(reason)}"
 
-  def message(%{name: name, function: function, arity: arity, reason: reason}) do
-    "#{inspect(name)}.#{function}/#{arity}: #{explain(reason)}"
+  def message(%{name: name, function: function, arity: arity, reason: reason} = error) do
+    "#{inspect(name)}.#{function}/#{arity}#{place(error)}: #{explain(reason)}#{hint(error)}"
   end
+
+  defp place(%{node: node}) when node != nil, do: " on #{node}"
+  defp place(_), do: ""
+
+  defp hint(%{name: name, reason: :busy}) when is_atom(name) do
+    with %{cluster: true, options: options} <- :hermod_children.find(name),
+         [] <- :hermod_cluster_member.pools(options) do
+      ". No connected node has workers for this child"
+    else
+      _ -> ""
+    end
+  end
+
+  defp hint(%{name: {name, node}, reason: :not_started}) when name != :global and node != node(),
+    do: " Is its node connected, and is its size above 0?"
+
+  defp hint(_), do: ""
 
   defp explain({:signal, signal}) when is_atom(signal),
     do: "the worker ended with #{signal |> Atom.to_string() |> String.upcase()}"

@@ -135,7 +135,7 @@ raise(Reason, Module, Function, Arguments) ->
     Exception = case code:ensure_loaded('Elixir.Hermod.Error') of
         {module, Struct} ->
             #{'__struct__' => Struct, '__exception__' => true, name => Module, function => Function, arity => Arity,
-              reason => Reason, os_pid => hermod_crash:take_os_pid(Reason)};
+              reason => Reason, os_pid => hermod_crash:take_os_pid(Reason), node => nil};
         {error, _} -> {hermod, Reason}
     end,
     Frame = {Module, Function, Arity, hermod_failure:advice(Exception)},

@@ -11,7 +11,7 @@
     telemetry := boolean(), protocol := module(), claims := hermod_claims:claims(), max_pollers := non_neg_integer(),
     is_concurrent := boolean(), is_nif := boolean(), bindings := hermod_bindings:bindings(),
     replay := [atom() | {atom(), arity()}], ignore_stale := [atom() | {atom(), arity()}],
-    output := hermod_output:output(), loss := hermod_loss:loss(),
+    cluster := boolean(), output := hermod_output:output(), loss := hermod_loss:loss(),
     options := hermod_options:options(), classes := #{{atom(), arity()} => hermod_claims:class()}
 }.
 
@@ -31,11 +31,13 @@ why_missing() ->
 -spec recorded(Pool :: pid()) -> [hermod_setup:call()].
 recorded(Pool) -> gen_server:call(Pool, recorded, infinity).
 
-%% Returns the pid of the child's pool.
+%% Returns the pid of the child's pool. It asks no other node.
 -spec where(hermod:child()) -> pid() | undefined.
 where(Name) when is_atom(Name) -> whereis(process(Name));
 where({global, Name}) -> global:whereis_name(Name);
 where({via, Module, Name}) -> Module:whereis_name(Name);
+where({Name, Node}) when is_atom(Name), Node =:= node() -> where(Name);
+where({Name, Node}) when is_atom(Name), is_atom(Node) -> undefined;
 where(Pid) when is_pid(Pid) -> Pid.
 
 %% Returns the name under which gen_server:call/3 reaches the child's pool.
@@ -59,7 +61,7 @@ running() ->
 -spec publish(hermod_pool:context(), Protocol :: module(), hermod_protocol:loaded()) -> ok.
 publish(Context = #{options := Options, child_number := Number}, Protocol, Loaded) ->
     #{claims := Claims, bindings := Bindings, output := Output, loss := Loss} = Context,
-    Child = (maps:with([name, module, load, timeout, grace, max_unread, servers, is_concurrent, replay, ignore_stale], Options))#{
+    Child = (maps:with([name, module, load, timeout, grace, max_unread, servers, is_concurrent, replay, ignore_stale, cluster], Options))#{
         pool => self(), options => Options, number => Number, claims => Claims, telemetry => hermod_telemetry:is_wanted(),
         protocol => Protocol, is_nif => Loaded =/= none, bindings => Bindings, output => Output,
         loss => Loss,

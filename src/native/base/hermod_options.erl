@@ -8,7 +8,7 @@
 -type options() :: #{
     name := hermod:name(), setup := [{atom(), term()}], timeout := timeout(),
     nif := undefined | #{info := term()}, is_concurrent := boolean(), sandbox := hermod_sandbox_options:sandbox() | false, max_calls := pos_integer() | infinity,
-    module := atom(), load := [file:filename()], size := pos_integer(), servers := [atom()],
+    module := atom(), load := [file:filename()], size := non_neg_integer(), servers := [atom()],
     max_memory := pos_integer() | infinity, max_silence := pos_integer(), start_timeout := pos_integer(), shutdown := non_neg_integer(),
     grace := non_neg_integer(), max_result := pos_integer() | undefined, max_unread := pos_integer(), max_atoms := non_neg_integer(),
     max_processes := non_neg_integer(), max_lines := pos_integer(), transport := socket | shared_memory,
@@ -17,6 +17,8 @@
     after_start := {module(), atom(), [term()]} | undefined, dependents := [hermod:dependent()],
     package_dependents := [module()], % unlike `dependents', these let a replaced worker drain
     otp_app := atom(), library := hermod_library:library(), fork := boolean(), max_isolated := pos_integer() | undefined,
+    cluster := boolean(), membership => #{scope := atom(), leaving := atomics:atomics_ref()},
+    companion => fun((options()) -> gen_server:start_ret()), % see hermod_pool
     save_crashes := file:filename() | false,
     drain := non_neg_integer() | undefined, memory_limit := pos_integer() | container | infinity
 }.
@@ -39,6 +41,7 @@ table() ->
      {setup,         [],         child, {fun is_setup/1, "a keyword list"}},
      {servers,       [],         child, list_of(fun is_atom/1, "a list of atoms")},
      {args,          [],         child, list_of(fun is_text/1, "a list of strings")},
+     {cluster,       false,      child, one_of([true, false])},
      {grace,         1000,       child, {fun is_timer/1, "a number of milliseconds"}},
      {shutdown,      5000,       all,   at_least(0, "a number of milliseconds")},
      {max_silence,   10000,      child, at_least(1, "a number of milliseconds, at least 1")},
@@ -80,7 +83,8 @@ read(Given) ->
         lists:foreach(fun(Key) -> is_option(Key) orelse throw({unknown, Key}) end, maps:keys(Map)),
         Config = maps:from_list(configured(maps:get(otp_app, Map, undefined), maps:get(name, Map, undefined))),
         All = maps:merge(maps:merge(defaults(), Config), Map),
-        maps:foreach(fun(Key, Value) -> is_valid(Key, Value) orelse throw({wrong, Key, Value}) end, All),
+        Checked = case All of #{cluster := true, size := 0} -> maps:remove(size, All); _ -> All end,
+        maps:foreach(fun(Key, Value) -> is_valid(Key, Value) orelse throw({wrong, Key, Value}) end, Checked),
         {ok, finish(All)}
     catch
         throw:Problem -> {error, Problem}
@@ -244,6 +248,14 @@ files(Other) -> [Other].
 
 finish(#{load := undefined, otp_app := undefined}) ->
     throw(nothing_to_load);
+finish(#{cluster := true, name := Name}) when not is_atom(Name) ->
+    throw({cluster, "a global or via name, because each node has a child of the same name"});
+finish(#{cluster := true, replay := [_ | _]}) ->
+    throw({cluster, "replay, which would reach only one node; use setup or after_start"});
+finish(#{cluster := true, servers := [_ | _]}) ->
+    throw({cluster, "servers, whose names belong to one node"});
+finish(#{cluster := true, dependents := [_ | _]}) ->
+    throw({cluster, "dependents, which would not restart with the workers of other nodes"});
 finish(#{servers := [_ | _], size := Size}) when Size > 1 ->
     throw(servers_and_size);
 finish(#{servers := [_ | _], sandbox := Sandbox}) when Sandbox =/= false ->
@@ -308,6 +320,8 @@ explain({unknown, Key}) ->
 explain({not_for_nifs, Key}) ->
     io_lib:format("~tp is not an option of a NIF library; the options are ~ts", [Key, nif_option_names()]);
 explain({wrong, name, undefined}) -> "the option name is missing";
+explain({wrong, size, 0}) -> ["size cannot be 0: it must be ", allowed(size), ", except in a child with cluster: true"];
+explain({cluster, What}) -> ["a child with cluster: true cannot have ", What];
 explain({wrong, Key, Value}) -> io_lib:format("~ts cannot be ~ts: it must be ~ts", [Key, show(Value), allowed(Key)]);
 explain({no_options, Given}) -> io_lib:format("not a list of options: ~tp", [Given]);
 explain(nothing_to_load) -> "otp_app is missing: name the application whose c_src/ was compiled, or give a file in the option load";

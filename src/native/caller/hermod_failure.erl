@@ -1,7 +1,7 @@
 %% @private
 %% Raises the failure of a native function in its caller, with the explanations that the shells and Elixir print (EEP 54).
 -module(hermod_failure).
--export([raise/5, blame_result/5, blame_arguments/3, blame_limit/4, advice/1, callers/0, format_error/2]).
+-export([raise/5, blame_result/5, blame_arguments/3, blame_limit/4, other_node/1, advice/1, callers/0, format_error/2]).
 
 %% Raises an error from a worker. Reasons that begin with hermod_ come from typed functions (c_src/otp/typed/call.c).
 -spec raise(Reason :: term(), Stack :: term(), module(), atom(), [term()]) -> no_return().
@@ -28,10 +28,22 @@ raise(Reason, _, _, _, _) ->
 other_child(Position, Text, Arguments) when Position >= 1, Position =< length(Arguments) ->
     case {hermod_handles:child_of(lists:nth(Position, Arguments)), binary:match(Text, <<"got a handle">>)} of
         {{ok, Child}, nomatch} -> [", which is a handle of the child ", hermod_text:label(Child)];
+        {error, nomatch} ->
+            GotReference = binary:match(Text, <<"#Ref">>) =/= nomatch,
+            Ids = hermod_terms:ids(lists:nth(Position, Arguments)),
+            unicode:characters_to_binary(lists:max([[] | [other_node(Id) || GotReference, Id <- Ids]]));
         _ -> []
     end;
 other_child(_, _, _) ->
     [].
+
+%% Returns the end of a message about a term that should have been a handle.
+-spec other_node(term()) -> string().
+other_node(Reference) when is_reference(Reference), node(Reference) =/= node() ->
+    lists:concat(["; a handle works only on the node that got it, and this reference is from ",
+                  node(Reference)]);
+other_node(_) ->
+    "".
 
 %% Callers easily put the call's options into the function's own keyword list.
 call_option(Text) ->
@@ -84,7 +96,7 @@ advice(_) ->
 callers() ->
     {current_stacktrace, Stack} = process_info(self(), current_stacktrace),
     Own = [?MODULE, hermod_nif, hermod_call, hermod_replay, hermod_result, hermod_stream, hermod, hermod_generated, hermod_telemetry,
-           hermod_caller, 'Elixir.Hermod', 'Elixir.Hermod.Call'],
+           hermod_caller, hermod_cluster, 'Elixir.Hermod', 'Elixir.Hermod.Call'],
     [Frame || Frame = {Module, _, _, _} <- Stack, not lists:member(Module, Own)].
 
 -spec format_error(term(), erlang:stacktrace()) -> #{pos_integer() | general | reason => unicode:chardata()}.

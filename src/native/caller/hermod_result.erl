@@ -9,6 +9,8 @@
   | {refused, Reason :: atom()}          % the worker has refused the call
   | {too_much, hermod_guard:excess()}    % the result is over a limit of the VM
   | {lost, hermod:reason(), OsPid :: non_neg_integer()} % the worker has ended during the call
+  | {remote, node(), answer()}           % the call has reached another node
+  | {raised, error | exit | throw, Reason :: term(), erlang:stacktrace()} % in that node's VM
   | {error, hermod:reason()}.
 -type result() :: {ok, term()} | {error, hermod:reason()}.
 
@@ -18,6 +20,7 @@ of_answer({done, {_, return, Value}}, _, _, _) ->
 of_answer({done, {_, raise, Reason}}, Module, Function, Arguments) -> % an exception of a NIF
     erlang:raise(error, Reason, [{Module, Function, Arguments, []} | hermod_failure:callers()]);
 of_answer({done, {_, error, hermod_closed, _}}, _, _, _) ->
+    _ = hermod_crash:take(closed),
     {error, closed};
 of_answer({done, {_, error, Reason, Stack}}, Module, Function, Arguments) ->
     hermod_failure:raise(Reason, Stack, Module, Function, Arguments);
@@ -31,6 +34,12 @@ of_answer({refused, Reason}, _, _, _) ->
     erlang:error(Reason);
 of_answer({too_much, Excess}, Module, Function, Arguments) ->
     hermod_failure:blame_result(system_limit, hermod_text:explain(Excess), Module, Function, Arguments);
+of_answer({remote, Node, Answer}, Module, Function, Arguments) ->
+    Result = of_answer(Answer, Module, Function, Arguments),
+    _ = [hermod_crash:note_node(Reason, Node) || {error, Reason} <- [Result]],
+    Result;
+of_answer({raised, Class, Reason, Stack}, _, _, _) ->
+    erlang:raise(Class, Reason, Stack ++ hermod_failure:callers());
 of_answer({lost, Reason, OsPid}, _, _, _) ->
     hermod_crash:note(Reason, OsPid),
     {error, Reason};

@@ -2,8 +2,8 @@
 %% A stream is a call of a function that yields items. Only the process that opened it, its consumer, can read it.
 %% This module runs in the consumer, and so do the stream's callbacks and telemetry handlers.
 -module(hermod_stream).
--export([open/4, next/1, close/1]).
--export_type([stream/0]).
+-export([open/4, open_with/4, exported_name/1, next/1, close/1]).
+-export_type([stream/0, prepare/0]).
 
 -record(stream, {
     buffer :: pid() | undefined,
@@ -18,17 +18,38 @@
 }).
 -opaque stream() :: #stream{}.
 
+-type prepare() :: fun((Exported :: atom(), Sent :: [term()]) ->
+                       {ok, hermod_stream_buffer:perform(), timeout()} | {error, hermod:reason()}).
+
 -spec open(hermod_children:child(), atom(), [term()], timeout() | default) -> {ok, stream()} | {error, hermod:reason()}.
-open(Child = #{module := Module, max_unread := MaxBytes}, Function, Arguments, Timeout) ->
+open(Child, Function, Arguments, Timeout) ->
+    Prepare = fun(Exported, Sent) -> prepare(Child, Exported, Sent, Timeout) end,
+    open_with(Prepare, Child, Function, Arguments).
+
+prepare(Child = #{claims := Claims}, Exported, Sent, Timeout) ->
+    case hermod_call:prepare(Child, Exported, Sent, Timeout, stream) of
+        {ok, Request} ->
+            hermod_claims:note_caller(Claims),
+            Perform = fun(Watch, Observer) ->
+                hermod_call:perform(hermod_call:set_watch(Watch, Request), Observer)
+            end,
+            {ok, Perform, hermod_call:timeout(Request)};
+        Error ->
+            Error
+    end.
+
+%% Opens a stream whose call the fun prepares.
+-spec open_with(prepare(), Child :: map(), atom(), [term()]) ->
+          {ok, stream()} | {error, hermod:reason()}.
+open_with(Prepare, Child = #{module := Module, max_unread := MaxBytes}, Function, Arguments) ->
     {Sent, Callbacks} = hermod_callbacks:open(Arguments),
     Stream = #stream{module = Module, function = Function, arguments = Sent, callbacks = Callbacks},
     start_span(Child, Stream),
-    try hermod_call:prepare(Child, exported_name(Function), Sent, Timeout, stream) of
-        {ok, Request} ->
-            hermod_claims:note_caller(map_get(claims, Child)),
+    try Prepare(exported_name(Function), Sent) of
+        {ok, Perform, Timeout} ->
             Token = hermod_weak:new(Stream#stream.token),
-            Buffer = hermod_stream_buffer:start(Request, MaxBytes, Token),
-            {ok, Stream#stream{buffer = Buffer, timeout = hermod_call:timeout(Request)}};
+            Buffer = hermod_stream_buffer:start(Perform, MaxBytes, Token),
+            {ok, Stream#stream{buffer = Buffer, timeout = Timeout}};
         Error ->
             finish(fun() -> Error end, Stream)
     catch
@@ -36,6 +57,7 @@ open(Child = #{module := Module, max_unread := MaxBytes}, Function, Arguments, T
     end.
 
 %% The name under which c_src/otp/typed/typed.c exports a stream function
+-spec exported_name(atom()) -> atom().
 exported_name(Function) -> binary_to_atom(<<"stream ", (atom_to_binary(Function))/binary>>).
 
 %% Returns the next item. Raises any exception of the function. Any outcome other than an item closes the stream.

@@ -10,7 +10,11 @@
 
 -export([start/3, next/2, stop/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
+-export_type([perform/0]).
 
+%% Makes the call, and passes its events to the observer.
+-type perform() :: fun((hermod_stream_watch:watch(), fun((hermod_call:event()) -> term())) ->
+                       hermod_result:answer()).
 -type entry() :: {item, term()} | {callback, hermod_callbacks:question(), gen_server:from()} | hermod_result:answer().
 
 -record(state, {
@@ -42,9 +46,9 @@
 -type reply() :: {noreply, #state{}, timeout()} | {stop, normal, #state{}}.
 
 %% Called by the consumer.
--spec start(hermod_call:request(), MaxBytes :: pos_integer(), hermod_weak:weak()) -> pid().
-start(Request, MaxBytes, Token) ->
-    Arguments = {self(), Request, MaxBytes, Token},
+-spec start(perform(), MaxBytes :: pos_integer(), hermod_weak:weak()) -> pid().
+start(Perform, MaxBytes, Token) ->
+    Arguments = {self(), Perform, MaxBytes, Token},
     {ok, Buffer} = gen_server:start(?MODULE, Arguments, [{spawn_opt, [{fullsweep_after, 0}]}]),
     Buffer.
 
@@ -63,15 +67,14 @@ stop(Buffer) ->
     try gen_server:stop(Buffer) catch exit:_ -> ok end.
 
 %% Returns when the call has its place, so that the consumer's later calls don't overtake it.
--spec init({pid(), hermod_call:request(), pos_integer(), hermod_weak:weak()}) -> {ok, #state{}}.
-init({Consumer, Prepared, MaxBytes, Token}) ->
+-spec init({pid(), perform(), pos_integer(), hermod_weak:weak()}) -> {ok, #state{}}.
+init({Consumer, Perform, MaxBytes, Token}) ->
     process_flag(trap_exit, true),
     erlang:monitor(process, Consumer),
     Watch = hermod_stream_watch:new(),
-    Request = hermod_call:set_watch(Watch, Prepared),
     Server = self(),
     Observer = fun(Event) -> gen_server:call(Server, Event, infinity) end,
-    Reader = spawn_link(fun() -> exit({answer, hermod_call:perform(Request, Observer)}) end),
+    Reader = spawn_link(fun() -> exit({answer, Perform(Watch, Observer)}) end),
     receive First -> self() ! First end,
     {ok, #state{reader = Reader, max_bytes = MaxBytes, owner = Consumer, token = Token,
                 watch = Watch, collect_at_ms = now_ms() + ?IDLE_MS}}.

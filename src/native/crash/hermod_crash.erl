@@ -2,22 +2,30 @@
 %% What a caller does when its worker has ended during its call: it saves the call, and notes the worker for
 %% Hermod.Error. `{error, Reason}' has no room for the worker, so the note is in the process dictionary.
 -module(hermod_crash).
--export([save/5, note/2, take_os_pid/1]).
+-export([save/5, note/2, note_node/2, take/1, take_os_pid/1]).
 
 -define(SAVE_MS, 5000).
 
 -spec note(hermod:reason(), OsPid :: non_neg_integer()) -> ok.
 note(Reason, OsPid) ->
-    put(?MODULE, {Reason, OsPid}),
+    put(?MODULE, {Reason, OsPid, nil}),
+    ok.
+
+-spec note_node(hermod:reason(), node()) -> ok.
+note_node(Reason, Node) ->
+    put(?MODULE, {Reason, take_os_pid(Reason), Node}),
     ok.
 
 %% Returns the worker of the call that has just failed for this reason, and forgets it.
--spec take_os_pid(hermod:reason()) -> non_neg_integer() | nil.
-take_os_pid(Reason) ->
+-spec take(hermod:reason()) -> {OsPid :: non_neg_integer() | nil, node() | nil}.
+take(Reason) ->
     case erase(?MODULE) of
-        {Reason, OsPid} -> OsPid;
-        _ -> nil
+        {Reason, OsPid, Node} -> {OsPid, Node};
+        _ -> {nil, nil}
     end.
+
+-spec take_os_pid(hermod:reason()) -> non_neg_integer() | nil.
+take_os_pid(Reason) -> element(1, take(Reason)).
 
 %% Another process writes the file, so a slow disk does not extend the call's timeout.
 -spec save(hermod_children:child(), hermod_call_info:call(), [term()], hermod:reason(),

@@ -1,7 +1,7 @@
 %% @private
 %% The parts of a crash report other than the backtrace: the calls, a lack of memory, and the worker's output.
 -module(hermod_report).
--export([calls/3, cause/1, describe_calls/1, metadata/1, memory/3, output/1]).
+-export([calls/3, origin/0, cause/1, describe_calls/1, metadata/1, memory/3, output/1]).
 -export_type([report/0, call/0]).
 
 -type call() :: #{function := atom(), caller := pid(), name => atom(), request_id => term()}.
@@ -24,6 +24,15 @@ calls(Worker, Cancelled, Claims) ->
     Calls = [Call || #{worker := Number, call := Call} <- All, Number =:= Worker],
     [call(Call, Cancelled) || Call <- lists:sublist(hermod_call_info:sort(Calls), ?MAX_CALLS)].
 
+%% Describes the calling process, for the report of another node.
+-spec origin() -> #{name => atom(), request_id => term()}.
+origin() ->
+    Name = [{name, Atom} || {registered_name, Atom} <- [process_info(self(), registered_name)]],
+    Request = [{request_id, Id} || #{request_id := Id} <- [logger:get_process_metadata()]],
+    maps:from_list(Name ++ Request).
+
+call(#{origin := Origin, function := Function, owner := Owner}, _) ->
+    Origin#{function => Function, caller => Owner};
 call(#{id := Id, function := Function, owner := Owner, caller := Caller}, Cancelled) ->
     Pid = if is_pid(Owner) -> Owner; true -> Caller end,
     Details = case Id =/= Cancelled andalso process_info(Pid, [registered_name, dictionary]) of
@@ -45,6 +54,7 @@ cause({exit_status, Status}) -> ["exit status ", integer_to_list(Status)].
 describe_calls(Calls) ->
     [["\n  during ", text(atom_to_binary(Function)), ", called by ", pid_to_list(Pid),
       [[" (", text(hermod_text:label(Name)), ")"] || #{name := Name} <- [Call]],
+      [[" on ", text(atom_to_binary(node(Pid)))] || node(Pid) =/= node()],
       [[" with request_id ", text(Id)] || #{request_id := Id} <- [Call]]]
      || Call = #{function := Function, caller := Pid} <- Calls].
 

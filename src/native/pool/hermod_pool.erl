@@ -5,14 +5,18 @@
 %%
 %%   starting   until each slot has a worker that serves; then start_link/1 returns
 %%   running    until the pool is told to stop
+%%   leaving    serves like `running', until the companion has exited
 %%   stopping   until all workers have exited
+%%
+%% The option `companion' starts a linked process once the pool runs. It receives
+%% {hermod_pool, restart | stop}. The pool stops only after it, and never runs without it.
 %%
 %% This module decides which messages each state takes. hermod_pool_router handles them.
 -module(hermod_pool).
 -behaviour(gen_statem).
 
 -export([start_link/1, start/2, loaded/1, activate/1, info/1, os_pid/2, restart/2]).
--export([callback_mode/0, init/1, starting/3, running/3, stopping/3, terminate/3]).
+-export([callback_mode/0, init/1, starting/3, running/3, leaving/3, stopping/3, terminate/3]).
 -export_type([context/0]).
 
 %% What the processes of a child share.
@@ -24,7 +28,7 @@
     loss := hermod_loss:loss(), origin => new | pending | template
 }.
 
--type state() :: starting | running | stopping.
+-type state() :: starting | running | leaving | stopping.
 -type result() :: gen_statem:event_handler_result(state()).
 -type pool() :: hermod_pool_router:pool().
 
@@ -98,8 +102,9 @@ init(Options = #{nif := Nif}) ->
     end.
 
 -spec terminate(term(), state(), #starting{} | pool() | #stopping{}) -> ok.
-terminate(_, running, Pool) -> stop(Pool);
+terminate(_, running, Pool) -> leave(Pool);
 terminate(?RETURN(_), _, _) -> ok;
+terminate(_, leaving, Pool) -> stop(Pool);
 terminate(_, starting, #starting{pool = Pool}) -> stop(Pool);
 terminate(_, stopping, Data) -> drain(Data). % a second request to stop does not shorten the first
 
@@ -169,6 +174,26 @@ running({call, From}, Request, Pool) ->
     end;
 running(cast, _, _) ->
     keep_state_and_data.
+
+%% ---- leaving
+
+leave(Pool) ->
+    case hermod_pool_router:tell_companion(stop, Pool) andalso run_state(leaving, Pool) of
+        false -> stop(Pool);
+        {left, Left} -> stop(Left);
+        {terminated, _} -> ok
+    end.
+
+-spec leaving(gen_statem:event_type(), term(), pool()) -> result().
+leaving(internal, {entered, Ancestors}, _) ->
+    put('$ancestors', Ancestors),
+    keep_state_and_data;
+leaving(Type, Event, Pool) ->
+    Companion = hermod_pool_router:companion(Pool),
+    case Event of
+        {'EXIT', Companion, _} -> {stop, ?RETURN({left, Pool})};
+        _ -> running(Type, Event, Pool)
+    end.
 
 %% ---- stopping
 

@@ -33,8 +33,6 @@ call(Name, Request, Timeout) ->
         false -> gen_server:call(hermod_children:process(Name), Request, Timeout)
     end.
 
-is_other_process({Name, Node}) when Name =/= global, is_atom(Node) ->
-    false;
 is_other_process(Name) ->
     Pid = hermod_children:where(Name),
     IsLocal = is_pid(Pid) andalso node(Pid) =:= node(),

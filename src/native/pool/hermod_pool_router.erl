@@ -10,6 +10,7 @@
 %%   hermod_pool_workers      the table of all workers
 -module(hermod_pool_router).
 -export([new/1, workers/1, is_serving/1, is_in_slot/2, end_first_start/1, request/3, handle/2]).
+-export([companion/1, tell_companion/2]).
 -export([remove_worker/3, finish/1, cancel_calls/1, close/1]).
 -export_type([pool/0]).
 
@@ -18,6 +19,7 @@
     slots :: hermod_pool_slots:slots(),
     blocks :: hermod_blocks:blocks(),
     output_pid :: pid(),
+    companion :: pid() | undefined,
     is_collecting = false :: boolean()
 }).
 -opaque pool() :: #pool{}.
@@ -36,6 +38,10 @@ new(Options = #{name := Name}) ->
                 credit => Credit, output => Output, claims => hermod_claims:new(),
                 bindings => Bindings, is_first_start => true, loss => hermod_loss:new(Options),
                 child_number => hermod_handles:child_number(Name)},
+    case Options of % otherwise the first worker publishes the child
+        #{size := 0} -> hermod_children:publish(Context, hermod_protocol:of_options(Options), none);
+        #{} -> ok
+    end,
     Pool = #pool{workers = hermod_pool_workers:new(Context),
                  slots = hermod_pool_slots:new(Context),
                  blocks = hermod_blocks:new(Options, Bindings),
@@ -64,7 +70,23 @@ is_in_slot(Pid, #pool{workers = Workers}) ->
     Id =/= undefined andalso is_integer(hermod_pool_workers:slot(Id, Workers)).
 
 -spec end_first_start(pool()) -> pool().
-end_first_start(Pool) -> update_context(#{is_first_start => false}, Pool).
+end_first_start(Pool = #pool{workers = Workers}) ->
+    {ok, Companion} = case hermod_pool_workers:options(Workers) of
+        Options = #{companion := Start} -> Start(Options);
+        #{} -> {ok, undefined}
+    end,
+    update_context(#{is_first_start => false}, Pool#pool{companion = Companion}).
+
+-spec companion(pool()) -> pid() | undefined.
+companion(#pool{companion = Companion}) -> Companion.
+
+%% Returns false if the pool has no live companion.
+-spec tell_companion(restart | stop, pool()) -> boolean().
+tell_companion(_, #pool{companion = undefined}) ->
+    false;
+tell_companion(Event, #pool{companion = Companion}) ->
+    Companion ! {hermod_pool, Event},
+    is_process_alive(Companion).
 
 %% ---- requests
 
@@ -84,6 +106,7 @@ request({hermod_replay, Request}, _, Pool = #pool{workers = Workers}) ->
     {Reply, Result} = hermod_pool_setup:replay(Request, Workers),
     {reply, Reply, after_setup(Result, Pool)};
 request(restart, From, Pool) ->
+    _ = tell_companion(restart, Pool),
     {noreply, tell_slots({restart, From}, Pool)};
 request(_, _, Pool) -> % users easily mistake the child for one of its servers
     {reply, {error, unknown_call}, Pool}.
@@ -131,6 +154,8 @@ route({hermod_gate, Event}, Pool) ->
     tell_slots({dependents, {gate, Event}}, Pool);
 route({hermod_slot, Index, fill}, Pool) ->
     tell_slots({slot, Index, fill}, Pool);
+route({'EXIT', Companion, Reason}, #pool{companion = Companion}) ->
+    exit(Reason);
 route({'EXIT', Pid, Reason}, Pool = #pool{workers = Workers}) ->
     case hermod_pool_workers:find(Pid, Workers) of
         undefined -> on_other_exit(Pid, Reason, Pool);

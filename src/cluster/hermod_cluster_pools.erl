@@ -1,0 +1,93 @@
+%% @private
+%% Runs hermod:info/1 and hermod:restart/1 for each pool that a name stands for, on the pool's node.
+-module(hermod_cluster_pools).
+-export([info/1, restart/2]).
+
+-define(NAMED_MS, 5000).
+-define(GROUP_MS, 2000). % a node of a cluster that takes longer is skipped
+
+-type address() :: hermod_cluster_client:address().
+
+-spec info(hermod:child()) -> hermod:info().
+info(Name) ->
+    case find(Name) of
+        local ->
+            hermod_pool:info(Name);
+        {group, Pools} ->
+            Results = lists:zip(Pools, on_each(Pools, info, [], ?GROUP_MS)),
+            Infos = [with_node(Pool, Info) || {Pool, {ok, Info}} <- Results],
+            lists:foldl(fun merge/2, with_node(self(), hermod_pool:info(Name)), Infos);
+        {named, Address} ->
+            case on_each([Address], info, [], ?NAMED_MS) of
+                [{ok, Info}] -> with_node(Address, Info);
+                [Reason] -> exit({Reason, {hermod, info, [Name]}})
+            end
+    end.
+
+-spec with_node(address(), hermod:info()) -> hermod:info().
+with_node(Address, Info) ->
+    maps:map(fun
+        (waiting, Count) -> Count;
+        (_, Workers) -> [Worker#{node => node_of(Address)} || Worker <- Workers]
+    end, Info).
+
+%% A call waits in several queues, so their sum would count it several times.
+-spec merge(hermod:info(), hermod:info()) -> hermod:info().
+merge(Info, Sum) ->
+    maps:merge_with(fun(waiting, A, B) -> max(A, B); (_, A, B) -> A ++ B end, Sum, Info).
+
+-spec restart(hermod:child(), Ms :: non_neg_integer()) -> ok | not_started.
+restart(Name, Ms) ->
+    case find(Name) of
+        local ->
+            hermod_pool:restart(Name, Ms);
+        {group, Pools} ->
+            _ = on_each([hermod_children:where(Name) | Pools], restart, [Ms], ?GROUP_MS),
+            ok;
+        {named, Address} ->
+            case on_each([Address], restart, [Ms], ?NAMED_MS) of
+                [{ok, ok}] -> ok;
+                _ -> not_started
+            end
+    end.
+
+-spec find(hermod:child()) -> local | {group, Others :: [pid()]} | {named, address()}.
+find(Name) ->
+    case {hermod_children:find(Name), hermod_cluster_route:address(Name)} of
+        {#{cluster := true, pool := Pool, options := Options}, _} ->
+            {group, lists:sort(hermod_cluster_member:pools(Options)) -- [Pool]};
+        {_, local} ->
+            local;
+        {_, Address} ->
+            {named, Address}
+    end.
+
+%% Each node gets a process, because a full connection suspends erpc beyond its timeout.
+-spec on_each([address()], atom(), [term()], timeout()) -> [{ok, term()} | noproc | timeout].
+on_each(Addresses, Function, Arguments, Ms) ->
+    Deadline = hermod_deadline:new(Ms),
+    Start = fun(Address) -> spawn_monitor(fun() -> exit(run(Address, Function, Arguments)) end) end,
+    [await(Process, Deadline) || Process <- lists:map(Start, Addresses)].
+
+-spec run(address(), atom(), [term()]) -> {ok, term()} | noproc.
+run(Address, Function, Arguments) ->
+    Name = case Address of {Registered, _} -> Registered; Pid -> Pid end,
+    try
+        {ok, erpc:call(node_of(Address), hermod_pool, Function, [Name | Arguments])}
+    catch
+        _:_ -> noproc
+    end.
+
+-spec await({pid(), reference()}, hermod_deadline:deadline()) -> {ok, term()} | noproc | timeout.
+await({Pid, Monitor}, Deadline) ->
+    receive
+        {'DOWN', Monitor, _, _, Result} -> Result
+    after hermod_deadline:time_left(Deadline) ->
+        demonitor(Monitor, [flush]),
+        exit(Pid, kill),
+        timeout
+    end.
+
+-spec node_of(address()) -> node().
+node_of({_, Node}) -> Node;
+node_of(Pid) -> node(Pid).
