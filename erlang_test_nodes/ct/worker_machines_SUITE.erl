@@ -1,0 +1,487 @@
+%% Workers on other machines: two calling nodes and three serving ones, all on loopback.
+%% The suite controls them through their standard input, so it is no part of their cluster.
+-module(worker_machines_SUITE).
+-include("conformance.hrl").
+-compile([export_all, nowarn_export_all]).
+
+-define(WEB, 'web@127.0.0.1').
+-define(JOBS, 'jobs@127.0.0.1').
+-define(A, 'a@127.0.0.1').
+-define(B, 'b@127.0.0.1').
+-define(C, 'c@127.0.0.1').
+-define(CALLING, [?WEB, ?JOBS]).
+-define(SERVING, [?A, ?B, ?C]).
+-define(AT(Node, Body), on(Node, fun() -> Body end)).
+-define(UNTIL(Condition), until(??Condition, fun() -> Condition end)).
+-define(LONG, 600000).
+
+all() ->
+    case target:kind() of
+        hermod -> [refusals, any_free_worker, local_worker_first, handles, killed_callers, streams,
+                   callbacks, nested_calls, cancelling, crash_report, named_children, overload,
+                   changed_signature, frozen_server, frozen_caller, cut_off, stopping_node,
+                   killed_node, rolling_replacement];
+        beam -> []
+    end.
+
+init_per_suite(Config) ->
+    lists:foreach(fun boot/1, ?CALLING ++ ?SERVING),
+    Config.
+
+end_per_suite(_) -> [catch peer:stop(peer(Node)) || Node <- ?CALLING ++ ?SERVING].
+
+init_per_testcase(_, Config) ->
+    ok = file:write_file(journal_file(), ""),
+    await_cluster(),
+    Config.
+
+%% In every case, no call runs twice, and no call or object is left behind.
+end_per_testcase(_, _) ->
+    try
+        Ids = [Id || {Id, _} <- journal()],
+        ?assertEqual([], Ids -- lists:usort(Ids)),
+        [?AT(Node, ?UNTIL(is_clean())) || Node <- ?SERVING]
+    catch
+        _:Reason -> {fail, Reason}
+    end.
+
+is_clean() ->
+    Runner = {initial_call, {hermod_cluster_runner, run, 3}},
+    Runners = [Pid || Pid <- processes(), process_info(Pid, initial_call) =:= Runner],
+    Runners =:= [] andalso hermod_caller:call(ocr, objects, [], default) =:= {ok, 0}.
+
+%% ---- calls
+
+refusals(_) ->
+    on(?WEB, fun() ->
+        Refused = fun(Options) -> explained(fun() -> hermod:child_spec(options(Options)) end) end,
+        contains("cluster: true", Refused([{cluster, false}, {size, 0}])),
+        contains("replay", Refused([{replay, [set]}])),
+        contains("servers", Refused([{servers, [one]}])),
+        contains("dependents", Refused([{dependents, [one]}])),
+        contains("global", Refused([{name, {global, ocr}}])),
+        [contains("FLAME", explained(fun() -> hermod:isolate(Name, fun() -> ok end) end))
+         || Name <- [ocr, {ocr, ?A}]]
+    end),
+    ?assertEqual(?A, ?AT(?A, hermod:isolate(ocr, fun() -> call(where, []) end))).
+
+any_free_worker(_) ->
+    Holders = [?AT(Node, occupy(ocr)) || Node <- [?WEB, ?JOBS, ?WEB]],
+    ?assertEqual(?SERVING, lists:sort([Node || {Node, _} <- Holders])),
+    on(?JOBS, fun() ->
+        ?assertEqual({error, busy}, hermod:call(ocr, work, [1, 0], 100)),
+        Waiting = async(fun() -> call(where, []) end),
+        ?UNTIL(map_get(waiting, hermod:info(ocr)) =:= 1),
+        release(lists:keyfind(?B, 1, Holders)),
+        ?assertEqual(?B, await(Waiting)),
+        lists:foreach(fun release/1, Holders),
+        Large = {self(), make_ref(), binary:copy(<<"x">>, 3000000)},
+        ?assert(Large =:= call(echo, [Large])),
+        ?assertError(badarg, call(load, [text])),
+        ?assertEqual({messages, []}, process_info(self(), messages))
+    end),
+    ?assertNot(lists:keymember(1, 1, journal())).
+
+local_worker_first(_) ->
+    on(?A, fun() ->
+        ?assertEqual([?A], lists:usort([call(where, []) || _ <- lists:seq(1, 20)])),
+        Here = call(load, [1]),
+        Holder = {?A, _} = occupy(ocr),
+        There = call(load, [2]),
+        ?assertNotEqual(?A, call(home, [There])),
+        ?assertEqual({error, different_workers}, hermod:call(ocr, both, [Here, There])),
+        Others = [occupy(ocr), occupy(ocr)],
+        Waiting = async(fun() -> call(load, [3]) end),
+        ?UNTIL(map_get(waiting, hermod:info(ocr)) =:= 1),
+        release(Holder),
+        ?assertEqual(4, call(both, [Here, await(Waiting)])),
+        lists:foreach(fun release/1, Others)
+    end).
+
+handles(_) ->
+    on(?WEB, fun() ->
+        [OnA, Second, OnB] = [call({ocr, Node}, load, [3]) || Node <- [?A, ?A, ?B]],
+        await(async(fun() -> call({ocr, ?A}, load, [1]), ok end)),
+        ?UNTIL(call({ocr, ?A}, objects, []) =:= 2),
+        ?assertEqual([?A, ?B], [call(home, [Handle]) || Handle <- [OnA, OnB]]),
+        ?assertEqual(#{key => [OnA]}, call(echo, [#{key => [OnA]}])),
+        ?assertEqual(6, call(both, [OnA, Second])),
+        ?assertEqual({error, different_workers}, hermod:call(ocr, both, [OnA, OnB])),
+        ?assertEqual({error, different_workers}, hermod:call({ocr, ?B}, count, [OnA])),
+        Use = fun() -> explained(fun() -> call(count, [OnA]) end) end,
+        contains("only on the node that got it", erpc:call(?JOBS, Use)),
+        Holder = occupy({ocr, ?A}),
+        ?assertEqual(ok, hermod:close(OnA, 0)),
+        release(Holder),
+        ?assertEqual({error, closed}, hermod:call(ocr, count, [OnA])),
+        ?assertEqual([ok, ok], [hermod:close(Handle) || Handle <- [Second, OnB]]),
+        ?assertEqual(0, call({ocr, ?A}, objects, [])),
+        Holders = [occupy({ocr, Node}) || Node <- [?A, ?B]],
+        ?assertEqual(3, call(both, [call(load, [1]), call({ocr, ?C}, load, [2])])),
+        lists:foreach(fun release/1, Holders)
+    end).
+
+killed_callers(_) ->
+    on(?WEB, fun() ->
+        Kept = [call({ocr, Node}, load, [1]) || Node <- ?SERVING],
+        Loop = fun Loop() -> call(count, [call(load, [1])]), Loop() end,
+        lists:foreach(fun(Round) ->
+            Callers = [spawn(Loop) || _ <- lists:seq(1, 5)],
+            timer:sleep(Round rem 7),
+            [exit(Caller, kill) || Caller <- Callers]
+        end, lists:seq(1, 30)),
+        [?UNTIL(call({ocr, Node}, objects, []) =:= 1) || Node <- ?SERVING],
+        ?assertEqual(?SERVING, [call(home, [Document]) || Document <- Kept])
+    end).
+
+streams(_) ->
+    on(?WEB, fun() ->
+        ?assertEqual(lists:seq(1, 1100), items(stream(ocr, pages, [call(load, [1100])]))),
+        Endless = stream({ocr, ?A}, up_to, [1 bsl 30]),
+        ?assertEqual({ok, 1}, hermod:next(Endless)),
+        ?assertEqual({error, reentrant}, hermod:call({ocr, ?A}, where, [])),
+        ?assertEqual({error, reentrant}, hermod:next(stream({ocr, ?A}, up_to, [1]))),
+        ok = hermod:close_stream(Endless),
+        ?assertEqual({ok, 1}, hermod:next(stream({ocr, ?A}, up_to, [1 bsl 30]))), % and dropped
+        ?assertEqual(?A, erpc:call(?JOBS, fun() -> call({ocr, ?A}, where, []) end))
+    end),
+    ?assertEqual([1, 2], ?AT(?A, items(stream(ocr, up_to, [2])))).
+
+callbacks(_) ->
+    on(?WEB, fun() ->
+        ?assertEqual(self(), inside(ocr, fun erlang:self/0)),
+        ?assertThrow(thrown, inside(ocr, fun() -> throw(thrown) end)),
+        ?assertEqual(55, call(sum, [hermod:source(lists:seq(1, 10))])),
+        Document = call({ocr, ?A}, load, [7]),
+        Find = hermod:callback(fun() -> Document end),
+        ?assertEqual(7, call({ocr, ?A}, count_found, [Find])),
+        ?assertEqual({error, different_workers}, hermod:call({ocr, ?B}, count_found, [Find])),
+        ?assertEqual(ok, inside({ocr, ?A}, fun() -> hermod:close(Document) end))
+    end).
+
+nested_calls(_) ->
+    on(?WEB, fun() ->
+        Where = fun() -> hermod:call(ocr, where, []) end,
+        Nest = fun(Fun) -> fun() -> inside(ocr, Fun) end end,
+        ?assertMatch({ok, _}, inside(ocr, Nest(Where))),
+        ?assertEqual({error, reentrant}, inside(ocr, Nest(Nest(Where)))),
+        Test = self(),
+        Together = fun() -> Test ! {inside, self()}, ?EXPECT(go), Where() end,
+        Callers = [async(Nest(Together)) || _ <- ?SERVING],
+        [Pid ! go || Pid <- [?EXPECT({inside, Caller}, Caller) || _ <- Callers]],
+        Errors = [Reason || {error, Reason} <- lists:map(fun await/1, Callers)],
+        ?assertEqual([reentrant], lists:usort(Errors))
+    end).
+
+cancelling(_) ->
+    on(?WEB, fun() ->
+        Document = call({ocr, ?A}, load, [1]),
+        ?UNTIL(hermod:call({ocr, ?A}, work, [new_id(), ?LONG], 200) =:= {error, timeout}),
+        release(occupy({ocr, ?A})),
+        ?assertEqual(1, call(count, [Document])),
+        hermod:close(Document)
+    end).
+
+crash_report(_) ->
+    on(?A, fun() ->
+        ok = logger:add_handler(unruly, unruly, #{config => self()}),
+        erpc:call(?WEB, fun() ->
+            register(uploader, self()),
+            logger:set_process_metadata(#{request_id => <<"r42">>}),
+            Document = call({ocr, ?A}, load, [1]),
+            [OsPid] = os_pids({ocr, ?A}),
+            ?assertEqual({error, {signal, sigabrt}}, hermod:call({ocr, ?A}, crash, [])),
+            ?assertEqual({OsPid, ?A}, hermod_crash:take({signal, sigabrt})),
+            ?assertEqual({error, stale_handle}, hermod:call(ocr, count, [Document]))
+        end),
+        unruly:logged("called by <[0-9.]+> \\(uploader\\) on web@127.0.0.1 with request_id r42"),
+        logger:remove_handler(unruly)
+    end).
+
+named_children(_) ->
+    Start = fun(Name) -> start_child([{name, Name}, {cluster, false}, {replay, [set]}]) end,
+    [?AT(Node, global:sync()) || Node <- [?WEB, ?A]],
+    [Pool, _] = [?AT(?A, Start(Name)) || Name <- [{global, named}, named]],
+    on(?WEB, fun() ->
+        Documents = [call(Name, load, [2])
+                     || Name <- [{global, named}, {via, global, named}, Pool]],
+        [?assertEqual([1, 2], items(stream(Pool, pages, [Each]))) || Each <- Documents],
+        ?assertMatch(#{programs := [#{node := ?A, handles := 3}]}, hermod:info({global, named})),
+        ok = hermod:close(hd(Documents)),
+        ok = call({named, ?A}, set, [5]),
+        [Old] = os_pids({named, ?A}),
+        ok = hermod:restart({named, ?A}),
+        ?UNTIL(not unruly:runs(Old)),
+        ?assertEqual(5, call({named, ?A}, get, [])),
+        ?assertEqual(5, erpc:call(?A, fun() -> call({named, ?A}, get, []) end)),
+        Stale = call({named, ?A}, load, [1]),
+        ok = gen_server:stop({named, ?A}),
+        Missing = [{named, ?A}, {init, ?A}, {named, 'none@127.0.0.1'}],
+        [?UNTIL(hermod:call(Name, get, []) =:= {error, not_started}) || Name <- Missing],
+        [?assertExit({noproc, _}, hermod:info(Name)) || Name <- Missing],
+        erpc:call(?A, fun() -> Start(named) end),
+        ?assertEqual(0, call({named, ?A}, get, [])),
+        ?assertEqual({error, stale_handle}, hermod:call({named, ?A}, count, [Stale])),
+        ?assertEqual([ok, ok, ok, ok], lists:map(fun hermod:close/1, [Stale | Documents])),
+        lists:foreach(fun gen_server:stop/1, [Pool, {named, ?A}]),
+        Before = os_pids(ocr),
+        ok = hermod:restart(ocr),
+        ?UNTIL(not lists:any(fun unruly:runs/1, Before))
+    end).
+
+overload(_) ->
+    Burst = fun(Ids, Ms, Timeout) ->
+        Start = fun(Id) -> async(fun() -> {Id, hermod:call(ocr, work, [Id, Ms], Timeout)} end) end,
+        ?AT(?WEB, lists:map(fun await/1, lists:map(Start, Ids)))
+    end,
+    ?assertEqual([], [Id || {Id, {error, _}} <- Burst(lists:seq(1, 60), 10, ?PATIENCE)]),
+    Results = Burst(lists:seq(101, 200), 100, 1000),
+    Refused = [Id || {Id, {error, busy}} <- Results],
+    ?assert(length(Refused) >= 60),
+    ?assertEqual([], [Id || {Id, _} <- journal(), lists:member(Id, Refused)]).
+
+changed_signature(_) ->
+    Deploy = fun(Node, Library) ->
+        ?AT(Node, begin gen_server:stop(ocr), start_child([{load, library(Library)}]) end),
+        await_cluster()
+    end,
+    Deploy(?JOBS, "machines_next.so"),
+    on(?JOBS, fun() ->
+        ok = logger:add_handler(unruly, unruly, #{config => self()}),
+        ?assertEqual(same, call(echo, [same])),
+        register(waiter, spawn(fun() ->
+            Version = call(version, []),
+            receive From -> From ! {version, Version} end
+        end)),
+        unruly:logged("lacks version/0 or has another signature"),
+        logger:remove_handler(unruly)
+    end),
+    Deploy(?A, "machines_next.so"),
+    ?AT(?JOBS, begin waiter ! self(), ?EXPECT({version, <<"two">>}) end),
+    Versions = fun() -> lists:usort([call(version, []) || _ <- lists:seq(1, 20)]) end,
+    ?assertEqual([[1], [<<"two">>]], [on(Node, Versions) || Node <- ?CALLING]),
+    [Deploy(Node, "machines.so") || Node <- [?JOBS, ?A]].
+
+%% ---- failures
+
+%% The callback freezes the node, and its large reply then fills the connection.
+frozen_server(_) ->
+    OsPid = ?AT(?A, os:getpid()),
+    Freeze = fun(_) -> signal("STOP", OsPid), put(frozen, true), <<0:30000000/unit:8>> end,
+    Try = fun() -> hermod:call({ocr, ?A}, apply, [hermod:callback(Freeze), 0], 500) end,
+    try
+        on(?WEB, fun() ->
+            Document = call({ocr, ?A}, load, [1]),
+            ?UNTIL(Try() =:= {error, timeout} andalso get(frozen) =:= true),
+            ?assertEqual({error, busy}, hermod:call(ocr, count, [Document], 100)),
+            ?assertEqual(ok, hermod:close(Document, 100)),
+            {ok, Stream} = hermod:stream({ocr, ?A}, up_to, [1], 100),
+            ?assertEqual({error, busy}, hermod:next(Stream)),
+            ?assert(lists:member(?A, nodes()))
+        end),
+        [?assertEqual([], ?AT(Node, burst(20)) -- [?B, ?C]) || Node <- ?CALLING]
+    after
+        signal("CONT", OsPid)
+    end,
+    ?assertEqual(?A, ?AT(?WEB, call({ocr, ?A}, where, []))).
+
+%% With 250 ms for each of its calls, the frozen node would keep the worker beyond the timeout.
+frozen_caller(_) ->
+    Holder = ?AT(?WEB, occupy({ocr, ?A})),
+    OsPid = ?AT(?JOBS, os:getpid()),
+    ?AT(?JOBS, [spawn(hermod, call, [{ocr, ?A}, work, [Id, 0], ?LONG]) || Id <- lists:seq(1, 150)]),
+    ?AT(?WEB, ?UNTIL(map_get(waiting, hermod:info({ocr, ?A})) =:= 150)),
+    signal("STOP", OsPid),
+    try
+        ?assertEqual(?A, ?AT(?WEB, begin release(Holder), call({ocr, ?A}, where, []) end))
+    after
+        signal("CONT", OsPid)
+    end,
+    ?UNTIL(length(journal()) =:= 151).
+
+cut_off(_) ->
+    lose(?A, fun() -> disconnect_node(?A) end),
+    ?AT(?JOBS, ?UNTIL(call({ocr, ?A}, objects, []) =:= 0)),
+    ?AT(?WEB, ?UNTIL(net_kernel:connect_node(?A))).
+
+killed_node(_) ->
+    OsPid = ?AT(?C, os:getpid()),
+    lose(?C, fun() -> signal("KILL", OsPid) end),
+    boot(?C).
+
+%% Only the call that runs on the node fails. Those in its queue run elsewhere.
+lose(Node, Lose) ->
+    on(?WEB, fun() ->
+        Document = call({ocr, Node}, load, [1]),
+        Others = [occupy({ocr, Other}) || Other <- ?SERVING -- [Node]],
+        {Node, Running} = occupy(ocr),
+        Waiting = async(fun() -> burst(5) end),
+        ?UNTIL(map_get(waiting, hermod:info({ocr, Node})) =:= 5),
+        Lose(),
+        ?assertEqual({error, disconnected}, await(Running)),
+        ?assertEqual({error, stale_handle}, hermod:call(ocr, count, [Document])),
+        ?assert(lists:all(fun({_, {Pid, _}}) -> is_process_alive(Pid) end, Others)),
+        lists:foreach(fun release/1, Others),
+        ?assertNot(lists:member(Node, await(Waiting))),
+        ?assertEqual(ok, hermod:close(Document))
+    end).
+
+stopping_node(_) ->
+    on(?WEB, fun() ->
+        Document = call({ocr, ?A}, load, [4]),
+        Stop = async(fun() -> gen_server:stop({ocr, ?A}) end),
+        ?UNTIL(length(os_pids(ocr)) =:= 2),
+        ?assertEqual([], burst(10) -- [?B, ?C]),
+        ?assertEqual(4, call(count, [Document])),
+        ok = await(Stop), % the handle is garbage now
+        erpc:call(?A, fun() -> start_child([{drain, 50}]) end),
+        Kept = call({ocr, ?A}, load, [4]),
+        ok = gen_server:stop({ocr, ?A}),
+        ?assertEqual({error, stale_handle}, hermod:call(ocr, count, [Kept]))
+    end),
+    ?AT(?A, start_child([])).
+
+rolling_replacement(_) ->
+    Users = [{Node, ?AT(Node, spawn(fun() -> use([]) end))} || Node <- ?CALLING ++ ?CALLING],
+    lists:foreach(fun(Node) ->
+        Monitor = monitor(process, peer(Node)),
+        peer:cast(peer(Node), erlang, apply, [fun() -> gen_server:stop(ocr), halt() end, []]),
+        ?EXPECT({'DOWN', Monitor, _, _, _}),
+        Before = length(journal()),
+        boot(Node),
+        ?UNTIL(lists:keymember(Node, 2, lists:nthtail(Before, journal())))
+    end, ?SERVING),
+    [?assertEqual([ok], ?AT(Node, begin User ! self(), ?EXPECT({results, Results}, Results) end))
+     || {Node, User} <- Users].
+
+use(Results) ->
+    Result = await(async(fun() ->
+        Document = call(load, [2]),
+        call(work, [new_id(), 60]),
+        [1, 2] = items(stream(ocr, pages, [Document])),
+        ok
+    end)),
+    All = ordsets:add_element(Result, Results),
+    receive Test -> Test ! {results, All} after 0 -> use(All) end.
+
+%% ---- the nodes
+
+%% Two nodes get their name only after their child has started and has had a call.
+boot(Node) ->
+    IsLate = lists:member(Node, [?JOBS, ?B]),
+    Kernel = ["-kernel", "inet_dist_use_interface", "{127,0,0,1}", "dist_auto_connect", "never",
+              "prevent_overlapping_partitions", "false", "net_ticktime", "600",
+              "net_setuptime", "60"],
+    Flags = ["+S", "1", "-start_epmd", "false", "-setcookie", os:getenv("TEST_COOKIE"),
+             "-pa", os:getenv("TEST_EBIN") | Kernel],
+    Name = atom_to_list(Node),
+    Naming = if IsLate -> []; true -> ["-name", Name] end,
+    {ok, Peer, _} = peer:start(#{connection => standard_io, args => Flags ++ Naming,
+                                 env => [{"MACHINE", Name}], wait_boot => 2 * ?PATIENCE}),
+    persistent_term:put({?MODULE, Node}, Peer),
+    on(Node, fun() ->
+        unruly:load_application(),
+        start_child([]),
+        [[1] = items(stream(ocr, up_to, [1])) || Node =:= ?B],
+        [{ok, _} = net_kernel:start([Node, longnames]) || IsLate],
+        lists:foreach(fun net_kernel:connect_node/1, ?CALLING ++ ?SERVING)
+    end).
+
+peer(Node) -> persistent_term:get({?MODULE, Node}).
+
+on(Node, Fun) -> peer:call(peer(Node), erlang, apply, [Fun, []], 3 * ?PATIENCE).
+
+await_cluster() ->
+    Ready = fun() -> [Node || #{node := Node, ready := true} <- workers(ocr)] end,
+    [?AT(Node, ?UNTIL(lists:sort(Ready()) =:= ?SERVING)) || Node <- [?A | ?CALLING]].
+
+options(Own) ->
+    Machine = os:getenv("MACHINE"),
+    Size = length([Node || Node <- ?SERVING, atom_to_list(Node) =:= Machine]),
+    [{name, ocr}, {load, library("machines.so")}, {cluster, true}, {size, Size}, {busy_wait, false},
+     {env, [{"MACHINE", Machine}, {"JOURNAL", journal_file()}]}, {drain, ?LONG},
+     {timeout, ?PATIENCE}, {start_timeout, ?PATIENCE}, {grace, ?PATIENCE} | Own].
+
+start_child(Options) ->
+    group_leader(whereis(user), self()),
+    {ok, Pool} = hermod:start_link(options(Options)),
+    unlink(Pool),
+    Pool.
+
+library(Name) -> filename:join(filename:dirname(unruly:library()), Name).
+
+signal(Name, OsPid) -> "" = os:cmd(lists:concat(["kill -", Name, " ", OsPid])).
+
+journal_file() -> filename:join(target:log_dir(), "journal").
+
+journal() ->
+    case file:consult(journal_file()) of
+        {ok, Entries} -> Entries;
+        {error, {_, _, _}} -> journal() % a line is being written
+    end.
+
+%% ---- on a node
+
+call(Function, Arguments) -> call(ocr, Function, Arguments).
+
+call(Name, Function, Arguments) ->
+    {ok, Value} = hermod:call(Name, Function, Arguments, ?PATIENCE),
+    Value.
+
+inside(Name, Fun) -> call(Name, apply, [hermod:callback(fun(_) -> Fun() end), 0]).
+
+stream(Name, Function, Arguments) ->
+    {ok, Stream} = hermod:stream(Name, Function, Arguments),
+    Stream.
+
+items(Stream) ->
+    case hermod:next(Stream) of
+        {ok, Item} -> [Item | items(Stream)];
+        done -> []
+    end.
+
+workers(Name) -> map_get(programs, hermod:info(Name)).
+
+os_pids(Name) -> [OsPid || #{os_pid := OsPid} <- workers(Name)].
+
+new_id() ->
+    Index = string:str(?CALLING ++ ?SERVING, [node()]),
+    1000 + 10 * erlang:unique_integer([positive, monotonic]) + Index.
+
+%% Returns the nodes that have run the calls.
+burst(Count) ->
+    Callers = [async(fun() -> call(work, [new_id(), 0]) end) || _ <- lists:seq(1, Count)],
+    Nodes = lists:usort(lists:map(fun await/1, Callers)),
+    ?assertEqual([], Nodes -- ?SERVING),
+    Nodes.
+
+%% Keeps a worker busy until release/1.
+occupy(Name) ->
+    Id = new_id(),
+    Caller = async(fun() -> hermod:call(Name, work, [Id, ?LONG], infinity) end),
+    ?UNTIL(lists:keymember(Id, 1, journal())),
+    {proplists:get_value(Id, journal()), Caller}.
+
+release({_, {Pid, _}}) -> exit(Pid, kill).
+
+async(Fun) -> spawn_monitor(fun() -> exit(catch Fun()) end).
+
+await({_, Monitor}) -> ?EXPECT({'DOWN', Monitor, _, _, Result}, Result).
+
+until(Text, Test) -> until(Text, Test, erlang:monotonic_time(millisecond) + ?PATIENCE).
+
+until(Text, Test, Deadline) ->
+    case {Test(), erlang:monotonic_time(millisecond) < Deadline} of
+        {true, _} -> ok;
+        {false, true} -> timer:sleep(20), until(Text, Test, Deadline);
+        {false, false} -> error({never, node(), Text})
+    end.
+
+explained(Fun) ->
+    try Fun() of
+        Value -> error({not_refused, Value})
+    catch
+        error:badarg:Stack -> maps:values(hermod:format_error(badarg, Stack))
+    end.
+
+contains(Part, Text) -> ?assertNotEqual({nomatch, Text}, {string:find(Text, Part), Text}).
