@@ -36,13 +36,18 @@ init_per_testcase(_, Config) ->
     Config.
 
 %% In every case, no call runs twice, and no call or object is left behind.
-end_per_testcase(_, _) ->
+%% A failed case may leave workers occupied, so the next one gets new nodes.
+end_per_testcase(_, Config) ->
     try
+        ok = ?config(tc_status, Config),
         Ids = [Id || {Id, _} <- journal()],
         ?assertEqual([], Ids -- lists:usort(Ids)),
         [?AT(Node, ?UNTIL(is_clean())) || Node <- ?SERVING]
     catch
-        _:Reason -> {fail, Reason}
+        _:Reason ->
+            end_per_suite(Config),
+            init_per_suite(Config),
+            {fail, Reason}
     end.
 
 is_clean() ->
@@ -375,6 +380,7 @@ boot(Node) ->
     Flags = ["+S", "1", "-start_epmd", "false", "-setcookie", os:getenv("TEST_COOKIE"),
              "-pa", os:getenv("TEST_EBIN") | Kernel],
     Name = atom_to_list(Node),
+    ?UNTIL(erl_epmd:port_please(hd(string:split(Name, "@")), {127, 0, 0, 1}) =:= noport),
     Naming = if IsLate -> []; true -> ["-name", Name] end,
     {ok, Peer, _} = peer:start(#{connection => standard_io, args => Flags ++ Naming,
                                  env => [{"MACHINE", Name}], wait_boot => 2 * ?PATIENCE}),

@@ -10,7 +10,7 @@
 call(Name, Function, Arguments, Given) ->
     case find(Name, Given) of
         {ok, Child, Timeout} ->
-            case hermod_cluster_route:find(Name, Child, Arguments) of
+            case hermod_cluster_route:find(Child, Arguments) of
                 local ->
                     hermod_caller:call_child(Child, Function, Arguments, Given);
                 Route ->
@@ -73,7 +73,7 @@ try_here(_, _, _, _, _, _) ->
 stream(Name, Function, Arguments, Given) ->
     case find(Name, Given) of
         {ok, Child, _} ->
-            case hermod_cluster_route:find(Name, Child, Arguments) of
+            case hermod_cluster_route:find(Child, Arguments) of
                 local ->
                     hermod_stream:open(Child, Function, Arguments, Given);
                 Route ->

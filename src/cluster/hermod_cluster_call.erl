@@ -184,8 +184,7 @@ await_offer(Call = #call{alias = Alias, asked = Asked, width = Width}) ->
     receive
         {Alias, Id, Event} when is_map_key(Id, Asked) -> while_waiting(Event, Id, Call);
         {Alias, _, _} -> await_offer(Call);
-        {{Alias, Id}, _, process, _, {shutdown, not_started}} -> refused(not_started, Id, Call);
-        {{Alias, Id}, _, process, _, _} -> refused(absent, Id, Call)
+        {{Alias, Id}, _, process, _, _} -> refused(not_started, Id, Call)
     after min(time_left(Call), hermod_deadline:time_left(Call#call.widen_at)) ->
         Wider = ?FAN_OUT * min(Width, map_size(Asked) + 1),
         search(Call#call{width = Wider, widen_at = infinity})
@@ -224,8 +223,7 @@ refused(incompatible, Id, Call = #call{route = {handles, _}}) ->
 refused(incompatible, Id, Call = #call{request = #{function := Function, arity := Arity}}) ->
     tell(Id, {incompatible, {Function, Arity}}, Call),
     refused(absent, Id, Call);
-refused(Reason, Id, Call = #call{route = {handles, _}})
-        when Reason =:= not_started; Reason =:= absent ->
+refused(not_started, Id, Call = #call{route = {handles, _}}) ->
     answered({error, stale_handle}, Id, Call);
 refused(not_started, Id, Call = #call{route = {named, _}}) ->
     answered({error, not_started}, Id, Call);
@@ -254,7 +252,7 @@ follow(Id, Call = #call{alias = Alias}) ->
         {Alias, Id, Event} -> while_running(Event, Id, Call);
         {{Alias, Id}, _, process, _, {shutdown, stopped}} -> answered({error, stopped}, Id, Call);
         {{Alias, Id}, _, process, _, noproc} -> % the client had exited before the request
-            refused(absent, Id, Call#call{started_at = undefined});
+            refused(not_started, Id, Call#call{started_at = undefined});
         {{Alias, Id}, _, process, _, _} -> answered({error, disconnected}, Id, Call)
     after time_left(Call) ->
         give_up(timeout, Id, Call)

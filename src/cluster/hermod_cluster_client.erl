@@ -21,6 +21,7 @@
 %% `owner' waits for the result, or reads the stream. `pid' gets {Alias, Id, Event}.
 -type caller() :: #{pid := pid(), alias := reference(), owner := pid(),
                     watch := hermod_stream_watch:watch() | undefined}.
+-type described() :: {ok, description()} | {error, busy | not_started | nif | version}.
 -type id() :: pos_integer().
 
 -record(state, {
@@ -44,39 +45,49 @@
 -define(OPTIONS, [{hibernate_after, 100}, {spawn_opt, [{fullsweep_after, 0}]}]).
 
 %% Does not wait for the other node. A client exits with {shutdown, Reason}.
--spec connect(address()) -> client().
-connect(Address) ->
-    case hermod_cluster_registry:find({client, Address}) of
-        undefined -> start(Address);
+-spec connect(Pool :: pid()) -> client().
+connect(Pool) ->
+    case hermod_cluster_registry:find({client, Pool}) of
+        undefined -> start(Pool);
         Client -> Client
     end.
 
--spec start(address()) -> client().
-start(Address) ->
-    Node = case Address of {_, Named} -> Named; _ -> node(Address) end,
+-spec start(pid()) -> client().
+start(Pool) ->
+    Node = node(Pool),
     Client = #{node => Node, is_local => Node =:= node(), load => hermod_cluster_load:new()},
-    case gen_server:start(?MODULE, {Address, Client}, ?OPTIONS) of
+    case gen_server:start(?MODULE, {Pool, Client}, ?OPTIONS) of
         {ok, Pid} -> Client#{pid => Pid};
-        ignore -> connect(Address)
+        ignore -> connect(Pool)
     end.
 
 %% Until a child has answered, its own default timeout is unknown.
--spec describe(address(), timeout() | default) ->
-          {ok, description()} | {error, busy | not_started | nif | version}.
+-spec describe(address(), timeout() | default) -> described().
 describe(Address, Given) ->
-    #{pid := Pid} = connect(Address),
-    case hermod_cluster_registry:find({description, Pid}) of
+    case hermod_cluster_registry:find({description, Address}) of
         undefined ->
             Ms = case Given of default -> hermod_options:default(timeout); _ -> Given end,
-            try
-                gen_server:call(Pid, describe, hermod_deadline:time_left(hermod_deadline:new(Ms)))
-            catch
-                exit:{timeout, _} -> {error, busy};
-                exit:{{shutdown, Why}, _} when Why =:= nif; Why =:= version -> {error, Why};
-                exit:_ -> {error, not_started}
-            end;
+            describe(Address, Address, hermod_deadline:new(Ms));
         Description ->
             {ok, Description}
+    end.
+
+%% All names of a pool share its client, so that their handles can be combined.
+-spec describe(address(), Key :: address(), hermod_deadline:deadline()) -> described().
+describe({Name, Node}, Key, Deadline) ->
+    case hermod_cluster_rpc:call_all([{Node, hermod_children, where, [Name]}], Deadline) of
+        [{ok, Pool}] when is_pid(Pool) -> describe(Pool, Key, Deadline);
+        [timeout] -> {error, busy};
+        _ -> {error, not_started}
+    end;
+describe(Pool, Key, Deadline) ->
+    #{pid := Pid} = connect(Pool),
+    try
+        gen_server:call(Pid, {describe, Key}, hermod_deadline:time_left(Deadline))
+    catch
+        exit:{timeout, _} -> {error, busy};
+        exit:{{shutdown, Why}, _} when Why =:= nif; Why =:= version -> {error, Why};
+        exit:_ -> {error, not_started}
     end.
 
 %% Returns the client whose handles have this worker number.
@@ -96,18 +107,18 @@ is_small(Term) -> erlang:external_size(Term) =< ?SMALL_BYTES.
 
 %% ---- the process
 
--spec init({address(), map()}) -> {ok, client(), {continue, address()}} | ignore.
-init({Address, Partial}) ->
+-spec init({pid(), map()}) -> {ok, client(), {continue, pid()}} | ignore.
+init({Pool, Partial}) ->
     hermod_cluster_registry:detach(),
     Client = Partial#{pid => self()},
-    case hermod_cluster_registry:add({client, Address}, Client) of
-        true -> {ok, Client, {continue, Address}};
+    case hermod_cluster_registry:add({client, Pool}, Client) of
+        true -> {ok, Client, {continue, Pool}};
         false -> ignore
     end.
 
--spec handle_continue(address(), client()) -> result().
-handle_continue(Address, Client = #{node := Node}) ->
-    Arguments = [hermod_cluster_member:version(), Address, self()],
+-spec handle_continue(pid(), client()) -> result().
+handle_continue(Pool, Client = #{node := Node}) ->
+    Arguments = [hermod_cluster_member:version(), Pool, self()],
     try erpc:call(Node, hermod_cluster_server, start, Arguments) of
         {ok, Server, Description} -> {noreply, connected(Server, Description, Client)};
         {error, Reason} -> {stop, {shutdown, Reason}, Client}
@@ -123,14 +134,16 @@ connected(Server, Received = #{name := Name, size := Size}, Client = #{load := L
     Number = hermod_cluster_registry:child_number(Name),
     Worker = erlang:unique_integer([positive, monotonic]), % as for local workers
     Description = Received#{number => Number, telemetry => hermod_telemetry:is_wanted()},
-    true = hermod_cluster_registry:add({description, self()}, Description),
     true = hermod_cluster_registry:add({worker, Worker}, {Client, Description}),
     Handles = hermod_handles:new(Number, Worker),
     #state{client = Client, server = Server, description = Description, handles = Handles,
            sweeps = hermod_sweeps:new(Handles)}.
 
--spec handle_call(describe, gen_server:from(), #state{}) -> {reply, {ok, description()}, #state{}}.
-handle_call(describe, _, State) -> {reply, {ok, State#state.description}, State}.
+-spec handle_call({describe, address()}, gen_server:from(), #state{}) ->
+          {reply, described(), #state{}}.
+handle_call({describe, Address}, _, State = #state{description = Description}) ->
+    _ = hermod_cluster_registry:add({description, Address}, Description),
+    {reply, {ok, Description}, State}.
 
 -spec handle_cast(term(), #state{}) -> result().
 handle_cast({request, Id, #{has_handles := false}, Caller}, State = #state{is_leaving = true}) ->

@@ -62,31 +62,11 @@ find(Name) ->
             {named, Address}
     end.
 
-%% Each node gets a process, because a full connection suspends erpc beyond its timeout.
--spec on_each([address()], atom(), [term()], timeout()) -> [{ok, term()} | noproc | timeout].
+-spec on_each([address()], atom(), [term()], timeout()) -> [hermod_cluster_rpc:result()].
 on_each(Addresses, Function, Arguments, Ms) ->
-    Deadline = hermod_deadline:new(Ms),
-    Start = fun(Address) -> spawn_monitor(fun() -> exit(run(Address, Function, Arguments)) end) end,
-    [await(Process, Deadline) || Process <- lists:map(Start, Addresses)].
-
--spec run(address(), atom(), [term()]) -> {ok, term()} | noproc.
-run(Address, Function, Arguments) ->
-    Name = case Address of {Registered, _} -> Registered; Pid -> Pid end,
-    try
-        {ok, erpc:call(node_of(Address), hermod_pool, Function, [Name | Arguments])}
-    catch
-        _:_ -> noproc
-    end.
-
--spec await({pid(), reference()}, hermod_deadline:deadline()) -> {ok, term()} | noproc | timeout.
-await({Pid, Monitor}, Deadline) ->
-    receive
-        {'DOWN', Monitor, _, _, Result} -> Result
-    after hermod_deadline:time_left(Deadline) ->
-        demonitor(Monitor, [flush]),
-        exit(Pid, kill),
-        timeout
-    end.
+    Requests = [{node_of(Address), hermod_pool, Function, [Address | Arguments]}
+                || Address <- Addresses],
+    hermod_cluster_rpc:call_all(Requests, hermod_deadline:new(Ms)).
 
 -spec node_of(address()) -> node().
 node_of({_, Node}) -> Node;

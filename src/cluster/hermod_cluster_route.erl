@@ -1,12 +1,12 @@
 %% @private
 %% Decides which pools may run a call, and in which order they are asked.
 -module(hermod_cluster_route).
--export([address/1, find/3, owners/2, check_reply/3, clients/1, by_preference/1]).
+-export([address/1, find/2, owners/2, check_reply/3, clients/1, by_preference/1]).
 -export_type([route/0]).
 
 -type route() ::
     {group, Pool :: pid()}            % any pool in the group of this local child
-  | {named, hermod:child()}
+  | {named, Pool :: pid()}
   | {handles, Worker :: pos_integer()}.
 
 -type child() :: hermod_children:child() | hermod_cluster_client:description().
@@ -23,8 +23,8 @@ address(Name) ->
     end.
 
 %% Blocks, set-ups and the handles of local workers keep a call on this node.
--spec find(hermod:child(), child(), [term()]) -> route() | local | {error, hermod:reason()}.
-find(_, Child = #{cluster := true, pool := Pool, bindings := Bindings}, Arguments) ->
+-spec find(child(), [term()]) -> route() | local | {error, hermod:reason()}.
+find(Child = #{cluster := true, pool := Pool, bindings := Bindings}, Arguments) ->
     Owners = owners(Arguments, Child),
     IsPinned = hermod_bindings:find_pin(Bindings) =/= none,
     case {Owners, lists:any(fun is_remote/1, Owners)} of
@@ -33,9 +33,9 @@ find(_, Child = #{cluster := true, pool := Pool, bindings := Bindings}, Argument
         {[Worker], true} when not IsPinned -> {handles, Worker};
         {_, true} -> {error, different_workers}
     end;
-find(Name, Child = #{pool := Pool}, Arguments) ->
+find(Child = #{pool := Pool}, Arguments) ->
     case [{Owner, hermod_cluster_client:of_worker(Owner)} || Owner <- owners(Arguments, Child)] of
-        [] -> {named, Name};
+        [] -> {named, Pool};
         [{Worker, {_, #{pool := Pool}}}] -> {handles, Worker};
         [{_, undefined}] -> {error, stale_handle};
         _ -> {error, different_workers}
@@ -79,11 +79,8 @@ clients({group, Pool}) ->
         undefined ->
             {error, busy}
     end;
-clients({named, Name}) ->
-    case address(Name) of
-        local -> {error, not_started};
-        Address -> [hermod_cluster_client:connect(Address)]
-    end;
+clients({named, Pool}) ->
+    [hermod_cluster_client:connect(Pool)];
 clients({handles, Worker}) ->
     case hermod_cluster_client:of_worker(Worker) of
         {Client, _} -> [Client];

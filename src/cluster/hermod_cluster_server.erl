@@ -40,15 +40,15 @@
 -define(OPTIONS, [{hibernate_after, 100}, {spawn_opt, [{fullsweep_after, 0}]}]).
 
 %% A client calls this with erpc. All versions keep its arguments.
--spec start(Version :: pos_integer(), hermod:child(), Client :: pid()) ->
+-spec start(Version :: pos_integer(), Pool :: pid(), Client :: pid()) ->
           {ok, pid(), description()} | {error, not_started | nif | version}.
-start(Version, Address, Client) ->
-    case Version =:= hermod_cluster_member:version() andalso hermod_children:find(Address) of
+start(Version, Pool, Client) ->
+    case Version =:= hermod_cluster_member:version() andalso hermod_children:find(Pool) of
         false ->
             {error, version};
         #{is_nif := true} ->
             {error, nif};
-        Child = #{pool := Pool, number := Number, options := #{size := Size}} when Size > 0 ->
+        Child = #{number := Number, options := #{size := Size}} when Size > 0 ->
             {ok, Server} = gen_server:start(?MODULE, {Pool, Number, Client}, ?OPTIONS),
             Keys = [pool, name, module, timeout, max_unread, replay, ignore_stale],
             {ok, Server, maps:put(size, Size, maps:with(Keys, Child))};

@@ -36,7 +36,7 @@ HM_DEF(atom, work, (int, id), (int, ms)) {
     int journal = path ? open(path, O_WRONLY | O_APPEND | O_CREAT, 0600) : -1;
     dprintf(journal, "{%d, '%s'}.\n", id, getenv("MACHINE"));
     close(journal);
-    for (; ms > 0 && !hm_is_cancelled(hm_current_call()); ms -= 10)
+    for (; ms > 0 && hm_work_is_wanted(); ms -= 10)
         usleep(10000);
     return getenv("MACHINE");
 }
