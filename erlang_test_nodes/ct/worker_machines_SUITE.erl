@@ -47,7 +47,7 @@ end_per_testcase(_, Config) ->
         _:Reason ->
             end_per_suite(Config),
             init_per_suite(Config),
-            {fail, Reason}
+            case ?config(tc_status, Config) of ok -> {fail, Reason}; _ -> ok end
     end.
 
 is_clean() ->
@@ -83,7 +83,8 @@ any_free_worker(_) ->
         Large = {self(), make_ref(), binary:copy(<<"x">>, 3000000)},
         ?assert(Large =:= call(echo, [Large])),
         ?assertError(badarg, call(load, [text])),
-        ?assertEqual({messages, []}, process_info(self(), messages))
+        ok = call(report, [self()]),
+        ?assertEqual({messages, [progress, done]}, process_info(self(), messages))
     end),
     ?assertNot(lists:keymember(1, 1, journal())).
 
@@ -170,6 +171,9 @@ nested_calls(_) ->
         Nest = fun(Fun) -> fun() -> inside(ocr, Fun) end end,
         ?assertMatch({ok, _}, inside(ocr, Nest(Where))),
         ?assertEqual({error, reentrant}, inside(ocr, Nest(Nest(Where)))),
+        Server = spawn(fun() -> ?EXPECT({_, From, where}, gen_server:reply(From, Where())) end),
+        Indirect = fun() -> gen_server:call(Server, where, ?PATIENCE) end,
+        ?assertEqual({error, reentrant}, inside(ocr, Nest(Nest(Indirect)))),
         Test = self(),
         Together = fun() -> Test ! {inside, self()}, ?EXPECT(go), Where() end,
         Callers = [async(Nest(Together)) || _ <- ?SERVING],
@@ -305,6 +309,12 @@ frozen_caller(_) ->
     ?UNTIL(length(journal()) =:= 151).
 
 cut_off(_) ->
+    on(?JOBS, fun() ->
+        Cut = hermod:callback(fun(_) -> disconnect_node(?A), self() ! called end),
+        ?assertEqual({error, disconnected}, hermod:call({ocr, ?A}, apply, [Cut, 0])),
+        ?assertEqual({messages, [called]}, process_info(self(), messages)),
+        ?UNTIL(net_kernel:connect_node(?A))
+    end),
     lose(?A, fun() -> disconnect_node(?A) end),
     ?AT(?JOBS, ?UNTIL(call({ocr, ?A}, objects, []) =:= 0)),
     ?AT(?WEB, ?UNTIL(net_kernel:connect_node(?A))).
@@ -335,7 +345,7 @@ stopping_node(_) ->
     on(?WEB, fun() ->
         Document = call({ocr, ?A}, load, [4]),
         Stop = async(fun() -> gen_server:stop({ocr, ?A}) end),
-        ?UNTIL(length(os_pids(ocr)) =:= 2),
+        ?UNTIL(hermod:call({ocr, ?A}, where, []) =:= {error, not_started}),
         ?assertEqual([], burst(10) -- [?B, ?C]),
         ?assertEqual(4, call(count, [Document])),
         ok = await(Stop), % the handle is garbage now

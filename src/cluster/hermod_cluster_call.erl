@@ -50,6 +50,7 @@
     refusals = #{} :: #{Client :: pid() => {atom(), hermod_deadline:deadline()}},
     width = 1 :: pos_integer(), % how many nodes to ask
     widen_at = infinity :: hermod_deadline:deadline(),
+    has_called_back = false :: boolean(),
     is_placed = false :: boolean(),
     started_at :: integer() | undefined
 }).
@@ -108,23 +109,27 @@ search(Call = #call{route = Route, request = #{kind := Kind}}) ->
         {Clients, _} -> choose([{status(Client, Call), Client} || Client <- Clients], Call)
     end.
 
--spec status(client(), call()) -> open | absent | blocked | hermod:reason().
+-spec status(client(), call()) -> open | absent | silent | blocked | hermod:reason().
 status(#{pid := Pid, load := Load}, #call{refusals = Refusals}) ->
     Recent = [Reason || #{Pid := {Reason, Until}} <- [Refusals],
                         hermod_deadline:time_left(Until) > 0],
     case Recent of
         [Refusal] -> Refusal;
-        [] -> case hermod_cluster_load:is_silent(Load) of true -> absent; false -> open end
+        [] -> case hermod_cluster_load:is_silent(Load) of true -> silent; false -> open end
     end.
 
 %% A call fails early if all present nodes refuse it. `blocked' alone is another call's problem.
+%% A silent node may come back, but must not delay the refusals of an overload.
 -spec choose([{atom(), client()}], call()) -> outcome().
 choose(Statuses, Call) ->
     Open = [Client || {open, Client} <- Statuses],
     Workers = lists:sum([hermod_cluster_load:workers(Load)
-                         || {Status, #{load := Load}} <- Statuses, Status =/= absent]),
+                         || {Status, #{load := Load}} <- Statuses,
+                            Status =/= absent, Status =/= silent]),
+    IsAnySilent = lists:keymember(silent, 1, Statuses),
     Reasons = [Reason || Open =:= [], Reason <- [busy, reentrant, load_failed],
-                         lists:keymember(Reason, 1, Statuses)],
+                         lists:keymember(Reason, 1, Statuses),
+                         Reason =:= busy orelse not IsAnySilent],
     case Reasons of
         [First | _] -> finish({error, First}, Call);
         [] -> ask_more(Open, Workers, Call)
@@ -251,7 +256,7 @@ follow(Id, Call = #call{alias = Alias}) ->
     receive
         {Alias, Id, Event} -> while_running(Event, Id, Call);
         {{Alias, Id}, _, process, _, {shutdown, stopped}} -> answered({error, stopped}, Id, Call);
-        {{Alias, Id}, _, process, _, noproc} -> % the client had exited before the request
+        {{Alias, Id}, _, process, _, noproc} when not Call#call.has_called_back -> % never sent
             refused(not_started, Id, Call#call{started_at = undefined});
         {{Alias, Id}, _, process, _, _} -> answered({error, disconnected}, Id, Call)
     after time_left(Call) ->
@@ -271,8 +276,8 @@ while_running(blocked, Id, Call) ->
 while_running({item, _, _} = Event, Id, Call) ->
     report(Event, Call),
     follow(Id, Call);
-while_running({question, Event}, Id, Call = #call{child = Child}) ->
-    Reply = report(Event, Call),
+while_running({question, Event}, Id, Before = #call{child = Child}) ->
+    {Reply, Call} = call_back(Event, Id, Before),
     case {time_left(Call), hermod_cluster_route:check_reply(Reply, client(Id, Call), Child)} of
         {0, _} ->
             give_up(timeout, Id, Call);
@@ -282,6 +287,15 @@ while_running({question, Event}, Id, Call = #call{child = Child}) ->
             tell(Id, {reply, Reply}, Call),
             follow(Id, Call)
     end.
+
+%% hermod_deadlock follows a callback's monitors, so the one on the client must not be among them.
+-spec call_back(hermod_call:event(), id(), call()) -> {term(), call()}.
+call_back(Event, Id, Call = #call{alias = Alias, asked = Asked}) ->
+    #{Id := {Client = #{pid := Pid}, Old}} = Asked,
+    demonitor(Old, [flush]),
+    Reply = report(Event, Call),
+    New = monitor(process, Pid, [{tag, {Alias, Id}}]),
+    {Reply, Call#call{asked = Asked#{Id := {Client, New}}, has_called_back = true}}.
 
 -spec give_up(hermod:reason(), id(), call()) -> outcome().
 give_up(Reason, Id, Call) ->

@@ -19,7 +19,7 @@
 -type description() :: #{number := pos_integer(), telemetry := boolean(), atom() => term()}.
 
 %% `owner' waits for the result, or reads the stream. `pid' gets {Alias, Id, Event}.
--type caller() :: #{pid := pid(), alias := reference(), owner := pid(),
+-type caller() :: #{pid := pid(), alias := reference(), owner := pid(), may_pause => true,
                     watch := hermod_stream_watch:watch() | undefined}.
 -type described() :: {ok, description()} | {error, busy | not_started | nif | version}.
 -type id() :: pos_integer().
@@ -32,6 +32,7 @@
     sweeps :: hermod_sweeps:sweeps(),
     holders = ets:new(?MODULE, [private]) :: ets:table(), % {Number, the last process that got it}
     calls = #{} :: #{id() => {Monitor :: reference(), caller()}},
+    waits = none :: hermod_cluster_waits:waits() | none, % the last report, while the timer runs
     is_leaving = false :: boolean(),
     warned = [] :: [{atom(), arity()}]
 }).
@@ -39,6 +40,7 @@
 -type result() :: {noreply, #state{}} | {stop, {shutdown, atom()}, #state{} | client()}.
 
 -define(SMALL_BYTES, 65536). % one fragment of the distribution
+-define(WAITS_MS, 100).
 -define(COLLECT_MS, 1000).
 
 %% Garbage would keep handles and large binaries alive.
@@ -182,6 +184,11 @@ on_caller({Kind, Term} = Message, Id, State = #state{server = Server}) ->
     State.
 
 -spec handle_info(term(), #state{}) -> result().
+handle_info({event, _, {waiting, _}} = Message, State = #state{waits = none}) ->
+    erlang:send_after(?WAITS_MS, self(), report_waits),
+    handle_info(Message, State#state{waits = []});
+handle_info(report_waits, State) ->
+    {noreply, report_waits(State)};
 handle_info({event, Id, Event}, State = #state{client = #{load := Load}}) ->
     case Event of
         {answer, {done, _}} -> hermod_cluster_load:note_free(Load);
@@ -219,6 +226,20 @@ handle_info({'DOWN', _, _, Server, Reason}, State = #state{server = Server}) ->
 handle_info(_, State) ->
     {noreply, State}.
 
+-spec report_waits(#state{}) -> #state{}.
+report_waits(State = #state{calls = Calls, waits = Reported}) ->
+    Callers = [Caller || {_, Caller} <- maps:values(Calls)],
+    Pausing = [Owner || #{owner := Owner, may_pause := true} <- Callers],
+    Waits = hermod_cluster_waits:find(Pausing, [Owner || #{owner := Owner} <- Callers]),
+    _ = Waits =:= Reported orelse send({waits, Waits}, State),
+    case Callers of
+        [_, _ | _] ->
+            erlang:send_after(?WAITS_MS, self(), report_waits),
+            State#state{waits = Waits};
+        _ ->
+            State#state{waits = none}
+    end.
+
 %% An idle process holds the handles that it has dropped, which would delay the pool's stop.
 -spec collect_holders(#state{}) -> ok.
 collect_holders(#state{holders = Holders}) ->
@@ -230,8 +251,15 @@ collect_holders(#state{holders = Holders}) ->
 deliver(Id, Event, State = #state{calls = Calls}) ->
     note_message(State),
     case Calls of
-        #{Id := {_, Caller}} ->
-            Next = case Event of {answer, _} -> forget(Id, State); _ -> State end,
+        #{Id := {Monitor, Caller}} ->
+            Next = case Event of
+                {answer, _} ->
+                    forget(Id, State);
+                _ when element(1, Event) =:= question; element(1, Event) =:= item ->
+                    State#state{calls = Calls#{Id := {Monitor, Caller#{may_pause => true}}}};
+                _ ->
+                    State
+            end,
             notify(Id, Event, Caller),
             Next;
         #{} ->

@@ -41,9 +41,12 @@ scope(Name) ->
 -spec start_link(hermod_options:options()) -> gen_server:start_ret().
 start_link(Options) -> gen_server:start_link(?MODULE, {self(), Options}, []).
 
-%% Returns the pools that take calls, on all connected nodes.
+%% Returns the pools that take calls, on all connected nodes. pg lists a lost node for a moment
+%% longer, and a request would connect it again.
 -spec pools(hermod_options:options()) -> [pid()].
-pools(#{membership := #{scope := Scope}}) -> pg:get_members(Scope, ?GROUP).
+pools(#{membership := #{scope := Scope}}) ->
+    Nodes = nodes([this, visible]),
+    [Pool || Pool <- pg:get_members(Scope, ?GROUP), lists:member(node(Pool), Nodes)].
 
 -spec is_leaving(hermod_options:options()) -> boolean().
 is_leaving(#{membership := #{leaving := Flag}}) -> atomics:get(Flag, 1) =:= 1;

@@ -9,6 +9,7 @@
 
 -type context() :: #{
     id := pos_integer(), server := pid(), client := pid(), watch => hermod_stream_watch:watch(),
+    awaits := fun(() -> [pid()]),
     unanswered := atomics:atomics_ref() % 1 if an offer has expired since the client's last message
 }.
 
@@ -57,7 +58,7 @@ perform(#{kind := replay, function := Function}, Run = #run{child = Child}) ->
 perform(Request = #{call := Call}, Run = #run{context = Context, deadline = Deadline}) ->
     case prepare(first_arguments(Request), Run) of
         {ok, Prepared} ->
-            Changes = maps:merge(Call#{deadline => Deadline}, maps:with([watch], Context)),
+            Changes = maps:merge(Call#{deadline => Deadline}, maps:with([watch, awaits], Context)),
             Observer = fun(Event) -> observe(Event, Prepared, Run) end,
             hermod_call:perform_tentatively(Prepared, Changes, Observer);
         Error ->
@@ -145,6 +146,7 @@ time_left(#run{deadline = Deadline}) -> hermod_deadline:time_left(Deadline).
 %% Later events take the same route, so they stay in order.
 -spec send(hermod_cluster_call:event(), #run{}) -> ok.
 send(Event, Run = #run{context = #{id := Id, client := Client}}) ->
+    hermod_courier:flush(node(Client)), % the function's messages arrive before its result
     IsLocalReference = fun(Term) -> is_reference(Term) andalso node(Term) =:= node() end,
     case get(has_exported) =:= true orelse hermod_terms:any_id(IsLocalReference, Event) of
         true ->

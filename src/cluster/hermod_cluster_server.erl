@@ -28,6 +28,7 @@
     client :: pid(),
     exports :: hermod_cluster_exports:exports(),
     unanswered = atomics:new(1, []) :: atomics:atomics_ref(),
+    waits = hermod_cluster_waits:new() :: ets:table(),
     calls = #{} :: #{id() => #call{}},
     runners = #{} :: #{pid() => id()},
     drain = none :: none | {announced | confirmed, Member :: pid()}
@@ -149,6 +150,9 @@ on_client({call, Id, Message}, State = #state{calls = Calls}) ->
 on_client({release, Released}, State = #state{exports = Exports}) ->
     hermod_cluster_exports:release(Released, Exports),
     State;
+on_client({waits, Waits}, State) ->
+    hermod_cluster_waits:store(Waits, State#state.waits),
+    State;
 on_client(blocked, State = #state{pool = Pool}) ->
     _ = broadcast(blocked, Pool),
     State;
@@ -174,7 +178,9 @@ start_runner(Id, Sent = #{kind := Kind, has_handles := HasHandles}, Child, State
     #state{client = Client, unanswered = Unanswered, calls = Calls, runners = Runners} = State,
     Request = if HasHandles -> from_wire(Sent, State); true -> Sent end,
     Watch = maps:from_list([{watch, hermod_stream_watch:new_relay(Id)} || Kind =:= stream]),
-    Context = Watch#{id => Id, server => self(), client => Client, unanswered => Unanswered},
+    #{call := #{owner := Owner}} = Request,
+    Context = Watch#{id => Id, server => self(), client => Client, unanswered => Unanswered,
+                     awaits => hermod_cluster_waits:reader(Owner, State#state.waits)},
     Runner = spawn_link(hermod_cluster_runner, run, [Request, Child, Context]),
     Call = #call{runner = Runner, status = first_status(Request), has_handles = HasHandles,
                  watch = maps:get(watch, Watch, undefined)},

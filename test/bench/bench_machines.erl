@@ -49,15 +49,16 @@ measure(Nodes, Caller) ->
 
 compare(Name, {Rate, Messages}, {OneRate, OneMessages}, Least) ->
     TooFew = bench_goals:row(["calls, ", Name, " / 1"], Rate / OneRate, [{limit, at_least, Least}]),
-    Growth = Messages / OneMessages,
-    TooFew ++ bench_goals:row(["messages per call, ", Name, " / 1"], Growth, [{limit, at_most, 1.1}]).
+    Title = ["messages per call, ", Name, " / 1"],
+    TooFew ++ bench_goals:row(Title, Messages / OneMessages, [{limit, at_most, 1.1}]).
 
 %% ---- on the calling node
 
 empty() -> {ok, 1} = hermod:call(?MODULE, echo, [1]).
 
 median_us(Call, Count, PauseMs) ->
-    median([begin timer:sleep(PauseMs), element(1, timer:tc(Call)) end || _ <- lists:seq(1, Count)]).
+    Time = fun(_) -> timer:sleep(PauseMs), element(1, timer:tc(Call)) end,
+    median(lists:map(Time, lists:seq(1, Count))).
 
 median(Values) -> lists:nth(length(Values) div 2 + 1, lists:sort(Values)).
 

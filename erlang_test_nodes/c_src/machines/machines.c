@@ -71,7 +71,10 @@ HM_DEF(int, sum, (numbers, input)) {
     return sum;
 }
 
-HM_DEF(void, report, (pid, to)) { hm_sendf(hm_current_call()->self, hm_to_pid(to), "progress"); }
+HM_DEF(void, report, (pid, to)) {
+    hm_sendf(hm_current_call()->self, hm_to_pid(to), "progress");
+    hm_sendf(hm_current_call()->self, hm_to_pid(hm_current_call()->caller), "done");
+}
 
 HM_STREAM(up_to, (int, last)) {
     for (int i = 1; i <= last && HM_YIELD(int, i);)

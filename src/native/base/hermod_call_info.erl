@@ -17,6 +17,7 @@
     watch => hermod_stream_watch:watch(), % only of a stream
     other_workers => non_neg_integer(),   % of other nodes, which also serve the waiting calls
     origin => #{name => atom(), request_id => term()}, % describes an owner on another node
+    awaits => fun(() -> [pid()]),         % the callers for which such an owner waits
     class := hermod_claims:class(),
     timeout := timeout(),
     deadline := hermod_deadline:deadline()

@@ -8,7 +8,7 @@
 -export([run/4, run_uncancelled/4, prepare/5, timeout/1, set_watch/2, perform/2]).
 -export([perform_if_free/2, perform_tentatively/3, stop_waiting/1]).
 -export_type([request/0, event/0]).
--compile({inline, [deadline/1, report/2, timeout/3, give/2, try_start/2, home/1, encode/2,
+-compile({inline, [caller/1, deadline/1, report/2, timeout/3, give/2, try_start/2, home/1, encode/2,
                    is_refused/1, note_value/2, await_connection/3]}). % every call runs these
 
 -record(request, {
@@ -346,14 +346,14 @@ start(Loan = #{route := Route = #{home := Home}}, Request = #request{call = #{id
     report({started, map_get(worker, Route), Id}, Request),
     case hermod_route:is_usable(Route) of
         true ->
-            #request{child = Child = #{protocol := Protocol}, owner = Owner} = Request,
+            #request{child = Child = #{protocol := Protocol}} = Request,
             Protocol:before_call(Child, Loan, deadline(Request)),
             case arguments(Route, Request) of
                 {ok, Encoded} ->
                     give(Route, Request),
                     bind(Route, Request),
                     Request#request.chosen_by =:= setup orelse hermod_route:count_call(Route),
-                    enter(Protocol:request(Id, Owner, Encoded, Home), Loan, Request);
+                    enter(Protocol:request(Id, caller(Request), Encoded, Home), Loan, Request);
                 timeout -> {complete, {error, busy}};
                 closed -> unusable(Route)
             end;
@@ -397,8 +397,13 @@ bind(Route = #{number := Worker},
 bind(_, _) ->
     ok.
 
+%% The process that C sees. Only a local owner can hold handles.
+caller(#request{call = #{origin := _, owner := Remote}}) -> Remote;
+caller(#request{owner = Owner}) -> Owner.
+
 give(#{given := undefined}, _) -> ok;
-give(#{given := Given}, #request{owner = Owner, has_ids = HasIds, arguments = Arguments}) ->
+give(#{given := Given}, Request = #request{has_ids = HasIds, arguments = Arguments}) ->
+    Owner = caller(Request),
     hermod_given:add(hermod_given:keys(if HasIds -> [Owner | Arguments]; true -> Owner end), Given).
 
 %% If this process exits inside an ordinary NIF, other calls wait for that NIF (hermod_order).

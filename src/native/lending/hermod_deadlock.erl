@@ -2,7 +2,7 @@
 %% Finds a waiting call that can never start, because all its workers wait for processes that wait
 %% for such calls. A worker is paused while it waits for a callback, or for a stream's consumer.
 -module(hermod_deadlock).
--export([find/4]).
+-export([find/4, awaited_by/2]).
 
 %% `open' workers take any call, now or soon. A `replaced' one may keep its successor from starting.
 -type roles() :: #{Worker :: pos_integer() => open | replaced | isolated | gone}.
@@ -15,8 +15,8 @@
 find(Waiting, Paused, Roles, Size) ->
     Blocking = lists:filter(fun blocks_its_owner/1, Waiting),
     Awaited = maps:from_list([{Owner, Call} || Call = #{owner := Owner} <- Blocking]),
-    Waits = [{Number, awaited_by(Owner, Awaited, ?MAX_DEPTH)}
-             || #{worker := Number, call := #{owner := Owner}} <- Paused,
+    Waits = [{Number, awaited_by_owner(Call, Awaited)}
+             || #{worker := Number, call := Call = #{owner := Owner}} <- Paused,
                 is_pid(Owner), maps:get(Number, Roles, gone) =/= gone],
     Held = [{Number, Calls} || {Number, Calls} <- Waits, Calls =/= []],
     case lists:append([Calls || {_, Calls} <- stuck(Held, Roles, Size)]) of
@@ -42,6 +42,17 @@ stuck(Held, Roles, Size) ->
         Held -> Held;
         Fewer -> stuck(Fewer, Roles, Size)
     end.
+
+awaited_by_owner(#{owner := Owner, awaits := Awaits}, Awaited)
+        when node(Owner) =/= node(), not is_map_key(Owner, Awaited) ->
+    Pids = Awaits(),
+    Calls = [Call || Pid <- Pids, #{Pid := Call} <- [Awaited]],
+    if length(Calls) =:= length(Pids) -> Calls; true -> [] end;
+awaited_by_owner(#{owner := Owner}, Awaited) ->
+    awaited_by(Owner, Awaited).
+
+-spec awaited_by(pid(), #{pid() => Call}) -> [Call].
+awaited_by(Pid, Awaited) -> awaited_by(Pid, Awaited, ?MAX_DEPTH).
 
 %% Returns the calls for which a process waits, by itself or through a server or a task. The VM does not tell
 %% which monitor belongs to the current request, so all monitors have to lead to a waiting call.

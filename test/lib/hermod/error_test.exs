@@ -24,4 +24,9 @@ defmodule Hermod.ErrorTest do
     assert message(:not_started) =~ "supervisor"
     assert message(:not_started, nil) =~ "nifs: in mix.exs"
   end
+
+  test "the message names the node on which the call failed" do
+    error = %Hermod.Error{name: Ocr, function: :read, arity: 1, reason: :disconnected, node: :b@host}
+    assert Exception.message(error) == "Ocr.read/1 on b@host: the connection to the worker was lost"
+  end
 end
