@@ -11,15 +11,20 @@
 %%    before it deletes the claim. So the index never lacks a free socket.
 %% 3. A key is noted in the caller's row before it is claimed. So the pool can clean up after a
 %%    caller that was killed between any two steps, without a search.
+%%
+%% The pool increases a version after each such change. While the version is the same, an offer
+%% that a caller has checked still stands. So a caller keeps its last loan of each class in its
+%% process dictionary, and its next call reads no table. The entries may be erased at any time.
 -module(hermod_claims).
--export([new/0, claim/2, release/2, release_unused/2, note_caller/1, note_callback/1,
+-export([new/0, claim/2, release/3, release_unused/2, note_caller/1, note_callback/1,
          note_first_handle/1, pass_turn/2]).
 -export([count/1, all/1, find/2, callers/1, inside/1, is_alone/2, is_claimed/2, is_offered/2]).
 -export([find_free/4, in_turn/2]).
 -export([new_loan/3, add/2, remove/2, offer/4, mark/2, unmark/2, lend/3, last_lent/2, take/2,
          forget_caller/2]).
 -export_type([claims/0, claim/0, loan/0, key/0, class/0, queue/0, choice/0]).
--compile({inline, [count/1, has_marks/1, is_marked/2, choice/2, note_key/4, last_socket/2]}).
+-compile({inline, [count/1, has_marks/1, is_marked/2, choice/2, note_key/4, last_socket/2,
+                   version/1, entry/1]}).
 
 -record(claims, {
     pool = self() :: pid(),
@@ -40,10 +45,17 @@
 %% The indexes of the shared array
 -define(TURN, 1).  % the last worker that has created a handle in a call without handles
 -define(MARKS, 2). % how many queues are marked
+-define(VERSION, 3).
 
-%% A call socket, as its borrower sees it. `calls' counts the child's claims when the loan began.
--type loan() :: #{key := key(), socket := socket:socket(), route := hermod_route:route(),
-                  calls := pos_integer()}.
+%% A call socket, as its borrower sees it.
+-type loan() :: #{
+    key := key(),
+    socket := socket:socket(),
+    route := hermod_route:route(),
+    since_us := integer(),
+    calls := pos_integer(),     % how many claims the child had then
+    version := integer() | none % at which its offer stood
+}.
 
 %% A borrowed socket.
 -type claim() :: #{key := key(), worker := pos_integer(), call := hermod_call_info:call(),
@@ -64,22 +76,56 @@ new() ->
             free = ets:new(hermod_free, [public, ordered_set]),
             callers = ets:new(hermod_callers, [public]),
             inside = hermod_inside:new(),
-            shared = atomics:new(2, [])}.
+            shared = atomics:new(3, [])}.
 
 %% ---- for callers
 
 %% Claims an offered socket. In any case, the pool monitors the caller from now on.
 -spec claim(hermod_call_info:call(), claims()) -> {ok, loan()} | none.
-claim(Call = #{worker := Worker, class := Class}, Claims) ->
+claim(Call = #{worker := Worker, class := Class, kind := Kind}, Claims = #claims{pool = Pool}) ->
+    Version = version(Claims),
     try
-        Last = last_socket(Class, Claims),
-        case is_marked([{Worker, Class}], Claims) of
-            true -> none;
-            false -> claim_among(choice(Worker, Claims), Last, Call, Claims)
+        case get(entry(Class)) of
+            {Owner, Pool, Worker, Loan = #{version := Version}}
+                    when Owner =:= self(), Kind =:= call ->
+                claim_again(Loan, Call, Claims);
+            _ ->
+                search(Version, Call, Claims)
         end
     catch
         error:badarg -> none % the pool has exited, or has made no offer yet
     end.
+
+entry(0) -> '$hermod_socket';
+entry(1) -> '$hermod_cpu_socket';
+entry(2) -> '$hermod_io_socket'.
+
+claim_again(Loan = #{key := Key, version := Version}, Call, Claims) ->
+    case insert(Key, Call, Claims) of
+        false ->
+            search(Version, Call, Claims);
+        {SinceUs, Calls} ->
+            case version(Claims) of
+                Version -> {ok, Loan#{since_us := SinceUs, calls := Calls}};
+                Newer -> release_unused(Key, Claims), search(Newer, Call, Claims)
+            end
+    end.
+
+%% A search may note other keys in the caller's row, so the last loan can't be kept (rule 3).
+search(Version, Call = #{worker := Worker, class := Class}, Claims) ->
+    erase(entry(Class)),
+    Last = last_socket(Class, Claims),
+    Choice = not is_marked([{Worker, Class}], Claims) andalso choice(Worker, Claims),
+    case Choice =/= false andalso claim_among(Choice, Last, Call, Claims) of
+        {ok, Found} -> {ok, keep(Found#{version := Version}, Choice, Call, Claims)};
+        _ -> none
+    end.
+
+keep(Loan, [_, _ | _], _, _) ->
+    Loan; % another worker may be the least busy one next time
+keep(Loan, _, #{worker := Worker, class := Class}, #claims{pool = Pool}) ->
+    put(entry(Class), {self(), Pool, Worker, Loan}),
+    Loan.
 
 last_socket(Class, #claims{pool = Pool, callers = Callers}) ->
     case ets:lookup(Callers, self()) of
@@ -120,10 +166,10 @@ try_claim(Key, Noted, Call = #{worker := Worker, class := Class}, Claims) ->
     case IsWanted andalso insert(Key, Call, Claims) of
         false ->
             none;
-        Calls ->
+        {SinceUs, Calls} ->
             case is_marked(Queues, Claims) orelse ets:lookup(Claims#claims.offers, Key) of
                 [{_, Queues, Loan}] ->
-                    {ok, Loan#{calls := Calls}};
+                    {ok, Loan#{since_us := SinceUs, calls := Calls}};
                 _ ->
                     release_unused(Key, Claims),
                     none
@@ -133,30 +179,36 @@ try_claim(Key, Noted, Call = #{worker := Worker, class := Class}, Claims) ->
 note_key(Key, Noted, Class, #claims{callers = Callers}) ->
     Key =:= Noted orelse ets:update_element(Callers, self(), {?LAST(Class), Key}).
 
-%% Returns the number of claims, or false if the socket is already claimed. A lone call saves two
-%% writes by leaving its socket in the index. At most one running call can have done that.
+%% Returns false if the socket is already claimed. A lone call saves two writes by leaving
+%% its socket in the index. At most one running call can have done that.
 insert(Key, Call, Claims = #claims{claims = Table, free = Free}) ->
     NowUs = erlang:monotonic_time(microsecond),
     case ets:insert_new(Table, {Key, Call, NowUs}) andalso count(Claims) of
         false -> false;
-        1 -> 1;
-        Calls -> ets:delete(Free, Key), Calls
+        1 -> {NowUs, 1};
+        Calls -> ets:delete(Free, Key), {NowUs, Calls}
     end.
 
 %% Gives a socket back after a complete call.
--spec release(loan(), claims()) -> ok.
-release(#{key := Key, calls := Calls}, Claims = #claims{claims = Table}) ->
+-spec release(loan(), hermod_call_info:call(), claims()) -> ok.
+release(#{key := Key, since_us := SinceUs, calls := Calls, version := Version}, Call, Claims) ->
     try
         _ = Calls =:= 1 orelse add(Key, Claims),
-        Taken = ets:take(Table, Key),
-        case {is_offered(Key, Claims), Taken} of
-            {true, _} -> ok;
-            {false, [Row]} -> tell_pool({released, to_claim(Row)}, Claims);
-            {false, []} -> tell_pool({free, Key}, Claims)
+        ets:delete(Claims#claims.claims, Key),
+        case still_stands(Key, Version, Claims) of
+            true ->
+                ok;
+            false ->
+                #{worker := Worker, class := Class, function := Function} = Call,
+                tell_pool({released, Key, {Worker, Class}, Function, SinceUs}, Claims)
         end
     catch
         error:badarg -> ok % the pool has exited
     end.
+
+%% A needless report does no harm. After a wait, a mark is most likely that of the caller's queue.
+still_stands(Key, none, Claims) -> not has_marks(Claims) andalso is_offered(Key, Claims);
+still_stands(Key, Version, Claims) -> version(Claims) =:= Version orelse is_offered(Key, Claims).
 
 -spec release_unused(key(), claims()) -> ok.
 release_unused(Key, Claims) ->
@@ -187,7 +239,13 @@ note_first_handle(Claims) -> tell_pool(first_handle, Claims).
 
 %% Workers take turns at creating handles, or else all calls with handles would wait for one worker.
 -spec pass_turn(Worker :: pos_integer(), claims()) -> ok.
-pass_turn(Worker, #claims{shared = Shared}) -> atomics:put(Shared, ?TURN, Worker).
+pass_turn(Worker, Claims = #claims{shared = Shared}) ->
+    atomics:put(Shared, ?TURN, Worker),
+    next_version(Claims).
+
+version(#claims{shared = Shared}) -> atomics:get(Shared, ?VERSION).
+
+next_version(#claims{shared = Shared}) -> atomics:add(Shared, ?VERSION, 1).
 
 tell_pool(Message, #claims{pool = Pool}) ->
     Pool ! {hermod_lending, Message},
@@ -330,7 +388,7 @@ busy_workers(#claims{claims = Table}) ->
 -spec new_loan(socket:socket(), class(), hermod_route:route()) -> loan().
 new_loan(Socket, Class, Route = #{number := Worker}) ->
     Key = {Worker, Class, erlang:unique_integer([positive, monotonic])},
-    #{key => Key, socket => Socket, route => Route, calls => 1}.
+    #{key => Key, socket => Socket, route => Route, since_us => 0, calls => 1, version => none}.
 
 %% Puts a socket into the index.
 -spec add(key(), claims()) -> true.
@@ -338,8 +396,9 @@ add(Key, #claims{free = Free}) -> ets:insert(Free, {Key}).
 
 %% Removes all rows of a socket that is gone. Returns its claim.
 -spec remove(key(), claims()) -> [claim()].
-remove(Key, #claims{offers = Offers, claims = Table, free = Free, inside = Inside}) ->
+remove(Key, Claims = #claims{offers = Offers, claims = Table, free = Free, inside = Inside}) ->
     ets:delete(Offers, Key),
+    next_version(Claims),
     ets:delete(Free, Key),
     Rows = ets:take(Table, Key),
     _ = [hermod_inside:forget(Pid, Key, Inside)
@@ -347,14 +406,16 @@ remove(Key, #claims{offers = Offers, claims = Table, free = Free, inside = Insid
     lists:map(fun to_claim/1, Rows).
 
 -spec offer(choice(), [{key(), [queue()], loan()}], Withdrawn :: [key()], claims()) -> ok.
-offer(Choice, Offered, Withdrawn, #claims{offers = Offers}) ->
+offer(Choice, Offered, Withdrawn, Claims = #claims{offers = Offers}) ->
     ets:insert(Offers, [{any, Choice} | Offered]),
-    lists:foreach(fun(Key) -> ets:delete(Offers, Key) end, Withdrawn).
+    lists:foreach(fun(Key) -> ets:delete(Offers, Key) end, Withdrawn),
+    next_version(Claims).
 
 -spec mark(queue(), claims()) -> ok.
-mark(Queue, #claims{offers = Offers, shared = Shared}) ->
+mark(Queue, Claims = #claims{offers = Offers, shared = Shared}) ->
     ets:insert(Offers, {Queue}),
-    atomics:add(Shared, ?MARKS, 1).
+    atomics:add(Shared, ?MARKS, 1),
+    next_version(Claims).
 
 -spec unmark(queue(), claims()) -> ok.
 unmark(Queue, #claims{offers = Offers, shared = Shared}) ->
@@ -367,7 +428,7 @@ lend(Loan = #{key := Key}, Call = #{caller := Pid}, Claims = #claims{callers = C
     ets:update_element(Callers, Pid, {?LENT, Key}),
     case insert(Key, Call, Claims) of
         false -> false;
-        Calls -> Loan#{calls := Calls}
+        {SinceUs, Calls} -> Loan#{since_us := SinceUs, calls := Calls}
     end.
 
 %% Returns the current claim of the socket that was last lent to this process.

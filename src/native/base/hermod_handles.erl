@@ -152,10 +152,11 @@ note_holder(Pid, #table{entries = Entries}) ->
 
 %% Returns true if the caller or one of the latest holders has just had a full garbage collection, or has exited.
 -spec may_be_collected(table()) -> boolean().
-may_be_collected(Table = #table{entries = Entries}) ->
+may_be_collected(Table) -> count(Table) > 0 andalso look_at_holders(Table).
+
+look_at_holders(#table{entries = Entries}) ->
     Holders = ets:lookup_element(Entries, holders, 2),
-    case count(Table) > 0 andalso lists:flatmap(fun look_at/1, Holders) of
-        false -> false;
+    case lists:flatmap(fun look_at/1, Holders) of
         Holders -> has_collected(process_info(self(), garbage_collection));
         Changed -> ets:insert(Entries, {holders, Changed})
     end.

@@ -4,8 +4,10 @@
 %% is_process_alive/1 would have to ask each caller, and it waits for those that have signals to
 %% handle. Instead, a caller has a row in a table during its call, and fixes that table. The VM
 %% unfixes the table before it reports the caller's exit. So a dead caller is a row without a fixer.
+%%
+%% A caller that starts alone saves the fixing. There is at most one of them, and it is asked.
 -module(hermod_inside).
--export([new/0, enter/2, leave/1, dead/1, find/2, forget/3]).
+-export([new/0, enter/3, leave/2, dead/1, find/2, forget/3]).
 -export_type([inside/0]).
 
 -opaque inside() :: {Rows :: ets:table(), Entries :: atomics:atomics_ref()}.
@@ -15,16 +17,18 @@
 -spec new() -> inside().
 new() -> {ets:new(?MODULE, [public, ordered_set]), atomics:new(1, [])}.
 
--spec enter(hermod_claims:key(), inside()) -> true.
-enter(Key, {Rows, Entries}) ->
+-spec enter(hermod_claims:key(), IsAlone :: boolean(), inside()) -> true.
+enter(Key, true, {Rows, _}) ->
+    ets:insert(Rows, {self(), Key});
+enter(Key, false, {Rows, Entries}) ->
     ets:insert(Rows, {self(), Key}),
     atomics:add(Entries, 1, 1),
     ets:safe_fixtable(Rows, true).
 
--spec leave(inside()) -> true.
-leave({Rows, _}) ->
+-spec leave(IsAlone :: boolean(), inside()) -> true.
+leave(IsAlone, {Rows, _}) ->
     try
-        ets:safe_fixtable(Rows, false),
+        _ = IsAlone orelse ets:safe_fixtable(Rows, false),
         ets:delete(Rows, self())
     catch
         error:badarg -> true % the pool has exited

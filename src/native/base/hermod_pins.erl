@@ -28,9 +28,12 @@ scope(#pins{scope = Scope}) -> Scope.
 %% block, and a block may start the pool.
 -spec find(pins()) -> pin() | none.
 find(Pins) ->
-    case setups(Pins) ++ [{block, Worker} || Worker <- blocks(Pins)] of
-        [] -> none;
-        Found -> lists:last(lists:keysort(2, Found))
+    case {setups(Pins), blocks(Pins)} of
+        {[], []} ->
+            none;
+        {Setups, Blocks} ->
+            Found = Setups ++ [{block, Worker} || Worker <- Blocks],
+            lists:last(lists:keysort(2, Found))
     end.
 
 setups(#pins{setups = Setups}) ->

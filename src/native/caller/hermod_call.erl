@@ -204,7 +204,8 @@ pass_gate(Reason, Request = #request{child = Child, call = #{worker := Worker}})
     hermod_gate:pass(Reason, Worker, deadline(Request), Child).
 
 %% A dependent that stops after a loss may neither wait for the next worker nor use it.
-is_refused(#request{child = #{loss := Loss}, call = #{worker := any}, owner = Owner}) ->
+is_refused(#request{child = #{loss := Loss}, call = #{worker := any}, owner = Owner})
+        when Loss =/= none ->
     hermod_loss:is_stopping(Owner, Loss);
 is_refused(_) ->
     false.
@@ -256,7 +257,7 @@ confirm(Loan = #{route := #{number := Number}},
     #{bindings := Bindings, claims := Claims} = Request#request.child,
     case hermod_bindings:is_draining(Bindings) andalso hermod_bindings:find_worker(Name, Bindings) of
         Bound when is_integer(Bound), Bound =/= Number ->
-            hermod_claims:release(Loan, Claims),
+            hermod_claims:release(Loan, Call, Claims),
             borrow(Request#request{call = Call#{worker := Bound}});
         _ ->
             use(Loan, Request)
@@ -269,7 +270,7 @@ use(Loan = #{key := Key}, Request = #request{is_tentative = true, call = Call}) 
     case report(offer, Request) of
         {accept, Final} ->
             use(Loan, Final#request{call = Call, observer = Request#request.observer});
-        decline -> % release/2 would count this as a very short call
+        decline -> % release/3 would count this as a very short call
             hermod_claims:release_unused(Key, map_get(claims, Request#request.child)),
             {{error, busy}, undefined}
     end;
@@ -278,13 +279,13 @@ use(Loan = #{key := Key, route := Route},
     StartedAt = case Request of #request{started_at = undefined} -> erlang:monotonic_time(); _ -> Request#request.started_at end,
     case is_refused(Request) orelse try_start(Loan, Request) of
         true ->
-            hermod_claims:release(Loan, Claims),
+            hermod_claims:release(Loan, Call, Claims),
             {{error, restarting}, undefined};
         {complete, Answer} ->
-            hermod_claims:release(Loan, Claims),
+            hermod_claims:release(Loan, Call, Claims),
             {Answer, StartedAt};
         not_started ->
-            hermod_claims:release(Loan, Claims),
+            hermod_claims:release(Loan, Call, Claims),
             wait({wait, Call}, Request);
         unsent -> % the worker had exited before the call
             _ = ask_pool({lost, Key}, Request),
@@ -407,17 +408,19 @@ give(#{given := Given}, Request = #request{has_ids = HasIds, arguments = Argumen
     hermod_given:add(hermod_given:keys(if HasIds -> [Owner | Arguments]; true -> Owner end), Given).
 
 %% If this process exits inside an ordinary NIF, other calls wait for that NIF (hermod_order).
-enter(Body, Loan = #{key := Key},
+enter(Body, Loan = #{key := Key, calls := Calls},
       Request = #request{child = #{is_nif := true, claims := Claims}, call = #{class := 0}}) ->
     Inside = hermod_claims:inside(Claims),
-    hermod_inside:enter(Key, Inside),
-    try send(Body, Loan, Request) after hermod_inside:leave(Inside) end;
+    IsAlone = Calls =:= 1,
+    hermod_inside:enter(Key, IsAlone, Inside),
+    try send(Body, Loan, Request) after hermod_inside:leave(IsAlone, Inside) end;
 enter(Body, Loan, Request) ->
     send(Body, Loan, Request).
 
 send(Body, Loan = #{socket := Socket, route := Route}, Request = #request{call = Call}) ->
     #{claims := Claims, max_pollers := MaxPollers, is_concurrent := IsConcurrent} = Request#request.child,
-    MayYield = IsConcurrent orelse hermod_route:had_handles(Route),
+    IsNif = map_get(is_nif, Request#request.child),
+    MayYield = IsConcurrent orelse (IsNif andalso hermod_route:had_handles(Route)),
     Calls = case Request of
         #request{answers = 0} -> map_get(calls, Loan);
         _ -> hermod_claims:count(Claims)

@@ -64,7 +64,8 @@ poll(#{socket := Socket, route := Route}) ->
             <<>>;
         Debt ->
             Bytes = poll_until(Socket, erlang:monotonic_time(microsecond) + ?POLL_US),
-            hermod_route:set_poll_debt(Route, debt(Bytes, Debt)),
+            NewDebt = debt(Bytes, Debt),
+            _ = NewDebt =:= Debt orelse hermod_route:set_poll_debt(Route, NewDebt),
             Bytes
     end.
 

@@ -26,7 +26,7 @@
   | {withdraw, call()}                               % the caller has timed out while it waited
   | {abandon, key(), timeout | caller}
   | {broken, key(), hermod_worker:why()}             % the answer is malformed or forbidden
-  | {released, hermod_claims:claim()}
+  | {released, key(), hermod_claims:queue(), Function :: atom(), SinceUs :: integer()}
   | {free, key()}
   | {caller_exited, pid(), Reason :: term()}
   | {opened, Owner :: pid(), hermod_claims:loan()}
@@ -163,8 +163,8 @@ handle({{wait, Call}, Alias}, Lending = #lending{roster = Roster}) ->
         keep -> join_queue(Call, Alias, Lending);
         Reason -> Alias ! {Alias, {error, Reason}}, Lending
     end;
-handle({released, Claim = #{key := Key}}, Lending) ->
-    handle({free, Key}, note_duration(Claim, Lending));
+handle({released, Key = {Number, _, _}, Queue, Function, Since}, Lending) ->
+    reuse(Key, note_duration(Number, Queue, Function, Since, Lending));
 handle({free, Key}, Lending) ->
     reuse(Key, Lending);
 handle({{yield, Key, Call}, Alias}, Lending = #lending{claims = Claims}) ->
@@ -252,11 +252,17 @@ take_from(Pid, Key, Why, Lending = #lending{claims = Claims}) ->
     end.
 
 note_duration(#{worker := Number, call := Call, since_us := Since}, Lending) ->
+    #{worker := Target, class := Class, function := Function} = Call,
+    note_duration(Number, {Target, Class}, Function, Since, Lending).
+
+note_duration(Number, Queue, Function, Since, Lending) ->
     #lending{roster = Roster, waiting = Waiting} = Lending,
     Us = erlang:monotonic_time(microsecond) - Since,
     case hermod_roster:is_member(Number, Roster) of
-        true -> Lending#lending{waiting = hermod_waiting:note_duration(Call, Us, Waiting)};
-        false -> Lending
+        true ->
+            Lending#lending{waiting = hermod_waiting:note_duration(Queue, Function, Us, Waiting)};
+        false ->
+            Lending
     end.
 
 note_opened(#{status := opening, worker := Number}, Lending = #lending{sockets = Sockets}) ->

@@ -5,8 +5,9 @@
 %% hermod_queue decides which calls get `busy', and this module tells their callers.
 %% A queue is marked in hermod_claims while it has calls, so that no new call overtakes them.
 -module(hermod_waiting).
--export([new/3, count/1, count/2, calls/1, oldest/2, add/3, remove/2, take/2, note_duration/3, refuse/3, forget_worker/2]).
+-export([new/3, count/1, count/2, calls/1, oldest/2, add/3, remove/2, take/2, note_duration/4, refuse/3, forget_worker/2]).
 -export_type([waiting/0, target/0]).
+-compile({inline, [target/1, queue/2, store/3, forget/2, older/2]}). % each waiting call runs these
 
 -type target() :: hermod_claims:queue().
 
@@ -52,9 +53,9 @@ older(_, Best) -> Best.
 
 -spec add(hermod_call_info:call(), ReplyTo :: reference(), waiting()) -> waiting().
 add(Call = #{caller := Caller}, Alias, Waiting = #waiting{callers = Callers}) ->
-    Queue = queue(Call, Waiting),
+    Queue = queue(target(Call), Waiting),
     case hermod_queue:has_time(Call, Queue) of
-        true -> store(Call, hermod_queue:add({Call, Alias}, Queue), Waiting#waiting{callers = Callers#{Caller => Call}});
+        true -> grown(target(Call), hermod_queue:add({Call, Alias}, Queue), Waiting#waiting{callers = Callers#{Caller => Call}});
         false -> fail({Call, Alias}, busy, Waiting)
     end.
 
@@ -63,8 +64,8 @@ add(Call = #{caller := Caller}, Alias, Waiting = #waiting{callers = Callers}) ->
 remove(Caller, Waiting = #waiting{callers = Callers}) ->
     case Callers of
         #{Caller := Call} ->
-            {_, Queue} = hermod_queue:remove(map_get(position, Call), queue(Call, Waiting)),
-            {Call, store(Call, Queue, forget(Call, Waiting))};
+            {_, Queue} = hermod_queue:remove(map_get(position, Call), queue(target(Call), Waiting)),
+            {Call, shrunk(target(Call), Queue, forget(Call, Waiting))};
         #{} ->
             {none, Waiting}
     end.
@@ -73,16 +74,21 @@ remove(Caller, Waiting = #waiting{callers = Callers}) ->
 -spec take(hermod_call_info:call(), waiting()) ->
           {{ok, ReplyTo :: reference()} | too_late, waiting()}.
 take(Call, Waiting) ->
-    {Verdict, Entry = {_, Alias}, Queue} = hermod_queue:take(queue(Call, Waiting)),
+    {Verdict, Entry = {_, Alias}, Queue} = hermod_queue:take(queue(target(Call), Waiting)),
     case Verdict =:= ok andalso is_process_alive(map_get(caller, Call)) of
-        true -> {{ok, Alias}, store(Call, Queue, forget(Call, Waiting))};
-        false -> {too_late, fail(Entry, busy, store(Call, Queue, Waiting))}
+        true -> {{ok, Alias}, shrunk(target(Call), Queue, forget(Call, Waiting))};
+        false -> {too_late, fail(Entry, busy, shrunk(target(Call), Queue, Waiting))}
     end.
 
--spec note_duration(hermod_call_info:call(), Us :: integer(), waiting()) -> waiting().
-note_duration(Call = #{function := Function}, Us, Waiting) ->
-    {TooLate, Queue} = hermod_queue:finished(Function, Us, queue(Call, Waiting)),
-    lists:foldl(fun(Entry, W) -> fail(Entry, busy, W) end, store(Call, Queue, Waiting), TooLate).
+-spec note_duration(target(), Function :: atom(), Us :: integer(), waiting()) -> waiting().
+note_duration(Target, Function, Us, Waiting) ->
+    case hermod_queue:finished(Function, Us, queue(Target, Waiting)) of
+        {[], Queue} ->
+            store(Target, Queue, Waiting);
+        {TooLate, Queue} ->
+            Fail = fun(Entry, Before) -> fail(Entry, busy, Before) end,
+            lists:foldl(Fail, shrunk(Target, Queue, Waiting), TooLate)
+    end.
 
 %% Fails each call for this worker for which the fun returns a reason.
 -spec refuse(Worker :: pos_integer() | any,
@@ -101,21 +107,24 @@ refuse(Worker, Judge, Waiting = #waiting{queues = Queues}) ->
 forget_worker(Worker, Waiting = #waiting{queues = Queues}) ->
     Waiting#waiting{queues = maps:filter(fun({Target, _}, _) -> Target =/= Worker end, Queues)}.
 
-queue(#{worker := Worker, class := Class},
-      #waiting{queues = Queues, size = Size, capacity = Capacity}) ->
+target(#{worker := Worker, class := Class}) -> {Worker, Class}.
+
+queue({Worker, Class}, #waiting{queues = Queues, size = Size, capacity = Capacity}) ->
     case Queues of
         #{{Worker, Class} := Queue} -> Queue;
         #{} when Worker =:= any -> hermod_queue:new(Size * map_get(Class, Capacity));
         #{} -> hermod_queue:new(map_get(Class, Capacity))
     end.
 
-store(#{worker := Worker, class := Class}, Queue, Waiting = #waiting{queues = Queues}) ->
-    Target = {Worker, Class},
-    case {count(Target, Waiting) > 0, hermod_queue:size(Queue) > 0} of
-        {false, true} -> hermod_claims:mark(Target, Waiting#waiting.claims);
-        {true, false} -> hermod_claims:unmark(Target, Waiting#waiting.claims);
-        _ -> ok
-    end,
+grown(Target, Queue, Waiting = #waiting{claims = Claims}) ->
+    _ = hermod_queue:size(Queue) =:= 1 andalso hermod_claims:mark(Target, Claims),
+    store(Target, Queue, Waiting).
+
+shrunk(Target, Queue, Waiting = #waiting{claims = Claims}) ->
+    _ = hermod_queue:size(Queue) =:= 0 andalso hermod_claims:unmark(Target, Claims),
+    store(Target, Queue, Waiting).
+
+store(Target, Queue, Waiting = #waiting{queues = Queues}) ->
     Waiting#waiting{queues = Queues#{Target => Queue}}.
 
 forget(#{caller := Caller}, Waiting = #waiting{callers = Callers}) ->
