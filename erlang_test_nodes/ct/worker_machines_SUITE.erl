@@ -20,7 +20,7 @@ all() ->
         hermod -> [refusals, any_free_worker, local_worker_first, handles, killed_callers, streams,
                    callbacks, nested_calls, cancelling, crash_report, named_children, overload,
                    changed_signature, frozen_server, frozen_caller, cut_off, stopping_node,
-                   killed_node, rolling_replacement];
+                   killed_child, other_options, killed_node, rolling_replacement];
         beam -> []
     end.
 
@@ -271,7 +271,34 @@ changed_signature(_) ->
     ?assertEqual([[1], [<<"two">>]], [on(Node, Versions) || Node <- ?CALLING]),
     [Deploy(Node, "machines.so") || Node <- [?JOBS, ?A]].
 
+%% A node without workers needs no library, although it shares the options of the others.
+other_options(_) ->
+    Shared = [{name, other}, {max_calls, 1}, {fork, true}, {ignore_stale, [count]},
+              {after_start, {?MODULE, call, [other, set, [9]]}}],
+    ?AT(?WEB, start_child([{load, "missing.so"} | Shared])),
+    [?AT(Node, start_child([{drain, 0} | Shared])) || Node <- [?A, ?B]],
+    [?assertEqual(9, ?AT(Node, call(other, get, []))) || Node <- [?WEB, ?WEB, ?WEB, ?A]],
+    ?assertEqual(ok, ?AT(?WEB, call(other, count, [call(other, load, [1])]))),
+    ?assertMatch(#{programs := []}, ?AT(?JOBS, hermod:info({other, ?WEB}))),
+    [ok = ?AT(Node, gen_server:stop(other)) || Node <- [?WEB, ?A, ?B]].
+
 %% ---- failures
+
+%% A child that has lost its pg scope exits, so its supervisor can start it again.
+killed_child(_) ->
+    Scope = fun() -> hd([Name || Name <- registered(), is_scope(atom_to_list(Name))]) end,
+    lists:foreach(fun(Victim) ->
+        on(?A, fun() ->
+            Monitor = monitor(process, ocr),
+            exit(whereis(Victim()), kill),
+            ?EXPECT({'DOWN', Monitor, _, _, killed}),
+            start_child([])
+        end),
+        await_cluster(),
+        ?AT(?WEB, ?UNTIL(lists:member(?A, burst(6))))
+    end, [fun() -> ocr end, Scope]).
+
+is_scope(Name) -> lists:prefix("hermod_cluster ocr", Name).
 
 %% The callback freezes the node, and its large reply then fills the connection.
 frozen_server(_) ->

@@ -5,7 +5,7 @@
 
 -define(WORKERS, 2). % of each serving node
 -define(SLEEP_MS, 100).
--define(CALLS_PER_WORKER, 20).
+-define(CALLS_PER_WORKER, 40).
 -define(EMPTY_CALLS, 500).
 -define(SPACED_CALLS, 40).
 -define(PAUSE_MS, 10). % long enough for the next call to need an offer
