@@ -122,8 +122,11 @@ close(Name, Handle, Given) ->
           {ok, child(), timeout()} | {error, hermod:reason()}.
 find(Name, Given) ->
     case hermod_children:find(Name) of
-        Child = #{cluster := true} -> {ok, Child, timeout(Given, Child)};
-        _ -> find_remote(hermod_cluster_route:address(Name), Name, Given)
+        Child = #{cluster := true} ->
+            {ok, Child, timeout(Given, Child)};
+        _ ->
+            _ = hermod_crash:take(not_started), % forgets the node of an earlier call
+            find_remote(hermod_cluster_route:address(Name), Name, Given)
     end.
 
 -spec find_remote(hermod_cluster_client:address() | local, hermod:child(), timeout() | default) ->
