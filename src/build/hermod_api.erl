@@ -1,7 +1,7 @@
 %% @private
 %% What the generated Elixir and Erlang modules have in common: their functions, and the names of their types and variables.
 -module(hermod_api).
--export([functions/3, result/2, written/1, atoms/1, type_names/2, variables/1, struct_module/1, snake_case/1]).
+-export([functions/3, result/2, written/1, atoms/1, type_names/2, variables/1, struct_module/1]).
 -export_type([form/0]).
 
 %% How a generated function's arguments differ from the native function's. `plain' has the same ones, `short' omits a
@@ -78,19 +78,10 @@ distinct(Names, Suffix, IsBad) ->
             false -> {binary_to_atom(Word), [Word | Used]}
         end
     end,
-    element(1, lists:mapfoldl(Free, ?RESERVED, lists:map(fun snake_case/1, Names))).
+    element(1, lists:mapfoldl(Free, ?RESERVED, lists:map(fun hermod_parameters:snake_case/1, Names))).
 
 %% Returns the value of __struct__, as hm_put_struct writes it.
 -spec struct_module(binary()) -> module().
 struct_module(Module = <<"Elixir.", _/binary>>) -> binary_to_atom(Module);
 struct_module(Module = <<First, _/binary>>) when First >= $A, First =< $Z -> binary_to_atom(<<"Elixir.", Module/binary>>);
 struct_module(Module) -> binary_to_atom(Module).
-
-%% Converts geo::HTTPPoint to geo_http_point. The result always begins with a letter.
--spec snake_case(binary()) -> binary().
-snake_case(Name) ->
-    Parted = re:replace(Name, "(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", "_", [global, {return, binary}]),
-    case string:lowercase(string:trim(re:replace(Parted, "[^A-Za-z0-9]+", "_", [global, {return, binary}]), both, "_")) of
-        Word = <<First, _/binary>> when First >= $a -> iolist_to_binary(Word);
-        Other -> iolist_to_binary(["value", Other])
-    end.

@@ -1,7 +1,7 @@
 %% @private
 %% Finds the names of a C++ function's parameters in its source file, because C++ has no reflection for them.
 -module(hermod_parameters).
--export([name/4, find/3]).
+-export([name/4, find/3, snake_case/1]).
 
 -define(TOKEN, <<"//[^\\n]*|/\\*.*?\\*/|^[ \\t]*#(?:\\\\\\n|[^\\n])*+|\\b(?:u8|[uUL])?R\"([^( ]*)\\(.*?\\)\\1\"|\"(?:\\\\.|[^\"\\\\\\n])*+\""
                  "|'(?:\\\\.|[^'\\\\\\n])*+'|[0-9][\\w.']*|[\\w\\x80-\\xff]+|::|->|\\S">>).
@@ -23,7 +23,7 @@ name(Parameters, Function, File, Line) ->
          _ -> {Word, Type}
      end || {Position, {{Name, Type}, Word}} <- lists:enumerate(lists:zip(Known, All))].
 
-type_word({named, Name}) -> hermod_api:snake_case(lists:last(binary:split(Name, <<"::">>, [global])));
+type_word({named, Name}) -> snake_case(lists:last(binary:split(Name, <<"::">>, [global])));
 type_word({optional, Type}) -> type_word(Type);
 type_word({list_or_binary, _}) -> <<"bytes">>;
 type_word({range, _, _}) -> <<"integer">>;
@@ -114,3 +114,12 @@ parameter_name(_) ->
     <<>>.
 
 is_word(Token) -> re:run(Token, "^[A-Za-z_]\\w*$", [{capture, none}]) =:= match andalso is_binary(unicode:characters_to_binary(Token)).
+
+%% Converts geo::HTTPPoint to geo_http_point. The result always begins with a letter.
+-spec snake_case(binary()) -> binary().
+snake_case(Name) ->
+    Parted = re:replace(Name, "(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", "_", [global, {return, binary}]),
+    case string:lowercase(string:trim(re:replace(Parted, "[^A-Za-z0-9]+", "_", [global, {return, binary}]), both, "_")) of
+        Word = <<First, _/binary>> when First >= $a -> iolist_to_binary(Word);
+        Other -> iolist_to_binary(["value", Other])
+    end.
