@@ -12,7 +12,7 @@ all() ->
                    classes_share_a_socket, killed_callers_lose_no_socket,
                    nobody_overtakes_a_waiting_call, a_first_resource_adds_sockets,
                    an_exit_in_a_callback_frees_both_workers, the_cost_does_not_grow,
-                   exqlite_runs_ten_calls];
+                   exqlite_runs_ten_calls, the_pool_finds_an_unreported_socket];
         beam -> []
     end.
 
@@ -70,6 +70,23 @@ nobody_overtakes_a_waiting_call(_) ->
     ok = sys:resume(Pool),
     lists:foreach(fun await/1, [First, Second]),
     ?assertEqual([older, newer], [next(), next()]).
+
+%% The socket becomes free before the queue has its mark, so its caller reports nothing.
+the_pool_finds_an_unreported_socket(_) ->
+    Pool = start_callbacks(1),
+    Test = self(),
+    Pause = fun() -> Test ! paused, receive go -> ok end end,
+    First = {Holder, _} = spawn_monitor(fun() -> in_callback(Pause), Pause() end),
+    ?assertEqual(paused, next()),
+    ok = sys:suspend(Pool),
+    Second = spawn_monitor(fun() -> in_callback(fun() -> ok end) end),
+    eventually(fun() -> element(2, process_info(Pool, message_queue_len)) >= 2 end),
+    Holder ! go,
+    ?assertEqual(paused, next()),
+    ok = sys:resume(Pool),
+    await(Second),
+    Holder ! go,
+    await(First).
 
 a_first_resource_adds_sockets(_) ->
     load([{size, 1}]),
