@@ -55,23 +55,27 @@ beam_file(Build, Folder, Module) -> filename:join([Build, Folder, "ebin", atom_t
 %% ---- from names to modules
 
 %% A name means the application of that name if there is one, and otherwise a module. A module's own entry overrides its application's.
+%% An application's entry overrides its wrapper's.
 -spec resolve([{Name :: atom(), Options :: list()}], project()) -> {[listed()], Problems :: [{Name :: atom(), unicode:chardata()}]}.
 resolve(Entries, Project = #{apps := Apps}) ->
     {OfApps, OfModules} = lists:partition(fun({Name, _}) -> lists:keymember(Name, 1, Apps) end, Entries),
-    Results = [{Name, Options, find(Name, Project)} || {Name, Options} <- OfModules ++ OfApps],
-    {lists:ukeysort(1, [{Module, Folder, Options} || {_, Options, {ok, Folder, Modules}} <- Results, Module <- Modules]),
+    IsWrapper = fun({Name, _}) -> hermod_packages:parts(Name) =/= [Name] end,
+    {OfWrappers, OfOthers} = lists:partition(IsWrapper, OfApps),
+    Ordered = OfModules ++ OfOthers ++ OfWrappers,
+    Results = [{Name, Options, find(Name, Project)} || {Name, Options} <- Ordered],
+    {lists:ukeysort(1, [{Module, Folder, Options} || {_, Options, {ok, Found}} <- Results, {Module, Folder} <- Found]),
      [{Name, Problem} || {Name, _, {error, Problem}} <- Results]}.
 
-find(Name, #{build := Build, apps := Apps}) ->
+find(Name, Project = #{build := Build, apps := Apps}) ->
     case {lists:keyfind(Name, 1, Apps), [Folder || {_, Folder} <- Apps, filelib:is_regular(beam_file(Build, Folder, Name))]} of
-        {{_, Folder}, _} ->
-            case nif_modules(Build, Folder) of
+        {{_, _}, _} ->
+            case package_modules(Name, Project) of
                 [] -> {error, "has no module that loads a NIF"};
-                Modules -> {ok, Folder, Modules}
+                Found -> {ok, Found}
             end;
         {false, [Folder | _]} ->
             case loads_nif(beam_file(Build, Folder, Name)) of
-                true -> {ok, Folder, [Name]};
+                true -> {ok, [{Name, Folder}]};
                 false -> {error, "does not call erlang:load_nif/2 directly"}
             end;
         {false, []} ->
@@ -80,6 +84,12 @@ find(Name, #{build := Build, apps := Apps}) ->
                 false -> {error, "is not a module or an application of this project or its dependencies"}
             end
     end.
+
+-spec package_modules(atom(), project()) -> [{module(), Folder :: file:filename_all()}].
+package_modules(Package, #{build := Build, apps := Apps}) ->
+    [{Module, Folder} || App <- hermod_packages:parts(Package),
+                         {_, Folder} <- [lists:keyfind(App, 1, Apps)],
+                         Module <- nif_modules(Build, Folder)].
 
 is_installed(Name) ->
     lists:member(Name, erlang:pre_loaded()) orelse

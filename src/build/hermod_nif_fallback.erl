@@ -9,9 +9,11 @@
 -spec names(entries(), hermod_nif_build:project()) -> [atom()].
 names(Entries, Project) ->
     Listed = proplists:get_keys(Entries),
+    IsListed = fun(Name) -> lists:member(Name, Listed) end,
     lists:usort(Listed ++ [Name || {App, Modules} <- hermod_nif_build:candidates(Project), Module <- Modules,
-                                   lists:member(App, Listed) orelse lists:member(Module, Listed),
-                                   Name <- [App, Module]]).
+                                   Names <- [[App, Module | hermod_packages:wrappers(App)]],
+                                   lists:any(IsListed, Names),
+                                   Name <- Names]).
 
 %% Any value of `sandbox' that is not plainly false or optional counts as required.
 -spec requires_sandbox(Options :: term()) -> boolean().

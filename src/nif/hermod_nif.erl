@@ -18,7 +18,7 @@
 -spec children(hermod:child()) -> [module()].
 children(Name) when is_atom(Name) ->
     Loaded = [Module || {Module, _, _} <- hermod_nif_libraries:listings(),
-                        hermod_nif_config:package(Module) =:= [Name]],
+                        lists:member(Name, hermod_nif_config:package_names(Module))],
     [Module || Module <- lists:usort(Loaded ++ hermod_nif_package:modules(Name)),
                code:ensure_loaded(Module) =:= {module, Module}];
 children(_) ->

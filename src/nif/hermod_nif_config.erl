@@ -1,7 +1,7 @@
 %% @private
 %% Reads the options of a NIF library from the `nifs' list and the application's configuration, and warns of configuration that has no effect.
 -module(hermod_nif_config).
--export([options/1, package_dependents/2, given/1, package/1, warn/1]).
+-export([options/1, package_dependents/2, given/1, package_names/1, warn/1]).
 
 %% A package may use these names for settings of its own.
 -define(COMMON_KEYS, [size, timeout, env, transport]).
@@ -36,7 +36,13 @@ given({Module, App, Listed}) ->
     maps:to_list(Given).
 
 %% In the configuration, as in the `nifs' list, a package's application name applies to all its modules.
-keys(Module) -> package(Module) ++ [Module].
+keys(Module) -> package_names(Module) ++ [Module].
+
+%% Returns the applications whose names stand for the module. Its own application comes last.
+-spec package_names(module()) -> [App :: atom()].
+package_names(Module) ->
+    Own = package(Module),
+    lists:flatmap(fun hermod_packages:wrappers/1, Own) ++ Own.
 
 %% The search reads the module lists of all applications, so its result is kept.
 -spec package(module()) -> [App :: atom()].
@@ -81,7 +87,7 @@ unknown(Module, App) ->
 
 %% Finds options under the wrong application, under a shorter name such as Bcrypt for Bcrypt.Base, and among the package's own settings.
 misplaced(Module, App) ->
-    Dependency = package(Module) -- [App],
+    Dependency = package_names(Module) -- [App],
     Others = [Other || {Other, _, _} <- application:loaded_applications(), Other =/= App],
     Places = [{Other, Key} || Other <- Others, Key <- keys(Module)] ++ [{App, Key} || Dependency =/= [], Key <- namespaces(Module, App)],
     Found = [{[show(Owner), ", ", show(Key)], Owner, hermod_options:configured(Owner, Key)} || {Owner, Key} <- Places]

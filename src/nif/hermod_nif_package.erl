@@ -4,7 +4,10 @@
 -export([modules/1, siblings/1, possible_nifs/1]).
 
 -spec modules(App :: atom()) -> [module()].
-modules(App) ->
+modules(App) -> lists:flatmap(fun own_modules/1, hermod_packages:parts(App)).
+
+-spec own_modules(App :: atom()) -> [module()].
+own_modules(App) ->
     case code:lib_dir(App) of
         {error, _} -> [];
         Folder -> matching(fun hermod_nif_patch:is_patched/1, filename:join(Folder, "ebin"))

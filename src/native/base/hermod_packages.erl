@@ -4,12 +4,22 @@
 %% It is a module because a booting release needs it before it can read files.
 -module(hermod_packages).
 -export([defaults/1, dependent_modules/1, plugins/1, small_calls/1, problems/3, all/0]).
+-export([parts/1, wrappers/1]).
 -export_type([fact/0, setting/0]).
+
+%% Each pair is a package that users know, and the package that has its NIF library.
+%% image and vix are no pair: applications keep a `size' of their own under the key `image'.
+-define(WRAPPERS, [{mdex, mdex_native}]).
+
+%% The bounds of a stateless package's default size. A second worker serves while one restarts.
+-define(MIN_WORKERS, 2).
+-define(MAX_WORKERS, 8).
 
 -type setting() :: {config, App :: atom(), Key :: atom()} | {env, string()}.
 -type fact() :: {default, {atom(), term()}}
               | {default_unless, [setting()], {atom(), term()}}     % applies if none of the settings exists
               | {default_with, App :: atom(), {atom(), term()}}     % applies if App is loaded
+              | stateless % has no resources, and no state except caches and replayed settings
               | {small_calls, AtOnce :: pos_integer()}
               | {plugins, Pattern :: string()}
               | {problem, string()}
@@ -23,7 +33,21 @@ defaults(Module) -> lists:flatmap(fun default/1, facts(Module)).
 default({default, Option}) -> [Option];
 default({default_unless, Settings, Option}) -> [Option || not lists:any(fun exists/1, Settings)];
 default({default_with, App, Option}) -> [Option || application:get_key(App, vsn) =/= undefined];
+default(stateless) -> [{size, stateless_size()}];
 default(_) -> [].
+
+-spec stateless_size() -> pos_integer().
+stateless_size() ->
+    Schedulers = erlang:system_info(schedulers_online),
+    max(?MIN_WORKERS, min(Schedulers, ?MAX_WORKERS)).
+
+%% Returns the applications whose NIF modules a package's name stands for.
+-spec parts(App :: atom()) -> [atom(), ...].
+parts(App) -> [App | proplists:get_all_values(App, ?WRAPPERS)].
+
+%% Returns the other packages whose names stand for this application's NIF modules.
+-spec wrappers(App :: atom()) -> [atom()].
+wrappers(App) -> [Wrapper || {Wrapper, Part} <- ?WRAPPERS, Part =:= App].
 
 %% Returns the modules whose processes keep the package's resources.
 -spec dependent_modules(module()) -> [module()].
@@ -75,6 +99,14 @@ all() ->
           [{default, {replay, [set_log_hook]}},
            {small_calls, 10}, % the default size of Ecto's pool
            {default, {dependents, [{module, 'Elixir.DBConnection.Connection'}]}}],
+      'Elixir.MDEx.Native' => [stateless], % up to mdex 0.12
+      'Elixir.MDExNative.Native' => [stateless, {default, {replay, [configure_lumis_store]}}],
+      'Elixir.Lumis.Native' => [stateless, {default, {replay, [configure_store]}}],
+      'Elixir.Autumn.Native' => [stateless],
+      'Elixir.Html5ever.Native' => [stateless],
+      'Elixir.Mjml.Native' => [stateless],
+      'Elixir.Resvg.Native' => [stateless],
+      'Elixir.Typst.NIF' => [stateless],
       mqtree =>
           [{default_with, ejabberd, {dependents, [ejabberd]}}],
       'Elixir.Pythonx.NIF' =>
@@ -91,8 +123,9 @@ all() ->
       'Elixir.Adbc.Nif' =>
           [{default, {dependents, [{module, 'Elixir.Adbc.Database'},
                                    {module, 'Elixir.Adbc.Connection'}]}},
-           {problem, "in a worker, query_pointer returns an address that is invalid in the VM, "
-                     "so Explorer.DataFrame.from_query can crash the VM"}],
+           {problem_with, explorer,
+            "in a worker, query_pointer returns an address that is invalid in the VM, "
+            "so Explorer.DataFrame.from_query can crash the VM"}],
       'Elixir.Explorer.PolarsBackend.Native' =>
           [{problem_with, adbc, "from_query fails in a worker, because it takes an address from adbc's library"}],
       'Elixir.EXLA.NIF' =>

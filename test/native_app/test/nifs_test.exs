@@ -278,6 +278,68 @@ defmodule MyApp.NifsTest do
     assert :hermod_packages.defaults(Pythonx.NIF) == [dependents: [:pythonx]]
   end
 
+  test ":mdex stands for the package that has its NIF" do
+    with_project(fn app ->
+      native = [mdex_native: [path: "../mdex_native"]]
+      write("vendor/mdex/mix.exs", mix_file(:mdex, app: :mdex, deps: native))
+      write("vendor/mdex_native/mix.exs", mix_file(:mdex_native, app: :mdex_native))
+      elixir_nif("vendor/mdex_native", :mdex_native, MDExNative.Native)
+      project(app, [mdex: [env: [{"FROM", "list"}]]], deps: [mdex: [path: "vendor/mdex"]])
+
+      write("config/config.exs", """
+      import Config
+      config :#{app}, :mdex, size: 9
+      config :mdex, sandbox: true
+      """)
+
+      output =
+        run("""
+        {:ok, _} = Application.ensure_all_started(:hermod)
+        shared = for worker <- Hermod.info(:mdex).programs, do: worker.os_pid
+        9 = length(shared)
+        :worker = place.(MDExNative.Native, :mdex_native)
+        true = File.read!("/proc/\#{MDExNative.Native.os_pid()}/environ") =~ "FROM=list"
+        false = Hermod.isolate(:mdex, &MDExNative.Native.os_pid/0) in shared
+        :ok = Hermod.restart(:mdex)
+        false = MDExNative.Native.os_pid() in shared
+
+        project = Hermod.Compiler.Nifs.project()
+        {[{_, _, [size: 2]}], []} = :hermod_nif_build.resolve([mdex: [], mdex_native: [size: 2]], project)
+        names = [MDExNative.Native, :mdex, :mdex_native]
+        for name <- names, do: ^names = :hermod_nif_fallback.names([{name, []}], project)
+        Logger.flush()
+        """)
+
+      assert output =~ ~s(sandbox in "config :mdex" has no effect)
+    end)
+  end
+
+  test "an mdex with its own NIF gets a worker for each scheduler, from 2 to 8" do
+    with_project(fn app ->
+      write("vendor/mdex/mix.exs", mix_file(:mdex, app: :mdex))
+      elixir_nif("vendor/mdex", :mdex, MDEx.Native)
+      project(app, [:mdex], deps: [mdex: [path: "vendor/mdex"]])
+
+      run(
+        """
+        :worker = place.(MDEx.Native, :mdex)
+        [_, _, _] = Hermod.info(:mdex).programs
+
+        for {schedulers, size} <- [{1, 2}, {9, 8}] do
+          :erlang.system_flag(:schedulers_online, schedulers)
+          [size: ^size] = :hermod_packages.defaults(MDEx.Native)
+        end
+        """,
+        "elixir --erl '+S 9:3' -S mix run"
+      )
+    end)
+  end
+
+  test "adbc gets a warning only in a project with Explorer" do
+    assert :hermod_packages.problems(Adbc.Nif, [], [:adbc]) == []
+    assert [_] = :hermod_packages.problems(Adbc.Nif, [], [:adbc, :explorer])
+  end
+
   test "the log warns of a harmful option that only the configuration has" do
     on_exit(fn -> Application.delete_env(:shop, Pythonx.NIF) end)
     Application.put_env(:shop, Pythonx.NIF, size: 2)
