@@ -16,7 +16,7 @@
 
 #include "base/platform.h"
 
-enum { FRAMES = 32, STACK_BYTES = 64 * 1024, REPORTER_SECONDS = 10 };
+enum { FRAMES = 32, STACK_BYTES = 64 * 1024, REPORTER_SECONDS = 10, NEAR_STACK_BYTES = 2048 };
 
 static const int fatal[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP, SIGSYS};
 
@@ -32,6 +32,7 @@ static int first;               /* the signal of that crash */
 static pid_t sender;            /* the other process that has sent it, or 0 */
 static void *place;             /* where the signal occurred; NULL on an unsupported architecture */
 static bool called;             /* `place` is a return address */
+static bool is_overflow;        /* the memory at the stack pointer is not accessible */
 static void *frames[FRAMES];
 static bool has_reported;
 
@@ -39,6 +40,9 @@ static bool has_reported;
 static void find_place(const siginfo_t *info, struct platform_registers *registers) {
     bool is_fault = (info->si_signo == SIGSEGV || info->si_signo == SIGBUS) && info->si_code > 0;
     called = is_fault && (uintptr_t)info->si_addr == registers->place;
+    uintptr_t address = (uintptr_t)info->si_addr;
+    uintptr_t distance = address > registers->stack ? address - registers->stack : registers->stack - address;
+    is_overflow = is_fault && !called && distance < NEAR_STACK_BYTES;
     if (called)
         platform_take_back_call(registers);
     memcpy(&place, &registers->place, sizeof place);
@@ -92,6 +96,9 @@ static void report(void) {
         platform_backtrace_write(frames + begin, count - begin, report_fd);
         if (sender > 0)
             report_sender();
+        static const char overflow[] = "stack overflow\n";
+        if (is_overflow && *report_heading)
+            (void)!write(report_fd, overflow, sizeof overflow - 1);
     }
     if (reporter) {
         sigaction(SIGALRM, &(struct sigaction){.sa_handler = on_reporter_timeout}, NULL);
@@ -144,7 +151,7 @@ static void free_thread_stack(void *stack) {
 }
 
 void child_crash_watch_thread(void) {
-    void *stack = has_thread_stacks ? malloc(STACK_BYTES) : NULL;
+    void *stack = has_thread_stacks && !pthread_getspecific(thread_stack) ? malloc(STACK_BYTES) : NULL;
     if (stack && pthread_setspecific(thread_stack, stack) == 0)
         sigaltstack(&(stack_t){.ss_sp = stack, .ss_size = STACK_BYTES}, NULL);
     else

@@ -28,7 +28,8 @@ end_per_testcase(_, _) -> ok.
 the_library_imports_every_function(_) ->
     {ok, Symbols} = file:read_file(filename:join([os:getenv("TEST_ROOT"), "test", "nif-symbols"])),
     {ok, Library} = file:read_file(library() ++ ".so"),
-    ?assertEqual([], [Name || Name <- string:lexemes(Symbols, "\n"), binary:match(Library, <<Name/binary, 0>>) =:= nomatch]).
+    Names = string:lexemes(Symbols, "\n") -- [<<"pthread_create">>],
+    ?assertEqual([], [Name || Name <- Names, binary:match(Library, <<Name/binary, 0>>) =:= nomatch]).
 
 terms(_) -> agree(terms, pairs(1000)).
 

@@ -25,6 +25,7 @@ add(Line, Findings = #findings{reading = nothing}) ->
     case kind(Line) of
         none -> {[], Findings};
         single -> {[text(Line)], Findings};
+        allocation -> {[], Findings#findings{panic = [text(Line)]}};
         panic -> {[], Findings#findings{reading = panic, panic = [text(Line)]}};
         Kind -> {[], Findings#findings{reading = Kind, lines = [text(Line)]}}
     end;
@@ -44,12 +45,13 @@ add(Line, Findings = #findings{lines = Lines}) ->
 -spec kept(findings()) -> [binary()].
 kept(#findings{lines = Lines}) -> lists:reverse(Lines).
 
-%% Returns the place and the message of the last panic.
+%% Returns the place and the message of the last panic, or Rust's line about a failed allocation.
 -spec panic(findings()) -> [binary()].
 panic(#findings{panic = Lines}) -> Lines.
 
 %% A panic that reaches C causes a second one, in Rust's own panicking.rs.
 kind(<<"thread '", _/binary>> = Line) -> if_matches(text(Line), " panicked at (?!.*/panicking\\.rs:)", panic);
+kind(<<"memory allocation of ", _/binary>> = Line) -> if_matches(Line, " failed$", allocation);
 kind(<<"WARNING: ThreadSanitizer: ", _/binary>>) -> warning;
 kind(<<"==", _/binary>> = Line) -> if_matches(Line, "^==\\d+== ?ERROR: \\w+Sanitizer", fatal);
 kind(Line) -> if_matches(Line, "\\d:\\d{1,5}: runtime error: ", single).

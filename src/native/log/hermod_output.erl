@@ -182,6 +182,7 @@ log({crash, Report}, State = #state{os_pid = OsPid, locations = Locations, loade
     Calls = maps:get(calls, Report, []),
     {Memory, Kills} = hermod_report:memory(Report, State#state.kernel_kills, "/proc/self"),
     Text = [hermod_report:cause(Status), Location, hermod_backtrace:sender(Backtrace), Memory,
+            hermod_backtrace:overflow(Backtrace),
             hermod_report:describe_calls(Calls), hermod_report:output(Report)],
     log(error, "the worker (~b) ended: ~ts", [OsPid, Text], hermod_report:metadata(Calls), State),
     State#state{locations = Locations#{Frames => Location}, kernel_kills = Kills}.

@@ -80,7 +80,8 @@ memory(#{status := {signal, sigkill}}, Before, Proc) ->
             {"", Now}
     end;
 memory(Report = #{last_lines := Lines}, Kills, _) ->
-    Last = lists:join("\n", lists:sublist(lists:reverse(Lines), 3)),
+    Allocation = [Line || #{panic := [Line]} <- [Report]], % RUST_BACKTRACE adds many lines after it
+    Last = lists:join("\n", Allocation ++ lists:sublist(lists:reverse(Lines), 3)),
     Limit = [["; the sandbox option memory allows ", integer_to_list(Bytes), " bytes"]
              || #{sandbox := #{memory := Bytes}} <- [Report], is_integer(Bytes)],
     case re:run(Last, ?NO_MEMORY, [caseless, {capture, none}]) of
@@ -92,8 +93,11 @@ memory(Report = #{last_lines := Lines}, Kills, _) ->
 -spec output(#{finding := [binary()], atom() => term()}) -> iolist().
 output(Report = #{finding := Finding}) ->
     IsComplete = [Line || <<"SUMMARY: ", _/binary>> = Line <- Finding] =/= [],
-    [section("the sanitizer has found", Finding), section("its last panic", maps:get(panic, Report, []))
+    [section("the sanitizer has found", Finding), panic(maps:get(panic, Report, []))
      | [section("its last output", maps:get(last_lines, Report, [])) || not IsComplete]].
+
+panic([<<"memory allocation of ", _/binary>>] = Lines) -> section("its last allocation", Lines);
+panic(Lines) -> section("its last panic", Lines).
 
 section(_, []) -> [];
 section(Heading, Lines) -> ["\n  ", Heading, ":" | [["\n    ", Line] || Line <- Lines]].
