@@ -475,6 +475,11 @@ beam: all examples $(CLIENT_DRIVER) ## run the ExUnit and Common Test suites; S=
 mix-examples: all priv ## test the Mix projects in examples/; E=python runs one
 	@$(RUN_ENV) test/examples/run $(E)
 
+.PHONY: rustler
+rustler: all priv ## test a Rustler library in workers; installs Cargo if it is missing, and downloads crates
+	@scripts/bootstrap rust
+	@$(RUN_ENV) test/rustler/run
+
 # OTP is one or more of 25, 27 and 29.
 OTP ?= 25 27 29
 interop: all $(CLIENT_DRIVER) ## run the suites with other OTP releases and write docs/interop.md; OTP=27 for one release, S=chat for one suite
