@@ -98,8 +98,8 @@ of_worker(Number) -> hermod_cluster_registry:find({worker, Number}).
 
 -spec request(client(), id(), hermod_cluster_call:request(), caller()) -> ok.
 request(#{pid := Pid, load := Load}, Id, Request, Caller) ->
-    hermod_cluster_load:note_request(not is_map_key(arguments, Request), Load),
-    gen_server:cast(Pid, {request, Id, Request, Caller}).
+    Send = fun() -> gen_server:cast(Pid, {request, Id, Request, Caller}) end,
+    hermod_cluster_load:note_request(Send, not is_map_key(arguments, Request), Load).
 
 -spec tell(client(), id(), {arguments | reply | cancel | incompatible, term()}) -> ok.
 tell(#{pid := Pid}, Id, Message) -> gen_server:cast(Pid, {call, Id, Message}).
