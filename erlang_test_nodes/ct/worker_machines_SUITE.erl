@@ -20,7 +20,7 @@ all() ->
         hermod -> [refusals, any_free_worker, local_worker_first, handles, killed_callers, streams,
                    callbacks, nested_calls, cancelling, crash_report, named_children, overload,
                    changed_signature, frozen_server, frozen_caller, cut_off, stopping_node,
-                   killed_child, other_options, killed_node, rolling_replacement];
+                   killed_child, other_options, declined_offers, killed_node, rolling_replacement];
         beam -> []
     end.
 
@@ -272,6 +272,28 @@ changed_signature(_) ->
     [Deploy(Node, "machines.so") || Node <- [?JOBS, ?A]].
 
 %% A node without workers needs no library, although it shares the options of the others.
+%% A suspended caller lets its offer expire. Only the calls that run count towards max_calls.
+declined_offers(_) ->
+    ?AT(?A, start_child([{name, counted}, {max_calls, 2}])),
+    on(?WEB, fun() ->
+        Name = {counted, ?A},
+        [First] = os_pids(Name),
+        Caller = {Pid, _} = inside(Name, fun() ->
+            Waiting = async(fun() -> call(Name, get, []) end),
+            ?UNTIL(map_get(waiting, hermod:info(Name)) =:= 1),
+            erlang:suspend_process(element(1, Waiting)),
+            Waiting
+        end),
+        IsExpiry = fun(Message) -> element(3, Message) =:= {answer, {error, expired}} end,
+        ?UNTIL(lists:any(IsExpiry, element(2, process_info(Pid, messages)))),
+        ?assertMatch([#{os_pid := First, calls := 1, ready := true}], workers(Name)),
+        call(Name, set, [7]),
+        erlang:resume_process(Pid),
+        ?assertEqual(0, await(Caller)),
+        ?UNTIL(not lists:member(First, os_pids(Name)))
+    end),
+    ok = ?AT(?A, gen_server:stop(counted)).
+
 other_options(_) ->
     Shared = [{name, other}, {max_calls, 1}, {fork, true}, {ignore_stale, [count]},
               {after_start, {?MODULE, call, [other, set, [9]]}}],

@@ -14,6 +14,7 @@
     kind := call | stream | resumed, % `resumed' is a NIF that has yielded
     worker := pos_integer() | any,   % the number of the worker that owns the call's handles
     is_setup := boolean(),           % calls of a set-up come first, and count towards no limit
+    is_tentative => true,            % its caller may decline the worker that it gets
     watch => hermod_stream_watch:watch(), % only of a stream
     other_workers => non_neg_integer(),   % of other nodes, which also serve the waiting calls
     origin => #{name => atom(), request_id => term()}, % describes an owner on another node

@@ -22,7 +22,6 @@
     encoded :: iodata(),
     home :: hermod_home:home() | none, % the VM's name in `encoded', if that has ids
     has_ids :: boolean(),
-    is_tentative = false :: boolean(),
     observer :: fun((event()) -> term()) | undefined,
     answers = 0 :: non_neg_integer(), % how many items and callbacks have been read
     started_at :: integer() | undefined
@@ -172,7 +171,7 @@ perform_if_free(Request, Observer) ->
 -spec perform_tentatively(request(), Changes :: map(), fun((event()) -> term())) ->
           hermod_result:answer().
 perform_tentatively(Request = #request{call = Call}, Changes, Observer) ->
-    perform(Request#request{call = maps:merge(Call, Changes), is_tentative = true}, Observer).
+    perform(Request#request{call = maps:merge(Call#{is_tentative => true}, Changes)}, Observer).
 
 %% Lets a tentative call leave the queue with `busy', unless it already has its worker.
 -spec stop_waiting(Ticket :: reference()) -> ok.
@@ -238,10 +237,10 @@ tell_pool(Message, #request{child = #{pool := Pool}}) ->
     Pool ! {hermod_lending, Message},
     ok.
 
-ask_pool(Message, Request = #request{child = #{pool := Pool}}) ->
+ask_pool(Message, Request = #request{child = #{pool := Pool}, call = Call}) ->
     Alias = erlang:monitor(process, Pool, [{alias, reply_demonitor}]),
     tell_pool({Message, Alias}, Request),
-    report(if Request#request.is_tentative -> {waiting, Alias}; true -> queued end, Request),
+    report(if is_map_key(is_tentative, Call) -> {waiting, Alias}; true -> queued end, Request),
     receive
         {Alias, Reply} -> Reply;
         {'DOWN', Alias, _, _, noproc} when element(1, Message) =:= wait -> {error, not_started};
@@ -266,10 +265,11 @@ confirm(Loan, Request) ->
     use(Loan, Request).
 
 %% Each outcome ends the loan in its own way.
-use(Loan = #{key := Key}, Request = #request{is_tentative = true, call = Call}) ->
+use(Loan = #{key := Key}, Request = #request{call = Call = #{is_tentative := true}}) ->
     case report(offer, Request) of
         {accept, Final} ->
-            use(Loan, Final#request{call = Call, observer = Request#request.observer});
+            Accepted = maps:remove(is_tentative, Call),
+            accept(Loan, Final#request{call = Accepted, observer = Request#request.observer});
         decline -> % release/3 would count this as a very short call
             hermod_claims:release_unused(Key, map_get(claims, Request#request.child)),
             {{error, busy}, undefined}
@@ -304,6 +304,19 @@ use(Loan = #{key := Key, route := Route},
             {lost(ask_pool({lost, Key}, Request), Route, Request), StartedAt};
         closed ->
             {lost(ask_pool({lost, Key}, Request), Route, Request), StartedAt}
+    end.
+
+%% The pool has to count the call before the socket is free again, or it could exceed max_calls.
+-spec accept(hermod_claims:loan(), request()) -> {hermod_result:answer(), integer() | undefined}.
+accept(Loan, Request = #request{child = #{options := #{max_calls := infinity}}}) ->
+    use(Loan, Request);
+accept(Loan = #{key := Key}, Request = #request{child = #{claims := Claims}, call = Call}) ->
+    case ask_pool({accepted, Key, Call}, Request) of
+        ok ->
+            use(Loan, Request);
+        _ ->
+            hermod_claims:release_unused(Key, Claims),
+            {{error, busy}, undefined}
     end.
 
 %% A call uses tables of the connection and of the pool, and ETS raises badarg once their owner has

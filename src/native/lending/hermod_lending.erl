@@ -23,6 +23,7 @@
   | {{wait, call()}, ReplyTo :: reference()}
   | {{yield, key(), call()}, ReplyTo :: reference()} % give a socket back, and wait for the next
   | {{lost, key()}, ReplyTo :: reference()}          % the answer says why the worker has ended
+  | {{accepted, key(), call()}, ReplyTo :: reference()} % a tentative call will use its socket
   | {withdraw, call()}                               % the caller has timed out while it waited
   | {abandon, key(), timeout | caller}
   | {broken, key(), hermod_worker:why()}             % the answer is malformed or forbidden
@@ -171,6 +172,13 @@ handle({{yield, Key, Call}, Alias}, Lending = #lending{claims = Claims}) ->
     Queued = handle({{wait, Call}, Alias}, Lending),
     hermod_claims:take(Key, Claims),
     handle({free, Key}, Queued);
+handle({{accepted, {Number, _, _}, Call}, Alias}, Lending) ->
+    Counted = case lists:member(status(Number, Lending), [serving, draining]) of
+        true -> count_call(Call, Number, Lending);
+        false -> Lending
+    end,
+    Alias ! {Alias, ok},
+    case status(Number, Counted) of serving -> Counted; _ -> settle(Counted) end;
 handle({new_caller, Pid}, Lending) ->
     erlang:monitor(process, Pid, [{tag, caller_exited}]),
     Lending;
@@ -383,6 +391,8 @@ lend(Socket = #{worker := Number, loan := Free = #{key := Key}}, Lending) ->
             lend(Socket, Lending#lending{waiting = Left})
     end.
 
+count_call(#{is_tentative := true}, _, Lending) -> % it counts once it is accepted
+    Lending;
 count_call(Call, Number, Lending = #lending{roster = Roster}) ->
     case hermod_roster:count_call(Call, Number, Roster) of
         {ok, Counted} ->
