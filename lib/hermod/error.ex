@@ -33,26 +33,45 @@ defmodule Hermod.Error do
   def message(%{name: name, arity: nil, reason: reason}),
     do: "Hermod.isolate(#{inspect(name)}): #{explain(reason)}"
 
-  def message(%{name: name, function: function, arity: arity, reason: reason} = error) do
-    "#{inspect(name)}.#{function}/#{arity}#{place(error)}: #{explain(reason)}#{hint(error)}"
+  def message(%{name: name, function: function, arity: arity} = error) do
+    "#{inspect(name)}.#{function}/#{arity}#{place(error)}: #{cause(error)}"
   end
 
+  defp place(%{name: {_, node}, node: node}), do: ""
   defp place(%{node: node}) when node != nil, do: " on #{node}"
   defp place(_), do: ""
 
-  defp hint(%{name: name, reason: :busy}) when is_atom(name) do
-    with %{cluster: true, options: options} <- :hermod_children.find(name),
-         [] <- :hermod_cluster_member.pools(options) do
-      ". No connected node has workers for this child"
-    else
-      _ -> ""
+  defp cause(%{name: name, reason: :busy}) when is_atom(name) do
+    case cluster_pools(name) do
+      nil ->
+        explain(:busy)
+
+      [] ->
+        "no connected node has workers for this child, so the call did not start. Check Node.list(). " <>
+          "A serving node needs a child of this name, with cluster: true and a size above 0"
+
+      _ ->
+        explain(:busy) <> ". A node also takes no calls if it is frozen, or has another signature"
     end
   end
 
-  defp hint(%{name: {name, node}, reason: :not_started}) when name != :global and node != node(),
-    do: " Is its node connected, and is its size above 0?"
+  defp cause(%{name: name, reason: :stale_handle, node: nil}) when is_atom(name) do
+    if cluster_pools(name),
+      do: "this handle belongs to a worker that has ended, or to a node that was stopped or disconnected",
+      else: explain(:stale_handle)
+  end
 
-  defp hint(_), do: ""
+  defp cause(%{name: {name, node}, reason: :not_started}) when name != :global and node != node(),
+    do: explain(:not_started) <> " Is its node connected, and is its size above 0?"
+
+  defp cause(%{reason: reason}), do: explain(reason)
+
+  defp cluster_pools(name) do
+    case :hermod_children.find(name) do
+      %{cluster: true, options: options} -> :hermod_cluster_member.pools(options)
+      _ -> nil
+    end
+  end
 
   defp explain({:signal, signal}) when is_atom(signal),
     do: "the worker ended with #{signal |> Atom.to_string() |> String.upcase()}"

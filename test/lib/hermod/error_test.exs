@@ -25,6 +25,12 @@ defmodule Hermod.ErrorTest do
     assert message(:not_started, nil) =~ "nifs: in mix.exs"
   end
 
+  test "says what a cluster lacks" do
+    start_supervised!({Hermod, name: MyApp.Native, load: "unused.so", cluster: true, size: 0})
+    assert message(:busy) =~ "add/2: no connected node has workers"
+    assert message(:stale_handle) =~ "disconnected"
+  end
+
   test "the message names the node on which the call failed" do
     error = %Hermod.Error{name: Ocr, function: :read, arity: 1, reason: :disconnected, node: :b@host}
     assert Exception.message(error) == "Ocr.read/1 on b@host: the connection to the worker was lost"
