@@ -20,7 +20,8 @@ all() ->
         hermod -> [refusals, any_free_worker, local_worker_first, handles, killed_callers, streams,
                    callbacks, nested_calls, cancelling, crash_report, named_children, overload,
                    changed_signature, frozen_server, frozen_caller, cut_off, stopping_node,
-                   killed_child, other_options, declined_offers, killed_node, rolling_replacement];
+                   useless_handles, killed_child, other_options, declined_offers,
+                   killed_node, rolling_replacement];
         beam -> []
     end.
 
@@ -402,6 +403,19 @@ stopping_node(_) ->
         Kept = call({ocr, ?A}, load, [4]),
         ok = gen_server:stop({ocr, ?A}),
         ?assertEqual({error, stale_handle}, hermod:call(ocr, count, [Kept]))
+    end),
+    ?AT(?A, start_child([])).
+
+%% Stale and closed handles don't delay a stop, although their holder keeps them.
+useless_handles(_) ->
+    on(?WEB, fun() ->
+        Stale = call({ocr, ?A}, load, [1]),
+        signal("KILL", hd(os_pids({ocr, ?A}))),
+        ?UNTIL(hermod:call(ocr, count, [Stale]) =:= {error, stale_handle}),
+        Closed = call({ocr, ?A}, load, [1]),
+        ok = hermod:close(Closed),
+        ok = gen_server:stop({ocr, ?A}, normal, ?PATIENCE),
+        [{error, stale_handle} = hermod:call(ocr, count, [Handle]) || Handle <- [Stale, Closed]]
     end),
     ?AT(?A, start_child([])).
 

@@ -26,6 +26,7 @@
 -record(state, {
     pool :: pid() | exited,
     client :: pid(),
+    bindings :: hermod_bindings:bindings(),
     exports :: hermod_cluster_exports:exports(),
     unanswered = atomics:new(1, []) :: atomics:atomics_ref(),
     waits = hermod_cluster_waits:new() :: ets:table(),
@@ -49,8 +50,8 @@ start(Version, Pool, Client) ->
             {error, version};
         #{is_nif := true} ->
             {error, nif};
-        Child = #{number := Number, options := #{size := Size}} when Size > 0 ->
-            {ok, Server} = gen_server:start(?MODULE, {Pool, Number, Client}, ?OPTIONS),
+        Child = #{options := #{size := Size}} when Size > 0 ->
+            {ok, Server} = gen_server:start(?MODULE, {Child, Client}, ?OPTIONS),
             Keys = [pool, name, module, timeout, max_unread, replay, ignore_stale],
             {ok, Server, maps:put(size, Size, maps:with(Keys, Child))};
         _ ->
@@ -67,27 +68,28 @@ broadcast(Message, Pool) ->
     lists:foreach(fun(Server) -> gen_server:cast(Server, Message) end, Servers),
     Servers.
 
--spec init({pid(), pos_integer(), pid()}) -> {ok, #state{}}.
-init({Pool, Number, Client}) ->
+-spec init({hermod_children:child(), pid()}) -> {ok, #state{}}.
+init({#{pool := Pool, number := Number, bindings := Bindings}, Client}) ->
     process_flag(trap_exit, true),
     hermod_cluster_registry:detach(),
     true = hermod_cluster_registry:add({server, Pool, self()}, self()),
     monitor(process, Pool),
     monitor(process, Client),
-    {ok, #state{pool = Pool, client = Client, exports = hermod_cluster_exports:new(Number)}}.
+    {ok, #state{pool = Pool, client = Client, bindings = Bindings,
+                exports = hermod_cluster_exports:new(Number)}}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
 handle_call(_, _, State) -> {reply, {error, unknown_call}, State}.
 
 -spec handle_cast({drain, pid()} | blocked, #state{}) -> result().
-handle_cast({drain, Member}, State) ->
+handle_cast({drain, Member}, State = #state{calls = Calls}) ->
     Refuse = fun(Id, Call) ->
         refuse(Id, not_started, State),
-        cancel(caller, Call)
+        on_call({cancel, caller}, Call, State)
     end,
-    maps:foreach(Refuse, movable_calls(State)),
+    Withdrawn = maps:map(Refuse, movable_calls(State)),
     send(leaving, State),
-    {noreply, State#state{drain = {announced, Member}}};
+    {noreply, State#state{calls = maps:merge(Calls, Withdrawn), drain = {announced, Member}}};
 handle_cast(blocked, State) ->
     maps:foreach(fun(Id, _) -> send({event, Id, blocked}, State) end, movable_calls(State)),
     {noreply, State}.
@@ -125,7 +127,8 @@ check_idle(State = #state{calls = Calls}) when map_size(Calls) > 0 ->
 check_idle(State = #state{pool = exited}) ->
     {stop, {shutdown, stopped}, State};
 check_idle(State = #state{drain = {confirmed, Member}, exports = Exports}) ->
-    _ = hermod_cluster_exports:is_empty(Exports) andalso hermod_cluster_member:drained(Member),
+    IsNeeded = hermod_cluster_exports:has_usable(State#state.bindings, Exports),
+    _ = IsNeeded orelse hermod_cluster_member:drained(Member),
     {noreply, State};
 check_idle(State) ->
     {noreply, State}.
@@ -133,6 +136,8 @@ check_idle(State) ->
 %% ---- the client's messages
 
 -spec on_client(term(), #state{}) -> #state{}.
+on_client({request, _, _} = Message, State = #state{drain = {confirmed, Member}}) ->
+    on_client(Message, State#state{drain = {announced, Member}}); % until the result has arrived
 on_client({request, Id, Request}, State = #state{pool = Pool}) ->
     Child = is_pid(Pool) andalso hermod_children:find(Pool),
     case refusal(Request, Child) of
@@ -177,6 +182,7 @@ refusal(_, _) ->
 start_runner(Id, Sent = #{kind := Kind, has_handles := HasHandles}, Child, State) ->
     #state{client = Client, unanswered = Unanswered, calls = Calls, runners = Runners} = State,
     Request = if HasHandles -> from_wire(Sent, State); true -> Sent end,
+    _ = note_close(Request, State),
     Watch = maps:from_list([{watch, hermod_stream_watch:new_relay(Id)} || Kind =:= stream]),
     #{call := #{owner := Owner}} = Request,
     Context = Watch#{id => Id, server => self(), client => Client, unanswered => Unanswered,
@@ -189,6 +195,12 @@ start_runner(Id, Sent = #{kind := Kind, has_handles := HasHandles}, Child, State
         true -> await_place(Id, Runner, Started);
         false -> Started
     end.
+
+-spec note_close(hermod_cluster_call:request(), #state{}) -> boolean().
+note_close(#{kind := close, arguments := [Handle]}, #state{exports = Exports}) ->
+    hermod_cluster_exports:note_closed(Handle, Exports);
+note_close(_, _) ->
+    false.
 
 -spec first_status(hermod_cluster_call:request()) -> tentative | accepted | uncancellable.
 first_status(#{kind := close}) -> uncancellable;
