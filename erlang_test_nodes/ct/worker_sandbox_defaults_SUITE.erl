@@ -8,6 +8,7 @@
 all() ->
     case target:kind() of
         hermod -> [fonts_and_libraries_are_readable, a_fork_reads_them_too,
+                   only_the_cpu_quota_of_a_cgroup_is_readable,
                    folders_of_applications_stay_closed, a_release_closes_its_folder,
                    a_dependency_reads_its_priv, the_applications_priv_stays_closed,
                    each_worker_has_a_temporary_folder, each_fork_has_a_temporary_folder,
@@ -50,6 +51,26 @@ fonts_and_libraries_are_readable(_) ->
 a_fork_reads_them_too(_) ->
     start([{fork, true}], []),
     ?assertEqual([], [Path || Path <- public_files(), attempt(read, Path) =/= ok]).
+
+only_the_cpu_quota_of_a_cgroup_is_readable(_) ->
+    Quotas = cgroup_files(["cpu.max", "cpu.cfs_quota_us", "cpu.cfs_period_us"]),
+    Reads = [{read, Path} || Path <- ["/proc/self/cgroup" | Quotas]],
+    ?assertEqual({[ok || _ <- Reads], []}, outcomes_and_denials(true, Reads)),
+    start([{fork, true}], []),
+    ?assertEqual([], [Path || {read, Path} <- Reads, attempt(read, Path) =/= ok]),
+    Others = cgroup_files(["cgroup.procs", "cpu.stat"]),
+    ?assertEqual([], [Path || Path <- Others, attempt(read, Path) =:= ok]).
+
+%% Finds these files in the VM's cgroup, its parent and the root, for both versions of cgroups.
+cgroup_files(Names) ->
+    {ok, Groups} = file:read_file("/proc/self/cgroup"),
+    Lines = [{"/sys/fs/cgroup", "^0::(.*)"}, {"/sys/fs/cgroup/cpu", "[:,]cpu\\b[^:]*:(.*)"}],
+    Paths = [Mount ++ filename:join(Folder, Name)
+             || {Mount, Line} <- Lines,
+                {match, [Group]} <- [re:run(Groups, Line, [multiline, {capture, [1], list}])],
+                Folder <- [Group, filename:dirname(Group), "/"],
+                Name <- Names],
+    lists:filter(fun filelib:is_regular/1, lists:usort(Paths)).
 
 folders_of_applications_stay_closed(_) ->
     start([], []),

@@ -34,6 +34,11 @@ bool path_is_beneath(const char *path, const char *top);
 void system_files_grant(pid_t worker, const struct sandbox_options *options);
 bool system_files_is_for_fonts(const char *path);
 
+/* ---- cpu_quota.c ---- */
+
+/* Grants the list of the worker's cgroups, and the files with their CPU quotas. */
+void cpu_quota_grant(pid_t worker);
+
 /* ---- loader.c ---- */
 
 /* Grants the files that the dynamic linker opens for the program and its libraries. Runs none of their code. */

@@ -179,6 +179,7 @@ static bool set_up(int channel, const char *program) {
     if (!grant_named("read", options->read, ACCESS_READ) || !grant_named("write", options->write, ACCESS_WRITE))
         return false;
     system_files_grant(supervisor.worker, options);
+    cpu_quota_grant(supervisor.worker);
     if (program)
         loader_grant(program, options->libraries, options->environment);
     if (!restrict_worker(channel, &outcome))
