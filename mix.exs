@@ -105,7 +105,8 @@ defmodule Hermod.MixProject do
     "Inside a node": ~w(adding-a-service client erl-interface calls eval tracing metrics),
     "Reference for nodes": ~w(node-options limits log protocol node-performance),
     "Native code": ~w(native nifs nif-packages rust typed callbacks building handlers native-servers erlang),
-    "Native code in production": ~w(workers sandbox isolate fork recovery deployment machines crashes),
+    "Native code in production":
+      ~w(uploads workers sandbox isolate fork recovery deployment machines crashes),
     "Reference for native code": ~w(native-options errors telemetry native-performance call-sockets),
     "General reference": ~w(c-api interop decisions)
   ]

@@ -8,3 +8,8 @@ defmodule Image do
   @spec write!(binary(), :memory, keyword()) :: binary()
   def write!(image, :memory, suffix: ".jpg"), do: image
 end
+
+defmodule Image.Error do
+  @moduledoc false
+  defexception [:message]
+end
