@@ -72,8 +72,11 @@ static void resource_destruct(struct job *job) {
     ErlNifEnv env = {0};
     monitors_remove_all(resource);
     counted_init(&resource->counted, resource_free); /* a destructor may make a term of its resource */
-    if (resource->type->callbacks.dtor)
+    if (resource->type->callbacks.dtor) {
+        uint64_t turn = destructor_turn_begin(resource->turn_deadline);
         resource->type->callbacks.dtor(&env, resource->object);
+        destructor_turn_end(turn);
+    }
     enif_clear_env(&env);
     cleanup_end(resource->cleanup_round);
     counted_release(&resource->counted);
@@ -89,6 +92,7 @@ static void resource_on_unused(struct counted *counted) {
         return;
     resource->destruction = (struct job){.run = resource_destruct, .kind = JOB_DESTRUCTOR};
     resource->cleanup_round = cleanup_begin();
+    resource->turn_deadline = destructor_turn_deadline();
     jobs_add(&resource->destruction);
 }
 

@@ -7,6 +7,7 @@
 #ifndef HM_NIF_RESOURCES_H
 #define HM_NIF_RESOURCES_H
 
+#include "nif/destructor_turn.h"
 #include "nif/jobs.h"
 #include "nif/table.h"
 #include "nif/terms/terms.h"
@@ -25,6 +26,7 @@ struct resource {
     uint64_t exports;         /* belongs to nif/exports */
     struct job destruction;
     uint64_t cleanup_round;
+    struct timespec turn_deadline;
     /* These belong to nif/monitors. */
     struct monitor *monitors;
     bool refuses_monitors;

@@ -11,7 +11,7 @@ all() ->
         hermod -> [sigterm_ends_no_worker, sigterm_fails_no_start,
                    a_stop_runs_destructors, a_halt_runs_destructors, a_reader_blocks_no_flush,
                    memory_limit_interrupts_a_call, a_tiny_memory_limit_is_named,
-                   memory_limit_needs_proc,
+                   memory_limit_needs_proc, destructors_take_turns,
                    dropped_handles_do_not_pile_up, an_idle_worker_shrinks, max_memory_spares_a_fresh_worker];
         beam -> []
     end.
@@ -47,6 +47,12 @@ status(OsPid, Key) ->
     {ok, Status} = file:read_file(["/proc/", integer_to_list(OsPid), "/status"]),
     {match, [Value]} = re:run(Status, ["\n", Key, ":\\s+(\\w+)"], [{capture, all_but_first, list}]),
     Value.
+
+destructors_take_turns(_) ->
+    load([]),
+    spawn_link(fun() -> put(siblings, [memory_nif:sibling(), memory_nif:sibling()]) end),
+    target:wait(fun() -> element(1, memory_nif:destroyed_siblings()) =:= 2 end),
+    ?assertEqual({2, 0}, memory_nif:destroyed_siblings()).
 
 %% ---- stopping
 

@@ -12,8 +12,8 @@
 
 enum { FRAME_BYTES = 4 << 20, PATH_BYTES = 4096 };
 
-static ErlNifResourceType *frame_type, *journal_type;
-static atomic_int frames;
+static ErlNifResourceType *frame_type, *journal_type, *sibling_type;
+static atomic_int frames, siblings_running, siblings_done, siblings_overlapped;
 
 static ERL_NIF_TERM give(ErlNifEnv *env, void *object) {
     ERL_NIF_TERM term = enif_make_resource(env, object);
@@ -61,6 +61,23 @@ NIF(journal) {
     return give(env, file);
 }
 
+static void sibling_destroy(UNUSED ErlNifEnv *env, UNUSED void *object) {
+    siblings_overlapped += siblings_running++;
+    usleep(20000);
+    siblings_running--;
+    siblings_done++;
+}
+
+NIF(sibling) {
+    return give(env, enif_alloc_resource(sibling_type, 1));
+}
+
+/* Returns how many siblings were destroyed, and how many of them beside another one. */
+NIF(destroyed_siblings) {
+    ERL_NIF_TERM done = enif_make_int(env, siblings_done);
+    return enif_make_tuple2(env, done, enif_make_int(env, siblings_overlapped));
+}
+
 /* Leaves a file locked by this thread, as a blocked fgets does. */
 NIF(lock_input) {
     FILE *input = fopen("/dev/null", "r");
@@ -77,12 +94,14 @@ NIF(os_pid) {
 static int load(ErlNifEnv *env, UNUSED void **private_data, UNUSED ERL_NIF_TERM info) {
     frame_type = enif_open_resource_type(env, NULL, "frame", frame_destroy, ERL_NIF_RT_CREATE, NULL);
     journal_type = enif_open_resource_type(env, NULL, "journal", journal_destroy, ERL_NIF_RT_CREATE, NULL);
+    sibling_type = enif_open_resource_type(env, NULL, "sibling", sibling_destroy, ERL_NIF_RT_CREATE, NULL);
     return 0;
 }
 
 static ErlNifFunc functions[] = {
     {"frame", 0, frame, 0},     {"alive", 0, alive, 0},   {"leak_and_hang", 0, leak_and_hang, 0},
     {"journal", 1, journal, 0}, {"os_pid", 0, os_pid, 0}, {"lock_input", 0, lock_input, 0},
+    {"sibling", 0, sibling, 0}, {"destroyed_siblings", 0, destroyed_siblings, 0},
 };
 
 ERL_NIF_INIT(memory_nif, functions, load, NULL, NULL, NULL)
