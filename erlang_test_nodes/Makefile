@@ -77,6 +77,7 @@ $(call fixture,cxx,callback_cxx.so,callback/callback.cpp,$(NATIVE_CXX))
 # NIF libraries
 $(call fixture,subject,probe_nif.so,nif/probe_nif.c,$(NIF))
 $(call fixture,subject,memory_nif.so,memory/memory_nif.c,$(NIF))
+$(call fixture,subject,replies_nif.so,replies/replies_nif.c,$(NIF))
 $(call fixture,subject,forked_nif.so,fork/forked.c,$(NIF) -DAS_NIF -O0 -Wno-unused-parameter)
 $(call fixture,subject,terms_nif.so,nif_terms/*.c,$(NIF) -O0 -Wno-unused-parameter -Wno-enum-conversion)
 $(call fixture,subject,stateful_nif.so,stateful/as_nif.c stateful/stateful.c,$(NIF) -O0 -Wno-unused-parameter)

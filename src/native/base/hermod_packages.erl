@@ -4,7 +4,7 @@
 %% It is a module because a booting release needs it before it can read files.
 -module(hermod_packages).
 -export([defaults/1, dependent_modules/1, plugins/1, small_calls/1, problems/3, all/0]).
--export([parts/1, wrappers/1]).
+-export([parts/1, wrappers/1, replies_later/1]).
 -export_type([fact/0, setting/0]).
 
 %% Each pair is a package that users know, and the package that has its NIF library.
@@ -21,6 +21,7 @@
               | {default_with, App :: atom(), {atom(), term()}}     % applies if App is loaded
               | stateless % has no resources, and no state except caches and replayed settings
               | {small_calls, AtOnce :: pos_integer()}
+              | replies_later
               | {plugins, Pattern :: string()}
               | {problem, string()}
               | {problem_with, App :: atom(), string()}             % applies if the project has that application
@@ -68,6 +69,10 @@ small_calls(Module) ->
         false -> 0
     end.
 
+%% Returns whether the library's threads reply to requests, in the way that hermod_replies describes.
+-spec replies_later(module()) -> boolean().
+replies_later(Module) -> lists:member(replies_later, facts(Module)).
+
 exists({config, App, Key}) -> application:get_env(App, Key) =/= undefined;
 exists({env, Name}) -> os:getenv(Name) =/= false.
 
@@ -107,6 +112,12 @@ all() ->
       'Elixir.Mjml.Native' => [stateless],
       'Elixir.Resvg.Native' => [stateless],
       'Elixir.Typst.NIF' => [stateless],
+      'Elixir.Wasmex.Native' =>
+          [replies_later,
+           {default, {dependents, [{module, 'Elixir.Wasmex'},
+                                   {module, 'Elixir.Wasmex.Components'}]}}],
+      'Elixir.Yex.Nif' =>
+          [{default, {dependents, [{module, 'Elixir.Yex.DocServer.Worker'}]}}],
       mqtree =>
           [{default_with, ejabberd, {dependents, [ejabberd]}}],
       'Elixir.Pythonx.NIF' =>

@@ -17,6 +17,7 @@
     guard := hermod_guard:guard(),
     given := hermod_given:given() | undefined,
     handles := hermod_handles:table(),
+    replies := ets:table() | none, % see hermod_replies
     shared := atomics:atomics_ref()
 }.
 
@@ -56,7 +57,7 @@
           route().
 new(Number, Worker, OsPid, Home, Guard, Given, Handles) ->
     #{number => Number, worker => Worker, os_pid => OsPid, connection => self(),
-      home => Home, guard => Guard, given => Given, handles => Handles,
+      home => Home, guard => Guard, given => Given, handles => Handles, replies => none,
       shared => atomics:new(?SHARED_SIZE, [])}.
 
 %% ---- the connection

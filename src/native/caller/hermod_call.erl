@@ -367,12 +367,29 @@ start(Loan = #{route := Route = #{home := Home}}, Request = #request{call = #{id
                     give(Route, Request),
                     bind(Route, Request),
                     Request#request.chosen_by =:= setup orelse hermod_route:count_call(Route),
-                    enter(Protocol:request(Id, caller(Request), Encoded, Home), Loan, Request);
+                    submit(Protocol:request(Id, caller(Request), Encoded, Home), Loan, Request);
                 timeout -> {complete, {error, busy}};
                 closed -> unusable(Route)
             end;
         false ->
             not_started
+    end.
+
+submit(Body, Loan = #{route := #{replies := none}}, Request) ->
+    enter(Body, Loan, Request);
+submit(Body, Loan = #{route := Route}, Request = #request{arguments = Arguments, child = Child}) ->
+    Watcher = hermod_replies:expect(Arguments, Route, Child),
+    try enter(Body, Loan, Request) of
+        {complete, {done, {_, return, ok}}} = Accepted ->
+            hermod_replies:end_call(Watcher, accepted),
+            Accepted;
+        Failed ->
+            hermod_replies:end_call(Watcher, failed),
+            Failed
+    catch
+        Class:Reason:Stack ->
+            hermod_replies:end_call(Watcher, failed),
+            erlang:raise(Class, Reason, Stack)
     end.
 
 unusable(Route) ->

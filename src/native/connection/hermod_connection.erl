@@ -77,7 +77,8 @@ init({Context = #{options := Options, child_number := Child, worker_number := Nu
     Given = case Options of #{sandbox := false} -> undefined; _ -> hermod_given:new() end,
     Guard = hermod_guard:for_worker(Options, map_get(guard, Context)),
     Home = hermod_guard:home(Guard),
-    Route = hermod_route:new(Number, Worker, OsPid, Home, Guard, Given, Handles),
+    NewRoute = hermod_route:new(Number, Worker, OsPid, Home, Guard, Given, Handles),
+    Route = NewRoute#{replies := hermod_replies:new(map_get(module, Options))},
     {ok, #state{context = Context, route = Route, protocol = hermod_protocol:of_options(Options),
                 holders = hermod_holders:new(Number, map_get(bindings, Context)),
                 sweeps = hermod_sweeps:new(Handles), flow = hermod_flow:new(map_get(credit, Context), map_get(max_unread, Options))},
@@ -250,6 +251,7 @@ read(State = #state{link = Link, route = Route = #{guard := Guard}, context = Co
         {more, Link1} ->
             give_credit(State#state{link = Link1});
         {Signal, Link1} ->
+            hermod_replies:allow(Signal, Route),
             case judge(Signal, Module, Route) of
                 ok -> read(admit(Signal, State#state{link = Link1}));
                 Why -> break(Why, State)
@@ -287,6 +289,7 @@ deliver(Signal = #{size := Size, has_pids := HasPids},
     State = if HasPids -> command({has_proxies, true}, Before); true -> Before end,
     case hermod_flow:note_signal(Size, Link, Flow) of
         {ok, Flow1} ->
+            hermod_replies:note_signal(Signal, State#state.route),
             carry_out(Protocol:signal(Signal, hermod_flow:has_capacity(Flow), State#state.protocol_state), State#state{flow = Flow1});
         not_reading ->
             break(not_reading, State)

@@ -3,7 +3,8 @@
 %%
 %% The table has a size limit. Above it, the older half is forgotten, except for the pids of live processes. From then
 %% on, the pid of any exited process counts as given, since the worker can do nothing with it.
-%% Pids of other nodes are counted apart, so that references don't displace them.
+%% Pids of other nodes are counted apart, so that references don't displace them. So are handles, of which a
+%% library may get a new one in each call. An id that the worker uses counts as new again.
 -module(hermod_given).
 -export([new/0, keys/1, add/2, has/2]).
 -export_type([given/0, id/0, key/0]).
@@ -11,7 +12,7 @@
 -opaque given() :: ets:table(). % {key(), When :: integer()}
 -type id() :: pid() | port() | reference().
 %% A reference is stored in encoded form, because the reference itself would keep its resource alive.
--opaque key() :: pid() | binary().
+-opaque key() :: pid() | binary() | {handle, binary()}.
 
 -define(KEPT, 50000).
 
@@ -25,7 +26,15 @@ new() ->
 %% Returns the keys of all pids, ports and references in the term.
 -spec keys(term()) -> [key()].
 keys(Term) ->
-    lists:map(fun key/1, hermod_terms:ids(Term)).
+    %% This is a fold, because each exception inside lists:map/2 would walk its whole stack.
+    Keys = lists:foldl(fun(Id, Found) -> [given_key(Id) | Found] end, [], hermod_terms:ids(Term)),
+    lists:reverse(Keys).
+
+given_key(Id) ->
+    case is_reference(Id) andalso hermod_handles:child_of(Id) of
+        {ok, _} -> {handle, key(Id)};
+        _ -> key(Id)
+    end.
 
 -spec add([key()], given()) -> ok.
 add([Pid], Given) when is_pid(Pid), node(Pid) =:= node() -> % usually just the caller; a live pid is never forgotten, so its age does not matter
@@ -41,7 +50,13 @@ insert(Keys, Given) ->
 
 -spec has(id(), given()) -> boolean().
 has(Id, Given) ->
-    ets:member(Given, key(Id)) orelse (is_local_pid(Id) andalso ets:member(Given, has_forgotten) andalso not is_process_alive(Id)).
+    Key = key(Id),
+    renew(Key, Given) orelse renew({handle, Key}, Given) orelse may_be_forgotten(Id, Given).
+
+renew(Key, Given) -> ets:update_element(Given, Key, {2, erlang:unique_integer([monotonic])}).
+
+may_be_forgotten(Id, Given) ->
+    is_local_pid(Id) andalso ets:member(Given, has_forgotten) andalso not is_process_alive(Id).
 
 key(Pid) when is_pid(Pid) -> Pid;
 key(Id) -> hermod_home:key(Id).
@@ -51,10 +66,13 @@ is_local_pid(Id) -> is_pid(Id) andalso node(Id) =:= node().
 forget(Given) ->
     ets:insert(Given, {has_forgotten, true}),
     Oldest = lists:keysort(2, [Entry || Entry = {Key, _} <- ets:tab2list(Given), not is_atom(Key)]),
-    IsRemote = fun({Key, _}) -> is_pid(Key) andalso not is_local_pid(Key) end,
-    {Remote, Others} = lists:partition(IsRemote, Oldest),
-    _ = [ets:delete_object(Given, Entry) || Entry = {Key, _} <- surplus(Remote) ++ surplus(Others),
+    Groups = maps:values(maps:groups_from_list(fun group/1, Oldest)),
+    _ = [ets:delete_object(Given, Entry) || Entry = {Key, _} <- lists:flatmap(fun surplus/1, Groups),
                                             not (is_local_pid(Key) andalso is_process_alive(Key))],
     ets:insert(Given, {limit, ets:info(Given, size) + ?KEPT}).
+
+group({{handle, _}, _}) -> handles;
+group({Pid, _}) when is_pid(Pid), node(Pid) =/= node() -> remote_pids;
+group(_) -> others.
 
 surplus(Oldest) -> lists:sublist(Oldest, max(0, length(Oldest) - ?KEPT)).
