@@ -14,6 +14,7 @@ cases() ->
     [named_dependents_in_calls, modules_in_replay_calls, modules_in_streams,
      a_stream_or_a_replay_call_makes_a_user,
      a_crash_while_dependents_start, a_crash_while_dependents_stop,
+     a_crash_while_the_supervisor_is_busy,
      the_specification_may_name_the_module, bystanders_keep_running, a_stopped_child_stays_stopped,
      a_missing_module_is_an_error, failed_starts_do_not_fail_init,
      a_stale_handle_means_that_the_worker_has_exited, a_stale_handle_names_the_option,
@@ -142,6 +143,27 @@ a_crash_while_dependents_stop(_) ->
     keep_calling([keeper_b], fun(_) -> receive {'EXIT', _, shutdown} -> value(quit, [3]) end end),
     stateful:restart(),
     expect_started([keeper_a, keeper_b]).
+
+%% The supervisor starts another child until the dependent has crashed.
+a_crash_while_the_supervisor_is_busy(_) ->
+    ok = stateful:start(nif, [?BY_MODULE]),
+    Supervisor = start_keepers([keeper_a, keeper_b]),
+    crash(),
+    expect_started([keeper_a, keeper_b]),
+    ok = supervisor:terminate_child(Supervisor, keeper_b),
+    keep_calling([keeper_a], fun stateful:os_pid/1),
+    Test = self(),
+    Start = fun() ->
+        Monitor = monitor(process, keeper_a),
+        Test ! busy,
+        ?EXPECT({'DOWN', Monitor, _, _, _}, ignore)
+    end,
+    Slow = #{id => slow, start => {erlang, apply, [Start, []]}},
+    spawn_link(supervisor, start_child, [Supervisor, Slow]),
+    ?EXPECT(busy),
+    crash(),
+    expect_started([keeper_a]),
+    ?assertMatch({ok, _}, supervisor:restart_child(Supervisor, keeper_b)).
 
 failed_starts_do_not_fail_init(_) ->
     SetUp = at_calls([2, 3], fun() -> {error, not_yet} end),

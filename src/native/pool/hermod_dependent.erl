@@ -2,7 +2,7 @@
 %% Stops and starts one dependent, through its supervisor or the application controller.
 -module(hermod_dependent).
 -export([running/1, prepare_stop/1, request_stop/1, await_stop/1, start/1]).
--export([children/1, applications/1, is_vm_stopping/0]).
+-export([stop_children/1, children/1, applications/1, is_vm_stopping/0]).
 -export_type([target/0]).
 
 -type target() :: {child, Supervisor :: pid(), Id :: term()} | {application, atom()}.
@@ -18,6 +18,21 @@ running(Targets) ->
     Applications = [{Target, [Target]} || Target = {application, App} <- Targets,
                                           lists:keymember(App, 1, applications(running))],
     maps:with(Targets, maps:from_list(Children ++ Applications)).
+
+%% Requests the stops of the children among the targets, before it waits for any supervisor.
+%% Returns those that were running, like running/1.
+-spec stop_children([target()]) -> #{target() => [hermod_loss:member()]}.
+stop_children(Targets) ->
+    Children = [Target || Target = {child, _, _} <- Targets],
+    Supervisors = lists:usort([Supervisor || {child, Supervisor, _} <- Children]),
+    Listings = [{Pid, gen_server:send_request(Pid, which_children)} || Pid <- Supervisors],
+    _ = [gen_server:receive_response(request_stop(Child), 0) || Child <- Children],
+    Running = [{{child, Supervisor, Id}, [Pid || is_pid(Pid)]}
+               || {Supervisor, Listing} <- Listings,
+                  {reply, Listed} <- [gen_server:receive_response(Listing, infinity)],
+                  {Id, Pid, _, _} <- Listed,
+                  Pid =/= undefined],
+    maps:with(Children, maps:from_list(Running)).
 
 %% Notes the type of an application, and that the exit of its present master is expected.
 -spec prepare_stop(target()) -> ok.

@@ -24,6 +24,7 @@
 }).
 
 -define(CHECK_MS, 1000).
+-define(SEARCH_MS, 200). % well below the time for which hermod_gate delays errors
 -define(FIRST_RETRY_MS, 100).
 -define(MAX_RETRY_MS, 5000).
 
@@ -80,9 +81,9 @@ handle_info({lost, _, _} = Lost, State) ->
     {noreply, lose(Lost, State)};
 handle_info({timeout, Timer, Delay}, State = #state{retry = Timer}) ->
     {noreply, start_stopped(min(2 * Delay, ?MAX_RETRY_MS), State)};
-handle_info(check, State) ->
+handle_info(check, State = #state{pool = Pool}) ->
     case is_vm_up() of
-        true -> {noreply, State#state{found = find_all(undefined, State)}};
+        true -> {noreply, State#state{found = find_all(hermod_children:find(Pool), State)}};
         false -> {noreply, check_later(State)}
     end;
 handle_info(_, State) ->
@@ -170,7 +171,7 @@ accept(Name, missing, State = #state{pool = Pool}) ->
 %% Decides what to stop, and later to start. What somebody else has stopped stays stopped.
 take(Request, Tables, State = #state{stopped = Stopped}) ->
     Found = find_all(Tables, State),
-    Known = lists:uniq(fun({_, Target}) -> Target end, Found ++ Stopped),
+    Known = unique(Found ++ Stopped),
     Running = hermod_dependent:running([Target || {_, Target} <- Known]),
     lists:foreach(fun hermod_dependent:prepare_stop/1, maps:keys(Running)),
     Taken = [Entry || Entry = {_, Target} <- Known,
@@ -182,11 +183,41 @@ take(Request, Tables, State = #state{stopped = Stopped}) ->
 last_first(#state{taken = Taken}) -> [Target || {_, Target} <- lists:reverse(Taken)].
 
 lose({lost, Request, Tables = #{loss := Loss}}, State) ->
-    {Members, Taken} = take(Request, Tables, State),
+    {Members, Taken} = take_lost(Request, Tables, State),
     hermod_loss:add(Members, Loss),
     stop_taken(Taken),
     report(stopped, Taken),
     Taken.
+
+%% Like take/3. A supervisor that is starting a slow child delays the search, and the dependents
+%% would crash meanwhile. So another process then stops those that earlier searches have found.
+take_lost(Request, Tables = #{loss := Loss}, State) ->
+    Known = unique(State#state.taken ++ State#state.found),
+    Self = self(),
+    Backup = spawn_link(fun() -> Self ! {self(), stop_unless_searched(Known, Loss)} end),
+    {Members, Searched = #state{taken = Taken}} = take(Request, Tables, State),
+    Backup ! searched,
+    All = receive
+        {Backup, []} -> Taken;
+        {Backup, Stopped} -> in_order_of(Known, Stopped ++ Taken);
+        {'EXIT', Backup, _} -> Taken
+    end,
+    {Members, Searched#state{taken = All, stopped = All}}.
+
+stop_unless_searched(Known, Loss) ->
+    receive
+        searched -> []
+    after ?SEARCH_MS ->
+        Targets = [Target || not hermod_dependent:is_vm_stopping(), {_, Target} <- Known],
+        Running = hermod_dependent:stop_children(lists:reverse(Targets)),
+        hermod_loss:add(lists:append(maps:values(Running)), Loss),
+        [Entry || Entry = {_, Target} <- Known, is_map_key(Target, Running)]
+    end.
+
+in_order_of(Known, Entries) ->
+    unique([Entry || Entry <- Known, lists:member(Entry, Entries)] ++ Entries).
+
+unique(Entries) -> lists:uniq(fun({_, Target}) -> Target end, Entries).
 
 stop_taken(State) ->
     Requests = [hermod_dependent:request_stop(Target) || Target <- last_first(State)],
