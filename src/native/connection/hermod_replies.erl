@@ -2,8 +2,8 @@
 %% Replies with an error to the requests that a NIF library had not answered when its worker exited.
 %%
 %% This is for packages with the fact `replies_later' (hermod_packages). Such a NIF takes an
-%% argument {Pid, Tag} and returns `ok'. A thread of the library sends {Tag, Reply} later. An integer
-%% after that argument is a timeout in milliseconds, after which the library does not reply.
+%% argument {Pid, Tag} and returns `ok'. A thread of the library sends {Tag, Reply} later.
+%% An integer after that argument is a timeout in milliseconds. No reply is owed after it.
 %%
 %% A process watches each request, so the error arrives even if the connection is killed.
 -module(hermod_replies).
