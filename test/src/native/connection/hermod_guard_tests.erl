@@ -74,7 +74,8 @@ term(0) ->
     Bytes = rand:bytes(rand:uniform(100)),
     pick([rand:uniform(300), -rand:uniform(1 bsl 31), rand:uniform(1 bsl 70), 1 bsl 3000,
           rand:normal(), ok, 'é', 'λ', [], binary_to_list(Bytes), Bytes, <<Bytes/binary, 1:3>>,
-          self(), make_ref(), hd(erlang:ports()), fun lists:sum/1, fun() -> Bytes end]);
+          self(), make_ref(), list_to_port("#Port<0.1>"), fun lists:sum/1,
+          fun() -> Bytes end]);
 term(Depth) ->
     Terms = [term(rand:uniform(Depth) - 1) || _ <- lists:seq(1, pick([0, 1, 2, 5, 5, 40]))],
     Map = maps:from_list([{Term, term(0)} || Term <- Terms]),
