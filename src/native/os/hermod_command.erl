@@ -10,7 +10,15 @@ of_options(#{nif := #{}, env := Env}) ->
 of_options(#{module := Module, load := Files, env := Env, args := Args}) ->
     Load = lists:append([["--load", File ++ ":" ++ atom_to_list(Module)] || File <- Files]),
     %% The node's own info messages are of no interest to an application
-    {hermod_watchdog:node_command(["--child", "--log-level", "warn"] ++ Load ++ Args), sanitizer() ++ Env}.
+    Defaults = ["--child", "--log-level", "warn" | frame_limit(Env)],
+    {hermod_watchdog:node_command(Defaults ++ Load ++ Args), sanitizer() ++ Env}.
+
+%% A worker's only peer is its own VM, so it accepts the largest frame that the VM can send.
+frame_limit(Env) ->
+    case proplists:get_value("HERMOD_MAX_FRAME", Env, os:getenv("HERMOD_MAX_FRAME")) of
+        false -> ["--max-frame", "2G"];
+        _ -> []
+    end.
 
 %% Returns true if the worker runs under a sanitizer that reserves terabytes of addresses.
 -spec needs_address_space(hermod_options:options()) -> boolean().
