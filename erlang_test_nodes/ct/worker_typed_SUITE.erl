@@ -15,7 +15,7 @@ all() ->
                    lost_results_leak_nothing, long_chains_need_no_stack, disowning_keeps_the_other_parents,
                    stale_handles_mean_nothing, waiting_calls_go_stale, handles_of_two_workers, cancel_keeps_the_worker,
                    streams_end, streams_wait_for_their_consumer, streams_take_constant_memory, streams_in_trouble, streams_of_handles,
-                   typed_functions_of_a_node];
+                   streams_yield_their_failure, a_large_argument_needs_no_option, typed_functions_of_a_node];
         beam -> []
     end.
 
@@ -480,6 +480,37 @@ streams_in_trouble(_) ->
     await_idle(),
     ?assertEqual(OsPid, value(getpid, [])),
     ?assertEqual({error, {exit_status, 3}}, Second(exit)).
+
+streams_yield_their_failure(_) ->
+    start(),
+    Items = [{ok, Number} || Number <- lists:seq(1, 40)],
+    ?assertEqual(Items, results_of([40, done])),
+    ?assertEqual(Items ++ [{error, sheet_is_encrypted}], results_of([40, atom])),
+    ?assertEqual([{error, <<"it has failed">>}], results_of([0, text])),
+    ?assertError(badarg, results_of([1, other])),
+    {ok, Halted} = hermod:stream(unruly, results, [1000, atom]),
+    {ok, {ok, 1}} = hermod:next(Halted),
+    ok = hermod:close_stream(Halted),
+    await_idle(),
+    ?assertEqual([{ok, 1}], results_of([1, done])).
+
+results_of(Arguments) ->
+    {ok, Stream} = hermod:stream(unruly, results, Arguments),
+    remaining_items(Stream).
+
+remaining_items(Stream) ->
+    case hermod:next(Stream) of
+        {ok, Item} -> [Item | remaining_items(Stream)];
+        done -> []
+    end.
+
+a_large_argument_needs_no_option(_) ->
+    start([{timeout, infinity}]),
+    Large = binary:copy(rand:bytes(1 bsl 20), 129),
+    ?assert(Large =:= same(binary, Large)),
+    unruly:stop(),
+    start([{args, ["--max-frame", "1M"]}]),
+    ?assertError(system_limit, same(binary, binary:part(Large, 0, 2 bsl 20))).
 
 streams_of_handles(_) ->
     start(),

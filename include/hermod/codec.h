@@ -69,7 +69,8 @@ enum hm_definition_kind {
     HM_DEFINES_STREAM,
     HM_DEFINES_SETUP,
     HM_DEFINES_CANCEL,
-    HM_DEFINES_TYPE /* only keeps its signature in the linked file */
+    HM_DEFINES_TYPE, /* only keeps its signature in the linked file */
+    HM_DEFINES_STREAM_OK
 };
 
 struct hm_definition {

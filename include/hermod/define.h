@@ -30,6 +30,11 @@
 /* HM_STREAM(NAME, (TYPE, NAME) ...) { ... } defines a function that gives its items to hm_yield. */
 #define HM_STREAM(...) HM_DEFINE(HM_DEFINES_STREAM, void, #__VA_ARGS__, "STREAM(" #__VA_ARGS__ ")", __VA_ARGS__)
 
+/* Like HM_STREAM, but the consumer gets each item as {ok, Item}. After hm_fail or HM_FAIL, the
+ * last item is {error, Text} or {error, Atom}. */
+#define HM_STREAM_OK(...) \
+    HM_DEFINE(HM_DEFINES_STREAM_OK, void, #__VA_ARGS__, "STREAM(" #__VA_ARGS__ ")", __VA_ARGS__)
+
 /* HM_SETUP((TYPE, NAME) ...) { ... } runs once in each worker, before its first call. The values
  * come from the option `setup`, and live as long as the worker. */
 #define HM_SETUP(...) \

@@ -272,12 +272,20 @@ void hm_write_result(const struct hm_codec *codec, void *value) {
     hm_write(codec, result, value);
 }
 
-/* hermod_call.erl turns these reasons into exceptions. */
+static bool call_has_reason(const struct typed_call *call) {
+    return call->failure == FAILURE_TEXT || call->failure == FAILURE_ATOM;
+}
+
+void call_put_error(const struct typed_call *call, hm_build *build) {
+    hm_put_format(build, call->failure == FAILURE_ATOM ? "{error, ~a}" : "{error, ~s}", call->text);
+}
+
+/* hermod_failure.erl turns these reasons into exceptions. */
 static enum hm_outcome put_failure(const struct typed_call *call, hm_build *result) {
     hm_build_reset(result);
-    bool is_reported = call->failure == FAILURE_TEXT || call->failure == FAILURE_ATOM;
+    bool is_reported = call_has_reason(call);
     if (is_reported && call->definition->kind == HM_DEFINES_FUNCTION_OK) {
-        hm_put_format(result, call->failure == FAILURE_ATOM ? "{error, ~a}" : "{error, ~s}", call->text);
+        call_put_error(call, result);
         return HM_VALUE;
     }
     if (is_reported)
@@ -302,6 +310,8 @@ void call_run_body(struct typed_call *call) {
     current = NULL;
     callbacks_check_threads(call);
     call_disarm(call);
+    if (call->definition->kind == HM_DEFINES_STREAM_OK && call_has_reason(call))
+        stream_yield_error(call);
     hm_build_free(call->item);
 }
 

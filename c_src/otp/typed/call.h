@@ -70,6 +70,13 @@ bool call_fail(struct typed_call *call, enum failure failure, char *text);
 bool call_note_handle(struct typed_call *call, struct handle *handle);
 void call_put_handle(struct typed_call *call, const struct hm_codec *codec, hm_build *build, void *object);
 
+/* Writes {error, Reason} for a call that has failed with a text or an atom. */
+void call_put_error(const struct typed_call *call, hm_build *build);
+
+bool definition_is_stream(const struct hm_definition *definition);
+/* Sends the text or atom of a failure as the stream's last item. If it was sent, the call succeeds. */
+void stream_yield_error(struct typed_call *call);
+
 /* Runs the set-up with a keyword list. `function` may be NULL. Returns NULL, or the reason for the failure, which the caller frees. */
 char *setup_run(struct typed *typed, struct hm_function_call *function, hm_term options, bool *has_failed);
 /* These fail the call if the option does not fit, or if there is an unknown key. */

@@ -5,14 +5,22 @@
 #include "node/worker.h"
 #include "otp/typed/call.h"
 
+bool definition_is_stream(const struct hm_definition *definition) {
+    return definition->kind == HM_DEFINES_STREAM || definition->kind == HM_DEFINES_STREAM_OK;
+}
+
 /* Returns the builder for the next item, or NULL if the call must not yield another item. */
 static hm_build *begin_item(struct typed_call *call) {
     if (!call)
         return NULL;
-    if (call->definition->kind != HM_DEFINES_STREAM)
+    if (!definition_is_stream(call->definition))
         hm_fail("hm_yield works only in HM_STREAM");
     if (!call->item && !(call->item = hm_build_new()))
         call_fail(call, FAILURE_MEMORY, NULL);
+    if (call->item && call->definition->kind == HM_DEFINES_STREAM_OK) {
+        hm_put_tuple(call->item, 2);
+        hm_put_atom(call->item, "ok");
+    }
     return call->item;
 }
 
@@ -36,6 +44,17 @@ static bool send_item(struct typed_call *call) {
     call_end_answer(call, is_sent);
     hm_build_reset(call->item);
     return is_sent;
+}
+
+void stream_yield_error(struct typed_call *call) {
+    if (!begin_item(call))
+        return;
+    hm_build_reset(call->item);
+    call_put_error(call, call->item);
+    if (worker_await_demand(call->typed->node, ++call->items) && write_item(call)) {
+        call_end_answer(call, true);
+        call->failure = FAILURE_NONE;
+    }
 }
 
 bool(hm_yield)(const char *pattern, ...) {

@@ -58,7 +58,7 @@ static int export_function(struct typed *typed, const char *module, struct hm_de
     char stream_name[HM_ATOM_BYTES];
     snprintf(stream_name, sizeof stream_name, STREAM_PREFIX "%.*s", (int)strcspn(definition->name, ", "), definition->name);
     const char *name = stream_name + strlen(STREAM_PREFIX);
-    bool is_stream = definition->kind == HM_DEFINES_STREAM;
+    bool is_stream = definition_is_stream(definition);
     const struct hm_function functions[] = {
         {.module = module, .function = name, .arity = definition->arity, .handler = is_stream ? refuse_stream : run_definition, .argument = definition},
         {.module = module, .function = stream_name, .arity = definition->arity, .handler = run_definition, .argument = definition},

@@ -39,3 +39,23 @@ HM_STREAM(trouble, (atom, kind)) {
 }
 
 HM_DEF(boolean, yield_in_function) { return hm_yield("item"); }
+
+/* Yields the numbers up to `last`, and then ends in the given way. */
+HM_STREAM_OK(results, (int, last), (atom, ending)) {
+    for (int i = 1; i <= last; i++)
+        if (!(i % 2 ? HM_YIELD(int, i) : hm_yield("~i", i)))
+            break;
+    if (strcmp(ending, "done") == 0)
+        return;
+    if (strcmp(ending, "atom") == 0)
+        HM_FAIL(sheet_is_encrypted);
+    if (strcmp(ending, "text") == 0)
+        hm_fail("it has failed");
+    hm_fail_argument("unknown ending");
+    hm_yield("too_late");
+}
+
+HM_DEF(void, quit_with, (term, argument)) {
+    (void)argument;
+    _exit(7);
+}
