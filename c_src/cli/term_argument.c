@@ -112,20 +112,42 @@ int name_argument_read(char *name, size_t capacity, const char *text, char *why,
     return read_name(name, capacity, text, true, "process", why, why_capacity);
 }
 
+static int call_read_names(struct call_argument *call, const char *module, const char *function, char *why,
+                           size_t capacity) {
+    int error = read_name(call->module, sizeof call->module, module, true, "module", why, capacity);
+    if (error)
+        return error;
+    return read_name(call->function, sizeof call->function, function, false, "function", why, capacity);
+}
+
+/* Reads Enum.sum, :lists.sum or lists:sum. */
+static int call_read_joined_names(struct call_argument *call, const char *text, char *why, size_t capacity) {
+    size_t start = strlen(text);
+    while (start > 0 && !strchr(".:", text[start - 1]))
+        start--;
+    const char *function = text + start;
+    if (start < 2 || !*function || isupper((unsigned char)*function) || strpbrk(function, "'\""))
+        return complain(HM_EINVAL, why, capacity, "the function is missing after the module %.60s", text);
+    char *module = strndup(text, start - 1);
+    int error = module ? call_read_names(call, module, function, why, capacity) : HM_ENOMEM;
+    free(module);
+    return error;
+}
+
 int call_argument_read(struct call_argument *call, char **arguments, int count,
                        const struct settings *settings, char *why, size_t capacity) {
     struct settings language = *settings;
     const char *module = arguments[0];
-    int error = read_name(call->module, sizeof call->module, module, true, "module", why, capacity);
-    if (!error)
-        error =
-            read_name(call->function, sizeof call->function, arguments[1], false, "function", why, capacity);
+    bool is_joined = count == 1 || (count == 2 && arguments[1][0] == '[');
+    int name_count = is_joined ? 1 : 2;
+    int error = is_joined ? call_read_joined_names(call, module, why, capacity)
+                          : call_read_names(call, module, arguments[1], why, capacity);
     if (error)
         return error;
     /* My.Module and :module are written by somebody who thinks in Elixir, where "text" is a binary. */
     if (!settings->erlang && (module[0] == ':' || strncmp(call->module, "Elixir.", 7) == 0))
         language.elixir = true;
-    const char *list = count > 2 ? arguments[2] : "[]";
+    const char *list = count > name_count ? arguments[name_count] : "[]";
     error = term_argument_read(call->arguments, list, &language, &call->syntax, why, capacity);
     if (error)
         return error;

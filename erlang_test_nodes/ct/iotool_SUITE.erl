@@ -65,6 +65,8 @@ rpc_target(C) ->
     Node = atom_to_list(given:target(C)),
     {?FINE, Out, ""} = hermod(["rpc", Node, "erlang", "node"]),
     Out = Node ++ "\n",
+    {?FINE, Out, ""} = hermod(["rpc", Node, "erlang:node"]),
+    {?FINE, "3\n", ""} = hermod(["rpc", Node, ":erlang.length", "[[:a, :b, :c]]"]),
     {?FINE, ":undefined\n", ""} = hermod(["rpc", Node, ":erlang", "whereis", "[:nobody]"]).
 
 rpc_target_prints(C) ->

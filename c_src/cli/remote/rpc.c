@@ -50,7 +50,7 @@ const struct command command_rpc = {
     .name = "rpc",
     .bit = IN_RPC,
     .arguments = "NODE M F [ARGS]",
-    .least = 3,
+    .least = 2,
     .most = 4,
     .summary = "call a function on a node and print its value",
     .about =
@@ -60,6 +60,7 @@ const struct command command_rpc = {
         "what it "
         "prints appears here, what it reads is read here, line by line, and what it logs appears on standard "
         "error.\n\n"
+        "M and F may be one word, as in Enum.sum or lists:sum. "
         "M with a capital letter, or written :module, is Elixir's, and so are the arguments and the "
         "answer. "
         "When the function raises an error, exits or throws, that is printed on standard error, and the exit "

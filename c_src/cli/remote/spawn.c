@@ -125,7 +125,7 @@ const struct command command_spawn = {
     .name = "spawn",
     .bit = IN_SPAWN,
     .arguments = "NODE M F [ARGS]",
-    .least = 3,
+    .least = 2,
     .most = 4,
     .summary = "run a process on a node, on this terminal",
     .about =
@@ -136,6 +136,7 @@ const struct command command_spawn = {
         "and what they read is read here, line by line. It is linked to this command and ends with it, "
         "Ctrl-C "
         "included, unless it traps exits.\n\n"
+        "M and F may be one word, as in Enum.sum or lists:sum. "
         "M with a capital letter, or written :module, is Elixir's, and so are the arguments and the "
         "reason. "
         "When the reason is not normal, it is printed on standard error, and the exit status is 7; with --json "

@@ -149,6 +149,23 @@ static void the_module_tells_the_language(void **state) {
     calls(0, "'Elixir.IO'", "puts", "[]", HM_SYNTAX_ELIXIR, "[]");
 }
 
+static void module_and_function_may_be_one_word(void **state) {
+    static const char *const MODULES[] = {"My.App", "lists", ":lists", "lists:", "'a.b'", ""};
+    struct call_argument call = {.arguments = hm_build_new()};
+    char why[WHY_BYTES];
+    (void)state;
+    assert_int_equal(read_call(&call, 0, "My.App.valid?", "[1]", NULL, why), 0);
+    assert_string_equal(call.module, "Elixir.My.App");
+    assert_string_equal(call.function, "valid?");
+    calls(0, "IO.puts", "[\"x\"]", NULL, HM_SYNTAX_ELIXIR, "[<<\"x\">>]");
+    calls(0, "io:format", "[\"x\"]", NULL, HM_SYNTAX_ERLANG, "[\"x\"]");
+    for (size_t i = 0; i < sizeof MODULES / sizeof *MODULES; i++) {
+        assert_int_equal(read_call(&call, 0, MODULES[i], "[1]", NULL, why), HM_EINVAL);
+        assert_non_null(strstr(why, "the function is missing"));
+    }
+    hm_build_free(call.arguments);
+}
+
 static void arguments_are_a_list(void **state) {
     static const char *const LISTS[] = {"x", "{1}", "[1 | 2]", "<<\"x\">>"};
     struct call_argument call = {.arguments = hm_build_new()};
@@ -173,6 +190,7 @@ int main(void) {
         cmocka_unit_test(terms_that_are_no_ascii_are_not_drawn),
         cmocka_unit_test(names),
         cmocka_unit_test(the_module_tells_the_language),
+        cmocka_unit_test(module_and_function_may_be_one_word),
         cmocka_unit_test(arguments_are_a_list),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
