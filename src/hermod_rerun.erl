@@ -70,9 +70,18 @@ run(Saved = #{kind := Kind, function := Function}, Flags = #{before_call := Befo
         {error, {sandbox, Text}} -> refuse("~ts", [Text]);
         {error, load_failed} -> refuse("the worker's set-up has failed, and the log says why" ?OWN_SETUP, []);
         {error, Reason} -> refuse("the call got no worker: ~0tp", [Reason]);
-        {debugged, Gdb, Outcome} -> hermod_gdb:await(Gdb), Outcome;
-        Outcome -> Outcome
+        {debugged, Gdb, Outcome} -> hermod_gdb:await(Gdb), check_defined(Outcome, Saved);
+        Outcome -> check_defined(Outcome, Saved)
     end.
+
+check_defined({raised, error, Reason, Stack} = Outcome, Saved) ->
+    #{function := Function, arguments := Arguments} = Saved,
+    case hermod_failure:is_undefined(Reason, Stack) of
+        true -> refuse("this project's library has no ~ts/~b", [Function, length(Arguments)]);
+        false -> Outcome
+    end;
+check_defined(Outcome, _) ->
+    Outcome.
 
 restore(Term, Format) ->
     case hermod_crash_file:restore(Term) of

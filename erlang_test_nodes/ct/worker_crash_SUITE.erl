@@ -11,11 +11,12 @@
 all() -> [{group, Name} || target:kind() =:= hermod, {Name, _} <- groups()].
 
 groups() ->
-    Both = [the_report_names_the_caller, a_saved_call_is_repeated, a_forked_block_is_saved],
+    Both = [the_report_names_the_caller, a_saved_call_is_repeated, a_forked_block_is_saved,
+            a_missing_function_is_refused],
     [{nif, Both},
      {typed, Both ++ [the_golden_file_is_repeated, bad_files_are_refused, some_calls_are_not_repeated,
                       the_folder_is_bounded, a_failed_save_is_logged, the_report_has_output_and_findings,
-                      the_oom_killer_is_named, frames_keep_their_offsets]}].
+                      the_oom_killer_is_named, frames_keep_their_offsets, the_log_says_what_is_not_repeated]}].
 
 init_per_suite(Config) ->
     unruly:load_application(),
@@ -118,6 +119,29 @@ a_saved_call_is_repeated(Config) ->
     State = changed(File, #{function => state, arguments => [[]], replay => [{set, [2]}, {set, [3]}]}),
     ?assertMatch({returned, [_, 2, 3]}, hermod_rerun:run(State, [])),
     ?assertEqual([2], stateful:settings()).
+
+a_missing_function_is_refused(Config) ->
+    start(Config, [{save_crashes, new_path()}]),
+    {error, ?QUIT} = call(quit, [7]),
+    File = saved_file(),
+    assert_refused("has no gone/1", changed(File, #{function => gone})),
+    assert_refused("has no quit/0", changed(File, #{arguments => []})),
+    Rejected = changed(File, #{arguments => [wrong]}),
+    ?assertMatch({raised, error, badarg, _}, hermod_rerun:run(Rejected, [])).
+
+the_log_says_what_is_not_repeated(_) ->
+    Library = filename:join(filename:dirname(unruly:library()), "typed.so"),
+    unruly:start([{load, Library}, {save_crashes, new_path()},
+                  {timeout, ?PATIENCE}, {grace, ?PATIENCE}]),
+    {ok, Boxes} = hermod:stream(unruly, boxes, []),
+    {ok, Box} = hermod:next(Boxes),
+    ok = hermod:close_stream(Boxes),
+    {error, ?QUIT} = unruly:call(quit_with, [Box]),
+    logged("cannot be repeated: it has a handle.* is saved in "),
+    {error, ?QUIT} = unruly:call(quit_with, [hermod:callback(fun() -> ok end)]),
+    logged("cannot be repeated: it has a callback.* is saved in "),
+    {error, ?QUIT} = unruly:call(quit_with, [self()]),
+    logged("\\d\\) is saved in ").
 
 a_forked_block_is_saved(Config) ->
     start(Config, [{save_crashes, new_path()}, {fork, true}]),

@@ -2,6 +2,7 @@
 %% Raises the failure of a native function in its caller, with the explanations that the shells and Elixir print (EEP 54).
 -module(hermod_failure).
 -export([raise/5, blame_result/5, blame_arguments/3, blame_limit/4, other_node/1, advice/1, callers/0, format_error/2]).
+-export([is_undefined/2]).
 
 %% Raises an error from a worker. Reasons that begin with hermod_ come from typed functions (c_src/otp/typed/call.c).
 -spec raise(Reason :: term(), Stack :: term(), module(), atom(), [term()]) -> no_return().
@@ -66,6 +67,12 @@ no_function(Module, Function, Arguments) ->
                           [hermod_text:label(Module), Function, length(Arguments)]),
     erlang:error(badarg, [Module, Function, Arguments], [{error_info, #{cause => #{2 => Cause}}}]).
 
+%% Returns true for the error of a call whose function the library does not have.
+-spec is_undefined(Reason :: term(), erlang:stacktrace()) -> boolean().
+is_undefined(undef, _) -> true;
+is_undefined(badarg, [{?MODULE, no_function, _, _} | _]) -> true;
+is_undefined(_, _) -> false.
+
 -spec blame_result(term(), unicode:chardata(), module(), atom(), [term()]) -> no_return().
 blame_result(Reason, Problem, Module, Function, Arguments) ->
     Cause = #{general => unicode:characters_to_binary(["the result of the C function cannot be used: ", Problem])},
@@ -73,8 +80,7 @@ blame_result(Reason, Problem, Module, Function, Arguments) ->
 
 -spec blame_arguments(module(), atom(), [term()]) -> no_return().
 blame_arguments(Module, Function, Arguments) ->
-    Cause = #{general => <<"the worker has refused the arguments as too large or too deep, or has no memory for them; "
-                           "to allow more than 128 MiB, give the child an option such as args: [\"--max-frame\", \"512M\"]">>},
+    Cause = #{general => <<"the worker has refused the arguments as too large or too deep, or has no memory for them">>},
     explained(system_limit, #{cause => Cause}, Module, Function, length(Arguments)).
 
 -spec blame_limit(unicode:chardata(), module(), atom(), [term()]) -> no_return().

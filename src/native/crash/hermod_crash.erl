@@ -79,8 +79,14 @@ write(#{output := Output, options := #{save_crashes := Folder}}, Saved) ->
         Error -> Error
     end,
     Outcome = case Written of
-        {ok, Path} -> ["is saved in ", Path];
+        {ok, Path} -> saved_text(Path, Arguments);
         {error, Problem} -> ["is not saved: ", Problem]
     end,
     hermod_output:event(Output, OsPid, warning, "the call of ~ts/~b in the worker (~b) ~ts",
                         [Function, length(Arguments), OsPid, Outcome]).
+
+saved_text(Path, Arguments) ->
+    case hermod_crash_file:check_repeatable(Arguments) of
+        ok -> ["is saved in ", Path];
+        {error, What} -> ["cannot be repeated: it has ", What, "; the rest is saved in ", Path]
+    end.

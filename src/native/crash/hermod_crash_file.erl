@@ -2,7 +2,7 @@
 %% The format of a saved call, which docs/native/crashes.md describes. A file may come from anywhere, so it is
 %% checked before it is decoded.
 -module(hermod_crash_file).
--export([encode/1, read/1, restore/1]).
+-export([encode/1, read/1, restore/1, check_repeatable/1]).
 -dialyzer(no_improper_lists).
 
 -define(MAGIC, "hermod crash\n").
@@ -36,6 +36,14 @@ placeholder(Other) -> Other.
 -spec restore(term()) -> {ok, term()} | {error, string()}.
 restore(Term) ->
     try {ok, map_leaves(fun replacement/1, Term)} catch throw:What -> {error, What} end.
+
+%% Names the first part of these arguments that a file can't bring back.
+-spec check_repeatable([term()]) -> ok | {error, string()}.
+check_repeatable(Arguments) ->
+    case restore(map_leaves(fun placeholder/1, Arguments)) of
+        {ok, _} -> ok;
+        Error -> Error
+    end.
 
 replacement('$hermod_pid') -> self();
 replacement('$hermod_reference') -> make_ref();
