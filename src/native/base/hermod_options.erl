@@ -2,7 +2,7 @@
 %% Reads and checks the options of a child. A new option needs a row in table/0 and a key in options().
 -module(hermod_options).
 -export([read/1, read_nif/2, read_block/2, configured/2, warn_of_config/1, misspelt/2, foreign_keys/2, default/1, is_nif_option/1, nif_option_names/0]).
--export([library/1, check_dependents/1, explain/1]).
+-export([keys/0, library/1, check_dependents/1, explain/1]).
 -export_type([options/0]).
 
 -type options() :: #{
@@ -70,6 +70,9 @@ table() ->
      {busy_wait,     true,       all,   one_of([true, false])}].
 
 defaults() -> maps:from_list([{Key, Default} || {Key, Default, _, _} <- table()]).
+
+-spec keys() -> [atom()].
+keys() -> lists:sort(maps:keys(defaults())).
 
 nif_keys() -> [Key || {Key, _, all, _} <- table()].
 
@@ -351,7 +354,7 @@ show(Value) ->
         false -> io_lib:format("~tp", [Value])
     end.
 
-known() -> [atom_to_list(Key) || Key <- maps:keys(defaults())].
+known() -> [atom_to_list(Key) || Key <- keys()].
 
 nearest(Key) ->
     Given = lists:flatten(io_lib:format("~tp", [Key])),
