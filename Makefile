@@ -518,7 +518,7 @@ quick-pages:
 	@$(RUN_ENV) PAGES=$(QUICK_PAGES) test/examples/run test/manual
 
 other-suites:
-	@EXCEPT='$(QUICK_SUITES:%=hermod/%) hermod/eunit_SUITE beam/eunit_SUITE' $(MAKE) --no-print-directory beam
+	@EXCEPT='$(QUICK_SUITES:%=hermod/%) hermod/eunit_SUITE' $(MAKE) --no-print-directory beam BEAM_PEER=hermod
 
 other-examples:
 	@EXCEPT_PAGES=$(QUICK_PAGES) $(MAKE) --no-print-directory mix-examples
@@ -677,15 +677,24 @@ check-guest: ## test the service, the image and a sandboxed release under system
 	@scripts/bootstrap guest
 	@test/guest/run $(PART)
 
-.PHONY: release-check
-release-check: ## run the checks that only a release needs: portable code, archives for all systems, Hex package, Debian packages, image, guest
+.PHONY: release-check release-suites release-files
+release-check: ## run the checks that only a release needs: portable code, suites on a BEAM target, archives, Hex and Debian packages, image, guest
 	@mix help hex.build >/dev/null 2>&1 </dev/null || { echo 'release-check needs Hex: mix local.hex'; exit 1; }
-	@$(MAKE) --no-print-directory portable
+	@for set in test-all prebuilt packages containers guest; do scripts/bootstrap $$set || exit; done
+	@$(MAKE) --no-print-directory $(jobs) all examples
+	@$(MAKE) --no-print-directory $(jobs) priv
+	@MAKE='$(MAKE)' test/run check-guest release-files release-suites
+
+release-files:
 	@$(MAKE) --no-print-directory $(jobs) check-prebuilt BUILT_TARGETS=
 	@test/distribution/hex
 	@$(MAKE) --no-print-directory check-packages
 	@$(MAKE) --no-print-directory check-containers
-	@$(MAKE) --no-print-directory check-guest
+
+# A run with a BEAM as the target tests the suites themselves.
+release-suites:
+	@$(MAKE) --no-print-directory portable
+	@$(MAKE) --no-print-directory beam BEAM_PEER=beam
 
 .PHONY: bootstrap clean help
 bootstrap: ## install every package that building, testing and developing needs
