@@ -60,7 +60,8 @@ defmodule Hermod do
   If your application depends on `:telemetry`, Hermod emits these events:
 
     * `[:hermod, :call, :start | :stop | :exception]` for each call
-    * `[:hermod, :program, :start | :stop]` for each worker
+    * `[:hermod, :stream, :start | :stop | :exception]` for each stream
+    * `[:hermod, :program, :start | :stop | :memory]` for each worker
 
   [Telemetry](telemetry.md) lists their measurements and metadata.
   """
@@ -131,7 +132,8 @@ defmodule Hermod do
 
   Each enumeration calls the function again, and occupies one worker while it lasts. The timeout
   applies to each item. Enumerating raises any exception of the C function. It raises `Hermod.Error`
-  after a crash or a timeout.
+  after a crash or a timeout. An `HM_STREAM_OK` function [yields its failure](typed.md#failures-as-items) instead
+  of raising it.
   """
   @spec stream(child(), atom(), [term()], timeout() | :default) :: Enumerable.t()
   def stream(name, function, arguments, timeout \\ :default),

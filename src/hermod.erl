@@ -103,11 +103,12 @@
 %% <li>`different_workers': the handles in the arguments belong to more than one worker.</li>
 %% <li>`out_of_memory': the worker was killed, because it had exceeded `memory_limit'.</li>
 %% <li>`restarting': the worker was lost, and the caller is one of the `dependents' that are stopping. The call never started.</li>
-%% <li>`reentrant': a callback waits for this call, and no worker can become free before that callback returns.</li>
+%% <li>`reentrant': a callback or a stream's consumer waits for this call, and no worker can become
+%% free until it continues.</li>
 %% <li>`load_failed': a new worker could not load its NIF library, or its set-up has failed.</li>
 %% <li>`stopped': the child was stopped, and the call did not finish within `shutdown'.</li>
 %% <li>`{sandbox, Text}': the worker of {@link isolate/3} could not get its sandbox, for example because a path is missing.</li>
-%% <li>`not_started': no child has this name.</li>
+%% <li>`not_started': no child has this name, or its node cannot be reached.</li>
 %% <li>`unsupported': Hermod has no executable for this operating system.</li>
 %% </ul>
 
@@ -215,7 +216,8 @@ isolate(Name, Options, Fun) when length(Options) >= 0, is_function(Fun, 0) ->
 stream(Name, Function, Arguments) ->
     stream(Name, Function, Arguments, default).
 
-%% @doc Starts a function that was defined with `HM_STREAM'. The timeout applies to each item.
+%% @doc Starts a function that was defined with `HM_STREAM' or `HM_STREAM_OK'.
+%% The timeout applies to each item.
 %%
 %% The stream occupies a worker until {@link next/1} returns something other than an item, you call {@link close_stream/1}, or the calling process exits.
 %% A stream that no process holds any more is cancelled when another call needs its worker.

@@ -53,6 +53,7 @@ a_consumer_does_not_wait_for_itself(_) ->
     Call = fun() -> call(getpid, []) end,
     ?assertMatch({ok, _}, Try(16, Call)),
     ?assertEqual({error, reentrant}, Try(17, Call)),
+    ?assertEqual({error, reentrant}, hermod:isolate(unruly, fun() -> Try(17, Call) end)),
     ?assertEqual({error, reentrant}, Try(100, fun() -> hermod:next(open(count, [1])) end)).
 
 a_second_worker_does_not_serve_the_first_ones_handles(_) ->

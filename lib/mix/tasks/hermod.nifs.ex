@@ -8,6 +8,7 @@ defmodule Mix.Tasks.Hermod.Nifs do
       :exqlite
         Exqlite.Sqlite3NIF (in a worker)
           default replay: [:set_log_hook]
+          ...
       :jiffy
         :jiffy (in the VM)
 
