@@ -1,6 +1,6 @@
 # Runs iex in one container and Hermod in another. The nodes connect automatically:
 #
-#     docker compose -p multinode -f packaging/compose.yaml up -d
+#     docker compose -f packaging/compose.yaml up -d
 #     docker attach multinode-node1-1             # iex; `:erlang.nodes' shows the Hermod node. Ctrl-P Ctrl-Q detaches
 #
 # With docker-compose 1, the container is called multinode_node1_1.
