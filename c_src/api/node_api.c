@@ -21,6 +21,7 @@
 #include "dist/transport/tls.h"
 #include "etf/ids.h"
 #include "eval/evaluator.h"
+#include "node/gateway.h"
 #include "node/last_messages.h"
 #include "node/node_metrics.h"
 #include "node/peers.h"
@@ -441,7 +442,7 @@ const hm_node_name *hm_node_find(hm_node *node, const char *name) {
     const hm_node_name *found = name && is_node_name(name) ? names_intern(node->names, name, strlen(name)) : NULL;
     if (found)
         node_name_set_explicit(found);
-    return found;
+    return gateway_for_names(node, found);
 }
 
 int hm_connect(hm_node *node, const hm_node_name *name, hm_connect_done *done, void *arg) {

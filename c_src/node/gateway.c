@@ -10,7 +10,9 @@ const hm_node_name *gateway_for_pids(const struct hm_node *node, const hm_node_n
 
 const hm_node_name *gateway_for_names(const struct hm_node *node, const hm_node_name *name) {
     const hm_node_name *gateway = gateway_for_pids(node, name);
-    return gateway == name || node_name_is_explicit(name) ? name : gateway;
+    if (gateway == name || name == call_socket_new_vm_name(node->dist.calls))
+        return gateway;
+    return node_name_is_explicit(name) ? name : gateway;
 }
 
 const hm_node_name *gateway_for_address(const struct hm_node *node, hm_address address) {

@@ -13,7 +13,8 @@
 const hm_node_name *gateway_for_pids(const struct hm_node *node, const hm_node_name *name);
 
 /* For its registered names and functions. A worker reaches only those of its VM, and addresses them with
- * the node of any caller's pid. A node that the code has named with hm_node_find never stands for the VM. */
+ * the node of any caller's pid. A name from hm_node_find stands for the VM only if it is the VM's first
+ * or current name. */
 const hm_node_name *gateway_for_names(const struct hm_node *node, const hm_node_name *name);
 
 const hm_node_name *gateway_for_address(const struct hm_node *node, hm_address address);

@@ -10,7 +10,7 @@
 all() ->
     case target:kind() of
         hermod -> [stored_terms, stored_terms_in_a_sandbox, forks, servers, calls_in_flight,
-                   packages];
+                   current_name, packages];
         beam -> []
     end.
 
@@ -116,6 +116,28 @@ keep_calling(Kind, Test) ->
     recall(Kind, Ids),
     receive report -> Test ! {called, self()} after 0 -> ok end,
     keep_calling(Kind, Test).
+
+-spec current_name(list()) -> ok.
+current_name(_) -> in_own_vm(try_current_name).
+
+%% C code gets the VM's name as text.
+-spec try_current_name() -> ok.
+try_current_name() ->
+    register(far_observer, self()),
+    unruly:start([{load, filename:join(built(), "far.so")}, {size, 1}, {fork, true}]),
+    call(typed, tell_kept_node, [<<"second@localhost">>, too_early]),
+    Tell = fun(Function) ->
+        Message = make_ref(),
+        call(typed, Function, [atom_to_binary(node()), Message]),
+        ?EXPECT(Message)
+    end,
+    under_each_name(fun() ->
+        Tell(tell_node),
+        hermod:isolate(unruly, fun() -> Tell(tell_node) end)
+    end),
+    rename(second),
+    Tell(tell_kept_node),
+    ?assertNot(lists:member(too_early, given:mailbox())).
 
 -spec packages(list()) -> ok.
 packages(_) -> in_own_vm(try_packages).

@@ -158,7 +158,7 @@ void channel_note_traffic(struct channel *channel); /* after a read or write; ma
 /* channel_worker.c */
 /* Makes this channel the only connection. Returns false if allocation fails. */
 bool worker_meet_vm(struct channel *channel);
-/* Handles a frame that is not of the distribution protocol. false: it is no credit from a worker's VM either. */
+/* Handles a frame that is not of the distribution protocol. Returns false unless a worker's VM has sent credit or its name. */
 __attribute__((cold)) bool worker_on_frame(struct channel *channel, struct bytes body);
 bool worker_has_credit(const struct channel *channel);
 /* Blocks the thread while too much of what a worker has sent is unwritten. Calls nobody back. */

@@ -13,7 +13,7 @@
 
 #include "dist/worker/call_socket.h"
 
-enum { CREDIT = 'C', CREDIT_BYTES = 9, CALL_CREATION = 1, CALL_WORDS = 3 };
+enum { CREDIT = 'C', CREDIT_BYTES = 9, VM_NAME = 'N', CALL_CREATION = 1, CALL_WORDS = 3 };
 
 /* The VM marks the references of calls with a creation that no running node has. */
 bool worker_is_call(const hm_ref *reference) {
@@ -34,6 +34,10 @@ bool worker_meet_vm(struct channel *channel) {
 }
 
 bool worker_on_frame(struct channel *channel, struct bytes body) {
+    if (channel->calls && body.size > 1 && body.at[0] == VM_NAME) {
+        call_socket_rename_vm(channel->calls, bytes_of(body.at + 1, body.size - 1));
+        return true;
+    }
     if (!channel->dist->is_worker || body.size != CREDIT_BYTES || body.at[0] != CREDIT)
         return false;
     channel->credit = get_be64(body.at + 1);

@@ -16,6 +16,7 @@ enum call_state {
 
 struct call_socket {
     struct channel *channel;
+    const hm_node_name *new_vm_name;      /* NULL until the VM changes its name */
     uint64_t handshake_in, handshake_out; /* bytes of the connection that offsets don't count */
     TAILQ_HEAD(, call_peer) peers;        /* that have not proved the cookie yet, the oldest first */
     unsigned peer_count;

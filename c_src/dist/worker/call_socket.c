@@ -160,3 +160,11 @@ void call_socket_free(struct call_socket *calls) {
 const hm_node_name *call_socket_vm(const struct call_socket *calls) {
     return calls->channel->peer;
 }
+
+void call_socket_rename_vm(struct call_socket *calls, struct bytes name) {
+    calls->new_vm_name = names_intern(calls->channel->dist->names, (const char *)name.at, name.size);
+}
+
+const hm_node_name *call_socket_new_vm_name(const struct call_socket *calls) {
+    return calls->new_vm_name;
+}

@@ -24,6 +24,9 @@ void call_socket_take_leave(struct call_socket *calls);
 void call_socket_stop(struct call_socket *calls);
 void call_socket_free(struct call_socket *calls);
 const hm_node_name *call_socket_vm(const struct call_socket *calls);
+/* The VM reports each new name. call_socket_vm and the VM's pids keep the first one. */
+void call_socket_rename_vm(struct call_socket *calls, struct bytes name);
+const hm_node_name *call_socket_new_vm_name(const struct call_socket *calls);
 
 /* Takes a non-blocking socket that the listener has accepted. If `calls` is NULL, closes it. */
 void call_socket_accept(struct call_socket *calls, int fd);

@@ -1,4 +1,4 @@
-/* Native code that uses pids of other nodes, for worker_far_pids_SUITE. */
+/* Native code that uses pids of other nodes, for worker_far_pids_SUITE and worker_name_SUITE. */
 #include <hermod/native.h>
 #include <hermod/rpc.h>
 #include <pthread.h>
@@ -26,6 +26,20 @@ HM_DEF(void, tell_chosen, (chooser, choose), (term, message)) {
 HM_DEF(void, tell_neighbour, (pid, reader)) {
     reader.id++;
     hm_sendf(hm_current_call()->self, hm_to_pid(reader), "guessed");
+}
+
+HM_DEF(void, tell_node, (string, name), (term, message)) {
+    hm_process *self = hm_current_call()->self;
+    hm_send(self, hm_to_name("far_observer", hm_node_find(hm_node_of(self), name)), message);
+}
+
+/* Looks the node up only in the first call. */
+HM_DEF(void, tell_kept_node, (string, name), (term, message)) {
+    static const hm_node_name *kept;
+    hm_process *self = hm_current_call()->self;
+    if (!kept)
+        kept = hm_node_find(hm_node_of(self), name);
+    hm_send(self, hm_to_name("far_observer", kept), message);
 }
 
 struct letter {

@@ -11,6 +11,8 @@
 -type signals() :: hermod_signals:signals().
 -type result() :: {[hermod_protocol:command()], signals()}.
 
+%% The first byte of Hermod's own frame that gives a worker the VM's new name
+-define(VM_NAME, $N).
 %% The distribution flags, in the order of erts/emulator/beam/dist.h
 -define(FLAGS,
     (16#4 bor         % EXTENDED_REFERENCES
@@ -60,7 +62,9 @@ init(Peer, Home, #{options := Options = #{setup := Setup, servers := Servers}}) 
     Encoded = hermod_home:encode([0, hermod_typed, setup, [Setup, Syntax]], Home),
     Request = request(?SETUP_ID, self(), Encoded, Home),
     {Commands, Signals} = hermod_signals:take_commands(hermod_signals:new(Peer, Home, Servers, Options)),
-    {[{give, Setup}, {frame, hermod_frames:with_length(Request)} | Commands], Signals}.
+    ok = net_kernel:monitor_nodes(true, [{node_type, all}]), % also reports the VM's own name
+    Renaming = [{frame, name_frame()} || not hermod_home:is_current(Home)],
+    {Renaming ++ [{give, Setup}, {frame, hermod_frames:with_length(Request)} | Commands], Signals}.
 
 -spec setup_result(hermod_guard:payload()) -> {ok, none} | {error, hermod_worker:why()}.
 setup_result({ok, {_, return, ok}}) -> {ok, none};
@@ -116,6 +120,10 @@ info(ping, Signals) ->
     {_, Node, _} = Home = hermod_signals:home(Signals),
     Question = {'$gen_call', {self(), ping}, {is_auth, Node}},
     {[{frame, hermod_frames:frame({?REG_SEND, self(), '', net_kernel}, Question, Home)}], Signals};
+info({nodeup, Node, _}, Signals) when Node =:= node() ->
+    {[{frame, name_frame()}], Signals};
+info({nodedown, _, _}, Signals) when node() =:= nonode@nohost ->
+    {[{frame, name_frame()}], Signals};
 info(Message, Signals) ->
     hermod_signals:take_commands(hermod_signals:info(Message, Signals)).
 
@@ -131,6 +139,10 @@ take_back_frame(Id, Kept, Home) -> cast_frame(take_back, [Id, Kept], Home).
 cast_frame(Function, Arguments, Home) ->
     Control = {?SPAWN_REQUEST, make_ref(), self(), self(), {hermod_typed, Function, length(Arguments)}, [{reply, error_only}]},
     hermod_frames:frame(Control, Arguments, Home).
+
+%% C code may address the VM by its current name, with hm_node_find.
+-spec name_frame() -> iodata().
+name_frame() -> hermod_frames:with_length([?VM_NAME, atom_to_binary(node())]).
 
 -spec credit_frame(non_neg_integer()) -> iodata().
 credit_frame(Offset) -> hermod_frames:with_length(<<?CREDIT, Offset:64>>).

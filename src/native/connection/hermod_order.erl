@@ -7,8 +7,9 @@
 -define(DEAD_CALL_US, 1000000). % an ordinary NIF should take a millisecond, and one that hangs must not block all calls
 
 %% Waits until the connection has sent the caller's earlier messages to the worker's servers.
+%% If the VM has a new name, the connection may also have yet to send that name.
 -spec await_messages(Servers :: [atom()], hermod_route:route(), hermod_deadline:deadline()) -> ok.
-await_messages([], _, _) ->
+await_messages([], #{home := {_, Node, _}}, _) when Node =:= node() ->
     ok;
 await_messages(Servers, Route = #{connection := Connection}, Deadline) ->
     Busy = [Proxy || Name <- Servers, Proxy <- [whereis(Name)], is_pid(Proxy), not is_idle(Proxy)],
