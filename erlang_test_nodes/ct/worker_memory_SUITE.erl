@@ -12,6 +12,7 @@ all() ->
                    a_stop_runs_destructors, a_halt_runs_destructors, a_reader_blocks_no_flush,
                    memory_limit_interrupts_a_call, a_tiny_memory_limit_is_named,
                    memory_limit_needs_proc, destructors_take_turns,
+                   a_large_worker_collects_without_growth,
                    dropped_handles_do_not_pile_up, an_idle_worker_shrinks, max_memory_spares_a_fresh_worker];
         beam -> []
     end.
@@ -53,6 +54,19 @@ destructors_take_turns(_) ->
     spawn_link(fun() -> put(siblings, [memory_nif:sibling(), memory_nif:sibling()]) end),
     target:wait(fun() -> element(1, memory_nif:destroyed_siblings()) =:= 2 end),
     ?assertEqual({2, 0}, memory_nif:destroyed_siblings()).
+
+%% The dropping process has too large a heap to collect by itself.
+a_large_worker_collects_without_growth(_) ->
+    load([]),
+    put(frames, [memory_nif:frame() || _ <- lists:seq(1, 34)]),
+    Drop = fun Drop(0) -> timer:sleep(infinity);
+               Drop(Left) -> memory_nif:sibling(), Drop(Left - 1)
+           end,
+    Heap = [{min_heap_size, ?MIB}, {min_bin_vheap_size, ?MIB}],
+    Dropper = spawn_opt(fun() -> Drop(80) end, [link | Heap]),
+    target:wait(fun() -> element(1, memory_nif:destroyed_siblings()) > 0 end),
+    unlink(Dropper),
+    exit(Dropper, kill).
 
 %% ---- stopping
 

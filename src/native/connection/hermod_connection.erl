@@ -34,6 +34,7 @@
     was_held = false :: boolean(),              % whether a signal was held since the last ping
     sweeps :: hermod_sweeps:sweeps(),
     holders :: hermod_holders:holders(),
+    pile :: hermod_pile:pile() | undefined,     % set once the worker has grown
     imported = #{} :: #{key() => {CallId :: non_neg_integer(), Answers :: non_neg_integer()}}, % for each open call socket
     awaiting = #{} :: #{key() => {Offset :: non_neg_integer(), gen_server:from()}}
 }).
@@ -131,8 +132,10 @@ handle_cast({opened, Key}, State = #state{imported = Imported}) ->
     next(State#state{imported = Imported#{Key => {?SETUP_ID, 0}}});
 handle_cast({imported, Key, Progress, Holder, Exports}, State = #state{imported = Imported, sweeps = Sweeps})
         when is_map_key(Key, Imported) ->
-    next(State#state{imported = Imported#{Key := Progress}, sweeps = hermod_sweeps:add(Exports, Sweeps),
-                     holders = hermod_holders:add(Holder, Exports, State#state.holders)});
+    Added = State#state{imported = Imported#{Key := Progress},
+                        sweeps = hermod_sweeps:add(Exports, Sweeps),
+                        holders = hermod_holders:add(Holder, Exports, State#state.holders)},
+    next(check_pile(Added));
 handle_cast({imported, _, _, _, _}, State = #state{sweeps = Sweeps}) -> % the worker has taken these exports back
     next(State#state{sweeps = hermod_sweeps:keep_sweeping(Sweeps)});
 handle_cast({used, Pid, Numbers}, State = #state{holders = Holders, sweeps = Sweeps}) ->
@@ -144,7 +147,7 @@ handle_cast({refused, Function, Excess}, State) ->
     next(command({warn, "the result of ~ts was refused: ~ts", [Function, hermod_text:explain(Excess)]}, State));
 handle_cast(collect_holders, State = #state{holders = Holders}) ->
     hermod_holders:collect(Holders),
-    next(State);
+    next(State#state{pile = hermod_pile:new(State#state.route)});
 handle_cast({no_descriptor, Reason}, State) ->
     next(command({warn, "calls wait, because a socket to the worker cannot be opened: ~p", [Reason]}, State));
 handle_cast(ping, State = #state{held = Held, was_held = true}) ->
@@ -203,6 +206,13 @@ answer_awaiting(State = #state{awaiting = Awaiting, route = Route}) ->
     Reached = maps:filter(fun(_, {Offset, _}) -> Offset =< Handled end, Awaiting),
     maps:foreach(fun(_, {_, From}) -> gen_server:reply(From, ok) end, Reached),
     State#state{awaiting = maps:without(maps:keys(Reached), Awaiting)}.
+
+check_pile(State = #state{pile = undefined}) ->
+    State;
+check_pile(State = #state{pile = Pile, route = Route, holders = Holders}) ->
+    {ShouldCollect, Checked} = hermod_pile:check(Route, Pile),
+    _ = ShouldCollect andalso hermod_holders:collect(Holders),
+    State#state{pile = Checked}.
 
 %% Nothing more from this connection reaches the VM.
 break(Why, State) -> notify({broken, Why}, unusable(State#state{status = broken})).
