@@ -14,6 +14,7 @@ defmodule EctoBench do
   @typep row :: {String.t(), work :: term(), per_turn :: pos_integer(), limit :: float(), target :: float()}
 
   @all_cores [
+    {"a bare select, without Ecto", :select, 200, 6.5, 4.0},
     {"Repo.get", :get, 200, 3.3, 2.2},
     {"Repo.insert", :insert, 100, 3.3, 2.6},
     {"ten processes, 50 gets each", {:ten, :get}, 1, 4.5, 2.2}

@@ -19,7 +19,7 @@ defmodule EctoBench.Work do
   @moduledoc false
   alias EctoBench.{Item, Repo}
 
-  @type work :: :get | :insert | {:ten, :get | :insert}
+  @type work :: :select | :get | :insert | {:ten, :get | :insert}
 
   @table """
   pragma journal_mode = wal;
@@ -39,7 +39,7 @@ defmodule EctoBench.Work do
     {:ok, _} = Application.ensure_all_started(:ecto_sqlite3)
     {:ok, connection} = Exqlite.Sqlite3.open(database)
     :ok = Exqlite.Sqlite3.execute(connection, @table)
-    :ok = Exqlite.Sqlite3.close(connection)
+    :persistent_term.put(__MODULE__, connection)
     in_vm? = File.read!("/proc/self/maps") =~ "sqlite3_nif"
     if in_vm? != (place == :vm), do: raise("exqlite does not run in the #{place}")
 
@@ -64,6 +64,15 @@ defmodule EctoBench.Work do
   @spec run(work()) :: term()
   defp run(:get), do: %Item{id: 7} = Repo.get(Item, 7)
   defp run(:insert), do: Repo.insert!(%Item{name: "an item", price: 1.5, count: 3})
+
+  defp run(:select) do
+    connection = :persistent_term.get(__MODULE__)
+    {:ok, statement} = Exqlite.Sqlite3.prepare(connection, "select * from items where id = ?")
+    :ok = Exqlite.Sqlite3.bind(statement, [7])
+    {:ok, _} = Exqlite.Sqlite3.columns(connection, statement)
+    {:ok, [[7 | _]]} = Exqlite.Sqlite3.fetch_all(connection, statement)
+    {:ok, :idle} = Exqlite.Sqlite3.transaction_status(connection)
+  end
 
   defp run({:ten, work}) do
     repeat = fn -> Enum.each(1..50, fn _ -> run(work) end) end
