@@ -66,7 +66,7 @@ health_check_sees_arguments() {
 }
 
 compose() {
-    COMPOSE_HTTP_TIMEOUT=600 ELIXIR_IMAGE=elixir docker-compose -p multinode -f context/packaging/compose.yaml -f ../inside/compose.yaml "$@"
+    COMPOSE_HTTP_TIMEOUT=600 ELIXIR_IMAGE=elixir docker-compose -f context/packaging/compose.yaml -f ../inside/compose.yaml "$@"
 }
 
 compose_joins_iex() {
