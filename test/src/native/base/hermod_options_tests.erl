@@ -19,7 +19,7 @@ the_manual_has_the_defaults_of_a_sandbox_test() ->
     ?assertEqual(hermod_sandbox_options:read(true, hermod), maps:from_list(Documented)).
 
 the_type_has_each_option_test() ->
-    {ok, Forms} = epp:parse_file("src/hermod.erl", []),
+    {ok, Forms} = epp:parse_file(in_tree("src/hermod.erl"), []),
     [Union] = [Type || {attribute, _, type, {option, Type, []}} <- Forms],
     ?assertEqual(hermod_options:keys(), lists:sort(tags(Union))).
 
@@ -27,13 +27,16 @@ tags({type, _, union, Types}) -> lists:flatmap(fun tags/1, Types);
 tags({type, _, tuple, [Tag, _]}) -> tags(Tag);
 tags({atom, _, Tag}) -> [Tag].
 
+%% Common Test runs in its log folder, and rebar3 at the top of the tree.
+in_tree(Path) -> filename:join(os:getenv("TEST_ROOT", "."), Path).
+
 keys(Rows) -> lists:sort([Key || {Key, _} <- Rows]).
 
 option_rows() -> rows("## Calls and workers", "### Options of a sandbox").
 
 %% Returns each option between two texts of the page, with its default up to the first comma.
 rows(From, To) ->
-    {ok, Page} = file:read_file("docs/native/options.md"),
+    {ok, Page} = file:read_file(in_tree("docs/native/options.md")),
     [_, Rest] = string:split(Page, From),
     [Section, _] = string:split(Rest, To),
     Options = [global, multiline, {capture, all_but_first, list}],
