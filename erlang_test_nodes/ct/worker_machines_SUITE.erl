@@ -20,7 +20,7 @@ all() ->
         hermod -> [refusals, any_free_worker, local_worker_first, handles, killed_callers, streams,
                    callbacks, nested_calls, cancelling, crash_report, named_children, overload,
                    changed_signature, frozen_server, frozen_caller, cut_off, stopping_node,
-                   useless_handles, killed_child, other_options, declined_offers,
+                   useless_handles, crossed_stop, killed_child, other_options, declined_offers,
                    killed_node, rolling_replacement];
         beam -> []
     end.
@@ -416,6 +416,35 @@ useless_handles(_) ->
         ok = hermod:close(Closed),
         ok = gen_server:stop({ocr, ?A}, normal, ?PATIENCE),
         [{error, stale_handle} = hermod:call(ocr, count, [Handle]) || Handle <- [Stale, Closed]]
+    end),
+    ?AT(?A, start_child([])).
+
+%% The calling node has not yet noticed that the child is gone. None of these calls has started.
+crossed_stop(_) ->
+    on(?WEB, fun() ->
+        Document = call({ocr, ?A}, load, [1]),
+        Pool = erpc:call(?A, erlang, whereis, [ocr]),
+        #{pid := Client, load := Load} = hermod_cluster_client:connect(Pool),
+        ok = sys:suspend(Client),
+        Begin = fun(Function, Arguments) ->
+            async(fun() ->
+                hermod_cluster_load:note_free(Load), % the request carries the arguments
+                hermod:call({ocr, ?A}, Function, Arguments)
+            end)
+        end,
+        Requests = fun() ->
+            {messages, Messages} = process_info(Client, messages),
+            length([Id || {_, {request, Id, _, _}} <- Messages])
+        end,
+        Early = Begin(count, [Document]),
+        ?UNTIL(Requests() =:= 1),
+        exit(Pool, kill),
+        ?UNTIL(not erpc:call(?A, erlang, is_process_alive, [Pool])),
+        Late = Begin(where, []),
+        ?UNTIL(Requests() =:= 2),
+        ok = sys:resume(Client),
+        ?assertEqual([{error, stale_handle}, {error, not_started}], [await(Early), await(Late)]),
+        ?UNTIL(not is_process_alive(Client))
     end),
     ?AT(?A, start_child([])).
 

@@ -255,7 +255,8 @@ accept(Id, Call = #call{asked = Asked, arguments = Arguments}) ->
 follow(Id, Call = #call{alias = Alias}) ->
     receive
         {Alias, Id, Event} -> while_running(Event, Id, Call);
-        {{Alias, Id}, _, process, _, {shutdown, stopped}} -> answered({error, stopped}, Id, Call);
+        {{Alias, Id}, _, process, _, {shutdown, not_started}} ->
+            refused(not_started, Id, Call#call{started_at = undefined});
         {{Alias, Id}, _, process, _, noproc} when not Call#call.has_called_back -> % never sent
             refused(not_started, Id, Call#call{started_at = undefined});
         {{Alias, Id}, _, process, _, _} -> answered({error, disconnected}, Id, Call)

@@ -33,7 +33,7 @@
     holders = ets:new(?MODULE, [private]) :: ets:table(), % {Number, the last process that got it}
     calls = #{} :: #{id() => {Monitor :: reference(), caller()}},
     waits = none :: hermod_cluster_waits:waits() | none, % the last report, while the timer runs
-    is_leaving = false :: boolean(),
+    pool = running :: running | leaving | stopped,
     warned = [] :: [{atom(), arity()}]
 }).
 
@@ -46,7 +46,8 @@
 %% Garbage would keep handles and large binaries alive.
 -define(OPTIONS, [{hibernate_after, 100}, {spawn_opt, [{fullsweep_after, 0}]}]).
 
-%% Does not wait for the other node. A client exits with {shutdown, Reason}.
+%% Does not wait for the other node. A client exits with {shutdown, Reason}. After `not_started',
+%% no request without an answer has been sent.
 -spec connect(Pool :: pid()) -> client().
 connect(Pool) ->
     case hermod_cluster_registry:find({client, Pool}) of
@@ -148,7 +149,8 @@ handle_call({describe, Address}, _, State = #state{description = Description}) -
     {reply, {ok, Description}, State}.
 
 -spec handle_cast(term(), #state{}) -> result().
-handle_cast({request, Id, #{has_handles := false}, Caller}, State = #state{is_leaving = true}) ->
+handle_cast({request, Id, #{has_handles := HasHandles}, Caller}, State = #state{pool = Pool})
+        when Pool =:= stopped; Pool =:= leaving, not HasHandles ->
     note_message(State),
     notify(Id, {answer, {error, not_started}}, Caller),
     {noreply, State};
@@ -216,13 +218,16 @@ handle_info({hermod_sweeps, Sweep}, State = #state{sweeps = Sweeps, holders = Ho
     lists:foreach(fun({Number, _}) -> ets:delete(Holders, Number) end, Dead),
     _ = Dead =/= [] andalso send({release, Dead}, State),
     {noreply, State#state{sweeps = Swept}};
-handle_info(leaving, State) ->
+handle_info(leaving, State) when State#state.pool =/= stopped ->
     collect_holders(State),
     erlang:send_after(?COLLECT_MS, self(), leaving),
-    {noreply, report_idle(State#state{is_leaving = true})};
-handle_info({'DOWN', _, _, Server, Reason}, State = #state{server = Server}) ->
-    Why = case Reason of {shutdown, stopped} -> stopped; _ -> disconnected end,
-    {stop, {shutdown, Why}, State};
+    {noreply, report_idle(State#state{pool = leaving})};
+handle_info(stopped, State = #state{calls = Calls}) when map_size(Calls) =:= 0 ->
+    {stop, {shutdown, not_started}, State};
+handle_info(stopped, State) ->
+    {noreply, State#state{pool = stopped}};
+handle_info({'DOWN', _, _, Server, _}, State = #state{server = Server}) ->
+    {stop, {shutdown, disconnected}, State};
 handle_info(_, State) ->
     {noreply, State}.
 
@@ -283,8 +288,12 @@ forget(Id, State = #state{calls = Calls, client = #{load := Load}}) ->
 
 %% The other node may halt once it knows that no request and no result is under way.
 -spec report_idle(#state{}) -> #state{}.
-report_idle(State = #state{is_leaving = IsLeaving, calls = Calls}) ->
-    _ = IsLeaving andalso map_size(Calls) =:= 0 andalso send(idle, State),
+report_idle(State = #state{pool = Pool, calls = Calls}) ->
+    _ = case {Pool, map_size(Calls)} of
+        {leaving, 0} -> send(idle, State);
+        {stopped, 0} -> self() ! stopped;
+        _ -> ok
+    end,
     State.
 
 -spec warn_once({atom(), arity()}, #state{}) -> #state{}.

@@ -114,7 +114,8 @@ handle_info({'EXIT', Pid, Reason}, State) when is_map_key(Pid, State#state.runne
 handle_info({'EXIT', _Registry, _}, State) ->
     {stop, shutdown, State};
 handle_info({'DOWN', _, _, Pool, _}, State = #state{pool = Pool}) ->
-    check_idle(State#state{pool = exited});
+    send(stopped, State), % the client exits once all of its requests have an answer
+    {noreply, State#state{pool = exited}};
 handle_info({'DOWN', _, _, Client, _}, State = #state{client = Client, calls = Calls}) ->
     maps:foreach(fun(_, Call) -> cancel(caller, Call) end, Calls),
     {stop, normal, State};
@@ -125,7 +126,7 @@ handle_info(_, State) ->
 check_idle(State = #state{calls = Calls}) when map_size(Calls) > 0 ->
     {noreply, State};
 check_idle(State = #state{pool = exited}) ->
-    {stop, {shutdown, stopped}, State};
+    {noreply, State};
 check_idle(State = #state{drain = {confirmed, Member}, exports = Exports}) ->
     IsNeeded = hermod_cluster_exports:has_usable(State#state.bindings, Exports),
     _ = IsNeeded orelse hermod_cluster_member:drained(Member),
