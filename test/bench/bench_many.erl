@@ -1,4 +1,4 @@
-%% The benchmark `many' counts the reductions that the whole VM spends on a call, with many callers,
+%% The benchmark `many' counts the reductions that all processes spend on a call, with many callers,
 %% workers and schedulers. Unlike times, these show on a small machine how a call's cost grows.
 %%
 %% Nobody polls, because the reductions of polling depend on the machine's speed.
@@ -76,16 +76,28 @@ start(resources, Options) ->
     repeat(proplists:get_value(size, Options), fun() -> await(spawn_monitor(Use)) end),
     Call.
 
+%% erlang:statistics/1 would add a whole time slice (4000) whenever the VM reschedules an exiting
+%% process. So the callers report their own reductions, and the other processes are asked.
 -spec reductions(load(), fun(() -> term())) -> integer().
-reductions({once, Callers}, Call) ->
-    reductions({loop, Callers}, fun() -> await(spawn_monitor(Call)) end);
-reductions({loop, Callers}, Call) ->
+reductions({Way, Callers}, Call) ->
     Each = ?CALLS div Callers,
-    {Before, _} = erlang:statistics(exact_reductions),
-    Running = [spawn_monitor(fun() -> repeat(Each, Call) end) || _ <- lists:seq(1, Callers)],
+    Exited = counters:new(1, []),
+    Spawn = fun(Fun) ->
+        spawn_monitor(fun() -> Fun(), counters:add(Exited, 1, spent(self())) end)
+    end,
+    Step = case Way of loop -> Call; once -> fun() -> await(Spawn(Call)) end end,
+    Before = [{Pid, spent(Pid)} || Pid <- processes()],
+    Running = [Spawn(fun() -> repeat(Each, Step) end) || _ <- lists:seq(1, Callers)],
     lists:foreach(fun await/1, Running),
-    {After, _} = erlang:statistics(exact_reductions),
-    (After - Before) div (Each * Callers).
+    Others = lists:sum([max(0, spent(Pid) - Old) || {Pid, Old} <- Before, Pid =/= self()]),
+    (counters:get(Exited, 1) + Others) div (Each * Callers).
+
+-spec spent(pid()) -> non_neg_integer().
+spent(Pid) ->
+    case process_info(Pid, reductions) of
+        {reductions, Count} -> Count;
+        undefined -> 0
+    end.
 
 -spec repeat(non_neg_integer(), fun(() -> term())) -> ok.
 repeat(0, _) -> ok;
