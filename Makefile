@@ -482,7 +482,7 @@ rustler: all priv ## test a Rustler library in workers; installs Cargo if it is 
 
 # OTP is one or more of 25, 27 and 29.
 OTP ?= 25 27 29
-interop: all $(CLIENT_DRIVER) ## run the suites with other OTP releases and write docs/interop.md; OTP=27 for one release, S=chat for one suite
+interop: all examples $(CLIENT_DRIVER) ## run the suites with other OTP releases and write docs/interop.md; OTP=27 for one release, S=chat for one suite
 	@$(RUN_ENV) erlang_test_nodes/interop $(if $(S),--suite $(S)) $(OTP)
 
 page-test: $(PROGRAM) ## test the status page of --metrics in a headless Chromium, which is installed if missing
