@@ -21,6 +21,12 @@ init_per_suite(Config) ->
     Config.
 end_per_suite(_) -> ok.
 
+init_per_testcase(Case, Config) ->
+    case atom_to_list(Case) of
+        "a_sandbox" ++ _ -> worker_sandbox_SUITE:init_per_suite(Config);
+        _ -> Config
+    end.
+
 end_per_testcase(_, _) -> gen_server:stop(hermod_children:process(?NIF)).
 
 load(Options) ->
