@@ -33,7 +33,7 @@
     holders = ets:new(?MODULE, [private]) :: ets:table(), % {Number, the last process that got it}
     calls = #{} :: #{id() => {Monitor :: reference(), caller()}},
     waits = none :: hermod_cluster_waits:waits() | none, % the last report, while the timer runs
-    pool = running :: running | leaving | stopped,
+    status = running :: running | leaving | stopped, % of the pool
     warned = [] :: [{atom(), arity()}]
 }).
 
@@ -47,7 +47,7 @@
 -define(OPTIONS, [{hibernate_after, 100}, {spawn_opt, [{fullsweep_after, 0}]}]).
 
 %% Does not wait for the other node. A client exits with {shutdown, Reason}. After `not_started',
-%% no request without an answer has been sent.
+%% every request that it sent has had its answer.
 -spec connect(Pool :: pid()) -> client().
 connect(Pool) ->
     case hermod_cluster_registry:find({client, Pool}) of
@@ -149,8 +149,8 @@ handle_call({describe, Address}, _, State = #state{description = Description}) -
     {reply, {ok, Description}, State}.
 
 -spec handle_cast(term(), #state{}) -> result().
-handle_cast({request, Id, #{has_handles := HasHandles}, Caller}, State = #state{pool = Pool})
-        when Pool =:= stopped; Pool =:= leaving, not HasHandles ->
+handle_cast({request, Id, #{has_handles := HasHandles}, Caller}, State = #state{status = Status})
+        when Status =:= stopped; Status =:= leaving, not HasHandles ->
     note_message(State),
     notify(Id, {answer, {error, not_started}}, Caller),
     {noreply, State};
@@ -218,14 +218,14 @@ handle_info({hermod_sweeps, Sweep}, State = #state{sweeps = Sweeps, holders = Ho
     lists:foreach(fun({Number, _}) -> ets:delete(Holders, Number) end, Dead),
     _ = Dead =/= [] andalso send({release, Dead}, State),
     {noreply, State#state{sweeps = Swept}};
-handle_info(leaving, State) when State#state.pool =/= stopped ->
+handle_info(leaving, State) when State#state.status =/= stopped ->
     collect_holders(State),
     erlang:send_after(?COLLECT_MS, self(), leaving),
-    {noreply, report_idle(State#state{pool = leaving})};
+    {noreply, report_idle(State#state{status = leaving})};
 handle_info(stopped, State = #state{calls = Calls}) when map_size(Calls) =:= 0 ->
     {stop, {shutdown, not_started}, State};
 handle_info(stopped, State) ->
-    {noreply, State#state{pool = stopped}};
+    {noreply, State#state{status = stopped}};
 handle_info({'DOWN', _, _, Server, _}, State = #state{server = Server}) ->
     {stop, {shutdown, disconnected}, State};
 handle_info(_, State) ->
@@ -288,8 +288,8 @@ forget(Id, State = #state{calls = Calls, client = #{load := Load}}) ->
 
 %% The other node may halt once it knows that no request and no result is under way.
 -spec report_idle(#state{}) -> #state{}.
-report_idle(State = #state{pool = Pool, calls = Calls}) ->
-    _ = case {Pool, map_size(Calls)} of
+report_idle(State = #state{status = Status, calls = Calls}) ->
+    _ = case {Status, map_size(Calls)} of
         {leaving, 0} -> send(idle, State);
         {stopped, 0} -> self() ! stopped;
         _ -> ok
