@@ -13,7 +13,8 @@ all() ->
         {hermod, {unix, linux}} ->
             [version_1_is_read, version_2_is_read, the_victim_restores_the_reserve,
              by_default_the_log_names_the_worker, an_old_leak_dies_and_a_request_lives,
-             the_set_up_is_no_growth, a_missing_limit_is_logged, telemetry_outlives_a_crash];
+             the_set_up_is_no_growth, a_leak_dies_before_a_worker_in_after_start,
+             a_missing_limit_is_logged, telemetry_outlives_a_crash];
         _ ->
             []
     end.
@@ -117,14 +118,17 @@ by_default_the_log_names_the_worker(_) ->
     ?assertEqual(OsPid, memory_nif:os_pid()).
 
 %% The cgroup shows the freed memory when the watch learns of a worker's exit.
+free_at_next_exit(Root) ->
+    Free = fun(_, {in, {'DOWN', _, _, _, _}}, _) -> leave_free(Root, 90), done;
+              (Unused, _, _) -> Unused
+           end,
+    ok = sys:install(?WATCH, {Free, unused}).
+
 an_old_leak_dies_and_a_request_lives(_) ->
     Root = start(mib(256), [{memory_limit, container}]),
     await_set_up(),
     Leaking = grow(60),
-    Free = fun(_, {in, {'DOWN', _, _, _, _}}, _) -> leave_free(Root, 90), done;
-              (Unused, _, _) -> Unused
-           end,
-    ok = sys:install(?WATCH, {Free, unused}),
+    free_at_next_exit(Root),
     hermod:isolate(memory_nif, fun() ->
         Request = grow(20),
         leave_free(Root, 30),
@@ -132,21 +136,47 @@ an_old_leak_dies_and_a_request_lives(_) ->
         ?assertEqual(Request, memory_nif:os_pid())
     end).
 
+%% The watch checks the container before it learns that the set-up has ended.
 the_set_up_is_no_growth(_) ->
     Root = start(mib(256), [{memory_limit, container}, {after_start, {?MODULE, load_model, []}}]),
+    ok = sys:suspend(?WATCH),
     try
+        target:wait(fun is_check_due/0),
         OsPid = await_set_up(),
         ?assert(hermod_cgroup:process_bytes(OsPid) > 40 * ?MIB),
         leave_free(Root, 30),
+        ok = sys:resume(?WATCH),
         logged("nearly full.* has grown too little"),
         ?assertEqual(OsPid, memory_nif:os_pid())
     after
         persistent_term:erase(?MODULE)
     end.
 
+is_check_due() ->
+    {messages, Messages} = process_info(whereis(?WATCH), messages),
+    lists:keymember(check, 3, Messages).
+
 load_model() ->
     grow(40),
     persistent_term:put(?MODULE, get()).
+
+a_leak_dies_before_a_worker_in_after_start(_) ->
+    Hook = {?MODULE, load_for_ever_in_one, []},
+    ets:new(?MODULE, [named_table, public]),
+    register(?MODULE, self()),
+    Root = start(mib(256), [{memory_limit, container}, {size, 2}, {after_start, Hook}]),
+    await_set_up(),
+    ?EXPECT(loading, ok),
+    Leaking = grow(20),
+    free_at_next_exit(Root),
+    leave_free(Root, 30),
+    logged([integer_to_list(Leaking), "\\) was ended"]).
+
+load_for_ever_in_one() ->
+    case ets:insert_new(?MODULE, {first}) of
+        true -> grow(60), ?MODULE ! loading, timer:sleep(infinity);
+        false -> ok
+    end.
 
 a_missing_limit_is_logged(_) ->
     start("max\n", [{memory_limit, container}]),

@@ -103,6 +103,8 @@ handle_cast(_, State) ->
 -spec handle_info(term(), #state{}) -> {noreply, #state{}} | {stop, normal, #state{}}.
 handle_info({timeout, Timer, check}, State = #state{timer = Timer}) ->
     {noreply, check(State)};
+handle_info({nearly_full, Usage, ReadAt}, State) when ReadAt >= State#state.next_kill_ms ->
+    {noreply, kill_or_warn(Usage, now_ms(), State)};
 handle_info(report, State) ->
     erlang:send_after(?REPORT_MS, self(), report),
     {noreply, report(find_new_limits(State))};
@@ -136,16 +138,20 @@ report(State = #state{reporter = Reporter, workers = Workers}) ->
 
 %% ---- the container
 
+%% A set-up may end while the cgroups are read. The message `nearly_full' queues behind that report,
+%% so the memory of the set-up does not count as growth.
 check(State = #state{cgroups = []}) ->
     check_after(?REPORT_MS, State);
 check(State = #state{cgroups = Cgroups}) ->
+    Now = now_ms(),
     Usages = lists:map(fun hermod_cgroup:read/1, Cgroups),
     {Room, Fullest} = lists:min([{hermod_memory_limit:room(Usage), Usage} || Usage <- Usages]),
-    Now = now_ms(),
-    Checked = if
-        Room >= 0 -> State#state{victim = undefined, next_kill_ms = Now};
-        Now >= State#state.next_kill_ms -> kill_or_warn(Fullest, Now, State);
-        true -> State
+    Checked = case Room >= 0 of
+        true ->
+            State#state{victim = undefined, next_kill_ms = Now};
+        false ->
+            self() ! {nearly_full, Fullest, Now},
+            State
     end,
     check_after(pause_ms(Room, length(killable(State))), Checked).
 

@@ -101,7 +101,7 @@ set_up(Ids, Workers) -> lists:foldl(fun set_up_one/2, {[], Workers}, Ids).
 set_up_one(Id, {Ready, Workers}) ->
     Before = hermod_pool_workers:setup(Workers),
     {Progress, Setup} = hermod_setup:start(Id, Before),
-    HasEnded = Progress =:= done andalso hermod_setup:is_new(Id, Before),
+    HasEnded = hermod_setup:is_set_up(Id, Setup) andalso not hermod_setup:is_set_up(Id, Before),
     _ = [hermod_worker:set_up(hermod_pool_workers:pid(Id, Workers)) || HasEnded],
     Started = hermod_pool_workers:set_setup(Setup, Workers),
     Updated = hermod_pool_workers:set_updating(Id, Progress =:= running, Started),

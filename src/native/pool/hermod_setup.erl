@@ -5,7 +5,7 @@
 %% Each step runs in a process of its own, which is linked to the pool and pinned to its worker.
 -module(hermod_setup).
 -export([new/2, recorded/1, may_record/2, record/4, activate/1]).
--export([add_block/3, add/3, progress/2, is_new/2, remove/2, workers/1]).
+-export([add_block/3, add/3, progress/2, is_set_up/2, remove/2, workers/1]).
 -export([start/2, finished/4, restart/1, exited/3, is_retrying/1]).
 -export_type([setup/0, call/0, progress/0]).
 
@@ -18,7 +18,7 @@
 -record(worker, {
     serial = 0 :: non_neg_integer(), % of the last step that it has got
     step :: hermod_setup_step:step() | undefined,
-    is_new = true :: boolean(),
+    is_new = true :: boolean(), % until its first set-up has ended, and again after activate/1
     state = idle :: idle | {pid(), Timer :: reference() | none} | failed | hung
 }).
 
@@ -108,9 +108,10 @@ add(Id, Serial, Setup) -> store(Id, #worker{serial = Serial}, Setup).
 -spec progress(id(), setup()) -> progress().
 progress(Id, #setup{workers = Workers}) -> (map_get(Id, Workers))#worker.serial.
 
-%% A worker is new until its first set-up has ended, and again from activate/1 to the next end.
--spec is_new(id(), setup()) -> boolean().
-is_new(Id, #setup{workers = Workers}) -> (map_get(Id, Workers))#worker.is_new.
+%% No worker is set up before activate/1, because its after_start has yet to run.
+-spec is_set_up(id(), setup()) -> boolean().
+is_set_up(Id, #setup{phase = Phase, workers = Workers}) ->
+    Phase =:= active andalso not (map_get(Id, Workers))#worker.is_new.
 
 %% Also ends the worker's set-up.
 -spec remove(id(), setup()) -> setup().
