@@ -20,7 +20,8 @@ all() ->
         hermod -> [refusals, any_free_worker, local_worker_first, handles, killed_callers, streams,
                    callbacks, nested_calls, cancelling, crash_report, named_children, overload,
                    changed_signature, frozen_server, frozen_caller, cut_off, stopping_node,
-                   useless_handles, crossed_stop, killed_child, other_options, declined_offers,
+                   useless_handles, crossed_stop, crossed_restart,
+                   killed_child, other_options, declined_offers,
                    killed_node, rolling_replacement];
         beam -> []
     end.
@@ -447,6 +448,27 @@ crossed_stop(_) ->
         ?UNTIL(not is_process_alive(Client))
     end),
     ?AT(?A, start_child([])).
+
+%% The calling node still takes the name for that of the old child.
+crossed_restart(_) ->
+    on(?WEB, fun() ->
+        Old = call({ocr, ?A}, load, [1]),
+        Pool = erpc:call(?A, erlang, whereis, [ocr]),
+        #{pid := Client} = hermod_cluster_client:connect(Pool),
+        unlink_from_registry(Client),
+        exit(Pool, kill),
+        ?UNTIL(not is_process_alive(Client)),
+        erpc:call(?A, fun() -> start_child([]) end),
+        ?assertEqual([1], items(stream({ocr, ?A}, up_to, [1]))),
+        New = call({ocr, ?A}, load, [2]),
+        ?assertEqual({ok, 2}, hermod:call({ocr, ?A}, count, [New])),
+        ?assertEqual({error, stale_handle}, hermod:call({ocr, ?A}, count, [Old])),
+        hermod_cluster_registry ! {'EXIT', Client, shutdown},
+        ok
+    end).
+
+unlink_from_registry(Client) ->
+    sys:replace_state(hermod_cluster_registry, fun(State) -> unlink(Client), State end).
 
 rolling_replacement(_) ->
     Users = [{Node, ?AT(Node, spawn(fun() -> use([]) end))} || Node <- ?CALLING ++ ?CALLING],

@@ -230,8 +230,13 @@ refused(incompatible, Id, Call = #call{request = #{function := Function, arity :
     refused(absent, Id, Call);
 refused(not_started, Id, Call = #call{route = {handles, _}}) ->
     answered({error, stale_handle}, Id, Call);
-refused(not_started, Id, Call = #call{route = {named, _}}) ->
-    answered({error, not_started}, Id, Call);
+refused(not_started, Id, Call = #call{route = {named, _}, child = Child}) ->
+    case hermod_cluster_client:successor(Child, Call#call.deadline) of
+        {ok, New = #{pool := Pool}} ->
+            search(forget(Id, Call#call{route = {named, Pool}, child = New}));
+        none ->
+            answered({error, not_started}, Id, Call)
+    end;
 refused(not_started, Id, Call) ->
     refused(absent, Id, Call);
 refused(Reason, Id, Call) ->

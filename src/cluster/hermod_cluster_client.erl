@@ -7,7 +7,7 @@
 -module(hermod_cluster_client).
 -behaviour(gen_server).
 
--export([connect/1, describe/2, of_worker/1, request/4, tell/3, is_small/1]).
+-export([connect/1, describe/2, successor/2, of_worker/1, request/4, tell/3, is_small/1]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2]).
 -export_type([client/0, address/0, description/0]).
 
@@ -16,6 +16,7 @@
                     load := hermod_cluster_load:load()}.
 
 %% hermod_cluster_server:description(), and this node's `number' and `telemetry' for the child.
+%% describe/2 adds the `address' that the caller has used.
 -type description() :: #{number := pos_integer(), telemetry := boolean(), atom() => term()}.
 
 %% `owner' waits for the result, or reads the stream. `pid' gets {Alias, Id, Event}.
@@ -74,6 +75,18 @@ describe(Address, Given) ->
         Description ->
             {ok, Description}
     end.
+
+%% A child may restart before this node has forgotten its description. Returns the pool that has
+%% the name now, if a call that was prepared for the old one suits it.
+-spec successor(description(), hermod_deadline:deadline()) -> {ok, description()} | none.
+successor(#{address := Address = {_, Node}, pool := Old, module := Module, replay := Replay},
+          Deadline) ->
+    case lists:member(Node, nodes(connected)) andalso describe(Address, Address, Deadline) of
+        {ok, #{pool := New, module := Module, replay := Replay}} = Found when New =/= Old -> Found;
+        _ -> none
+    end;
+successor(_, _) ->
+    none.
 
 %% All names of a pool share its client, so that their handles can be combined.
 -spec describe(address(), Key :: address(), hermod_deadline:deadline()) -> described().
@@ -144,7 +157,8 @@ connected(Server, Received = #{name := Name, size := Size}, Client = #{load := L
 
 -spec handle_call({describe, address()}, gen_server:from(), #state{}) ->
           {reply, described(), #state{}}.
-handle_call({describe, Address}, _, State = #state{description = Description}) ->
+handle_call({describe, Address}, _, State = #state{description = Common}) ->
+    Description = Common#{address => Address},
     _ = hermod_cluster_registry:add({description, Address}, Description),
     {reply, {ok, Description}, State}.
 

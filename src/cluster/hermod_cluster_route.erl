@@ -37,6 +37,8 @@ find(Child = #{pool := Pool}, Arguments) ->
     case [{Owner, hermod_cluster_client:of_worker(Owner)} || Owner <- owners(Arguments, Child)] of
         [] -> {named, Pool};
         [{Worker, {_, #{pool := Pool}}}] -> {handles, Worker};
+        [{Worker, {#{node := Node}, _}}] when Node =:= element(2, map_get(address, Child)) ->
+            {handles, Worker}; % the child has restarted, so the handle or the description is old
         [{_, undefined}] -> {error, stale_handle};
         _ -> {error, different_workers}
     end.
