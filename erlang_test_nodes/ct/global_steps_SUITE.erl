@@ -81,6 +81,7 @@ happens({kill, Which}, S = #{held := Held, m := M, names := Names}, Who) ->
     Role = maps:get(Which, Who),
     mesh:kill(M, Role),
     wires:release(Held, pass),
+    mesh:lost(M, [], Role), % or the control node's next call could use the old connection
     S#{m := mesh:add(M, Role), names := maps:remove({by, Role}, Names)};
 %% The node is stopped for longer than the tick time, so the others go on without it.
 happens({stop, Which}, S = #{held := Held, m := M}, Who) ->

@@ -313,7 +313,7 @@ killed_child(_) ->
     Scope = fun() -> hd([Name || Name <- registered(), is_scope(atom_to_list(Name))]) end,
     lists:foreach(fun(Victim) ->
         on(?A, fun() ->
-            Monitor = monitor(process, ocr),
+            Monitor = given:watch(whereis(ocr)),
             exit(whereis(Victim()), kill),
             ?EXPECT({'DOWN', Monitor, _, _, killed}),
             start_child([])

@@ -93,7 +93,7 @@ try_servers() ->
         ?assert(call(typed, is_own, [[Server]]))
     end),
     rename(first),
-    Monitor = monitor(process, Server),
+    Monitor = given:watch(Server),
     exit(Linked, enough),
     ?EXPECT({'DOWN', Monitor, _, _, enough}),
     ok.

@@ -56,7 +56,7 @@ a_failed_start_returns_its_reason(_) ->
 
 a_parents_exit_ends_the_start(_) ->
     {Parent, Pool, _} = begin_start(),
-    Monitor = monitor(process, Pool),
+    Monitor = given:watch(Pool),
     exit(Parent, kill),
     ?assertEqual(killed, ?EXPECT({'DOWN', Monitor, _, _, Reason}, Reason)).
 
