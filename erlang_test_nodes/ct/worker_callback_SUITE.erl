@@ -9,7 +9,7 @@
 all() ->
     case target:kind() of
         hermod -> [values_go_both_ways, exceptions_reach_the_caller, mismatches_name_the_callback,
-                   a_void_result_stays_in_the_vm,
+                   a_void_result_stays_in_the_vm, a_callback_may_wait_for_a_busy_port,
                    misuse_is_an_error, sources_are_closed, streams_pull_and_call_back, memory_is_constant,
                    messages_come_first, handles_go_both_ways, nested_calls, nested_calls_never_deadlock,
                    abandoned_calls_keep_the_worker, the_worker_ends_in_a_callback, limits_keep_the_worker,
@@ -71,6 +71,15 @@ a_void_result_stays_in_the_vm(_) ->
     ?assertEqual(ok, value(apply, [hermod_callbacks:void_callback(fun(N) -> self() ! {secret, N} end), 1])),
     ?assert(has_got({secret, 1})),
     ?assertThrow(1, call(apply, [hermod_callbacks:void_callback(fun throw/1), 1])).
+
+%% The VM suspends the writer. With max_calls, its worker is being replaced meanwhile.
+a_callback_may_wait_for_a_busy_port(_) ->
+    start([{max_calls, 1}]),
+    SlowReader = "read line; sleep 0.5; exec cat >/dev/null",
+    Port = open_port({spawn_executable, "/bin/sh"}, [out, {args, ["-c", SlowReader]}]),
+    Write = fun(_) -> port_command(Port, binary:copy(<<"\n">>, 1 bsl 20)) end,
+    ?assertEqual({ok, ok}, inside(fun() -> lists:foreach(Write, lists:seq(1, 4)) end)),
+    port_close(Port).
 
 exceptions_reach_the_caller(_) ->
     start([]),

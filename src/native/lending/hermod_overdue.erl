@@ -18,7 +18,8 @@ stuck_after_ms(#{call := #{timeout := Timeout, deadline := Deadline}, since_us :
     ?STUCK_MS + min(WaitedMs, Grace div 4).
 
 %% A suspended caller keeps neither its timeout nor its worker's replacement from happening. Nor
-%% does a callback keep its worker beyond the timeout.
+%% does a callback keep its worker beyond the timeout. Until then a callback may be suspended, as
+%% any process is that writes to a busy port or node.
 -spec judge_claim(hermod_claims:claim(), hermod_roster:roster(), hermod_call_sockets:sockets(),
                   hermod_claims:claims()) -> keep | {abandon, timeout | caller}.
 judge_claim(Claim = #{key := Key, worker := Number, call := Call}, Roster, Sockets, Claims) ->
@@ -26,10 +27,10 @@ judge_claim(Claim = #{key := Key, worker := Number, call := Call}, Roster, Socke
     IsLate = Kind =/= stream andalso Deadline < now_ms() - ?LATE_MS,
     IsRetired = hermod_roster:status(Number, Roster) =:= retired,
     IsInTheWay = (IsLate orelse IsRetired) andalso not hermod_claims:is_offered(Key, Claims),
-    IsInLateCallback = IsLate andalso is_in_callback(Claim, Sockets),
+    IsInCallback = is_in_callback(Claim, Sockets),
     case IsInTheWay andalso process_info(Caller, status) of
-        _ when IsInLateCallback -> {abandon, timeout};
-        {status, suspended} -> {abandon, caller};
+        _ when IsLate, IsInCallback -> {abandon, timeout};
+        {status, suspended} when not IsInCallback -> {abandon, caller};
         _ -> keep
     end.
 
