@@ -11,6 +11,7 @@ all() ->
                    the_log_names_a_replaced_folder, a_crash_names_its_line, memory_is_limited, too_little_memory_is_named,
                    threads_are_limited, the_environment_is_that_of_env, proc_self_is_the_worker, a_missing_path_is_named,
                    the_c_library_reads_its_files, a_worker_has_no_capabilities,
+                   the_log_advises_against_opening_the_cookie,
                    info_names_the_way, a_constructor_makes_no_socket_file, other_processes_stay_closed,
                    without_both_ways, without_seccomp, below_another_listener];
         beam -> []
@@ -275,6 +276,16 @@ proc_self_is_the_worker(_) ->
     start([{read, ["/proc/self/limits"]}]),
     ?assertEqual([ok, ok, eacces], [attempt(read, Path) || Path <- ["/proc/self/limits", "/proc/self/maps", "/proc/mounts"]]),
     logged("was denied reading /proc/self/mounts;").
+
+the_log_advises_against_opening_the_cookie(_) ->
+    start(true),
+    lists:foreach(fun(Name) ->
+        File = filename:join(folder("release"), Name),
+        ok = filelib:ensure_dir(File),
+        ok = file:write_file(File, "made up"),
+        ?assertEqual(eacces, attempt(read, File)),
+        logged([Name, "; do not allow that"])
+    end, ["releases/COOKIE", ".erlang.cookie"]).
 
 refusal(Sandbox) ->
     process_flag(trap_exit, true),

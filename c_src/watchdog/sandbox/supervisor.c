@@ -6,6 +6,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <libgen.h>
 #include <limits.h>
 #include <linux/seccomp.h>
@@ -88,6 +89,10 @@ static bool read_path(const struct call *call, int folder, unsigned argument, ch
     return snprintf(path, PATH_MAX, "/proc/%d/fd/%d/%s", worker, folder, given) < PATH_MAX;
 }
 
+static bool is_cookie_file(const char *real) {
+    return fnmatch("*/releases/COOKIE", real, 0) == 0 || fnmatch("*/.erlang.cookie", real, 0) == 0;
+}
+
 /* The worker's own files are shown as /proc/self/..., so that the reports of all workers are alike. */
 static void report_file(const struct call *call, const char *real, enum file_access access) {
     char own[32];
@@ -95,6 +100,11 @@ static void report_file(const struct call *call, const char *real, enum file_acc
     bool is_own = strncmp(real, own, size) == 0, writes = access == ACCESS_WRITE;
     if (writes && system_files_is_for_fonts(real)) /* as in check_entry */
         return;
+    if (is_cookie_file(real)) {
+        report(call, "was denied %s %s; do not allow that, because the cookie lets anybody run code in the VM",
+               writes ? "writing" : "reading", real);
+        return;
+    }
     report(call, "was denied %s %s%s; the sandbox option %s can allow that, but give one request's file to Hermod.isolate",
            writes ? "writing" : "reading", is_own ? "/proc/self/" : "",
            is_own ? real + size : real, writes ? "write" : "read");
