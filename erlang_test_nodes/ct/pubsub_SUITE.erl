@@ -802,7 +802,10 @@ a_service_that_does_not_read(C) ->
         [begin 2 = call(S, {publish, T, {I, Payload}}), ?EXPECT({I, _}) end || I <- lists:seq(1, Count)]
     end),
     target:sigcont(New),
-    L = collected(Peer, fun(L) -> lists:member(Count, L) end),
+    %% The backlog may also be too fast for the subscriber's node, which then misses the newest.
+    L = collected(Peer, fun(L) ->
+        length([I || I <- L, is_integer(I)]) + lists:sum(dropped(T, L)) >= Count
+    end),
     Got = [I || I <- L, is_integer(I)],
     ?assertEqual(lists:usort(Got), Got),
     ?assert(length(Got) < Count),
