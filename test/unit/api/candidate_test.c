@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include <hermod/hermod.h>
+#include "support/between.h"
 
 static struct event_base *base;
 
@@ -113,9 +114,9 @@ static void one_that_is_thrown_out_comes_back_more_slowly(void **state) {
     start_node(b);
     assert_int_equal(hm_candidate_add(b, "a@127.0.0.1"), HM_OK);
     run_until_connected(b, 1);
-    assert_in_range(ms_until_connected_again(a, b), 225, 10000);
-    assert_in_range(ms_until_connected_again(a, b), 475, 10000);
-    assert_in_range(ms_until_connected_again(a, b), 975, 10000);
+    assert_between(ms_until_connected_again(a, b), 225, 10000);
+    assert_between(ms_until_connected_again(a, b), 475, 10000);
+    assert_between(ms_until_connected_again(a, b), 975, 10000);
     hm_node_free(b);
     hm_node_free(a);
     event_base_free(base);
@@ -142,7 +143,7 @@ static void made_up_names_leave_nothing(void **state) {
         error = hm_candidate_add(node, name);
     }
     assert_int_equal(error, HM_ELIMIT);
-    assert_in_range(count, 8, 33);
+    assert_between(count, 8, 33);
     hm_node_free(node);
     event_base_free(base);
 }

@@ -13,6 +13,7 @@
 #include "base/bytes.h"
 #include "base/keep.h"
 #include "base/platform.h"
+#include "support/between.h"
 
 enum { MIB = 1024 * 1024, LARGE = 16 * MIB, REST_MS = 20 };
 
@@ -71,7 +72,7 @@ static void what_large_messages_used_is_kept_until_none_comes(void **state) {
     use(LARGE, &small);
     use(LARGE, &small);
     assert_true(platform_resident_bytes() > idle + LARGE / 2);
-    assert_in_range(use(LARGE, &small), 0, 50);
+    assert_between(use(LARGE, &small), 0, 50);
     while (keep.alarm.is_set)
         assert_int_equal(event_base_loop(base, EVLOOP_ONCE), 0);
     assert_true(platform_resident_bytes() < idle + 2 * MIB);
@@ -90,7 +91,7 @@ static void as_much_as_was_asked_for_is_kept_for_ever(void **state) {
     use(LARGE, &none);
     while (keep.alarm.is_set)
         assert_int_equal(event_base_loop(base, EVLOOP_ONCE), 0);
-    assert_in_range(use(LARGE, &none), 0, 50);
+    assert_between(use(LARGE, &none), 0, 50);
 }
 
 static void it_is_asked_for_by_much_alone(void **state) {

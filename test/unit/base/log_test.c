@@ -8,6 +8,7 @@
 #include <stdio.h>
 
 #include "base/log_levels.h"
+#include "support/between.h"
 
 struct lines {
     int count;
@@ -56,7 +57,7 @@ static void one_id_cannot_flood_and_others_are_not_held_back(void **state) {
     for (int i = 0; i < 100000; i++)
         log_info(&log, "flood", "%d", i);
     /* The loop may cross the end of a second or two. */
-    assert_in_range(lines.count, LOG_PER_SECOND, 50 * LOG_PER_SECOND);
+    assert_between(lines.count, LOG_PER_SECOND, 50 * LOG_PER_SECOND);
     int before = lines.count;
     log_info(&log, "other", "x");
     assert_int_equal(lines.count, before + 1);

@@ -3,6 +3,7 @@
  * less often; when it is well again, all goes on.
  */
 #include "kube_server.h"
+#include "support/between.h"
 
 static const char two_pods[] = "{\"kind\": \"PodList\", \"items\": [{\"status\": {\"podIP\": \"10.0.0.8\"}},"
                                " {\"status\": {\"podIP\": \"10.0.0.9\"}}]}";
@@ -354,7 +355,7 @@ static void asks_less_often(void **state) {
     event_base_once(world.fixture.base, -1, EV_TIMEOUT, on_time, &over, &two_seconds);
     RUN_UNTIL(&world.fixture, over);
     /* after 0.1, 0.2, 0.4 and 0.8 s */
-    assert_in_range(world.server.questions, 1, 6);
+    assert_between(world.server.questions, 1, 6);
     assert_int_equal(world.fixture.logged, 1);
     close_world(&world);
 }

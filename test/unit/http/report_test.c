@@ -51,7 +51,7 @@ static void start(struct world *world, const char *const *trackers) {
     assert_int_equal(report_start(world->node, &report, &world->report), 0);
 }
 
-static void stop(struct world *world) {
+static void stop_world(struct world *world) {
     hm_node_free(world->node);
     report_free(world->report);
     event_base_free(world->base);
@@ -106,7 +106,7 @@ static void a_node_without_services_has_its_numbers(void **state) {
     assert_int_equal(strncmp(world.json, "{\"node\":\"n@host\",\"version\":\"" HM_VERSION "\",\"time\":", 30), 0);
     has(&world, "{\"name\":\"hermod_processes\",\"kind\":\"gauge\",\"labels\":[],\"samples\":[[[],");
     has(&world, "\"topics\":{\"rows\":[],\"total\":0},\"presences\":{\"rows\":[],\"total\":0},\"users\":{\"rows\":[],\"total\":0}}");
-    stop(&world);
+    stop_world(&world);
 }
 
 static void it_shows_what_services_and_groups_have(void **state) {
@@ -125,7 +125,7 @@ static void it_shows_what_services_and_groups_have(void **state) {
     ask(&world);
     has(&world, "\"groups\":{\"rows\":[[\"other\",\"{\\\"\\u003cworkers\\u003e\\\", 1}\",2,2]],\"total\":1}");
     has(&world, "\"topics\":{\"rows\":[[\"\\\"a \\\\\\\"b\\\\\\\" topic\\\"\",3],[\":other\",4]],\"total\":7}");
-    stop(&world);
+    stop_world(&world);
 }
 
 static void presences_name_their_tracker(void **state) {
@@ -137,7 +137,7 @@ static void presences_name_their_tracker(void **state) {
     ask(&world);
     has(&world, "\"presences\":{\"rows\":[[\"MyApp.Presence\",\"\\\"room\\\"\",\"\\\"ann\\\"\",\"n@host\"],"
                 "[\"MyApp.Presence\",\"\\\"room\\\"\",\"7\",\"m@host\"]],\"total\":2}");
-    stop(&world);
+    stop_world(&world);
 }
 
 /* Another server may have the name of a service. */
@@ -154,7 +154,7 @@ static void what_makes_no_sense_is_left_out(void **state) {
         assert_int_equal(world.asked, 2);
         has(&world, "\"topics\":{\"rows\":[]");
         has(&world, "\"presences\":{\"rows\":[]");
-        stop(&world);
+        stop_world(&world);
     }
 }
 
@@ -166,7 +166,7 @@ static void a_service_that_is_silent_is_left_out(void **state) {
     ask(&world);
     assert_int_equal(world.asked, 1);
     has(&world, "\"topics\":{\"rows\":[],\"total\":0}");
-    stop(&world);
+    stop_world(&world);
 }
 
 /* Many look, and the services are asked once. */
@@ -184,7 +184,7 @@ static void one_answer_is_for_all(void **state) {
         assert_int_equal(report_ask(world.report), 0);
     assert_int_equal(world.given, 11);
     assert_int_equal(world.asked, 1);
-    stop(&world);
+    stop_world(&world);
 }
 
 static void who_waits_is_told_that_it_ended(void **state) {
@@ -205,7 +205,7 @@ static void who_waits_is_told_that_it_ended(void **state) {
     world.answer = "{0, []}";
     ask(&world);
     hm_build_free(reason);
-    stop(&world);
+    stop_world(&world);
 }
 
 static void collect_many(void *arg, size_t metric, hm_metrics_out *out) {
@@ -226,7 +226,7 @@ static void samples_are_cut_and_counted(void **state) {
     assert_int_equal(hm_metrics_add(world.node, &MANY, 1, collect_many, NULL, NULL), 0);
     ask(&world);
     has(&world, "[[\"499\"],499]],\"more\":7}");
-    stop(&world);
+    stop_world(&world);
 }
 
 int main(void) {

@@ -83,7 +83,7 @@ static struct fixture *start(const char *token, uint32_t connections, uint32_t t
     return fixture;
 }
 
-static void stop(struct fixture *fixture) {
+static void stop_fixture(struct fixture *fixture) {
     http_server_close(fixture->server);
     event_base_loop(fixture->base, EVLOOP_NONBLOCK);
     event_base_free(fixture->base);
@@ -176,7 +176,7 @@ static void each_path_is_served(void **state) {
     begins(ask(fixture, "GET / HTTP/1.1\r\n" HOST "\r\n"), "HTTP/1.1 200 ");
     assert_non_null(strstr(heard, "<!doctype html>"));
     await_no_connections(fixture);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void head_has_the_headers_alone(void **state) {
@@ -185,7 +185,7 @@ static void head_has_the_headers_alone(void **state) {
     begins(ask(fixture, "HEAD /metrics HTTP/1.1\r\n" HOST "\r\n"), "HTTP/1.1 200 OK\r\n");
     assert_non_null(strstr(heard, "\r\nContent-Length: 5\r\n"));
     assert_string_equal(strstr(heard, "\r\n\r\n"), "\r\n\r\n");
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void the_page_runs_what_it_has_and_nothing_else(void **state) {
@@ -208,7 +208,7 @@ static void the_page_runs_what_it_has_and_nothing_else(void **state) {
     for (size_t i = 0; i < sizeof NEVER / sizeof *NEVER; i++)
         if (memmem(text.at, text.size, NEVER[i], strlen(NEVER[i])))
             fail_msg("the page has %s", NEVER[i]);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void mistakes_are_answered(void **state) {
@@ -240,7 +240,7 @@ static void mistakes_are_answered(void **state) {
     assert_non_null(strstr(heard, "\r\nAllow: GET, HEAD\r\n"));
     assert_non_null(strstr(fixture->logged, "http.host from=127.0.0.1 a request to --metrics for the host evil.example,"));
     await_no_connections(fixture);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void what_is_too_large_is_answered(void **state) {
@@ -258,7 +258,7 @@ static void what_is_too_large_is_answered(void **state) {
     http_server_counters(fixture->server, &counters);
     assert_int_equal(counters.too_large, 2);
     free(large);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void without_the_token_there_is_the_page_and_the_probes(void **state) {
@@ -278,7 +278,7 @@ static void without_the_token_there_is_the_page_and_the_probes(void **state) {
     assert_int_equal(counters.refused, 2);
     assert_non_null(strstr(fixture->logged, "http.token from=127.0.0.1"));
     assert_null(strstr(fixture->logged, "0123456789abcdef"));
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void await_asked(struct fixture *fixture, unsigned asked) {
@@ -322,7 +322,7 @@ static void all_who_wait_get_the_one_status(void **state) {
     await_asked(fixture, 6); /* and the server is closed while one waits */
     block_release(json);
     close(fd);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void slow_and_silent_clients_are_closed(void **state) {
@@ -351,7 +351,7 @@ static void slow_and_silent_clients_are_closed(void **state) {
     assert_int_equal(counters.timeouts, 3);
     assert_int_equal(counters.connections, 0);
     begins(ask(fixture, "GET /health HTTP/1.1\r\n" HOST "\r\n"), "HTTP/1.1 200 ");
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 /* Who reads slowly keeps its answer in memory until the time is over, and others are refused when it is too much. */
@@ -380,7 +380,7 @@ static void answers_that_nobody_reads_are_bounded(void **state) {
     http_server_counters(fixture->server, &counters);
     assert_int_equal(counters.too_much, 2);
     assert_non_null(strstr(fixture->logged, "http.output"));
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void the_oldest_silent_client_makes_room(void **state) {
@@ -405,7 +405,7 @@ static void the_oldest_silent_client_makes_room(void **state) {
     for (int i = 1; i < 49; i++)
         close(fds[i]);
     await_no_connections(fixture);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void of_many_requests_on_one_connection_the_first_is_answered(void **state) {
@@ -418,7 +418,7 @@ static void of_many_requests_on_one_connection_the_first_is_answered(void **stat
     begins(heard, "HTTP/1.1 200 ");
     assert_null(strstr(heard + 1, "HTTP/1.1"));
     await_no_connections(fixture);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void a_port_that_is_taken_is_named(void **state) {
@@ -432,7 +432,7 @@ static void a_port_that_is_taken_is_named(void **state) {
     assert_null(second);
     assert_non_null(strstr(why, "cannot listen on 127.0.0.1:"));
     assert_non_null(strstr(why, "in use"));
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 /* evhttp gives a listener its own user data, which is what the callback for errors got for the server. */
@@ -454,7 +454,7 @@ static void without_file_descriptors_it_pauses(void **state) {
     say(fd, "GET /health HTTP/1.1\r\n" HOST "\r\n");
     hear(fixture, fd);
     begins(heard, "HTTP/1.1 200 ");
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 int main(void) {

@@ -1,5 +1,6 @@
 /* Lines that servers and programs log. */
 #include "node_fixture.h"
+#include "support/between.h"
 
 #include <hermod/log.h>
 #include <string.h>
@@ -33,11 +34,11 @@ static void a_long_line_is_cut(void **state) {
     memset(text, '\n', sizeof text - 1);
     text[sizeof text - 1] = '\0';
     hm_node_log(node, HM_LOG_INFO, "shop.order", "%s", text);
-    assert_in_range(strlen(line), 1000, 1023);
+    assert_between(strlen(line), 1000, 1023);
     assert_null(strchr(line, '\n'));
     memset(text, 0xc2, sizeof text - 1);
     hm_node_log(node, HM_LOG_INFO, "shop.order", "%s", text);
-    assert_in_range(strlen(line), 1000, 1023);
+    assert_between(strlen(line), 1000, 1023);
     fixture_free(node);
 }
 

@@ -95,7 +95,7 @@ static struct fixture *start(uint32_t connections, uint32_t timeout_ms) {
     return start_with((struct websocket_options){.max_connections = connections, .timeout_ms = timeout_ms});
 }
 
-static void stop(struct fixture *fixture) {
+static void stop_fixture(struct fixture *fixture) {
     websocket_server_close(fixture->server);
     assert_int_equal(fixture->closed, fixture->opened);
     event_base_loop(fixture->base, EVLOOP_NONBLOCK);
@@ -178,7 +178,7 @@ static void a_browser_comes_speaks_and_goes(void **state) {
     fd = join(fixture);
     close(fd); /* without a word */
     await(fixture, &fixture->closed, 2);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void an_address_is_as_people_write_it(void **state) {
@@ -190,7 +190,7 @@ static void an_address_is_as_people_write_it(void **state) {
     struct fixture *fixture = start_with((struct websocket_options){.address = &(struct http_address){.count = 1}, .max_connections = 10, .timeout_ms = 60000});
     close(join(fixture));
     assert_string_equal(fixture->address, "127.0.0.1");
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void refusals_are_said_and_logged(void **state) {
@@ -209,7 +209,7 @@ static void refusals_are_said_and_logged(void **state) {
     close(join(fixture));
     assert_int_equal(count(fixture).refused_origin, 1);
     assert_int_equal(count(fixture).refused_other, 3);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 /* Not a reset, which would take the answer with it. */
@@ -232,7 +232,7 @@ static void who_goes_on_talking_can_read_why(void **state) {
     assert_true(hear(fixture->base, fd, sizeof heard - 1) > 0);
     assert_memory_equal(heard, "HTTP/1.1 404 ", 13);
     close(fd);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void answer_ping(struct fixture *fixture, int fd) {
@@ -257,7 +257,7 @@ static void when_it_is_full_others_have_to_wait(void **state) {
     await(fixture, &fixture->closed, 1);
     close(join(fixture));
     close(second);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 /* As after a broken link: the server has not heard of the end of the former connections. */
@@ -280,7 +280,7 @@ static void who_gives_no_sign_of_life_makes_room(void **state) {
     close(lively);
     close(back[0]);
     close(back[1]);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 /* Who connects and does not ask takes nobody's place. */
@@ -299,7 +299,7 @@ static void silent_strangers_make_room(void **state) {
     for (size_t i = 0; i < 300; i++)
         close(strangers[i]);
     close(fd);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void who_is_silent_for_too_long_is_closed(void **state) {
@@ -323,7 +323,7 @@ static void who_is_silent_for_too_long_is_closed(void **state) {
     assert_non_null(strstr(fixture->logged, "channels.silent from=127.0.0.1"));
     close(asking);
     close(lively);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void who_does_not_read_harms_nobody_else(void **state) {
@@ -347,7 +347,7 @@ static void who_does_not_read_harms_nobody_else(void **state) {
     free(bytes);
     close(slow);
     close(other);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void what_browsers_do_wrong_ends_theirs_alone(void **state) {
@@ -368,7 +368,7 @@ static void what_browsers_do_wrong_ends_theirs_alone(void **state) {
     hear(fixture->base, other, 3);
     assert_memory_equal(heard, "\x81\x01x", 3);
     close(other);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void close_all(struct browser *browser) {
@@ -390,7 +390,7 @@ static void the_application_may_close_from_its_callbacks(void **state) {
     for (int i = 0; i < 3; i++)
         hear_end(fixture, fds[i], "\x81\x03""bye\x88\x02\x03\xe8", 9);
     await(fixture, &fixture->closed, 3);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void when_the_server_closes_browsers_are_told_to_come_back(void **state) {
@@ -403,7 +403,7 @@ static void when_the_server_closes_browsers_are_told_to_come_back(void **state) 
     assert_int_equal(fixture->closed, 1);
     hear_end(fixture, fd, "\x81\x03""bye\x88\x02\x03\xe9", 9);
     hear_end(fixture, asking, "", 0);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void a_port_that_is_taken_is_named(void **state) {
@@ -416,7 +416,7 @@ static void a_port_that_is_taken_is_named(void **state) {
     assert_int_equal(websocket_server_open(&options, &second, why, sizeof why), HM_ESYSTEM);
     assert_null(second);
     assert_non_null(strstr(why, "cannot listen on 127.0.0.1:"));
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 /* ---- TLS ---- */
@@ -471,7 +471,7 @@ static void browsers_come_through_tls(void **state) {
     bufferevent_free(browser.stream);
     tls_stream_close(stream);
     assert_non_null(strstr(fixture->logged, "channels.listen wss://127.0.0.1:"));
-    stop(fixture);
+    stop_fixture(fixture);
     tls_free(tls);
 }
 

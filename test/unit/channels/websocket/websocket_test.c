@@ -56,7 +56,7 @@ static struct fixture *start(void) {
     return fixture;
 }
 
-static void stop(struct fixture *fixture) {
+static void stop_fixture(struct fixture *fixture) {
     websocket_fini(&fixture->socket);
     websocket_family_fini(&fixture->family);
     evbuffer_free(fixture->input);
@@ -156,7 +156,7 @@ static void messages_come_whole(void **state) {
     assert_int_equal(fixture->messages, 0);
     SAID(fixture, "");
     assert_int_equal(fixture->family.counters.messages_in, 4);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 /* 9 KB that a hundred thousand silent browsers do without. */
@@ -191,7 +191,7 @@ static void between_messages_there_is_no_reader(void **state) {
     fixture->messages = 0;
     hear_frame(fixture, 0x80, "b", 1);
     got(fixture, "ab", 2);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void a_close_is_answered(void **state) {
@@ -207,7 +207,7 @@ static void a_close_is_answered(void **state) {
     block_release(frame);
     SAID(fixture, "");
     assert_int_equal(fixture->ends, 1);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void all_registered_close_codes_are_accepted(void **state) {
@@ -220,7 +220,7 @@ static void all_registered_close_codes_are_accepted(void **state) {
             hear(fixture, frame + i, 1);
         assert_int_equal(fixture->socket.end, valid ? WEBSOCKET_CLOSED : WEBSOCKET_PROTOCOL);
         said(fixture, (const char[]){'\x88', 2, 3, valid ? (char)code : '\xea'}, 4);
-        stop(fixture);
+        stop_fixture(fixture);
     }
 }
 
@@ -229,7 +229,7 @@ static void a_ping_before_a_close_is_answered(void **state) {
     (void)state;
     HEAR(fixture, "\x89\x82\0\0\0\0hi\x88\x82\0\0\0\0\x03\xe8");
     SAID(fixture, "\x8a\x02hi\x88\x02\x03\xe8");
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void control_frames_are_short(void **state) {
@@ -255,7 +255,7 @@ static void what_was_sent_before_a_close_is_written(void **state) {
     assert_int_equal(fixture->ends, 1);
     SAID(fixture, "\x81\x01x\x8a\x00\x88\x02\x03\xe9");
     block_release(frame);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void expect_end(const char *bytes, size_t size, enum websocket_end end, const char *answer) {
@@ -265,7 +265,7 @@ static void expect_end(const char *bytes, size_t size, enum websocket_end end, c
     assert_int_equal(fixture->messages, 0);
     assert_int_equal(fixture->socket.end, end);
     said(fixture, answer, 4);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 #define EXPECT_END(bytes, end, answer) expect_end(bytes, sizeof bytes - 1, end, answer)
@@ -310,7 +310,7 @@ static void the_limit_is_that_of_a_message(void **state) {
     assert_int_equal(fixture->messages, 2);
     SAID(fixture, "\x88\x02\x03\xf1");
     free(bytes);
-    stop(fixture);
+    stop_fixture(fixture);
 }
 
 static void one_frame_is_for_all(void **state) {
@@ -325,7 +325,7 @@ static void one_frame_is_for_all(void **state) {
         said(fixtures[i], (const char *)frame->at, frame->size);
         assert_int_equal(fixtures[i]->family.counters.messages_out, 1);
         assert_int_equal(fixtures[i]->family.counters.bytes_out, 1004);
-        stop(fixtures[i]);
+        stop_fixture(fixtures[i]);
     }
     assert_int_equal(frame->references, 1);
     block_release(frame);
@@ -348,7 +348,7 @@ static void one_message_may_be_larger_than_the_limit(void **state) {
         websocket_send(&fixture->socket, half);
     }
     assert_int_equal(fixture->socket.end, WEBSOCKET_SLOW);
-    stop(fixture);
+    stop_fixture(fixture);
     block_release(large);
     block_release(half);
     free(bytes);
@@ -367,14 +367,14 @@ static void who_does_not_read_is_given_up(void **state) {
     assert_int_equal(fixture->ends, 1);
     assert_int_equal(fixture->socket.end, WEBSOCKET_SLOW);
     assert_int_equal(evbuffer_get_length(fixture->output), MAX_OUTPUT + frame->size);
-    stop(fixture);
+    stop_fixture(fixture);
     fixture = start(); /* pings need to be read, too */
     for (int i = 0; i < MAX_OUTPUT / 102 + 1; i++) {
         assert_int_equal(fixture->ends, 0);
         hear_frame(fixture, 0x89, bytes, 100);
     }
     assert_int_equal(fixture->socket.end, WEBSOCKET_SLOW);
-    stop(fixture);
+    stop_fixture(fixture);
     block_release(frame);
     block_release(small);
     free(bytes);

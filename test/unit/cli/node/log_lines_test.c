@@ -15,6 +15,7 @@
 #include <cmocka.h>
 
 #include "cli/node/log_lines.h"
+#include "support/between.h"
 
 static const struct log_lines text_log = {.fd = -1}, json_log = {.fd = -1, .json = true, .node = "a@vm"};
 
@@ -34,7 +35,7 @@ static const char *object(const char *id, const char *text) {
     const char *shape = "{\"time\":\"dddd-dd-ddTdd:dd:dd.dddZ\",";
     for (size_t i = 0; shape[i]; i++) {
         if (shape[i] == 'd')
-            assert_in_range(line[i], '0', '9');
+            assert_between(line[i], '0', '9');
         else
             assert_int_equal(line[i], shape[i]);
     }
@@ -106,7 +107,7 @@ static void json_is_cut_between_characters(void **state) {
             big[used] = '\0';
             memset(line, 'Z', sizeof line);
             size_t size = log_lines_format(&json_log, line, 512, HM_LOG_INFO, "x.y", big);
-            assert_in_range(size, 480, 512);
+            assert_between(size, 480, 512);
             assert_memory_equal(line + size - 6, "...\"}\n", 6);
             assert_int_equal(line[512], 'Z');
             /* nothing of a character is left over before the dots */

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "support/raw_peer.h"
+#include "support/between.h"
 
 static const hm_term seven = {(const uint8_t *)"\x61\7", 2};
 
@@ -18,7 +19,7 @@ static int connect_peer(struct pair *pair, uint64_t more_flags) {
 static void expect_last_words(int fd) {
     uint8_t bytes[256];
     ssize_t n = recv(fd, bytes, sizeof bytes, 0);
-    assert_in_range(n, 4 + seven.size, sizeof bytes);
+    assert_between(n, 4 + seven.size, sizeof bytes);
     assert_int_equal(get_be32(bytes), n - 4);
     assert_memory_equal(bytes + n - seven.size, seven.bytes, seven.size);
     assert_int_equal(recv(fd, bytes, sizeof bytes, 0), 0);

@@ -7,6 +7,7 @@
 #include "dist/wire/frame.h"
 #include "dist/connection/output.h"
 #include "etf/names.h"
+#include "support/between.h"
 
 /* A transport that takes at most `room` bytes and keeps them. */
 struct sink {
@@ -112,7 +113,7 @@ static void bulk_data_waits_for_its_allowance(void **state) {
     put(f, f->one, 'b', 10, NULL);
     f->output.allowance = 1;
     assert_int_equal(write_all(f), OUTPUT_SERVED);
-    assert_in_range(output_pending(&f->output), BIG / 2, BIG);
+    assert_between(output_pending(&f->output), BIG / 2, BIG);
     f->output.allowance = SIZE_MAX;
     assert_int_equal(write_all(f), OUTPUT_EMPTY);
     describe(f, text);
@@ -349,7 +350,7 @@ static void others_pass_a_flood_and_its_sender_does_not(void **state) {
     put(f, f->one, 'c', 10, NULL);
     put(f, f->two, 'd', 10, NULL);
     const char *text = all_written(f);
-    assert_in_range(strchr(text, 'd') - text, 1, FLOOD / 4);
+    assert_between(strchr(text, 'd') - text, 1, FLOOD / 4);
     assert_string_equal(text + FLOOD, "aB...!c");
 }
 
@@ -386,7 +387,7 @@ static void a_flood_holds_its_payload_once(void **state) {
     struct fixture *f = *state;
     struct block *block = block_copy(bytes_of(f->big, FRAME_PIECE));
     assert_true(flood(f, f->one, 'a', FLOOD, FRAME_PIECE, block));
-    assert_in_range(f->output.held, FRAME_PIECE, FLOOD * 100);
+    assert_between(f->output.held, FRAME_PIECE, FLOOD * 100);
     output_fini(&f->output);
     assert_int_equal(block->references, 1);
     block_release(block);

@@ -9,6 +9,7 @@
 
 #include "dist/connection/channel_private.h"
 #include "support/raw_peer.h"
+#include "support/between.h"
 
 enum { LARGE = 4 * PACER_BATCH, FRAGMENT_HEAD = 18, HOUR_MS = 3600 * 1000 };
 
@@ -44,7 +45,7 @@ static int take_fragments(struct pair *pair, int fd) {
         size_t size = get_be32(frame);
         if (size == 0) /* a tick */
             continue;
-        assert_in_range(size, FRAGMENT_HEAD, sizeof frame);
+        assert_between(size, FRAGMENT_HEAD, sizeof frame);
         raw_take(pair, fd, frame, size);
         assert_int_equal(frame[1], count++ == 0 ? 'E' : 'F');
         is_last = get_be32(frame + FRAGMENT_HEAD - 4) == 1;

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "dist/flow/read_size.h"
+#include "support/between.h"
 
 enum { KIB = 1024, SMALL = 100, MIDDLE = 16 * KIB, LARGE = 1024 * KIB };
 
@@ -76,7 +77,7 @@ static void changes_are_rare_whatever_is_sent(void **state) {
         send_fast(&stream, LARGE, 2);
         send_fast(&stream, MIDDLE, 200);
     }
-    assert_in_range(stream.changes, 4, 22);
+    assert_between(stream.changes, 4, 22);
 }
 
 int main(void) {

@@ -16,6 +16,7 @@
 
 #include "base/platform.h"
 #include "dist/transport/transport.h"
+#include "support/between.h"
 
 struct ends {
     struct transport here;
@@ -96,7 +97,7 @@ static void a_talk_needs_no_segments_but_its_answers(void **state) {
     for (int i = 0; i < 1000; i++)
         call(&ends);
     /* It would be 2000, and an acknowledgement goes out alone now and then. */
-    assert_in_range(segments_out(&ends.here) - before, 1000, 1500);
+    assert_between(segments_out(&ends.here) - before, 1000, 1500);
     ends.here.ops->close(&ends.here);
     close(ends.there);
 }

@@ -8,6 +8,7 @@
 
 #include "dist/connection/channel_private.h"
 #include "support/dist_pair.h"
+#include "support/between.h"
 
 enum { SAID = 3 << 20 };
 
@@ -234,7 +235,7 @@ static void when_the_certificate_ends(void **state) {
     const struct certificates *files = *state;
     struct tls *tls = tls_with(files->node, files->ours), *none = tls_with(NULL, files->ours);
     int64_t left = tls_expiry(tls) - (int64_t)time(NULL); /* they are made for an hour */
-    assert_in_range(left, 3000, 3600);
+    assert_between(left, 3000, 3600);
     assert_int_equal(tls_expiry(none), 0);
     tls_free(tls);
     tls_free(none);

@@ -9,6 +9,7 @@
 #include "otp/global/global.h"
 #include "support/alloc.h"
 #include "unit/otp/global/alone.h"
+#include "support/between.h"
 
 struct file {
     unsigned char bytes[4096];
@@ -19,7 +20,7 @@ static void load(struct file *file, const char *path) {
     FILE *in = fopen(path, "rb");
     assert_non_null(in);
     file->size = fread(file->bytes, 1, sizeof file->bytes, in);
-    assert_in_range(file->size, 1, sizeof file->bytes - 1);
+    assert_between(file->size, 1, sizeof file->bytes - 1);
     fclose(in);
 }
 

@@ -5,6 +5,7 @@
 #include "unit/otp/global/sim.h"
 
 #include "support/golden.h"
+#include "support/between.h"
 
 /* ---- reading ---- */
 
@@ -156,7 +157,7 @@ static void read_one(const struct golden *golden, void *context) {
 static void what_a_beam_says_is_read(void **state) {
     struct seen seen = {.names = names_new(100)};
     size_t count = golden_each("global_", ".bin", read_one, &seen);
-    assert_in_range(count, 3 * 30, 1000);
+    assert_between(count, 3 * 30, 1000);
     assert_true(seen.random_exit && seen.random_notify && seen.notify_all);
     assert_true(seen.inserts && seen.deletes && seen.nodes && seen.external);
     names_free(seen.names);

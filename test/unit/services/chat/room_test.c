@@ -11,6 +11,7 @@
 #include <hermod/metrics.h>
 
 #include "services/chat/room.h"
+#include "support/between.h"
 
 /* A room looks at the address of a node name only. */
 static const hm_node_name *node(unsigned number) {
@@ -104,7 +105,7 @@ static void what_waits_is_kept_in_order_and_bounded(void **state) {
     while ((error = chat_place_wait(place, large, 1)) == 0)
         count++;
     assert_int_equal(error, HM_ELIMIT);
-    assert_in_range(count, 16, 1024);
+    assert_between(count, 16, 1024);
     assert_int_equal(STAILQ_FIRST(&place->waiting)->copies, 3);
     assert_int_equal(STAILQ_FIRST(&place->waiting)->message.size, 1);
     chat_place_done(place);

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "services/presence/tracker_shard.h"
+#include "support/between.h"
 
 enum { NODES = 5, ENTRIES = 12, TOPICS = 3, MESSAGES = 4096, PERIOD_MS = 100 };
 
@@ -98,7 +99,7 @@ static void see(struct node *node, const struct tracker_value *value, int change
     /* Who tracked it stands in the hundreds of the key. */
     owner = (unsigned)(key / 100);
     node->seen[topic][owner][key % 100] += change;
-    assert_in_range(node->seen[topic][owner][key % 100], 0, 2);
+    assert_between(node->seen[topic][owner][key % 100], 0, 2);
     if (change > 0)
         node->metas[topic][owner][key % 100] = meta;
 }
@@ -158,7 +159,7 @@ static void drop_message(struct network *network, unsigned at) {
     network->waiting--;
 }
 
-static void stop(struct network *network, unsigned number, bool graceful) {
+static void stop_replica(struct network *network, unsigned number, bool graceful) {
     struct node *node = &network->nodes[number];
     if (graceful)
         tracker_shard_goodbye(node->shard);
@@ -178,7 +179,7 @@ static void begin(struct network *network, unsigned count, uint64_t seed) {
 static void end(struct network *network) {
     for (unsigned i = 0; i < network->count; i++)
         if (network->nodes[i].shard)
-            stop(network, i, false);
+            stop_replica(network, i, false);
     while (network->waiting)
         drop_message(network, 0);
 }
@@ -388,7 +389,7 @@ static void an_update_is_one_diff_also_when_news_are_gathered(void **state) {
 static void who_comes_later_gets_everything(void **state) {
     (void)state;
     begin(&network, 3, 2);
-    stop(&network, 2, false);
+    stop_replica(&network, 2, false);
     for (unsigned i = 0; i < ENTRIES; i++)
         change(&network, i % 2, i % TOPICS, i, JOIN);
     run(&network, 10 * PERIOD_MS);
@@ -403,7 +404,7 @@ static void who_comes_later_gets_everything(void **state) {
 static void a_new_replica_is_greeted(void **state) {
     (void)state;
     begin(&network, 3, 11);
-    stop(&network, 2, false);
+    stop_replica(&network, 2, false);
     change(&network, 0, 0, 1, JOIN);
     for (int i = 0; i < 8; i++) {
         run(&network, 8 * PERIOD_MS + i * 10);
@@ -411,7 +412,7 @@ static void a_new_replica_is_greeted(void **state) {
         /* Its first tick, ours, its second comparison of clocks, our answer. */
         run(&network, 3 * PERIOD_MS + 10);
         assert_int_equal(size_of(2), 1);
-        stop(&network, 2, true);
+        stop_replica(&network, 2, true);
     }
     end(&network);
 }
@@ -467,7 +468,7 @@ static void goodbye_and_a_new_version(void **state) {
     begin(&network, 3, 5);
     change(&network, 0, 0, 1, JOIN);
     run(&network, 500);
-    stop(&network, 0, true);
+    stop_replica(&network, 0, true);
     run(&network, 50);
     assert_int_equal(network.nodes[1].gone, 1);
     assert_int_equal(network.nodes[1].seen[0][0][1], 0);
@@ -475,7 +476,7 @@ static void goodbye_and_a_new_version(void **state) {
     change(&network, 0, 0, 2, JOIN);
     run(&network, 500);
     assert_agree(&network, 0);
-    stop(&network, 0, false); /* and this time it just goes */
+    stop_replica(&network, 0, false); /* and this time it just goes */
     start(&network, 0);
     change(&network, 0, 0, 3, JOIN);
     run(&network, 500);
@@ -533,7 +534,7 @@ static void over_the_limit(void **state) {
     assert_int_equal(size_of(1), 5);
     assert_int_equal(size_of(2), ENTRIES);
     assert_true(tracker_state_counters(tracker_shard_state(network.nodes[1].shard))->presences >= ENTRIES - 5);
-    stop(&network, 2, false);
+    stop_replica(&network, 2, false);
     start(&network, 2);
     uint64_t before = network.transfers;
     run(&network, 5000);
@@ -617,13 +618,13 @@ static void live_through(uint64_t seed) {
             break;
         case 5:
             if (network.nodes[a].shard)
-                stop(&network, a, pick(&network, 2));
+                stop_replica(&network, a, pick(&network, 2));
             else
                 start(&network, a);
             break;
         case 6: /* at once, with a new version */
             if (network.nodes[a].shard)
-                stop(&network, a, false);
+                stop_replica(&network, a, false);
             start(&network, a);
             break;
         default:

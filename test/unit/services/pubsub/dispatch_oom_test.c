@@ -6,6 +6,7 @@
 
 #include "services/pubsub/dispatch.h"
 #include "support/alloc.h"
+#include "support/between.h"
 
 enum { HERE = 500, SMALL = 1000, LARGE = 1000 * 1000 };
 
@@ -145,7 +146,7 @@ static void others_pay_nothing_for_a_slow_node(void **state) {
     assert_true(hm_is_busy(hub, remote.node));
     long beside = publish("all", SMALL, HERE + 1);
     assert_true(hm_is_busy(hub, remote.node));
-    assert_in_range(beside, 1, quick + 20);
+    assert_between(beside, 1, quick + 20);
     wait_until_heard(3, 3);
     while (!there.dropped)
         event_base_loop(star_base, EVLOOP_ONCE);
@@ -188,7 +189,7 @@ static void who_leaves_with_many_topics_holds_nobody_up(void **state) {
     dispatch_leave(dispatch, hm_self(here[0].process));
     topics_size(dispatch_topics(dispatch), &size);
     assert_int_equal(size.subscribers, 1);
-    assert_in_range(size.subscriptions, TOPICS, TOPICS * 3 / 2 - 1);
+    assert_between(size.subscriptions, TOPICS, TOPICS * 3 / 2 - 1);
     publish("topic 0", SMALL, 0);
     publish("topic 1", SMALL, 1);
     subscribe("topic 0", hm_self(here[0].process)); /* and it may be back before the end */

@@ -11,6 +11,7 @@
 
 #include "services/users/user_log.h"
 #include "services/users/user_replica.h"
+#include "support/between.h"
 
 enum { NODES = 5, WAITING = 8192 };
 
@@ -441,7 +442,7 @@ static void a_lost_change_is_asked_for(void **state) {
     add(network, 0, 3);
     flush_all(network);
     network->cut[0][1] = false;
-    assert_in_range(rounds_until_all_know(network, 30), 1, 5);
+    assert_between(rounds_until_all_know(network, 30), 1, 5);
     assert_int_equal(count_all(network).fulls, 0);
     close_network(network);
 }
@@ -456,7 +457,7 @@ static void by_way_of_a_third_node(void **state) {
     add(network, 2, 2);
     take_away(network, 2, "i", 1);
     add(network, 0, 3);
-    assert_in_range(rounds_until_all_know(network, 30), 1, 6);
+    assert_between(rounds_until_all_know(network, 30), 1, 6);
     notice_down(network, 0, 2);
     assert_null(user_replica_find(network->nodes[0].replica, name_of(2), NULL));
     for (unsigned i = 0; i < 10; i++) {
@@ -481,7 +482,7 @@ static void too_old_for_the_log(void **state) {
         add(network, 0, i);
     flush_all(network);
     network->cut[0][1] = false;
-    assert_in_range(rounds_until_all_know(network, 30), 1, 5);
+    assert_between(rounds_until_all_know(network, 30), 1, 5);
     assert_true(count_all(network).fulls > fulls);
     close_network(network);
 }
@@ -557,7 +558,7 @@ static void from_the_future(void **state) {
     assert_int_equal(hear(network, 1, "{full, {a@h, 1}, 1000000000000000000, [#{id => ghost}]}"), 0);
     assert_false(knows(network, 1, 0));
     add(network, 0, 2);
-    assert_in_range(rounds_until_all_know(network, 30), 1, 20);
+    assert_between(rounds_until_all_know(network, 30), 1, 20);
     /* The other way round: versions that do not exist are asked for once. */
     assert_int_equal(hear(network, 1, "{vector, {c@h, 1}, [{{a@h, 1}, 1000000000000000000}]}"), 0);
     uint64_t wants = count_all(network).wants;
@@ -601,7 +602,7 @@ static void users_over_the_limit(void **state) {
     assert_int_equal(network.nodes[1].left_over, 1);
     for (int i = 0; i < 5; i++)
         take_away(&network, 0, "i", i);
-    assert_in_range(rounds_until_all_know(&network, 10), 1, 5);
+    assert_between(rounds_until_all_know(&network, 10), 1, 5);
     assert_int_equal(user_replica_find(network.nodes[1].replica, "a@h", NULL)->count, 10);
     /* Nothing is asked for again and again. */
     uint64_t wants = count_all(&network).wants;
