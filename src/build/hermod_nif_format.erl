@@ -1,11 +1,10 @@
 %% @private
 %% Decodes and encodes the chunks of a BEAM file that hermod_nif_patch changes. OTP's beam_asm.erl and beam_file.c define the format.
-%% Malformed bytes raise an error. An instruction that was added after OTP 29, or after the running release, throws {unknown_instruction, Opcode}.
+%% Malformed bytes raise an error. An instruction that the running release does not know throws {unknown_instruction, Opcode}.
 -module(hermod_nif_format).
 -export([instructions/1, instruction/2, atoms/1, add_atoms/2, literals/1, literal_chunk/1]).
 -export_type([instruction/0, operand/0]).
 
--define(LAST_KNOWN_OPCODE, 191).
 -define(INT_CODE_END, 3).
 
 %% An operand that is a list, a literal or a typed register is decoded as `extended'.
@@ -22,8 +21,6 @@ instructions(Code = <<Opcode, Bytes/binary>>) ->
     {Operands, Rest} = operands(Count, Bytes),
     [{Name, Operands, binary_part(Code, 0, byte_size(Code) - byte_size(Rest))} | instructions(Rest)].
 
-opname(Opcode) when Opcode > ?LAST_KNOWN_OPCODE ->
-    throw({unknown_instruction, Opcode});
 opname(Opcode) ->
     try
         beam_opcodes:opname(Opcode)

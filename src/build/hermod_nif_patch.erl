@@ -19,9 +19,12 @@
 -define(ORIGINAL, "Hmod").
 -define(PUT_LIST, 69). % the highest opcode that the patch adds
 
+-define(LOCAL_CALLS, #{call_ext => call, call_ext_last => call_last, call_ext_only => call_only}).
+
 -define(LOADER, '-hermod_load_nif/2-').
 -define(LOADER_LABELS, 3).
--define(IMPORTS, [{hermod_nif, call, 2}, {persistent_term, get, 2}, {code, which, 1}, {code, add_pathz, 1}, {filename, dirname, 1}, {filename, join, 2}]).
+-define(IMPORTS, [{hermod_nif, load_nif, 3}, {hermod_nif, call, 2}, {persistent_term, get, 2},
+                  {code, which, 1}, {code, add_pathz, 1}, {filename, dirname, 1}, {filename, join, 2}]).
 
 %% The indexes that the new instructions refer to.
 -record(refs, {
@@ -75,7 +78,8 @@ explain(stripped) -> "it was patched and then stripped; compile it again";
 explain(load_nif_fun) -> "it uses erlang:load_nif/2 as a fun, and only direct calls can be redirected";
 explain(unknown_format) -> "it is not a BEAM file in a format that this version of Hermod knows";
 explain({unknown_instruction, Opcode}) ->
-    io_lib:format("it has an instruction (opcode ~b) that this version of Hermod or of Erlang/OTP does not know", [Opcode]);
+    io_lib:format("it has an instruction (opcode ~b) that this version of Erlang/OTP does not know", [Opcode]);
+explain(missed_load_nif) -> "it calls erlang:load_nif/2 with an instruction that this version of Hermod does not know";
 explain({long_name, Function, Arity}) -> io_lib:format("the name of its function ~tw/~b is too long", [Function, Arity]).
 
 %% ---- the chunks
@@ -92,9 +96,13 @@ rewrite(Beam, App, Options) ->
     lists:any(fun has_load_nif_fun/1, Literals) andalso throw(load_nif_fun),
     Loads =:= [] andalso throw(no_nif),
 
-    Functions = functions(hermod_nif_format:instructions(Code)),
+    Instructions = hermod_nif_format:instructions(Code),
+    lists:any(fun(Instruction) -> is_load_nif(Instruction, Loads) end, Instructions)
+        orelse throw(missed_load_nif),
+
+    Functions = functions(Instructions),
     Nifs = [{Nif, key(Module, element(F, Atoms), Arity)} || Nif = {F, Arity} <- possible_nifs(Functions, Atoms)],
-    Names = lists:usort([?LOADER, non_existing, load_nif] ++ [Name || {M, F, _} <- ?IMPORTS, Name <- [M, F]] ++ [Key || {_, Key} <- Nifs]),
+    Names = lists:usort([?LOADER, non_existing, missed_load_nif] ++ [Name || {M, F, _} <- ?IMPORTS, Name <- [M, F]] ++ [Key || {_, Key} <- Nifs]),
     Refs = #refs{atoms = indexes(Names, tuple_size(Atoms) + 1), imports = indexes(?IMPORTS, ImportCount), loads = Loads, literal = length(Literals),
                  label = LabelCount},
     Prologues = maps:from_list([{Nif, prologue(Arity, Key, Label, Refs)}
@@ -115,9 +123,10 @@ build(Chunks, New) ->
     {ok, Beam} = beam_lib:build_module([{Id, maps:get(Id, New, Chunk)} || {Id, Chunk} <- Chunks] ++ lists:sort(maps:to_list(Added))),
     Beam.
 
+%% No instruction refers to the old imports of erlang:load_nif/2, unless redirect/2 has missed it.
 import_chunk(Imports, #refs{atoms = Atoms, loads = Loads}) ->
     Row = fun({M, F, A}) -> {map_get(M, Atoms), map_get(F, Atoms), A} end,
-    Rows = [case lists:member(Index, Loads) of true -> Row({hermod_nif, load_nif, 3}); false -> Import end || {Index, Import} <- Imports]
+    Rows = [case lists:member(Index, Loads) of true -> Row({hermod_nif, missed_load_nif, 2}); false -> Import end || {Index, Import} <- Imports]
         ++ lists:map(Row, ?IMPORTS),
     <<(length(Rows)):32, <<<<M:32, F:32, A:32>> || {M, F, A} <- Rows>>/binary>>.
 
@@ -161,24 +170,29 @@ function(Start, _, Refs) ->
 
 body(Instructions, Refs) -> [redirect(Instruction, Refs) || Instruction = {Name, _, _} <- Instructions, Name =/= nif_start].
 
+is_load_nif({Name, [2, Import | _], _}, Loads) when is_map_key(Name, ?LOCAL_CALLS) ->
+    lists:member(Import, Loads);
+is_load_nif(_, _) ->
+    false.
+
 %% The third operand of call_ext_last is the size of the stack frame.
-redirect({Name, [2, Import | Frame], Bytes}, #refs{loads = Loads, label = Loader}) when Name =:= call_ext; Name =:= call_ext_last; Name =:= call_ext_only ->
-    Local = map_get(Name, #{call_ext => call, call_ext_last => call_last, call_ext_only => call_only}),
-    case lists:member(Import, Loads) of
-        true -> instruction(Local, [{u, 2}, {label, Loader + 1} | [{u, Size} || Size <- Frame]]);
-        false -> Bytes
-    end;
 redirect({int_code_end, _, Bytes}, Refs) ->
     [loader(Refs), Bytes];
-redirect({_, _, Bytes}, _) ->
-    Bytes.
+redirect(Instruction = {Name, Operands, Bytes}, #refs{loads = Loads, label = Loader}) ->
+    case is_load_nif(Instruction, Loads) of
+        true ->
+            Frame = [{u, Size} || Size <- lists:nthtail(2, Operands)],
+            instruction(map_get(Name, ?LOCAL_CALLS), [{u, 2}, {label, Loader + 1} | Frame]);
+        false ->
+            Bytes
+    end.
 
 %% When Mix compiles a dependency that calls the patched module, Hermod is in the build directory but not yet in the code path.
 %%
 %%     Loader(Path, Info) ->
 %%         code:which(hermod_nif) =:= non_existing andalso code:add_pathz(filename:join(filename:dirname(code:which(?MODULE)), "../../hermod/ebin")),
 %%         hermod_nif:load_nif(Path, Info, {{Module, App, Options}, Functions}).
-loader(Refs = #refs{loads = [LoadNif | _], literal = Listing, label = First}) ->
+loader(Refs = #refs{imports = #{{hermod_nif, load_nif, 3} := LoadNif}, literal = Listing, label = First}) ->
     Module = {atom, 1},
     [instruction(label, [{u, First}]),
      instruction(func_info, [Module, atom(?LOADER, Refs), {u, 2}]),

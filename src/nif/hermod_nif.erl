@@ -4,7 +4,7 @@
 %% A library is unsettled while on_load runs, and while its configuration may still change. Calls then take a
 %% slow path. Afterwards, a call only looks up its pool.
 -module(hermod_nif).
--export([load_nif/3, call/2, children/1, children_of/1, find_ready/1]).
+-export([load_nif/3, missed_load_nif/2, call/2, children/1, children_of/1, find_ready/1]).
 -export_type([place/0, listing/0, own/0]).
 
 %% The value under a NIF's key in persistent_term. The pool of a settled library is stored under its name.
@@ -77,6 +77,13 @@ load_nif(Path, Info, {Listing = {Module, _, _}, Own}) ->
         {false, {ok, Library}} -> hermod_nif_libraries:replace(Module, Library);
         {false, Error} -> hermod_nif_libraries:remove_unless(Listing), Error
     end.
+
+%% A call of erlang:load_nif/2 gets here if a later OTP release makes it with a new instruction.
+-spec missed_load_nif(file:filename_all(), term()) -> no_return().
+missed_load_nif(Path, _Info) ->
+    Text = "this version of Hermod could not redirect a call of erlang:load_nif/2",
+    logger:error("~ts is not loaded: ~ts", [Path, Text]),
+    error({hermod, Text}).
 
 %% ---- calls
 
