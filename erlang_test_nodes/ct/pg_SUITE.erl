@@ -12,7 +12,8 @@ all() ->
         %% OTP 29 has other requests for this.
         ++ [monitor_from_far || target:kind() =:= hermod orelse list_to_integer(erlang:system_info(otp_release)) < 29]
         ++ case target:kind() of
-               hermod -> [junk, forged_news, pg_join_option, pg_join_waits, hidden_member, hidden_in_the_default_scope, without_pg, limits];
+               hermod -> [junk, forged_news, opening_form, pg_join_option, pg_join_waits, hidden_member,
+                          hidden_in_the_default_scope, without_pg, limits];
                beam -> []
            end
         ++ [no_scope_has_ended].
@@ -661,6 +662,23 @@ forged_news(C) ->
         target:wait(fun() -> given:call(N, {pg, pg, {members, forged2}}) =:= [] end),
         Scope = scope_of(N)
     end).
+
+%% The flag NATIVE_RECORDS shows that a peer has OTP 29 or later.
+opening_form(_) ->
+    T = start_target(#{}),
+    Opening = fun(Flags) ->
+        {ok, Socket} = fakenode:connect(T, #{flags => Flags}),
+        try message_to_scope(Socket) after gen_tcp:close(Socket) end
+    end,
+    ?assertMatch({discover, _}, Opening(fakenode:flags())),
+    ?assertMatch({discover, _, 1}, Opening(fakenode:flags() bor (1 bsl 38))),
+    target:stop(T).
+
+message_to_scope(Socket) ->
+    case fakenode:message(Socket) of
+        {{6, _, _, pg}, Message} -> Message;
+        _ -> message_to_scope(Socket)
+    end.
 
 forge(To) -> receive M -> To ! {forger, M}, forge(To) end.
 

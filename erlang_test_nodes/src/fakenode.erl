@@ -1,7 +1,7 @@
 %% A fake node on a bare socket. It does the handshake as the connecting side, and then sends whatever it is told.
 %% Tests use it to send what no real node would send.
 -module(fakenode).
--export([dial/1, connect/2, flags/0, send_name/3, status/1, send/2, frame/2, control/2, closed/1, name/0, digest/2, challenge/1, pid/2]).
+-export([dial/1, connect/2, flags/0, send_name/3, status/1, send/2, frame/2, control/2, message/1, closed/1, name/0, digest/2, challenge/1, pid/2]).
 
 -define(PATIENCE, 30000).
 
@@ -71,13 +71,20 @@ frame(Control, Payload) -> [112, term_to_binary(Control), term_to_binary(Payload
 
 %% Returns the next control message with this operation, and skips everything before it.
 control(S, Op) ->
+    case message(S) of
+        {Control, _} when element(1, Control) =:= Op -> Control;
+        _ -> control(S, Op)
+    end.
+
+%% Returns the next control message and its payload, or `none'.
+message(S) ->
     {ok, <<Size:32>>} = gen_tcp:recv(S, 4, ?PATIENCE),
     case Size > 0 andalso gen_tcp:recv(S, Size, ?PATIENCE) of
-        false -> control(S, Op); % a tick
+        false -> message(S); % a tick
         {ok, <<112, Terms/binary>>} ->
-            case binary_to_term(Terms) of
-                Control when element(1, Control) =:= Op -> Control;
-                _ -> control(S, Op)
+            case binary_to_term(Terms, [used]) of
+                {Control, Used} when Used =:= byte_size(Terms) -> {Control, none};
+                {Control, Used} -> {Control, binary_to_term(binary_part(Terms, Used, byte_size(Terms) - Used))}
             end
     end.
 

@@ -2,11 +2,12 @@
  * The rules that keep a peer alive: its scope process ends when it is told to leave what it does not know
  * (pg.erl, leave_remote/3 of OTP 25 to 28), and a few of its ends stop its whole VM. So nobody is told of a
  * change who was not told all before; when something could not be sent, that peer gets all again before
- * anything else. Of what it cannot be sure to understand it gets the oldest form, version 0.
+ * anything else. A peer gets version 0, unless it is known to understand version 1.
  */
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "dist/connection/channel.h"
 #include "node/peers.h"
 #include "node/route.h"
 #include "otp/pg/pg.h"
@@ -174,6 +175,11 @@ static void send_discover(struct pg_scope *scope, const struct pg_peer *peer) {
     hm_build_free(build);
 }
 
+/* Version 1 crashes a scope of OTP 25, and a later release will drop version 0. OTP 29 has introduced both version 1 and this flag. */
+static int opening_version(const struct hm_node *own, const hm_node_name *node) {
+    return (channel_flags(peer_channel(peers_find(own, node))) & FLAG_NATIVE_RECORDS) != 0;
+}
+
 void pg_peers_discover(struct pg_scope *scope, const hm_node_name *node) {
     struct hm_node *own = scope->self->node;
     if (node == own->name || !pg_is_reachable(own, node))
@@ -181,7 +187,7 @@ void pg_peers_discover(struct pg_scope *scope, const hm_node_name *node) {
     hm_build *build = hm_build_new();
     int error = HM_ENOMEM;
     if (build) {
-        pg_wire_put_discover(build, scope->self->pid, 0); /* three elements end a scope of OTP 25 */
+        pg_wire_put_discover(build, scope->self->pid, opening_version(own, node));
         error = hm_build_error(build);
     }
     if (error == HM_OK)
