@@ -41,7 +41,8 @@ ABI := 0
 
 # ---- sources ----
 
-SYSTEM := $(shell $(CC) -dumpmachine)
+# `make run` may have to install the compiler first.
+SYSTEM := $(shell $(CC) -dumpmachine 2>/dev/null)
 IS_LINUX := $(findstring linux,$(SYSTEM))
 IS_MAC := $(findstring darwin,$(SYSTEM))$(findstring macos,$(SYSTEM))
 
@@ -85,7 +86,8 @@ FUZZ_NAMES := $(patsubst test/fuzz/%_fuzz.c,%,$(FUZZ_SRCS))
 EXAMPLES := $(patsubst examples/%/Makefile,%,$(wildcard examples/*/Makefile))
 HEADERS := $(wildcard include/hermod/*.h include/hermod/*.hpp)
 
-# `make unit T=etf/check` (one file), T=etf (one layer), or everything.
+# `make unit T=etf/check` (one file), T=etf (one layer), or everything except EXCEPT_UNITS.
+UNIT_ALL := $(filter-out $(EXCEPT_UNITS:%=$(B)/test/unit/%_test),$(UNIT_ALL))
 UNIT := $(if $(T),$(filter $(foreach t,$(T),$(B)/test/unit/$t_test $(B)/test/unit/$t_oom_test $(B)/test/unit/$t/%),$(UNIT_ALL)),$(UNIT_ALL))
 # `make fuzz F=frame` selects fuzz targets in the same way.
 FUZZ := $(if $(F),$(filter $(F),$(FUZZ_NAMES)),$(FUZZ_NAMES))
@@ -97,7 +99,8 @@ ifneq ($(IS_MAC),)
 BREW := $(or $(HOMEBREW_PREFIX),$(shell brew --prefix 2>/dev/null))
 endif
 
-# erl_interface ships with Erlang and has no pkg-config file. EI_DIR=/path names another installation.
+# erl_interface ships with Erlang and has no pkg-config file. The Erlang on the PATH comes first, because the system's own may be
+# too old. EI_DIR=/path names another installation.
 find_ei = $(firstword $(patsubst %/include/ei.h,%,$(wildcard $(addsuffix /include/ei.h,$1))))
 USUAL_EI_DIRS := $(BREW:%=%/opt/erlang/lib/erlang/usr) \
 	/usr/lib/erlang/usr /usr/local/lib/erlang/usr /usr/lib64/erlang/usr /opt/erlang/usr /usr/local/erlang/usr \
@@ -105,7 +108,7 @@ USUAL_EI_DIRS := $(BREW:%=%/opt/erlang/lib/erlang/usr) \
 # The user's flags may name a node that is already running.
 NO_ERL_FLAGS := ERL_FLAGS= ERL_AFLAGS= ERL_ZFLAGS=
 ERL_USR = $(shell $(NO_ERL_FLAGS) erl -noinput -boot no_dot_erlang -eval 'io:put_chars([code:root_dir(), "/usr"]), halt().' 2>/dev/null)
-EI_DIR ?= $(or $(call find_ei,$(USUAL_EI_DIRS)),$(call find_ei,$(ERL_USR)))
+EI_DIR ?= $(or $(FOUND_EI),$(eval FOUND_EI := $(or $(call find_ei,$(ERL_USR)),$(call find_ei,$(USUAL_EI_DIRS))))$(FOUND_EI))
 EI_LIB = $(EI_DIR)/lib/libei.a
 # PATH comes first, because in a cross build EI_DIR belongs to the other machine.
 ESCRIPT = $(NO_ERL_FLAGS) PATH="$$PATH:$(EI_DIR)/../bin:$(EI_DIR)/../../bin" escript
@@ -126,9 +129,8 @@ CMOCKA_LIBS = -lcmocka
 
 # ---- flags ----
 
-# Warnings are not errors when an application builds Hermod as a dependency, because its compiler may have warnings that we have not seen.
-# The same holds for Apple's compiler.
-WERROR ?= $(if $(filter priv priv-nifs,$(MAKECMDGOALS))$(IS_MAC),0,1)
+# Warnings are errors only with WERROR=1, because a user's compiler may have warnings that we have not seen. The suites read this variable too.
+WERROR ?= 0
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wold-style-definition -Wpointer-arith \
 	-Wwrite-strings -Wformat-security -Wvla $(if $(filter 1,$(WERROR)),-Werror)
 
@@ -268,12 +270,18 @@ $1: FORCE
 	@mkdir -p $$(@D)
 	@printf '%s\n' '$2' | cmp -s - $$@ || printf '%s\n' '$2' >$$@
 endef
-$(eval $(call stamp,$(B)/.flags,$(CC) $(filter-out -Werror,$(HM_CFLAGS))))
+$(eval $(call stamp,$(B)/.flags,$(CC) $(HM_CFLAGS)))
 $(eval $(call stamp,$(B)/.ldflags,$(LINK) $(HM_LDFLAGS)))
 $(eval $(call stamp,$(B)/.soflags,$(SO_LDFLAGS)))
 $(eval $(call stamp,$(B)/.libobjs,$(LIB_OBJS)))
 $(eval $(call stamp,$(B)/.allobjs,$(ALL_OBJS)))
 $(eval $(call stamp,$(B)/.supportobjs,$(SUPPORT_OBJS)))
+
+# Nothing is compiled with an Erlang/OTP that is too old.
+$(B)/.flags $(LIBRARY_FORMS): | $(B)/.otp
+$(B)/.otp:
+	@scripts/check-beam otp
+	@mkdir -p $(@D) && touch $@
 
 define layer
 $(eval $(call stamp,$(B)/.objs_$1,$(call objs_of,$1)))
@@ -500,8 +508,10 @@ bench: all priv ## benchmark Hermod against a BEAM in the same role
 # What `make test` runs on live nodes. .ci/run runs everything else with the targets other-*.
 QUICK_SUITES := connect_SUITE chat_SUITE chat_test pubsub_SUITE tracker_SUITE worker_typed_SUITE worker_nif_SUITE
 QUICK_PAGES := README.md,docs/node/tour.md
+# These unit tests need programs that only `scripts/bootstrap test-all` installs.
+OTHER_UNITS := cli/program/completion
 
-.PHONY: test-all quick-unit quick-suites quick-pages other-suites other-examples eunit mix-test
+.PHONY: test-all quick-unit quick-suites quick-pages other-units other-suites other-examples eunit mix-test
 test: ## install what is missing, then run the unit tests, the README and the main suites, in about five minutes
 	@scripts/bootstrap test
 	@$(MAKE) --no-print-directory $(jobs) all
@@ -509,13 +519,16 @@ test: ## install what is missing, then run the unit tests, the README and the ma
 	@MAKE='$(MAKE)' test/run quick-unit quick-suites quick-pages
 
 quick-unit:
-	@$(MAKE) --no-print-directory $(jobs) -o check unit
+	@$(MAKE) --no-print-directory $(jobs) -o check unit EXCEPT_UNITS='$(OTHER_UNITS)'
 
 quick-suites:
 	@$(RUN_ENV) erlang_test_nodes/run hermod $(QUICK_SUITES)
 
 quick-pages:
 	@$(RUN_ENV) PAGES=$(QUICK_PAGES) test/examples/run test/manual
+
+other-units:
+	@$(MAKE) --no-print-directory unit T='$(OTHER_UNITS)'
 
 other-suites:
 	@EXCEPT='$(QUICK_SUITES:%=hermod/%) hermod/eunit_SUITE' $(MAKE) --no-print-directory beam BEAM_PEER=hermod
@@ -541,7 +554,7 @@ portable: ## run unit tests and suites with the portable implementations (PORTAB
 
 # clang's warnings don't depend on the optimizer.
 clang: ## build everything with clang, with warnings as errors
-	@$(MAKE) --no-print-directory VARIANT=clang CC=clang CFLAGS=-O0 everything
+	@$(MAKE) --no-print-directory VARIANT=clang CC=clang CFLAGS=-O0 WERROR=1 everything
 
 .PHONY: everything
 everything: all unit-build fuzz-replay-build examples $(CLIENT_DRIVER)
@@ -646,7 +659,7 @@ check-prebuilt: all ## cross-build for x86-64 Linux and aarch64-macos, or TARGET
 
 # ---- packages, archives, images: packaging/ ----
 
-.PHONY: docs hex check-hex deb dist check-packages check-containers check-guest
+.PHONY: docs hex check-hex deb dist check-packages check-containers check-guest check-readme
 docs: ## build the manual and the Elixir, Erlang and C references in doc/; needs Hex and Elixir 1.15 or later
 	@scripts/bootstrap docs
 	@MIX_ENV=docs mix do deps.get + docs
@@ -677,13 +690,19 @@ check-guest: ## test the service, the image and a sandboxed release under system
 	@scripts/bootstrap guest
 	@test/guest/run $(PART)
 
+check-readme: ## type the README's commands in minimal Debian 12, 13 and unstable; DEBIAN=trixie for one
+	@for codename in $(or $(DEBIAN),bookworm trixie sid); do \
+	    test/distribution/readme $$([ $$codename != trixie ] || echo --variations) $$codename || exit; done
+
 .PHONY: release-check release-suites release-files
-release-check: ## run the checks that only a release needs: portable code, suites on a BEAM target, archives, Hex and Debian packages, image, guest
+release-check: export WERROR = 1
+release-check: ## run the checks that only a release needs: portable code, suites on a BEAM target, archives, packages, image, guest, README
 	@mix help hex.build >/dev/null 2>&1 </dev/null || { echo 'release-check needs Hex: mix local.hex'; exit 1; }
 	@for set in test-all prebuilt packages containers guest; do scripts/bootstrap $$set || exit; done
 	@$(MAKE) --no-print-directory $(jobs) all examples
 	@$(MAKE) --no-print-directory $(jobs) priv
 	@MAKE='$(MAKE)' test/run check-guest release-files release-suites
+	@$(MAKE) --no-print-directory check-readme DEBIAN='trixie sid'
 
 release-files:
 	@$(MAKE) --no-print-directory $(jobs) check-prebuilt BUILT_TARGETS=

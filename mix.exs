@@ -7,8 +7,12 @@ defmodule Mix.Tasks.Compile.HermodProgram do
 
   @impl true
   def run(_args) do
+    # For a dependency, Mix only warns of its requirement.
+    if Version.compare(System.version(), "1.14.0-0") == :lt, do: Mix.raise(too_old())
     if Mix.Utils.stale?(Enum.flat_map(@sources, &Path.wildcard/1), [program()]), do: get(), else: :noop
   end
+
+  defp too_old, do: "sh" |> System.cmd(~w(scripts/check-beam otp elixir), stderr_to_stdout: true) |> elem(0)
 
   # Mix compiles a path dependency for each command. Only a new build tries again to make a missing priv/hermod.
   defp program do
@@ -50,7 +54,9 @@ defmodule Hermod.MixProject do
   @version "include/hermod/hermod.h"
            |> Path.expand(__DIR__)
            |> File.read!()
-           |> then(&Regex.run(~r/define HM_VERSION "(.+)"/, &1, capture: :all_but_first))
+           |> String.split(~s(define HM_VERSION "))
+           |> Enum.at(1)
+           |> String.split(~s("))
            |> hd()
 
   def project do

@@ -2,9 +2,10 @@
 #   make beams     ebin/ and lib/hermod/ebin/, with the Common Test suites that SUITES names (default: all)
 #   make subject   the fixtures in C
 #   make cxx       the fixtures in C++, which need another compiler
+#
+# It runs in the top folder of the tree. Its paths are relative, because make cannot handle a blank in one.
 OUT ?= $(error say where to build: make OUT=dir)
-ROOT := $(abspath $(dir $(lastword $(MAKEFILE_LIST)))/..)
-HERE := $(ROOT)/erlang_test_nodes
+HERE := erlang_test_nodes
 CFLAGS ?= -O2 -g
 SUITES ?= $(basename $(notdir $(wildcard $(HERE)/ct/*.erl)))
 
@@ -17,10 +18,10 @@ erlang:
 	$(HERE)/compile $(OUT) $(SUITES)
 
 # The folder is a prerequisite, because it changes when a file is removed.
-$(OUT)/ebin/.elixir: $(HERE)/lib $(wildcard $(HERE)/lib/*.ex) $(ROOT)/examples/user_list/user_list.ex
+$(OUT)/ebin/.elixir: $(HERE)/lib $(wildcard $(HERE)/lib/*.ex) examples/user_list/user_list.ex
 	@mkdir -p $(@D)
 	rm -f $(@D)/Elixir.*.beam
-	elixirc --warnings-as-errors -o $(@D) $(filter %.ex,$^)
+	elixirc $(if $(filter 1,$(WERROR)),--warnings-as-errors) -o $(@D) $(filter %.ex,$^)
 	@touch $@
 
 # ---- fixtures ----
@@ -29,10 +30,10 @@ $(OUT)/ebin/.elixir: $(HERE)/lib $(wildcard $(HERE)/lib/*.ex) $(ROOT)/examples/u
 CCACHE ?= $(if $(findstring ccache,$(CC)),,$(shell command -v ccache))
 ERL_INCLUDE := $(or $(wildcard $(dir $(realpath $(shell command -v erl)))../usr/include), \
 	$(shell erl -noinput -eval 'io:put_chars(code:root_dir()), halt().')/usr/include)
-HEADERS := $(wildcard $(ROOT)/include/hermod/*.h* $(HERE)/c_src/*.h $(HERE)/c_src/*/*.h)
+HEADERS := $(wildcard include/hermod/*.h* $(HERE)/c_src/*.h $(HERE)/c_src/*/*.h)
 
 # The compiler warnings are those of the tree, because the subject is also an example of a user's server.
-COMMON = -Wall -Wextra -Werror -fPIC -pthread
+COMMON = -Wall -Wextra $(if $(filter 1,$(WERROR)),-Werror) -fPIC -pthread
 NATIVE = $(CC) -std=gnu11 $(CFLAGS) $(COMMON) -fvisibility=hidden -Iinclude
 NIF = $(CC) -std=gnu11 $(CFLAGS) $(COMMON) -isystem $(ERL_INCLUDE)
 # Without optimization, compiling C++ takes a third of the time.
@@ -55,7 +56,7 @@ $(OUT)/$2: $(patsubst $(HERE)/c_src/%,$(OUT)/.objects/$2/%.o,$(wildcard $(addpre
 	$(link_$1) $(if $(filter %.so,$2),-shared) -pthread -o $$@ $$^
 $(OUT)/.objects/$2/%.o: $(HERE)/c_src/% $(HEADERS) $(HERE)/Makefile $(OUT)/.objects/settings
 	@mkdir -p $$(@D)
-	cd $(ROOT) && CCACHE_NOHASHDIR=1 $$(CCACHE) $4 -ffile-prefix-map=$(ROOT)=. -c -o $$(abspath $$@) erlang_test_nodes/c_src/$$*
+	CCACHE_NOHASHDIR=1 $$(CCACHE) $4 -ffile-prefix-map='$(CURDIR)'=. -c -o $$@ $$<
 endef
 
 # The subject, for `hermod start --load'

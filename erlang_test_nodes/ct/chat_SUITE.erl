@@ -21,10 +21,7 @@ init_per_suite(C) ->
 end_per_suite(C) -> given:no_nodes(C).
 
 init_per_group(terminal, C) ->
-    case os:find_executable("script") of
-        false -> {skip, "there is no script(1) to make a terminal with"};
-        _ -> [{terminal, true} | C]
-    end;
+    [{terminal, true} | C];
 init_per_group(_, C) -> C.
 end_per_group(_, _) -> ok.
 
@@ -52,7 +49,7 @@ enter(C, Nick, Args) ->
     {Program, All} = case proplists:get_value(terminal, C, false) of
         true ->
             %% script runs a shell, which runs the program. The arguments need no quotes.
-            {os:find_executable("script"), ["-qfec", lists:append(lists:join(" ", ["exec", target:hermod() | Command])), "/dev/null"]};
+            {os:find_executable("script"), ["-qfec", lists:append(lists:join(" ", ["exec", "\"$HERMOD\"" | Command])), "/dev/null"]};
         false -> {target:hermod(), Command}
     end,
     Me = self(),

@@ -434,7 +434,7 @@ hangup(_) ->
 %% SIGHUP also comes when the terminal closes. Then the node stops, since its user is gone.
 terminal_closed(_) ->
     Name = target:unique("terminal"),
-    Line = lists:append(["exec ", target:hermod(), " start --sname ", Name, " --cookie c"]),
+    Line = lists:append(["exec \"$HERMOD\" start --sname ", Name, " --cookie c"]),
     T = target:start(hermod, #{command => {os:find_executable("script"), ["-qfc", Line, "/dev/null"]}}),
     true = lists:keymember(Name, 1, target:epmd_names()),
     target:kill(T), % the terminal

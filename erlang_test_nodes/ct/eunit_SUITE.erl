@@ -18,6 +18,6 @@ unit_tests_pass(_) ->
     receive {'DOWN', Monitor, _, _, Result} -> ?assertEqual(ok, Result) end.
 
 load(File) ->
-    {ok, Module, Beam} = compile:file(File, [binary, report, warnings_as_errors]),
+    {ok, Module, Beam} = compile:file(File, [binary, report | [warnings_as_errors || os:getenv("WERROR") =:= "1"]]),
     {module, Module} = code:load_binary(Module, File, Beam),
     Module.

@@ -402,7 +402,7 @@ top_as_text(C) ->
 %% Simulates a user at a terminal of this size. It sends keys, and collects what the program draws.
 terminal(C, Rows, Columns) ->
     Me = self(),
-    Line = lists:append(lists:join(" ", ["trap : INT; stty rows", integer_to_list(Rows), "cols", integer_to_list(Columns), ";", target:hermod(), "top --interval 0.1", node_of(C),
+    Line = lists:append(lists:join(" ", ["trap : INT; stty rows", integer_to_list(Rows), "cols", integer_to_list(Columns), ";", "\"$HERMOD\"", "top --interval 0.1", node_of(C),
                                          "; echo ended with $?; stty -a"])),
     Pid = spawn(fun() ->
         monitor(process, Me),
@@ -498,7 +498,7 @@ top_leaves_its_last_picture(C) ->
     ok = filelib:ensure_dir(filename:join([Terminfo, "r", "rare"])),
     ok = file:write_file(filename:join([Terminfo, "r", "rare"]), "rare\0\e[H\0"),
     [Screen, Rare | Plain] = [begin
-        Line = lists:append([target:hermod(), " top --interval 0.1 --count 1 ", node_of(C)]),
+        Line = lists:append(["\"$HERMOD\" top --interval 0.1 --count 1 ", node_of(C)]),
         {0, Out, _} = target:run(os:find_executable("script"), ["-qfec", Line, "/dev/null"],
                                  #{env => [{"HERMOD_COOKIE", target:cookie()}, {"TERM", Term}, {"TERMINFO", Terminfo}, {"SHELL", "/bin/sh"}]}),
         binary_to_list(Out)

@@ -165,7 +165,7 @@ streams_yield_values(_) ->
 a_crash_names_the_function(_) ->
     start(),
     {error, _} = call(crash, [8]),
-    _ = unruly:is_sanitized() orelse os:find_executable("addr2line") =:= false
+    _ = unruly:is_sanitized()
         orelse logged("SIGSEGV in crash\\(unsigned long\\) at cxx.cpp:\\d+\n  during crash, called by <[0-9.]+>$"),
     3 = value(step, [1, 2]).
 

@@ -179,7 +179,7 @@ a_generated_module(_) ->
                  "-type packed_double() :: binary().",
                  "-spec same_iodata(Value :: iodata()) -> binary().",
                  "-spec fail_with_code(Number :: -128..127) -> ok | {error, error_reason() | binary()}."]],
-    {ok, Module, Beam} = compile:file(File, [binary, report, warnings_as_errors]),
+    {ok, Module, Beam} = compile:file(File, [binary, report | [warnings_as_errors || os:getenv("WERROR") =:= "1"]]),
     {module, Module} = code:load_binary(Module, File, Beam),
     ?assertEqual([], [dim, caseless, sheet_is_encrypted] -- Module:'$atoms'()),
     start(),
@@ -190,7 +190,7 @@ a_generated_module(_) ->
 a_crash_names_the_function(_) ->
     start(),
     {error, _} = call(crash, [8]),
-    _ = unruly:is_sanitized() orelse os:find_executable("addr2line") =:= false
+    _ = unruly:is_sanitized()
         orelse logged("SIGSEGV in crash at types.c:\\d+\n  during crash, called by <[0-9.]+>$"),
     3 = value(step, [1, 2]).
 

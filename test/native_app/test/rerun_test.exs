@@ -49,7 +49,7 @@ defmodule MyApp.RerunTest do
   end
 
   may_attach? = File.read("/proc/sys/kernel/yama/ptrace_scope") in [{:ok, "0\n"}, {:error, :enoent}]
-  @tag skip: !(may_attach? && System.find_executable("gdb"))
+  @tag skip: !may_attach?
   test "gdb stops at the crash and takes commands", %{tmp_dir: folder} do
     {:error, _} = Hermod.call(Saving, :parse, ["x"])
     rerun = fn -> assert catch_exit(Rerun.run([saved(folder), "--gdb"])) == {:shutdown, 2} end

@@ -96,11 +96,10 @@ defmodule MyApp.SignatureTest do
     # The C libraries of those systems are not installed here
     File.write!(Path.join(folder, "string.h"), "unsigned long strlen(const char *);")
 
-    for clang <- List.wrap(System.find_executable("clang")),
-        target <- ["aarch64-linux-gnu", "arm64-apple-macos11"] do
+    for target <- ["aarch64-linux-gnu", "arm64-apple-macos11"] do
       object = Path.join(folder, target)
       flags = ["--target=#{target}", "-ffreestanding", "-O2", "-g", "-I", include, "-I", folder]
-      assert {_, 0} = System.cmd(clang, flags ++ ["-c", source, "-o", object], stderr_to_stdout: true)
+      assert {_, 0} = System.cmd("clang", flags ++ ["-c", source, "-o", object], stderr_to_stdout: true)
 
       assert {:ok, %{functions: [%{name: :f, parameters: [{"n", :integer}]}]}} =
                :hermod_signature.read([object])
