@@ -20,9 +20,9 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - name: Linux
+          - name: Linux, the README in a minimal Debian 12
             runner: ubuntu-24.04
-            command: make test
+            command: scripts/bootstrap test-all && test/distribution/readme bookworm
           - name: Linux, all tests
             runner: ubuntu-24.04
             command: make test-all
@@ -38,6 +38,8 @@ jobs:
             command: scripts/bootstrap test-all && make -j4 all && make beam mix-examples BEAM_PEER=hermod S=worker_
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
+    env:
+      WERROR: 1
     container:
       image: debian:12
       # The suites make network namespaces, and wait until orphans are reaped.
@@ -47,6 +49,21 @@ jobs:
       - uses: actions/checkout@v4
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - run: ${{ matrix.command }}
+
+  # The README's commands, as the runner's ordinary user with sudo.
+  ubuntu:
+    name: Ubuntu, the README
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: sudo apt update && sudo apt install --yes make elixir
+      - name: make run
+        run: |
+          make run >node.log 2>&1 &
+          until grep ' is ready: ' node.log; do kill -0 $! || { cat node.log; exit 1; }; sleep 1; done
+          elixir --sname me -e "true = Node.connect(:\"hermod@$(hostname -s)\")"
+      - run: make test
 
   # Builds a clone with Apple's make and compiler, as docs/node/install.md describes.
   macos-source:

@@ -1,7 +1,7 @@
 # Functions that create Debian root folders and run commands in them. The scripts in this folder source this file, and print messages with say.
 #
 # debootstrap creates each root once, in ~/.cache/hermod/debian. You can remove a root whenever nothing runs in it. A command sees a copy of the root, has its
-# own mounts and process ids, and leaves nothing behind. It shares the machine's ccache.
+# own mounts and process ids, and leaves nothing behind. It shares the machine's ccache, or the one in $ccache_folder.
 # shellcheck shell=bash
 
 cache=${HERMOD_DEBIAN_DIR:-${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/hermod/debian}
@@ -58,8 +58,8 @@ debian_folder() {
 debian_run() {
     unshare --mount --pid --fork --kill-child -- bash -c '
         set -e
-        lower=$1 shared=$2 keep=$3
-        shift 3
+        lower=$1 shared=$2 keep=$3 ccache_folder=$4
+        shift 4
         if [ -n "$keep" ]; then
             rm -rf --one-file-system "$keep.new"
             cp -a --reflink=auto "$lower" "$keep.new"
@@ -75,22 +75,23 @@ debian_run() {
         fi
         mount -t proc proc "$root/proc"
         mount --rbind /dev "$root/dev"
+        mount --rbind /sys "$root/sys"
         mount --bind "$shared" "$root/mnt"
         echo "127.0.0.1 localhost $(uname -n)" >"$root/etc/hosts"
-        if command -v ccache >/dev/null; then
-            mkdir -p "$root/root/.cache/ccache" "$(ccache --get-config cache_dir)"
-            mount --bind "$(ccache --get-config cache_dir)" "$root/root/.cache/ccache"
+        if [ -n "$ccache_folder" ]; then
+            mkdir -p "$root/root/.cache/ccache" "$ccache_folder"
+            mount --bind "$ccache_folder" "$root/root/.cache/ccache"
         fi
         status=0
         env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive \
             chroot "$root" "$@" </dev/null || status=$?
         if [ -n "$keep" ]; then
-            { umount "$root/root/.cache/ccache" || true; } && umount "$root/mnt" && umount -l "$root/dev" && umount "$root/proc" && umount -l "$root"
+            { umount "$root/root/.cache/ccache" || true; } && umount "$root/mnt" && umount -l "$root/dev" "$root/sys" && umount "$root/proc" && umount -l "$root"
             if [ "$status" -eq 0 ]; then mv "$root" "$keep"; else rm -rf --one-file-system "$root"; fi
         else
             cd /
             umount -l "$layer"
             rmdir "$layer"
         fi
-        exit "$status"' bash "$1" "$2" "${keep:-}" "${@:3}"
+        exit "$status"' bash "$1" "$2" "${keep:-}" "${ccache_folder:-$(ccache --get-config cache_dir 2>/dev/null)}" "${@:3}"
 }
