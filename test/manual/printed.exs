@@ -50,7 +50,11 @@ defmodule Printed do
     Regex.match?(Regex.compile!(from <> pattern <> to, "s"), settle(text))
   end
 
+  # A BEAM calls its host localhost if /etc/hosts has the machine's name as an alias of that.
   defp settle(text) do
+    {:ok, host} = :inet.gethostname()
+    text = String.replace(text, "@localhost", "@" <> hd(String.split("#{host}", ".")))
+
     @varying
     |> Enum.reduce(text, fn {pattern, name}, text -> String.replace(text, pattern, name) end)
     |> String.split()

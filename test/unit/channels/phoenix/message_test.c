@@ -127,7 +127,7 @@ static void a_number_as_reference_comes_back(void **state) {
     writer_init(&out, 1000);
     assert_int_equal(channel_message_write_reply(&message, "ok", &out, &binary), 0);
     writer_u8(&out, 0);
-    assert_string_equal(out.at, "[1,2.5,\"t\",\"phx_reply\",{\"status\":\"ok\",\"response\":{}}]");
+    assert_string_equal((const char *)out.at, "[1,2.5,\"t\",\"phx_reply\",{\"status\":\"ok\",\"response\":{}}]");
     writer_fini(&out);
 }
 

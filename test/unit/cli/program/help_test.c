@@ -169,7 +169,7 @@ static void completion_has_every_command_and_option(void **state) {
     for (size_t i = 0; commands[i]; i++) {
         char line[64];
         snprintf(line, sizeof line, "        %s) options='", commands[i]->name);
-        const char *options = strstr(text, line);
+        char *options = strstr(text, line);
         assert_non_null(options);
         char *end = strchr(options, '\n');
         *end = '\0';
