@@ -131,7 +131,7 @@ bool cookie_find(const char *home, const char *config, char *path, size_t capaci
 
 int cookie_take(const char *text, char *cookie, size_t capacity) {
     const uint8_t *at = (const uint8_t *)text, *end = at + strlen(text);
-    bool is_utf8 = platform_speaks_utf8() && utf8_valid(at, strlen(text), NULL);
+    bool is_utf8 = (platform_is_privileged() || platform_speaks_utf8()) && utf8_valid(at, strlen(text), NULL);
     size_t size = 0;
     while (at < end) {
         uint32_t letter = *at;

@@ -17,6 +17,7 @@
 
 #include "api/client/client.h"
 #include "api/node_tls.h"
+#include "base/platform.h"
 #include "dist/lookup/resolve.h"
 #include "dist/transport/tls.h"
 #include "etf/ids.h"
@@ -177,6 +178,7 @@ int hm_node_new(struct event_base *base, const struct hm_options *given, hm_node
     int error = full_name(options, name, sizeof name, why, capacity);
     if (error != HM_OK)
         return error;
+    platform_stay_loaded(); /* a thread in getaddrinfo can outlive the node */
     struct hm_node *node = calloc(1, sizeof *node);
     if (!node)
         return explain(why, capacity, HM_ENOMEM, "%s", hm_strerror(HM_ENOMEM));

@@ -103,8 +103,10 @@ void platform_backtrace_write(void *const *frames, int count, int fd);
 
 /* ---- platform_proc.c, platform_macos.c ---- */
 
-/* Loads a system library with dlopen, as in platform_library("ssl", "3"). */
+/* Loads a system library with dlopen, as in platform_library("ssl", "3"). The system's OpenSSL does not bind to a copy that the program has. */
 void *platform_library(const char *name, const char *version);
+/* From now on, dlclose does not unmap the shared object that holds this code. Don't call it on a thread that a constructor may wait for. */
+void platform_stay_loaded(void);
 /* Returns the library that has the functions of <math.h>. */
 void *platform_math_library(void);
 /* Makes the symbols of the libraries that a BEAM links visible to libraries that are loaded later. These are the math library, zlib and the C++ library,
@@ -117,6 +119,8 @@ bool platform_library_imports(const char *path, const char *name);
  * may point into `buffer`. */
 const char *platform_program(char *buffer, size_t capacity);
 uint64_t platform_resident_bytes(void); /* 0: unknown */
+/* Whether the program's real and effective user or group differed at exec. File capabilities don't count. */
+bool platform_is_privileged(void);
 /* Passes to `look`, piece by piece, all memory that may hold a pointer, including stacks. Returns false if some or all of it cannot be read. Other
  * threads may keep running. */
 bool platform_each_word(void (*look)(void *arg, const uintptr_t *words, size_t count), void *arg);
@@ -132,6 +136,13 @@ void platform_end_first(void);
 /* Builds the address of an abstract socket, which has a name but no file. Returns its size. Returns 0 with errno if the system has no abstract
  * sockets or the name is too long. */
 socklen_t platform_abstract_address(struct sockaddr_un *address, const char *name);
+
+/* The bytes that were written to a TCP socket, and that the peer's kernel does not have yet. Both are 0 for other sockets. */
+struct platform_send_queue {
+    size_t unacknowledged;
+    size_t unsent; /* a part of those; 0 if the system does not tell */
+};
+struct platform_send_queue platform_send_queue(int fd);
 
 struct timespec platform_changed(const struct stat *file);
 

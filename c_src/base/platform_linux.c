@@ -14,19 +14,27 @@
 #include <unistd.h>
 
 #include "base/platform.h"
+#include "base/unshared.h"
 
 int platform_socket(int family, int type, int protocol) {
-    return socket(family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, protocol);
+    unshared_begin();
+    return unshared_end(socket(family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, protocol));
 }
 
 int platform_accept(int listener) {
-    return accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    unshared_begin();
+    return unshared_end(accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC));
 }
 
 /* Selects Reno, which every user may do (tcp(7)). BBR, the default on some systems, paces segments with a timer. */
 void platform_tcp_set_local(int fd) {
     static const char reno[] = "reno";
     setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, reno, sizeof reno - 1);
+}
+
+static void close_unshared(int fd) {
+    unshared_forget(fd);
+    close(fd);
 }
 
 /* Takes fd. */
@@ -37,14 +45,15 @@ static struct event *watch(struct event_base *base, int fd, platform_callback *c
     if (event)
         event_free(event);
     if (fd >= 0)
-        close(fd);
+        close_unshared(fd);
     return NULL;
 }
 
 /* ---- timers: setting a timerfd also clears its readable state ---- */
 
 bool platform_timer_open(struct platform_timer *timer, struct event_base *base, platform_callback *due, void *arg) {
-    timer->fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
+    unshared_begin();
+    timer->fd = unshared_end(timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC));
     timer->event = watch(base, timer->fd, due, arg);
     return timer->event != NULL;
 }
@@ -60,7 +69,7 @@ void platform_timer_set(struct platform_timer *timer, struct mono due) {
 void platform_timer_close(struct platform_timer *timer) {
     if (timer->event) {
         event_free(timer->event);
-        close(timer->fd);
+        close_unshared(timer->fd);
     }
     timer->event = NULL;
 }
@@ -112,7 +121,7 @@ struct platform_unread *platform_unread_open(int fd) {
         return NULL;
     unread->fd = fd;
     unread->question.head = (struct nlmsghdr){.nlmsg_len = sizeof unread->question, .nlmsg_type = SOCK_DIAG_BY_FAMILY, .nlmsg_flags = NLM_F_REQUEST};
-    unread->diagnosis = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_SOCK_DIAG);
+    unread->diagnosis = platform_socket(AF_NETLINK, SOCK_DGRAM, NETLINK_SOCK_DIAG);
     if (unread->diagnosis >= 0 && describe_peer(fd, &unread->question.request) && platform_unread(unread, &bytes))
         return unread;
     platform_unread_close(unread);
@@ -145,7 +154,8 @@ void platform_unread_close(struct platform_unread *unread) {
 /* ---- waking the event loop: one eventfd serves as both ends ---- */
 
 bool platform_wake_open(struct platform_wake *wake, struct event_base *base, platform_callback *woken, void *arg) {
-    wake->in = wake->out = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+    unshared_begin();
+    wake->in = wake->out = unshared_end(eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC));
     wake->event = watch(base, wake->in, woken, arg);
     return wake->event != NULL;
 }
@@ -163,7 +173,7 @@ void platform_wake_taken(const struct platform_wake *wake) {
 void platform_wake_close(struct platform_wake *wake) {
     if (wake->event) {
         event_free(wake->event);
-        close(wake->in);
+        close_unshared(wake->in);
     }
     wake->event = NULL;
 }

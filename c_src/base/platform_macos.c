@@ -29,6 +29,13 @@ void *platform_library(const char *name, const char *version) {
     return library;
 }
 
+void platform_stay_loaded(void) {
+    static const char in_this_object = 0;
+    Dl_info own;
+    if (dladdr(&in_this_object, &own))
+        dlopen(own.dli_fname, RTLD_NOW | RTLD_NOLOAD | RTLD_NODELETE);
+}
+
 void *platform_math_library(void) {
     return dlopen("/usr/lib/libSystem.B.dylib", RTLD_NOW | RTLD_LOCAL);
 }
@@ -70,6 +77,10 @@ const char *platform_program(char *buffer, size_t capacity) {
     return whole ? buffer : called;
 }
 
+bool platform_is_privileged(void) {
+    return issetugid() != 0;
+}
+
 uint64_t platform_resident_bytes(void) {
     struct mach_task_basic_info info;
     mach_msg_type_number_t count = MACH_TASK_BASIC_INFO_COUNT;
@@ -100,6 +111,13 @@ socklen_t platform_abstract_address(struct sockaddr_un *address, const char *nam
     (void)name;
     errno = EAFNOSUPPORT;
     return 0;
+}
+
+struct platform_send_queue platform_send_queue(int fd) {
+    int bytes = 0;
+    socklen_t size = sizeof bytes;
+    getsockopt(fd, SOL_SOCKET, SO_NWRITE, &bytes, &size);
+    return (struct platform_send_queue){.unacknowledged = (size_t)bytes};
 }
 
 struct timespec platform_changed(const struct stat *file) {

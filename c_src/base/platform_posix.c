@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/platform.h"
+#include "base/unshared.h"
 
 /* Makes a socket non-blocking and close-on-exec. A program that is started before this step inherits the descriptor. */
 static int set_socket_flags(int fd) {
@@ -16,11 +17,13 @@ static int set_socket_flags(int fd) {
 }
 
 int platform_socket(int family, int type, int protocol) {
-    return set_socket_flags(socket(family, type, protocol));
+    unshared_begin();
+    return unshared_end(set_socket_flags(socket(family, type, protocol)));
 }
 
 int platform_accept(int listener) {
-    return set_socket_flags(accept(listener, NULL, NULL));
+    unshared_begin();
+    return unshared_end(set_socket_flags(accept(listener, NULL, NULL)));
 }
 
 void platform_tcp_set_local(int fd) {
@@ -68,6 +71,8 @@ void platform_timer_close(struct platform_timer *timer) {
 /* ---- waking the event loop, with a pipe ---- */
 
 static void close_both(const struct platform_wake *wake) {
+    unshared_forget(wake->in);
+    unshared_forget(wake->out);
     if (wake->in >= 0)
         close(wake->in);
     if (wake->out >= 0)
@@ -79,8 +84,10 @@ bool platform_wake_open(struct platform_wake *wake, struct event_base *base, pla
     wake->event = NULL;
     if (pipe(ends) != 0)
         return false;
-    wake->in = set_socket_flags(ends[0]);
-    wake->out = set_socket_flags(ends[1]);
+    unshared_begin();
+    wake->in = unshared_end(set_socket_flags(ends[0]));
+    unshared_begin();
+    wake->out = unshared_end(set_socket_flags(ends[1]));
     wake->event = wake->in < 0 || wake->out < 0 ? NULL : event_new(base, wake->in, EV_READ | EV_PERSIST, woken, arg);
     if (wake->event && event_add(wake->event, NULL) == 0)
         return true;

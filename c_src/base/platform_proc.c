@@ -10,6 +10,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/auxv.h>
+#include <sys/ioctl.h>
 #include <sys/prctl.h>
 #include <ucontext.h>
 #include <unistd.h>
@@ -18,10 +20,48 @@
 
 /* ---- libraries ---- */
 
+#ifndef RTLD_DEEPBIND /* musl */
+#define RTLD_DEEPBIND 0
+#endif
+
+/* Whether the program exports OpenSSL's functions from a file other than the system's libraries, as Node.js does. */
+static bool program_has_own_openssl(void) {
+    static const char *const functions[] = {"CRYPTO_malloc", "EVP_MD_CTX_new", "SSL_new"};
+    for (size_t i = 0; i < sizeof functions / sizeof *functions; i++) {
+        Dl_info found;
+        void *function = dlsym(RTLD_DEFAULT, functions[i]);
+        if (function && dladdr(function, &found) && !strstr(found.dli_fname, "/libcrypto.so.") && !strstr(found.dli_fname, "/libssl.so."))
+            return true;
+    }
+    return false;
+}
+
+/* RTLD_DEEPBIND is not the default, because it also bypasses a replaced malloc, and the sanitizers refuse it. */
 void *platform_library(const char *name, const char *version) {
     char file[64];
+    bool uses_openssl = strstr(name, "ssl") || strcmp(name, "crypto") == 0;
     snprintf(file, sizeof file, "lib%s.so.%s", name, version);
-    return dlopen(file, RTLD_NOW | RTLD_LOCAL);
+    return dlopen(file, RTLD_NOW | RTLD_LOCAL | (uses_openssl && program_has_own_openssl() ? RTLD_DEEPBIND : 0));
+}
+
+/* Finds nothing if this code is a part of the program itself. */
+static int find_own_library(struct dl_phdr_info *object, size_t size, void *own_file) {
+    (void)size;
+    for (size_t i = 0; i < object->dlpi_phnum; i++) {
+        const ElfW(Phdr) *segment = &object->dlpi_phdr[i];
+        if (segment->p_type == PT_LOAD && (uintptr_t)find_own_library - (object->dlpi_addr + segment->p_vaddr) < segment->p_memsz) {
+            *(const char **)own_file = (uintptr_t)object->dlpi_phdr == getauxval(AT_PHDR) ? NULL : object->dlpi_name;
+            return 1;
+        }
+    }
+    return 0;
+}
+
+void platform_stay_loaded(void) {
+    const char *own_file = NULL;
+    dl_iterate_phdr(find_own_library, (void *)&own_file);
+    if (own_file)
+        dlopen(own_file, RTLD_NOW | RTLD_NOLOAD | RTLD_NODELETE);
 }
 
 /* glibc has the math functions in libm.so.6. musl has them in the C library, which every program links. */
@@ -88,6 +128,10 @@ uint64_t platform_resident_bytes(void) {
         resident = 0;
     fclose(file);
     return resident * (uint64_t)sysconf(_SC_PAGESIZE);
+}
+
+bool platform_is_privileged(void) {
+    return getauxval(AT_UID) != getauxval(AT_EUID) || getauxval(AT_GID) != getauxval(AT_EGID);
 }
 
 /* ---- its descendants ---- */
@@ -233,6 +277,15 @@ socklen_t platform_abstract_address(struct sockaddr_un *address, const char *nam
     }
     memcpy(address->sun_path + 1, name, size);
     return (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + size);
+}
+
+/* A Unix socket fails the first request. */
+struct platform_send_queue platform_send_queue(int fd) {
+    enum { REQUEST_UNSENT = 0x894B }; /* SIOCOUTQNSD; musl has no <linux/sockios.h> */
+    int unsent, unacknowledged;
+    if (ioctl(fd, REQUEST_UNSENT, &unsent) != 0 || ioctl(fd, TIOCOUTQ, &unacknowledged) != 0)
+        return (struct platform_send_queue){0};
+    return (struct platform_send_queue){.unacknowledged = (size_t)unacknowledged, .unsent = (size_t)unsent};
 }
 
 struct timespec platform_changed(const struct stat *file) {

@@ -8,6 +8,7 @@
 
 #include "cli/node/tool.h"
 #include "cli/term_argument.h"
+#include "node/peers.h"
 
 enum { CONFIRM_MS = 1000 }; /* for nodes that answer nobody's calls, as those made with erl_interface */
 
@@ -16,6 +17,27 @@ struct delivery {
     hm_build *message;
     bool cast;
 };
+
+/* erl_interface does not offer this flag. */
+static bool deliver_expects_answer(const struct tool *tool, const hm_node_name *node) {
+    const struct peer *peer = peers_find(tool->node, node);
+    return !peer || !peer_is_up(peer) || (channel_flags(peer_channel(peer)) & FLAG_SPAWN);
+}
+
+int deliver_confirm(struct tool *tool, const hm_node_name *node, hm_call_done *done, void *arg) {
+    int64_t timeout_ms = (int64_t)tool->settings->timeout_ms;
+    if (!deliver_expects_answer(tool, node))
+        timeout_ms = tool_left_ms(tool) / 2 < CONFIRM_MS ? tool_left_ms(tool) / 2 : CONFIRM_MS;
+    tool->waiting_for = "confirmation that the message has arrived";
+    return hm_callf(tool->self, hm_to_name("net_kernel", node), timeout_ms, done, arg, "{is_auth, ~a}", hm_node_name_of(tool->node));
+}
+
+bool deliver_is_late(const struct tool *tool, const hm_node_name *node, int error) {
+    bool is_late = error == HM_ETIMEOUT && deliver_expects_answer(tool, node);
+    if (is_late)
+        give_up(EXIT_TIMEOUT, "no confirmation that the message has arrived at %s", hm_node_name_text(node));
+    return is_late;
+}
 
 static enum hm_verdict on_confirmed(hm_process *self, void *arg, int error, hm_term reply) {
     struct tool *tool = arg;
@@ -26,7 +48,7 @@ static enum hm_verdict on_confirmed(hm_process *self, void *arg, int error, hm_t
                                   "the connection to %s was lost; the message may not have arrived",
                                   tool->target.text));
     else
-        tool_finish(tool, EXIT_FINE);
+        tool_finish(tool, deliver_is_late(tool, tool->peer, error) ? EXIT_TIMEOUT : EXIT_FINE);
     return HM_CONTINUE;
 }
 
@@ -34,16 +56,9 @@ static void hand_over(struct tool *tool) {
     struct delivery *delivery = tool->arg;
     hm_address to = hm_to_name(delivery->name, tool->peer);
     hm_term message = hm_build_term(delivery->message);
-    int64_t left = tool_left_ms(tool);
     int error = delivery->cast ? hm_cast(tool->self, to, message) : hm_send(tool->self, to, message);
-    if (!error) {
-        hm_build_reset(delivery->message);
-        hm_put_format(delivery->message, "{is_auth, ~a}", hm_node_name_of(tool->node));
-        error = hm_build_error(delivery->message);
-    }
     if (!error)
-        error = hm_call(tool->self, hm_to_name("net_kernel", tool->peer), hm_build_term(delivery->message),
-                        left < CONFIRM_MS ? left : CONFIRM_MS, on_confirmed, tool);
+        error = deliver_confirm(tool, tool->peer, on_confirmed, tool);
     if (error)
         tool_finish(tool, give_up(exit_code_of(error), "%s", hm_strerror(error)));
 }

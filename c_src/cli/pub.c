@@ -10,11 +10,10 @@
 
 #include "base/written.h"
 #include "cli/bus_member.h"
+#include "cli/deliver.h"
 #include "cli/node/tool.h"
 #include "cli/program/complain.h"
 #include "cli/term_argument.h"
-
-enum { CONFIRM_MS = 1000 };
 
 struct pub {
     struct tool *tool;
@@ -114,24 +113,18 @@ static enum hm_verdict on_confirmed(hm_process *self, void *arg, int error, hm_t
                             hm_node_name_text(node));
     else if (error == HM_ENOCONNECTION)
         give_up(EXIT_FINE, "%s is a member and cannot be reached", hm_node_name_text(node));
+    else if (deliver_is_late(pub->tool, node, error))
+        pub->code = EXIT_TIMEOUT;
     confirm_next(pub);
     return HM_CONTINUE;
 }
 
 /* Each node is asked something behind the messages: its answer says that it has taken them (deliver.c tells why). */
 static void confirm_next(struct pub *pub) {
-    struct tool *tool = pub->tool;
-    hm_build *request = pub->confirmed < pub->count ? hm_build_new() : NULL;
-    if (!request) {
+    if (pub->confirmed == pub->count)
         leave(pub, pub->code);
-        return;
-    }
-    const hm_node_name *node = pub->coordinators[pub->confirmed++].node;
-    hm_put_format(request, "{is_auth, ~a}", hm_node_name_of(tool->node));
-    if (hm_build_error(request) || hm_call(tool->self, hm_to_name("net_kernel", node), hm_build_term(request), CONFIRM_MS,
-                                           on_confirmed, pub))
+    else if (deliver_confirm(pub->tool, pub->coordinators[pub->confirmed++].node, on_confirmed, pub))
         leave(pub, EXIT_FAILED);
-    hm_build_free(request);
 }
 
 /* ---- one message after the other ---- */

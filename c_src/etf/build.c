@@ -321,6 +321,13 @@ HM_API void hm_put_term(hm_build *build, hm_term term) {
     build->missing--;
 }
 
+void build_put_checked(hm_build *build, hm_term term) {
+    if (term.size && !check_is_sendable(term))
+        fail_with_problem(build, "the term for ~t is malformed; " CHECK_ADVICE);
+    else
+        hm_put_term(build, term);
+}
+
 HM_API void hm_put_atom_n(hm_build *build, const char *text, size_t size) {
     size_t characters;
     if (!text || size >= HM_ATOM_BYTES || !utf8_valid((const uint8_t *)text, size, &characters) ||

@@ -38,6 +38,8 @@ void build_wrap(hm_build *build, const hm_term first[], uint8_t count);
 int build_sticky_error(const hm_build *build);
 /* Says what is wrong with a term for which hm_build_error is HM_EINVAL. Returns a static string. */
 const char *build_problem(const hm_build *build);
+/* Like hm_put_term, but a malformed term fails the builder. */
+void build_put_checked(hm_build *build, hm_term term);
 /* Makes the error stick, unless there is one. */
 void build_fail(hm_build *build, int error);
 

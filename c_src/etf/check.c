@@ -132,9 +132,9 @@ static const uint8_t *check_record(const uint8_t *at, const uint8_t *end, uint32
     return at;
 }
 
-/* Inlined twice, for what nearly all terms are and for the rest, so that the usual one stays in its few lines of the stack. */
+/* Inlined for each use, so that the usual one stays in its few lines of the stack. is_flat: only funs count as nesting. */
 static inline __attribute__((always_inline)) int walk(struct bytes range, struct frame *stack,
-                                                      uint32_t depth_max, uint64_t terms_max, size_t *size, bool *has_keys) {
+                                                      uint32_t depth_max, uint64_t terms_max, bool is_flat, size_t *size, bool *has_keys) {
     const uint8_t *at = range.at, *end = range.at + range.size;
     uint32_t left = 1, depth = 0;
     const uint8_t *fun_end = NULL;
@@ -300,6 +300,10 @@ static inline __attribute__((always_inline)) int walk(struct bytes range, struct
         terms += children;
         if (terms > terms_max)
             return HM_ELIMIT;
+        if (is_flat && !next_fun_end) {
+            left += (uint32_t)children;
+            continue;
+        }
         if (depth == depth_max)
             return HM_ELIMIT;
         stack[depth++] = (struct frame){left, fun_end};
@@ -311,7 +315,7 @@ static inline __attribute__((always_inline)) int walk(struct bytes range, struct
 static __attribute__((noinline)) int walk_deep(struct bytes range, uint32_t depth_max, uint64_t terms_max,
                                                size_t *size, bool *has_keys) {
     struct frame stack[HM_DEPTH_MAX];
-    return walk(range, stack, depth_max, terms_max, size, has_keys);
+    return walk(range, stack, depth_max, terms_max, false, size, has_keys);
 }
 
 /* Behind the head of a container comes its first term, so one pass sees all. */
@@ -360,10 +364,18 @@ int check_term(struct bytes range, const struct hm_check_limits *limits, size_t 
         depth_max = HM_DEPTH_MAX;
     struct frame stack[DEPTH_USUAL];
     bool has_keys = false;
-    int error = walk(range, stack, depth_max < DEPTH_USUAL ? depth_max : DEPTH_USUAL, terms_max, size, &has_keys);
+    int error = walk(range, stack, depth_max < DEPTH_USUAL ? depth_max : DEPTH_USUAL, terms_max, false, size, &has_keys);
     if (error == HM_ELIMIT && depth_max > DEPTH_USUAL)
         error = walk_deep(range, depth_max, terms_max, size, &has_keys);
     return error == HM_OK && has_keys && !check_maps(range.at, range.at + *size) ? HM_EBADTERM : error;
+}
+
+bool check_is_sendable(hm_term term) {
+    struct frame funs[DEPTH_DEFAULT];
+    bool has_keys = false;
+    size_t size;
+    return walk(bytes_of(term.bytes, term.size), funs, DEPTH_DEFAULT, UINT32_MAX, true, &size, &has_keys) == HM_OK && size == term.size &&
+           (!has_keys || check_maps(term.bytes, term.bytes + size));
 }
 
 /* Public functions of term.h are defined where their work is done: api would only call through. */

@@ -18,6 +18,9 @@
 /* Checks that `range` starts with one term (no version byte) and stores its size. HM_EBADTERM or
  * HM_ELIMIT. */
 int check_term(struct bytes range, const struct hm_check_limits *limits, size_t *size);
+/* Whether a term from the program is exactly one well-formed term. It may be nested to any depth, and the check takes 16 KiB of stack. */
+bool check_is_sendable(hm_term term);
+#define CHECK_ADVICE "hm_term_check makes a term of the bytes of term_to_binary"
 /* The last part of it alone, for well-formed terms: does each map in these have a key once? */
 bool check_maps(const uint8_t *at, const uint8_t *end);
 /* Is each map in these fine? It is shown with what stands behind it. */

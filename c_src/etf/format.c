@@ -128,7 +128,7 @@ static void put_directive(struct formatter *f) {
     case 't':
         value = next_value(f, 't');
         if (is_a(f, &value, VALUE_TERM, "an hm_term for the mark before"))
-            hm_put_term(f->build, value.term);
+            (pattern_trouble.checks_terms ? build_put_checked : hm_put_term)(f->build, value.term);
         break;
     case 'p':
         value = next_value(f, 'q');

@@ -508,9 +508,13 @@ void print_term(struct printer *p, hm_term term) {
 
 /* Public functions of term.h are defined where their work is done: api would only call through. */
 HM_API int hm_term_print(hm_term term, enum hm_syntax syntax, size_t limit, char **text) {
+    return print_levels(term, syntax, limit, HM_DEPTH_MAX + 1, text);
+}
+
+int print_levels(hm_term term, enum hm_syntax syntax, size_t limit, unsigned levels, char **text) {
     if (!term.size || syntax < HM_SYNTAX_ERLANG || syntax > HM_SYNTAX_JSON)
         return HM_EINVAL;
-    struct printer p = {.syntax = syntax, .limit = limit > SIZE_MAX / 4 ? 0 : limit};
+    struct printer p = {.syntax = syntax, .limit = limit > SIZE_MAX / 4 ? 0 : limit, .depth = HM_DEPTH_MAX + 1 - levels};
     writer_init(&p.out, SIZE_MAX / 2);
     if (syntax == HM_SYNTAX_JSON)
         print_json(&p, term);

@@ -21,6 +21,9 @@ struct printer {
     bool silent; /* and only the error matters */
 };
 
+/* hm_term_print for a small stack: what lies below these levels becomes "...". */
+int print_levels(hm_term term, enum hm_syntax syntax, size_t limit, unsigned levels, char **text);
+
 /* Whether more output would be cut off, or can't be stored. Loops ask, so that a limit bounds time as
  * well. */
 bool print_is_full(const struct printer *p);

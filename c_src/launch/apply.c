@@ -7,6 +7,7 @@
 
 #include <hermod/function.h>
 
+#include "base/platform.h"
 #include "launch/name_mark.h"
 #include "launch/node_argument.h"
 #include "launch/options/log_setting.h"
@@ -80,7 +81,7 @@ void apply_options(struct hm_options *options, const struct settings *settings) 
     options->output_low = settings->output_low;
     options->output_max = settings->output_max;
     options->log_level = (enum hm_log_level)settings->log.level;
-    if (options->epmd_start)
+    if (options->epmd_start && !platform_is_privileged())
         export_for_epmd(options);
 }
 

@@ -8,11 +8,13 @@
 
 #include "api/client/client.h"
 #include "api/cookie.h"
-#include "base/platform.h"
+#include "base/environment.h"
+#include "base/unshared.h"
 #include "launch/apply.h"
 #include "launch/invocation.h"
 #include "launch/node_argument.h"
 #include "launch/options/why.h"
+#include "launch/privileged.h"
 
 enum { MAX_NUMBER = 10000 };
 
@@ -33,7 +35,7 @@ static char *opening_getenv(const char *variable) {
     char name[64];
     for (size_t i = 0; i < sizeof wanted / sizeof *wanted; i++)
         if (strcmp(option_variable(option_find(wanted[i], strlen(wanted[i])), name, sizeof name), variable) == 0)
-            return getenv(variable);
+            return environment_get(variable);
     return NULL;
 }
 
@@ -82,7 +84,9 @@ static int opening_find_cookie(struct opening *opening) {
         const char *fault = error == HM_ELIMIT ? "more than 256 characters" : COOKIE_STRANGE;
         return error ? complain(HM_ECOOKIE, opening->why, sizeof opening->why, "the cookie from %s has %s", settings->cookie_from, fault) : HM_OK;
     }
-    if (cookie_find(getenv("HOME"), getenv("XDG_CONFIG_HOME"), path, sizeof path) &&
+    if (platform_is_privileged())
+        return complain(HM_ECOOKIE, opening->why, sizeof opening->why, PRIVILEGED_NO_COOKIE "put it into the options");
+    if (cookie_find(environment_get("HOME"), environment_get("XDG_CONFIG_HOME"), path, sizeof path) &&
         hm_cookie_load(path, false, opening->cookie, sizeof opening->cookie, reason, sizeof reason) == HM_OK)
         return HM_OK;
     return complain(HM_ECOOKIE, opening->why, sizeof opening->why, "no cookie: $HERMOD_COOKIE is not set, and %s", reason);
@@ -106,17 +110,17 @@ static unsigned opening_take_number(int fd) {
 /* Libraries that spread work over all connected nodes skip names that begin with "remsh". */
 static void opening_choose_name(struct opening *opening, char *name, size_t capacity) {
     static _Atomic unsigned unnumbered;
-    char host[256];
-    if (short_host(host, sizeof host) != HM_OK)
+    char host[256] = "", suffix[HOST_SUFFIX_BYTES];
+    /* A long name gets the peer's host, so this machine's whole name has to make it unique. A short name lacks only the domain. */
+    host_suffix(opening->peer.long_names, suffix);
+    if (!opening->peer.long_names && short_host(host, sizeof host) != HM_OK)
         snprintf(host, sizeof host, "localhost");
     opening->name_fd = platform_socket(AF_UNIX, SOCK_DGRAM, 0);
     unsigned number = opening->name_fd >= 0 ? opening_take_number(opening->name_fd) : 0;
-    /* A long name gets the peer's host, so this machine's name has to make it unique. */
-    char separator = opening->peer.long_names ? '-' : '@';
     if (number)
-        snprintf(name, capacity, "remsh-hermod-client-%u%c%s", number, separator, host);
+        snprintf(name, capacity, "remsh-hermod-client-%u%s%s%.64s", number, suffix, *host ? "@" : "", host);
     else
-        snprintf(name, capacity, "remsh-hermod-client-%ld_%u%c%s", (long)getpid(), ++unnumbered, separator, host);
+        snprintf(name, capacity, "remsh-hermod-client-%ld_%u%s%s%.64s", (long)getpid(), ++unnumbered, suffix, *host ? "@" : "", host);
 }
 
 /* This machine may have no long name. Nobody dials a node that does not listen, so the peer's host will do. */
@@ -130,6 +134,12 @@ static void opening_set_name(struct opening *opening) {
     bool borrows_host = options->long_names && options->no_listen && !strchr(name, '@');
     snprintf(opening->name, sizeof opening->name, "%.380s%s%.380s", name, borrows_host ? "@" : "", borrows_host ? opening->peer.host : "");
     options->name = opening->name;
+}
+
+static void opening_log_ignored(const struct hm_options *options) {
+    char line[WHY_BYTES];
+    if (options->log && options->log_level >= HM_LOG_WARN && privileged_describe(options->epmd_start != NULL, line, sizeof line))
+        options->log(options->log_arg, HM_LOG_WARN, "node.privileged", line);
 }
 
 static int opening_complete(struct opening *opening, const char *peer) {
@@ -149,19 +159,35 @@ static int opening_complete(struct opening *opening, const char *peer) {
     return error;
 }
 
-int hm_client_open(const char *peer, const struct hm_options *options, hm_client **client) {
+int hm_client_open_lazy(const char *peer, const struct hm_options *options, hm_client **client) {
     struct opening opening = {.options = HM_OPTIONS_INIT, .why = "out of memory", .name_fd = -1};
     *client = NULL;
     if (options && options->size < offsetof(struct hm_options, hidden))
         return client_fail(HM_EINVAL, "the options have no size: start from HM_OPTIONS_INIT");
     if (options)
         memcpy(&opening.options, options, options->size < sizeof *options ? options->size : sizeof *options);
+    opening_log_ignored(&opening.options);
+    hm_client *opened = NULL;
+    unshared_set_thread(true);
     int error = opening_complete(&opening, peer);
-    error = error ? client_fail(error, "%s", opening.why) : client_open(opening.peer.text, &opening.options, client);
+    error = error ? client_fail(error, "%s", opening.why) : client_open(opening.peer.text, &opening.options, &opened);
+    unshared_set_thread(false);
     if (!error)
-        client_hold_descriptor(*client, opening.name_fd);
+        client_hold_descriptor(opened, opening.name_fd);
     else if (opening.name_fd >= 0)
         close(opening.name_fd);
     settings_fini(&opening.settings);
+    *client = error ? NULL : opened;
+    return error;
+}
+
+int hm_client_open(const char *peer, const struct hm_options *options, hm_client **client) {
+    hm_client *opened = NULL;
+    int error = hm_client_open_lazy(peer, options, &opened);
+    if (!error)
+        error = client_connect(opened);
+    if (error)
+        hm_client_close(opened);
+    *client = error ? NULL : opened;
     return error;
 }

@@ -11,6 +11,7 @@
 
 #include <hermod/metrics.h>
 
+#include "base/environment.h"
 #include "discovery/discovery.h"
 
 enum { LOOK_MS = 25 }; /* while the start waits, and only then */
@@ -264,8 +265,8 @@ static int open_one(struct finder *finder, const char *text, const struct settin
         .node = finder->node,
         .cookie = cookie,
         .max_nodes = (uint32_t)settings->max_discovered,
-        .kubernetes_host = getenv("KUBERNETES_SERVICE_HOST"),
-        .kubernetes_port = getenv("KUBERNETES_SERVICE_PORT"),
+        .kubernetes_host = environment_get("KUBERNETES_SERVICE_HOST"),
+        .kubernetes_port = environment_get("KUBERNETES_SERVICE_PORT"),
         .found = on_found,
         .lost = on_lost,
         .log = on_log,

@@ -8,6 +8,7 @@
 #include <hermod/log.h>
 #include <hermod/text.h>
 
+#include "base/platform.h"
 #include "launch/options/suggest.h"
 #include "otp/functions/mfa.h"
 
@@ -76,7 +77,7 @@ static void warn_misspelt_rules(hm_node *node, const struct text_list *rules, co
 
 void idle_options_tell(hm_node *node, const struct settings *settings) {
     warn_unused(node, settings);
-    if (!settings->child) /* a child's environment belongs to another program */
+    if (!settings->child && !platform_is_privileged()) /* their environment belongs to another program */
         warn_misspelt_variables(node);
     warn_misspelt_rules(node, &settings->allow_rpc, "allow-rpc");
     warn_misspelt_rules(node, &settings->deny_rpc, "deny-rpc");

@@ -8,8 +8,10 @@
 #include <hermod/log.h>
 
 #include "api/cookie.h"
+#include "base/environment.h"
 #include "launch/finder.h"
 #include "launch/options/why.h"
+#include "launch/privileged.h"
 
 enum { HELP_WIDTH = 120 };
 
@@ -51,7 +53,7 @@ static enum main_status print_help(const char *name) {
 }
 
 static const char *environment(const char *name) {
-    const char *value = getenv(name);
+    const char *value = environment_get(name);
     return value && *value ? value : NULL;
 }
 
@@ -128,7 +130,7 @@ static int complete_settings(struct settings *settings, const struct operands *o
     if (!error)
         error = set_operand(settings, "cookie", operands->cookie, "COOKIE", why, capacity);
     if (!error)
-        error = settings_read_environment(settings, IN_MAIN, getenv, why, capacity);
+        error = settings_read_environment(settings, IN_MAIN, environment_get, why, capacity);
     if (!error && settings->config)
         error = settings_read_file(settings, settings->config, why, capacity);
     if (!error)
@@ -145,6 +147,8 @@ static int read_cookie(struct invocation *program, char *why, size_t capacity) {
         int error = cookie_take(program->settings.cookie, program->cookie, sizeof program->cookie);
         return error ? complain(error, why, capacity, "the cookie has %s", error == HM_ELIMIT ? "more than 256 characters" : COOKIE_STRANGE) : HM_OK;
     }
+    if (platform_is_privileged())
+        return complain(HM_ECOOKIE, why, capacity, PRIVILEGED_NO_COOKIE "put it into the options, with --cookie or --config");
     if (!cookie_find(environment("HOME"), environment("XDG_CONFIG_HOME"), path, sizeof path))
         return complain(HM_ECOOKIE, why, capacity, "there is no home directory with a cookie: set $HOME or $HERMOD_COOKIE");
     return hm_cookie_load(path, true, program->cookie, sizeof program->cookie, why, capacity);
@@ -169,7 +173,9 @@ enum main_status invocation_read(struct invocation *program, int argc, char **ar
 
 /* These are not errors, because the program may share its environment or its file with a daemon. One line has them all, since the log limits repeats. */
 void invocation_warn(const struct invocation *program, hm_node *node) {
-    char unused[WHY_BYTES] = "";
+    char unused[WHY_BYTES] = "", ignored[WHY_BYTES];
+    if (privileged_describe(program->settings.start_epmd && !program->settings.no_epmd, ignored, sizeof ignored))
+        hm_node_log(node, HM_LOG_WARN, "node.privileged", "%s", ignored);
     for (const struct option *option = option_table; option < option_table + option_count; option++) {
         char buffer[64];
         if ((option->commands & (IN_START | IN_MAIN)) != IN_START || option->here)

@@ -2,14 +2,43 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
+#include <unistd.h>
 
 #include <hermod/error.h>
 
+#include "dist/lookup/dns.h"
 #include "dist/lookup/resolve.h"
 #include "launch/options/why.h"
 
 int short_host(char *host, size_t capacity) {
     return resolve_own_host(false, host, capacity) || !*host ? HM_ESYSTEM : 0;
+}
+
+enum { FULL_HOST_BYTES = 256 };
+
+/* A line such as "127.0.0.1 localhost mx" names no domain. */
+static void take_full_host(void *host, const char *canonical) {
+    size_t size = strlen(host);
+    if (strncasecmp(canonical, host, size) == 0 && canonical[size] == '.')
+        snprintf(host, FULL_HOST_BYTES, "%s", canonical);
+}
+
+/* A dot becomes "_". Other characters that a name can't have become "_-" and their code, which is no valid label. A hash ends what is too long. */
+void host_suffix(bool with_host, char suffix[HOST_SUFFIX_BYTES]) {
+    char host[FULL_HOST_BYTES] = "";
+    if (gethostname(host, sizeof host - 1) != 0 || !*host)
+        snprintf(host, sizeof host, "localhost");
+    if (!strchr(host, '.'))
+        dns_read_canonical_name(host, take_full_host, host);
+    const char *at = with_host ? host : host + strcspn(host, ".") + (strchr(host, '.') != NULL);
+    size_t used = (size_t)snprintf(suffix, HOST_SUFFIX_BYTES, "%s", *at ? "-" : "");
+    for (; *at && used < HOST_SUFFIX_BYTES - sizeof "_-ff_ffffffff"; at++) {
+        bool is_plain = strchr("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-.", *at) != NULL;
+        used += (size_t)snprintf(suffix + used, HOST_SUFFIX_BYTES - used, is_plain ? "%c" : "_-%02x", *at == '.' ? '_' : (unsigned char)*at);
+    }
+    if (*at)
+        snprintf(suffix + used, HOST_SUFFIX_BYTES - used, "_%08x", (unsigned)hm_phash2_binary(host, strlen(host)));
 }
 
 /* 'a@host' and :"a@host" are what one copies out of a shell. */

@@ -21,4 +21,11 @@ int node_argument_read(struct node_argument *argument, const char *text, const s
 /* The host part of short names: the host name up to its first dot. HM_ESYSTEM. */
 int short_host(char *host, size_t capacity);
 
+enum { HOST_SUFFIX_BYTES = 128 };
+/*
+ * Text for the end of a default name, before its "@", that tells this machine from others: "-mx_eu_example" for mx.eu.example. Without `with_host`, it
+ * has only the domain, and may be empty. The domain comes from the host name or from /etc/hosts, since a name server may not answer.
+ */
+void host_suffix(bool with_host, char suffix[HOST_SUFFIX_BYTES]);
+
 #endif

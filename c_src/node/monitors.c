@@ -302,17 +302,18 @@ static void give_up(struct hm_node *node, struct monitor *monitor) {
     drop(node, monitor);
 }
 
-void monitors_remove(hm_process *watcher, const hm_ref *ref) {
+bool monitors_remove(hm_process *watcher, const hm_ref *ref) {
     struct monitor *monitor = find(watcher->node, ref);
     if (!monitor || monitor->watcher != watcher)
-        return;
+        return false;
     if (!monitor->fired) {
         give_up(watcher->node, monitor);
-        return;
+        return true;
     }
     /* Looking for the message would cost a walk through the mailbox, for each of those who ended together: it is left out when it is taken. */
     HASH_DEL(watcher->node->monitors, monitor);
     monitor->cancelled = true;
+    return true;
 }
 
 bool monitors_take(hm_process *watcher, const struct message *down) {

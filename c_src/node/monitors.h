@@ -35,8 +35,8 @@ bool monitors_has_marked_caller(const hm_process *process);
 
 /* A local process watches: a pid, or a name on a node. down may be NULL (a 'DOWN' message then). */
 int monitors_add(hm_process *watcher, hm_address target, const struct monitor_down *down, hm_ref *ref);
-/* demonitor with flush. */
-void monitors_remove(hm_process *watcher, const hm_ref *ref);
+/* demonitor with flush. Returns false if the watcher has taken the 'DOWN' already, or never had this monitor. */
+bool monitors_remove(hm_process *watcher, const hm_ref *ref);
 /* Each MESSAGE_DOWN that a process takes from its mailbox, once; ends the monitor. false: it was removed meanwhile, the message is not for the
  * process. */
 bool monitors_take(hm_process *watcher, const struct message *down);

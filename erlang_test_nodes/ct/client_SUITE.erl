@@ -9,7 +9,9 @@ all() ->
         hermod ->
             [defaults, cookies, long_names_without_epmd, exceptions, addresses, bad_arguments,
              late_answers, output_stays_on_the_peer, mailbox, idle_and_restart, closing,
-             too_deep, a_frozen_peer, the_example];
+             too_deep, a_frozen_peer, close_waits_for_reader, close_reports_unread, close_after_exit,
+             malformed_terms, lazy_open, pauses_between_attempts, first_receive, monitors, demonitor,
+             one_name_for_two, commands_await_reader, stop_reports_unread, the_example];
         beam ->
             []
     end.
@@ -309,6 +311,188 @@ a_frozen_peer(Config) ->
     ?assertEqual({ok, lists:seq(1, Sent)}, ask(Patient, {call, -1, echo, kept})),
     close(Patient),
     quit(Hasty).
+
+%% The peer answers each message. Such a write to a closed socket made it drop what it had not read.
+close_waits_for_reader(_) ->
+    Peer = start_peer(#{}),
+    Client = open(Peer),
+    {ok, Pid} = ask(Client, self),
+    ?ON(Peer, register(till, spawn(fun Thank() ->
+        receive Sale -> Pid ! thanks, echo ! Sale, Thank() end
+    end))),
+    target:sigstop(Peer),
+    {ok, 2000} = ask(Client, {flood, till, 2000, <<0:1600>>}),
+    Close = start(Client, close),
+    receive {Client, _} -> error(closed_early) after 1000 -> ok end,
+    target:sigcont(Peer),
+    {ok, none} = await(Client, Close),
+    ?assert(lists:seq(1, 2000) =:= await_kept(Peer, 2000)),
+    quit(Client),
+    target:stop(Peer).
+
+close_reports_unread(_) ->
+    Peer = start_peer(#{}),
+    Daemon = target:start(hermod, #{}),
+    [Frozen, Killed, Answered] = [open(Peer) || _ <- [1, 2, 3]],
+    OfDaemon = open(Daemon),
+    {ok, none} = ask(Answered, {cast, echo, read}),
+    {ok, _} = rpc(Answered, erlang, node, []),
+    lists:foreach(fun target:sigstop/1, [Peer, Daemon]),
+    {timeout, none, _} = ask(Answered, {call, 10, echo, unread}),
+    close(Answered),
+    [{ok, none} = ask(Client, {cast, echo, unread}) || Client <- [Frozen, Killed, OfDaemon]],
+    Closes = [{Client, start(Client, close)} || Client <- [Frozen, OfDaemon]],
+    [{timeout, none, "some messages were not" ++ _} = await(C, Close) || {C, Close} <- Closes],
+    lists:foreach(fun target:kill/1, [Peer, Daemon]),
+    {noconnection, none, _} = ask(Killed, {take, -1}),
+    {timeout, none, "some messages may be lost" ++ _} = ask(Killed, close),
+    lists:foreach(fun quit/1, [Frozen, Killed, OfDaemon]).
+
+close_after_exit(_) ->
+    Peer = start_peer(#{}),
+    Client = open(Peer),
+    {ok, none} = ask(Client, {send_term, echo, read}),
+    [read] = await_kept(Peer, 1),
+    target:kill(Peer),
+    {noconnection, none, _} = ask(Client, {take, -1}),
+    close(Client).
+
+malformed_terms(Config) ->
+    Peer = ?config(peer, Config),
+    Client = open(Peer),
+    <<131, List/binary>> = Whole = term_to_binary([a, b]),
+    KeyTwice = <<116, 2:32, 97, 1, 97, 1, 97, 1, 97, 2>>,
+    Bad = [Whole, binary_part(List, 0, 6), <<List/binary, 106>>, <<109, 1000000:32>>, KeyTwice],
+    [?assertMatch({_, {inval, none, _}}, {{Place, Bytes}, ask(Client, {raw, Place, Bytes})})
+     || Place <- [message, address, arguments, pattern], Bytes <- Bad],
+    Deep = lists:foldl(fun(_, Inner) -> {Inner} end, fun() -> Peer end, lists:seq(1, 10000)),
+    <<131, DeepBytes/binary>> = term_to_binary(Deep),
+    {ok, none} = ask(Client, {raw, message, DeepBytes}),
+    [Deep] = await_kept(Peer, 1),
+    {timeout, none, _} = ask(Client, {take, 0}),
+    close(Client).
+
+lazy_open(_) ->
+    Name = target:unique("late"),
+    Client = open(#{node => list_to_atom(Name)}, #{lazy => true}, []),
+    {noconnection, none, "no connection to " ++ _} = rpc(Client, erlang, node, []),
+    #{node := Node} = Peer = start_peer(#{name => Name}),
+    {ok, Node} = rpc(Client, erlang, node, []),
+    {timeout, none, _} = ask(Client, {take, 0}),
+    close(Client),
+    target:stop(Peer).
+
+%% Each call gets an attempt of its own, and these are 100 ms apart.
+pauses_between_attempts(_) ->
+    {ok, Listener} = gen_tcp:listen(0, [{ip, loopback}, {active, false}]),
+    {ok, Port} = inet:port(Listener),
+    Env = [{"HERMOD_DIAL_PORT", integer_to_list(Port)}],
+    Client = open(#{node => 'refusing@127.0.0.1'}, #{lazy => true}, Env),
+    Fail = fun(_) ->
+        Call = start(Client, {rpc, -1, erlang, node, []}),
+        {ok, Socket} = gen_tcp:accept(Listener, ?PATIENCE),
+        gen_tcp:close(Socket),
+        {noconnection, none, _} = await(Client, Call)
+    end,
+    {Micros, ok} = timer:tc(lists, foreach, [Fail, lists:seq(1, 6)]),
+    ?assert(Micros >= 500000),
+    close(Client).
+
+first_receive(Config) ->
+    Client = open(?config(peer, Config)),
+    {ok, Pid} = ask(Client, self),
+    {noconnection, none, _} = rpc(Client, erlang, disconnect_node, [node(Pid)]),
+    {ok, _} = rpc(Client, erlang, node, []),
+    {noconnection, none, _} = ask(Client, {take, 0}),
+    {timeout, none, _} = ask(Client, {take, 0}),
+    close(Client).
+
+monitors(_) ->
+    #{node := Node} = Peer = start_peer(#{}),
+    Client = open(Peer, #{max_mailbox => 1}, []),
+    Monitor = fun(Process) -> {ok, Ref} = ask(Client, {monitor, Process}), Ref end,
+    Take = fun() -> {ok, Message} = ask(Client, {take, -1}), Message end,
+    Absent = Monitor(nobody),
+    ?assertEqual({'DOWN', Absent, process, {nobody, Node}, noproc}, Take()),
+    {ok, Self} = ask(Client, self),
+    {ok, Echo} = rpc(Client, erlang, whereis, [echo]),
+    {ok, yes} = rpc(Client, global, register_name, [echo, Echo]),
+    Expected = [{'DOWN', Monitor(Process), process, Shown, boom}
+                || {Process, Shown} <- [{echo, {echo, Node}}, {Echo, Echo}, {{global, echo}, Echo}]],
+    {ok, _} = rpc(Client, erlang, send, [Self, fills_the_mailbox]),
+    {ok, true} = rpc(Client, erlang, exit, [Echo, boom]),
+    fills_the_mailbox = Take(),
+    ?assertEqual(lists:sort(Expected), lists:sort([Take() || _ <- Expected])),
+    Cut = Monitor(rex),
+    target:kill(Peer),
+    ?assertEqual({'DOWN', Cut, process, {rex, Node}, noconnection}, Take()),
+    {noconnection, none, _} = ask(Client, {monitor, rex}),
+    {inval, none, _} = ask(Client, {monitor, 1}),
+    close(Client).
+
+demonitor(Config) ->
+    Peer = ?config(peer, Config),
+    Client = open(Peer),
+    {ok, Self} = ask(Client, self),
+    Watched = ?ON(Peer, spawn(timer, sleep, [infinity])),
+    {ok, Live} = ask(Client, {monitor, Watched}),
+    {ok, none} = ask(Client, {demonitor, Live}),
+    {ok, {monitored_by, []}} = rpc(Client, erlang, process_info, [Watched, monitored_by]),
+    {ok, _} = rpc(Client, erlang, send, [Self, first]),
+    {ok, Fired} = ask(Client, {monitor, nobody}),
+    {noproc, none, _} = ask(Client, {call, -1, nobody, fires_later}),
+    [{ok, none} = ask(Client, {demonitor, Ref}) || Ref <- [Fired, Fired, make_ref()]],
+    {inval, none, _} = ask(Client, {demonitor, 1}),
+    {ok, _} = rpc(Client, erlang, send, [Self, last]),
+    [{ok, Message} = ask(Client, {take, -1}) || Message <- [first, last]],
+    close(Client).
+
+one_name_for_two(_) ->
+    Peer = start_peer(#{}),
+    [First, Second] = [open(Peer, #{name => twin}, []) || _ <- [1, 2]],
+    {noconnection, none, _} = ask(First, {take, -1}),
+    Call = start(Second, {call, -1, echo, never}),
+    [_] = await_kept(Peer, 1),
+    {ok, _} = rpc(First, erlang, node, []),
+    {noconnection, none, Why} = await(Second, Call),
+    ?assertNotEqual(nomatch, string:find(Why, "two clients with one name")),
+    lists:foreach(fun close/1, [First, Second]),
+    target:stop(Peer).
+
+%% The peer's net_kernel holds back the answer that would confirm the command's message.
+commands_await_reader(_) ->
+    #{name := Name} = Peer = start_peer(#{}),
+    ?ON(Peer, begin
+        {ok, _} = pg:start('Elixir.Phoenix.PubSub'),
+        Forward = spawn(fun() -> receive after infinity -> ok end end),
+        ok = pg:join('Elixir.Phoenix.PubSub', 'Elixir.Bus.Adapter', Forward),
+        ok = sys:install(net_kernel, {fun hold_confirmation/3, none})
+    end),
+    Run = fun(Arguments) ->
+        Options = #{env => [{"HERMOD_COOKIE", target:cookie()}]},
+        {Status, _, Error} = target:run(target:hermod(), Arguments ++ ["--timeout", "3000"], Options),
+        ?assertMatch({true, {_, _}, _}, {Status =/= 0, binary:match(Error, <<"no confirmation">>), Error}),
+        ?ON(Peer, net_kernel ! continue)
+    end,
+    Run(["cast", Name, "echo", "a"]),
+    Run(["send", Name, "echo", "a"]),
+    Run(["pub", "--phoenix", "Bus", Name, "topic", "a"]),
+    target:kill(Peer).
+
+hold_confirmation(State, {in, {'$gen_call', _, {is_auth, _}}}, _) -> receive continue -> State end;
+hold_confirmation(State, _, _) -> State.
+
+stop_reports_unread(_) ->
+    Peer = start_peer(#{}),
+    #{node := Node} = Daemon = target:start(hermod, #{}),
+    ?ON(Peer, begin
+        pong = net_adm:ping(Node),
+        spawn(fun() -> monitor(process, {message_server, Node}), timer:sleep(infinity) end)
+    end),
+    target:sigstop(Peer),
+    target:term(Daemon),
+    target:await_line(Daemon, "peer.unsent .* may be lost"),
+    target:kill(Peer).
 
 the_example(Config) ->
     Program = built("examples/client/client"),

@@ -15,8 +15,8 @@
  * - Any number of threads may use one client at once. The messages of one thread to one process arrive in order.
  * - *answer is always set, with size 0 if there is none. Free it with hm_term_free, also after an error. answer may be NULL.
  * - A negative timeout waits for ever. The timeout includes connecting. An answer that comes too late is dropped.
- * - A call or a send connects again if the connection was lost. Nothing is sent twice.
- * - Patterns are those of hm_put_format, and a wrong one gives HM_EINVAL. Strings and terms are borrowed until the function returns.
+ * - A call or a send connects again if the connection was lost. After a failed attempt, the next one waits for up to 100 ms. Nothing is sent twice.
+ * - Patterns are those of hm_put_format. A wrong pattern or a malformed term gives HM_EINVAL. Strings and terms are borrowed until the function returns.
  * - HM_ETHREAD: the calling thread runs the client's node. HM_ESTATE: the client is closing, its node has stopped, or it was opened before a fork.
  */
 #ifndef HERMOD_CLIENT_H
@@ -35,11 +35,15 @@ typedef struct hm_client hm_client;
  *
  * options may be NULL. The cookie, TLS and ports that they leave unset come from the environment and ~/.erlang.cookie, as for `hermod call`. Without a
  * name, the client chooses one. It listens only if `listen` or `port_first` is set. `hidden`, `no_eval` and `long_names` are ignored. `log` runs on the
- * node's thread. With `linger_us`, the client polls that long for the answer of a quick peer on this machine.
+ * node's thread, and during the open on yours. With `linger_us`, the client polls that long for the answer of a quick peer on this machine.
+ * A set-user-ID or set-group-ID program reads neither the environment nor ~/.erlang.cookie.
  *
  * Errors include HM_ENAME, HM_ECOOKIE, HM_EEPMD and HM_ENOCONNECTION.
  */
 HM_API int hm_client_open(const char *peer, const struct hm_options *options, hm_client **client);
+
+/* Like hm_client_open, but the peer may be down. It reads the cookie and the certificates now, and the first call connects. */
+HM_API int hm_client_open_lazy(const char *peer, const struct hm_options *options, hm_client **client);
 
 /*
  * Makes a client that calls through the program's own node. Call this on the node's thread, and use the client on other threads or in hm_work. The first
@@ -50,8 +54,9 @@ HM_API int hm_client_attach(hm_node *node, const char *peer, hm_client **client)
 /*
  * Wakes blocked calls with HM_ESTATE, waits until they have returned, and frees the client. No call may begin afterwards. NULL is allowed.
  *
- * It takes at most five seconds to deliver what was sent. HM_ETIMEOUT: the client is freed, but some messages were not delivered. An attached client
- * leaves the delivery to its node. After a fork, or in the `log` function of hm_client_open, this fails and does nothing.
+ * It waits at most five seconds until the peer has read all casts and messages. HM_ETIMEOUT: the client is freed, but some may be lost, now or with an
+ * earlier connection. An attached client leaves the delivery to its node.
+ * After a fork, or in the `log` function of hm_client_open, this fails and does nothing.
  */
 HM_API int hm_client_close(hm_client *client);
 
@@ -85,6 +90,14 @@ HM_API int hm_client_send(hm_client *client, const char *name, const char *patte
  */
 HM_API int hm_client_receive(hm_client *client, int64_t timeout_ms, hm_term *answer);
 
+/*
+ * erlang:monitor/2 for a registered name on the peer. hm_client_receive gets {'DOWN', Ref, process, {Name, Node}, Reason} once, also with the reasons noproc
+ * and noconnection. *ref is Ref, and is set like an answer: compare it with hm_term_equal, and free it. It waits for a connection as a cast does.
+ */
+HM_API int hm_client_monitor(hm_client *client, const char *name, hm_term *ref);
+/* erlang:demonitor/2 with flush: the monitor's 'DOWN' message is not received afterwards. */
+HM_API int hm_client_demonitor(hm_client *client, hm_term ref);
+
 /* ---- the same with terms ----------------------------------------------------------------------------------- */
 
 struct hm_client_exception {
@@ -100,6 +113,7 @@ HM_API int hm_client_rpc_term(hm_client *client, int64_t timeout_ms, hm_term *an
 HM_API int hm_client_call_term(hm_client *client, int64_t timeout_ms, hm_term *answer, hm_term to, hm_term request);
 HM_API int hm_client_cast_term(hm_client *client, hm_term to, hm_term message);
 HM_API int hm_client_send_term(hm_client *client, hm_term to, hm_term message);
+HM_API int hm_client_monitor_term(hm_client *client, hm_term to, hm_term *ref);
 
 #ifdef __cplusplus
 }

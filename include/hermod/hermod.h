@@ -154,8 +154,8 @@ HM_API int hm_node_start(hm_node *node, hm_node_ready *ready, void *arg);
 
 /* Ends in order: every process gets the exit reason shutdown and runs its terminate, epmd forgets the name, what was sent is
  * written, and peers see nodedown behind it. It blocks until BEAMs have read that, half a second at most; other nodes get what their sockets take at
- * once. Within that time it also connects to nodes for which messages still wait. It logs peer.unsent for what it drops. It does not run your event loop.
- * Idempotent. Not from inside a handler. */
+ * once. Within that time it also connects to nodes for which messages still wait. It logs peer.unsent for what a peer may not have read.
+ * It does not run your event loop. Idempotent. Not from inside a handler. */
 HM_API void hm_node_stop(hm_node *node);
 
 /* Stops it when it is not stopped, and frees it. NULL is allowed. Not from inside a handler. */
@@ -244,6 +244,7 @@ typedef int hm_load_function(hm_node *node, const char *argument);
  * "NAME@HOST is ready" goes to standard output, the log to standard error. It
  * runs until SIGTERM or SIGINT, which end it in order; a second one ends it at once. What it returns is the exit status: 0 after a signal, 1 when it
  * could not start, 2 when the arguments are wrong; a sentence on standard error says why. Reads the environment, so call it from main.
+ * A set-user-ID or set-group-ID program reads neither the environment nor ~/.erlang.cookie.
  * With --with-parent it also stops, with status 0, when standard input closes. It is killed if that stop takes more than two seconds.
  */
 HM_API int hm_main(int argc, char **argv, hm_load_function *start);

@@ -175,10 +175,13 @@ static int request_await(hm_client *client, struct request *request, hm_term *an
     LIST_INSERT_HEAD(&client->waiting, request, waiting_link);
     while (!request->is_done && !client->closed_because && client_wait(client, &request->changed, request->deadline))
         continue;
+    bool is_withdrawn = !request->is_done && request_withdraw(client, request);
+    /* The node's thread is making this monitor right now, and its caller needs the reference. */
+    while (request->question.kind == REQUEST_MONITOR && !is_withdrawn && !request->is_done)
+        client_wait(client, &request->changed, CLIENT_NEVER);
     LIST_REMOVE(request, waiting_link);
     const char *closed_because = client->closed_because;
     bool is_done = request->is_done;
-    bool is_withdrawn = !is_done && request_withdraw(client, request);
     pthread_mutex_unlock(&client->lock);
 
     if (!is_done && !is_withdrawn && request_is_message(request))

@@ -3,6 +3,7 @@
 
 #include "api/client/private.h"
 #include "etf/build.h"
+#include "etf/check.h"
 #include "etf/pattern.h"
 
 enum { SEND_TIMEOUT_MS = 5000, MAX_ARITY = 255 };
@@ -37,11 +38,22 @@ static bool is_argument_list(hm_term term) {
 static int question_check(const struct question *question) {
     if (!question->body.size)
         return client_fail(HM_EINVAL, "the term has size 0, like that of a failed builder");
+    if (question->kind == REQUEST_DEMONITOR)
+        return hm_term_type(question->body) == HM_TYPE_REFERENCE ? HM_OK : client_fail(HM_EINVAL, "the term is not a reference");
     if (question->kind != REQUEST_RPC)
         return is_address(question->to) ? HM_OK : client_fail(HM_EINVAL, "the address must be a pid, a name, {Name, Node} or {global, Name}");
     if (!question->module || !question->function)
         return client_fail(HM_EINVAL, "the module or the function is NULL");
     return is_argument_list(question->body) ? HM_OK : client_fail(HM_EINVAL, "the arguments must be a list of at most 255 terms, such as [] or [~i]");
+}
+
+/* A peer drops the connection over a malformed term, which would fail the calls of all threads. */
+static int question_check_bytes(const struct question *question) {
+    if (question->to.size && !check_is_sendable(question->to))
+        return client_fail(HM_EINVAL, "the address is malformed; " CHECK_ADVICE);
+    if (question->body.size && !check_is_sendable(question->body))
+        return client_fail(HM_EINVAL, "the term is malformed; " CHECK_ADVICE);
+    return HM_OK;
 }
 
 static int ask_with_term(hm_client *client, const struct question *question, hm_term *answer, struct hm_client_exception *exception) {
@@ -52,7 +64,9 @@ static int ask_with_term(hm_client *client, const struct question *question, hm_
     int error = caller_enter(client);
     if (error)
         return error;
-    error = question_check(question);
+    error = question_check_bytes(question);
+    if (!error)
+        error = question_check(question);
     if (!error)
         error = client_ask(client, question, answer, exception);
     caller_leave(client);
@@ -63,7 +77,7 @@ static int question_fill(struct question *question, hm_build *build, const char 
     if (!build)
         return client_fail(HM_ENOMEM, "%s", hm_strerror(HM_ENOMEM));
     struct pattern_trouble outer = pattern_trouble; /* of the work that makes this call */
-    pattern_trouble.is_asked = true;
+    pattern_trouble.is_asked = pattern_trouble.checks_terms = true;
     pattern_trouble.any = false;
     hm_put_vformat(build, pattern, values);
     int error = hm_build_error(build);
@@ -151,6 +165,31 @@ int hm_client_cast_term(hm_client *client, hm_term to, hm_term message) {
 int hm_client_send_term(hm_client *client, hm_term to, hm_term message) {
     struct question question = {.kind = REQUEST_SEND, .to = to, .body = message, .timeout_ms = SEND_TIMEOUT_MS};
     return ask_with_term(client, &question, NULL, NULL);
+}
+
+int hm_client_monitor_term(hm_client *client, hm_term process, hm_term *ref) {
+    struct question question = {.kind = REQUEST_MONITOR, .to = process, .body = ATOM_TERM("process"), .timeout_ms = SEND_TIMEOUT_MS};
+    return ask_with_term(client, &question, ref, NULL);
+}
+
+int hm_client_monitor(hm_client *client, const char *name, hm_term *ref) {
+    unsigned char room[HM_ATOM_ROOM];
+    return hm_client_monitor_term(client, name_in(room, name), ref);
+}
+
+int hm_client_demonitor(hm_client *client, hm_term ref) {
+    struct question question = {.kind = REQUEST_DEMONITOR, .body = ref, .timeout_ms = -1};
+    return ask_with_term(client, &question, NULL, NULL);
+}
+
+int client_connect(hm_client *client) {
+    const struct question question = {.kind = REQUEST_CONNECT, .timeout_ms = -1}; /* setup_ms limits it */
+    int error = caller_enter(client);
+    if (error)
+        return error;
+    error = client_ask(client, &question, NULL, NULL);
+    caller_leave(client);
+    return error;
 }
 
 int hm_client_register(hm_client *client, const char *name) {

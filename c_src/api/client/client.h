@@ -9,8 +9,10 @@
 
 #include <hermod/client.h>
 
-/* hm_client_open with complete options. */
+/* hm_client_open_lazy with complete options. */
 int client_open(const char *peer, const struct hm_options *options, hm_client **client);
+/* Waits for a connection to the peer, or for the failure of that attempt. */
+int client_connect(hm_client *client);
 /* Sets the text of hm_client_why, and returns the error. */
 int client_fail(int error, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Takes a descriptor, which is closed with the client's own node. */

@@ -8,20 +8,30 @@
 #include <hermod/global.h>
 
 #include "api/client/private.h"
+#include "node/monitors.h"
 #include "node/peers.h"
 #include "node/route.h"
 
-enum { RETRY_MS = 2 }; /* between two looks at a busy peer */
+enum {
+    RETRY_MS = 2,    /* between two looks at a busy peer */
+    REDIAL_MS = 100, /* after a failed attempt to connect, because each one keeps a port in TIME_WAIT for a minute */
+};
 
 static void request_advance(struct request *request);
 
-static bool dispatch_is_connected(const hm_client *client, const hm_node_name *name) {
+/* NULL if there is no connection, and for the client's node itself. */
+static struct channel *dispatch_channel(const hm_client *client, const hm_node_name *name) {
     const struct peer *peer = peers_find(client->node, name);
-    return name == client->node->name || (peer && peer_is_up(peer));
+    return peer ? peer_channel(peer) : NULL;
+}
+
+static bool dispatch_is_connected(const hm_client *client, const hm_node_name *name) {
+    return name == client->node->name || dispatch_channel(client, name);
 }
 
 void dispatch_note_room(hm_client *client) {
     atomic_store(&client->has_room, dispatch_is_connected(client, client->peer) && !hm_is_busy(client->node, client->peer));
+    atomic_store_explicit(&client->shares_name, client->node->dist.name_user == client->peer, memory_order_relaxed);
 }
 
 /* ---- outcomes ---- */
@@ -42,6 +52,7 @@ static void request_finish(struct request *request, int error) {
         pthread_mutex_unlock(&client->lock);
         pthread_cond_signal(&request->changed);
     } else if (error) {
+        client->node->dist.counters.unconfirmed++;
         log_warn(&client->node->log, "server.post", "a client's message of %zu bytes was not sent: %s", request->question.body.size, hm_strerror(error));
     }
     request_forget(request);
@@ -49,8 +60,10 @@ static void request_finish(struct request *request, int error) {
 
 static enum hm_verdict request_on_reply(hm_process *self, void *arg, int error, hm_term reply) {
     struct request *request = arg;
-    const struct peer *peer = peers_find(self->node, request->destination);
-    bool is_near = peer && peer_is_up(peer) && channel_is_near(peer_channel(peer));
+    struct channel *channel = dispatch_channel(self->state, request->destination);
+    if (channel && (error == HM_OK || error == HM_EEXIT || error == HM_ENOPROC))
+        channel_confirm(channel, request->marks);
+    bool is_near = channel && channel_is_near(channel);
     bool is_last = TAILQ_FIRST(&request->client->active) == request && !TAILQ_NEXT(request, link);
     spin_note_answer(&request->client->spin, request->asked, is_near, is_last);
     if ((error == HM_OK || error == HM_EEXIT) && reply.size && hm_term_copy(reply, &request->answer) != HM_OK)
@@ -93,6 +106,7 @@ static void request_on_connected(void *arg, int error, const char *text) {
         request_advance(request);
         return;
     }
+    alarm_set_ms(request->client->node->alarms, &request->client->redial, REDIAL_MS);
     if (asprintf(&request->detail, "no connection to %s: %s", hm_node_name_text(request->destination), *text ? text : hm_strerror(error)) < 0)
         request->detail = NULL;
     /* One code means "the node is away" to a call, whichever step of connecting found that out. */
@@ -103,6 +117,9 @@ static void request_on_connected(void *arg, int error, const char *text) {
 /* hm_connect cannot be cancelled, so its callback holds the request. */
 static int request_connect(struct request *request) {
     request->needs_connection = true;
+    request->is_paused = request->client->redial.is_set;
+    if (request->is_paused)
+        return HM_OK;
     int error = hm_connect(request->client->node, request->destination, request_on_connected, request);
     if (!error)
         atomic_fetch_add(&request->holders, 1);
@@ -175,6 +192,42 @@ static int request_find_receiver(struct request *request, struct receiver *recei
     return HM_OK;
 }
 
+static int request_monitor(struct request *request, hm_address to) {
+    hm_process *process = request->client->process;
+    hm_ref ref = node_make_ref(process->node);
+    hm_build *build = hm_build_new();
+    if (build)
+        hm_put_ref(build, &ref);
+    int error = build && !hm_build_error(build) ? monitors_add(process, to, NULL, &ref) : HM_ENOMEM;
+    if (!error && (error = hm_term_copy(hm_build_term(build), &request->answer)) != HM_OK)
+        monitors_remove(process, &ref);
+    hm_build_free(build);
+    return error;
+}
+
+static void request_demonitor(struct request *request) {
+    hm_client *client = request->client;
+    hm_ref ref;
+    if (hm_get_ref(client->node, request->question.body, &ref) && !monitors_remove(client->process, &ref))
+        inbox_flush_down(client, request->question.body);
+    request_finish(request, HM_OK);
+}
+
+/* The close of a client with its own node reports messages that the peer has not confirmed. One that has missed its connection can't be followed. */
+static void request_note_sent(struct request *request) {
+    hm_client *client = request->client;
+    if (!client->own || request->destination == client->node->name)
+        return;
+    struct channel *channel = dispatch_channel(client, request->destination);
+    bool is_message = request->question.kind == REQUEST_CAST || request->question.kind == REQUEST_SEND;
+    if (!channel)
+        client->node->dist.counters.unconfirmed += is_message;
+    else if (is_message)
+        channel_mark(channel);
+    else
+        request->marks = channel_marks(channel);
+}
+
 static void request_send(struct request *request, hm_address to) {
     hm_client *client = request->client;
     const struct question *question = &request->question;
@@ -193,7 +246,11 @@ static void request_send(struct request *request, hm_address to) {
         error = hm_cast(client->process, to, question->body);
     } else if (question->kind == REQUEST_SEND) {
         error = route_send(client->node, client->pid, to, question->body, request->large_body);
+    } else if (question->kind == REQUEST_MONITOR) {
+        error = request_monitor(request, to);
     }
+    if (!error)
+        request_note_sent(request);
     block_release(request->large_body);
     request->large_body = NULL;
     if (error || (question->kind != REQUEST_RPC && question->kind != REQUEST_CALL))
@@ -210,9 +267,12 @@ static void request_advance(struct request *request) {
         request_finish(request, error);
         return;
     }
+    request->is_paused = false;
     request->needs_room = request->is_awaited && hm_is_busy(client->node, request->destination);
     if (request->question.kind == REQUEST_REGISTER)
         request_finish(request, hm_register(client->process, receiver.name));
+    else if (request->question.kind == REQUEST_DEMONITOR)
+        request_demonitor(request);
     else if (request->is_awaited && !dispatch_is_connected(client, request->destination))
         error = request_connect(request);
     else if (request->needs_room)
@@ -247,17 +307,25 @@ bool dispatch_queue(hm_client *client) {
     return is_open;
 }
 
-void dispatch_on_retry(struct alarm *alarm) {
-    hm_client *client = alarm_owner(alarm, hm_client, retry);
+static void dispatch_waiting(hm_client *client) {
     for (struct request *request = TAILQ_FIRST(&client->active), *next; request; request = next) {
         next = TAILQ_NEXT(request, link);
-        if (request->needs_room)
+        if (request->needs_room || request->is_paused)
             request_advance(request);
     }
 }
 
+void dispatch_on_retry(struct alarm *alarm) {
+    dispatch_waiting(alarm_owner(alarm, hm_client, retry));
+}
+
+void dispatch_on_redial(struct alarm *alarm) {
+    dispatch_waiting(alarm_owner(alarm, hm_client, redial));
+}
+
 void dispatch_end(hm_client *client) {
     alarm_clear(client->node->alarms, &client->retry);
+    alarm_clear(client->node->alarms, &client->redial);
     for (struct request *request = TAILQ_FIRST(&client->active), *next; request; request = next) {
         next = TAILQ_NEXT(request, link);
         request_forget(request);

@@ -34,8 +34,6 @@ void inbox_fini(struct inbox *inbox) {
 }
 
 static bool inbox_append(struct inbox *inbox, hm_term message) {
-    if (inbox->count >= inbox->max_count || inbox->bytes + message.size > inbox->max_bytes)
-        return false;
     struct letter *letter = calloc(1, sizeof *letter);
     if (!letter || hm_term_copy(message, &letter->message) != HM_OK) {
         free(letter);
@@ -58,6 +56,14 @@ static bool inbox_is_placeholder(hm_term message) {
     return hm_is_atom(hm_tuple_elements(message, 2, parts) ? parts[1] : message, LEFT_OUT);
 }
 
+/* A full inbox still takes a 'DOWN', because each monitor has only one. `receiver` is set for messages that somebody has sent. */
+static bool inbox_has_room(const hm_client *client, hm_term message) {
+    const struct inbox *inbox = &client->inbox;
+    if (inbox->count < inbox->max_count && inbox->bytes + message.size <= inbox->max_bytes)
+        return true;
+    return client->node->receiver != client->process && hm_match(message, "{'DOWN', _, process, _, _}");
+}
+
 void inbox_put(hm_client *client, hm_term message) {
     struct inbox *inbox = &client->inbox;
     hm_process *process = client->process;
@@ -68,7 +74,7 @@ void inbox_put(hm_client *client, hm_term message) {
     }
     bool is_placeholder = inbox_is_placeholder(message);
     pthread_mutex_lock(&client->lock);
-    bool is_full = !is_placeholder && !inbox_append(inbox, message);
+    bool is_full = !is_placeholder && !(inbox_has_room(client, message) && inbox_append(inbox, message));
     struct gap *gap = inbox_last_gap(inbox);
     bool is_new_gap = is_full && !gap->dropped;
     gap->dropped += dropped + (is_full || is_placeholder);
@@ -79,21 +85,49 @@ void inbox_put(hm_client *client, hm_term message) {
         log_warn(&client->node->log, "process.mailbox_full", "the mailbox of a client is full: new messages are dropped until it calls hm_client_receive");
 }
 
-/* A program that begins to receive later has no use for the news of an earlier connection. */
-void inbox_note_connection(hm_client *client, bool is_up) {
+void inbox_note_lost_peer(hm_client *client) {
     struct inbox *inbox = &client->inbox;
     pthread_mutex_lock(&client->lock);
-    if (!is_up || !inbox->was_read)
-        inbox_last_gap(inbox)->has_lost_peer = !is_up;
+    inbox_last_gap(inbox)->has_lost_peer = true;
     pthread_mutex_unlock(&client->lock);
     pthread_cond_broadcast(&inbox->changed);
+}
+
+static bool letter_is_down(const struct letter *letter, hm_term ref) {
+    hm_term found;
+    return hm_match(letter->message, "{'DOWN', ~r, process, _, _}", &found) && hm_term_equal(found, ref);
+}
+
+/* What happened after the letter now counts as having happened after the one before it. */
+static void inbox_remove(struct inbox *inbox, struct letter *letter, struct letter *before) {
+    struct gap *gap = before ? &before->gap : &inbox->gap;
+    gap->dropped += letter->gap.dropped;
+    gap->has_lost_peer |= letter->gap.has_lost_peer;
+    STAILQ_REMOVE(&inbox->letters, letter, letter, link);
+    if (inbox->newest == letter)
+        inbox->newest = before;
+    inbox->count--;
+    inbox->bytes -= letter->message.size;
+    hm_term_free(letter->message);
+    free(letter);
+}
+
+void inbox_flush_down(hm_client *client, hm_term ref) {
+    pthread_mutex_lock(&client->lock);
+    struct letter *before = NULL, *letter = STAILQ_FIRST(&client->inbox.letters);
+    while (letter && !letter_is_down(letter, ref)) {
+        before = letter;
+        letter = STAILQ_NEXT(letter, link);
+    }
+    if (letter)
+        inbox_remove(&client->inbox, letter, before);
+    pthread_mutex_unlock(&client->lock);
 }
 
 static int inbox_await(hm_client *client, int64_t timeout_ms, hm_term *message) {
     struct inbox *inbox = &client->inbox;
     struct mono deadline = client_deadline(timeout_ms);
     bool is_in_time = timeout_ms != 0;
-    inbox->was_read = true;
     while (is_in_time && !client->closed_because && !inbox->count && !inbox->gap.dropped && !inbox->gap.has_lost_peer)
         is_in_time = client_wait(client, &inbox->changed, deadline);
     if (client->closed_because)
@@ -106,7 +140,7 @@ static int inbox_await(hm_client *client, int64_t timeout_ms, hm_term *message) 
     }
     if (inbox->gap.has_lost_peer) {
         inbox->gap.has_lost_peer = false;
-        return client_fail(HM_ENOCONNECTION, "the connection to %s was lost", client->peer_text);
+        return client_explain_clash(client, client_fail(HM_ENOCONNECTION, "the connection to %s was lost", client->peer_text));
     }
     if (inbox->count) {
         *message = inbox_take(inbox);

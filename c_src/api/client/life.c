@@ -48,7 +48,8 @@ static bool client_takes_node_news(hm_client *client, hm_term message) {
         return false;
     if (hm_is_atom(parts[1], client->peer_text)) {
         dispatch_note_room(client);
-        inbox_note_connection(client, is_up);
+        if (!is_up)
+            inbox_note_lost_peer(client);
     }
     return true;
 }
@@ -107,7 +108,8 @@ static hm_client *client_new(hm_node *node, const hm_node_name *peer) {
     hm_client *client = malloc(sizeof *client);
     if (!client)
         return NULL;
-    *client = (hm_client){.node = node, .peer = peer, .os_pid = getpid(), .creator = pthread_self(), .holders = 1, .retry.fire = dispatch_on_retry};
+    *client = (hm_client){.node = node, .peer = peer, .os_pid = getpid(), .creator = pthread_self(), .holders = 1,
+                          .retry.fire = dispatch_on_retry, .redial.fire = dispatch_on_redial};
     snprintf(client->peer_text, sizeof client->peer_text, "%s", hm_node_name_text(peer));
     pthread_mutex_init(&client->lock, NULL);
     pthread_cond_init(&client->is_unused, NULL);
@@ -171,7 +173,7 @@ int hm_client_close(hm_client *client) {
     while (atomic_load(&client->callers))
         client_wait(client, &client->is_unused, CLIENT_NEVER);
     pthread_mutex_unlock(&client->lock);
-    bool is_delivered = !client->own || own_node_close(client->own);
+    int error = client->own ? own_node_close(client->own) : HM_OK;
     client_release(client);
-    return is_delivered ? HM_OK : client_fail(HM_ETIMEOUT, "some messages were not delivered, because their node did not read them in time");
+    return error;
 }

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "api/client/private.h"
+#include "base/unshared.h"
 #include "node/peers.h"
 #include "node/thread.h"
 
@@ -24,6 +25,7 @@ struct own_node {
     struct mono drain_end;
     struct spin *spin;
     bool has_output, is_over;
+    bool has_lost; /* a connection had ended with unconfirmed messages before the close */
 };
 
 static _Thread_local const struct own_node *running_here;
@@ -58,15 +60,26 @@ void own_node_drain(struct own_node *own) {
     alarm_set_ms(own->node->alarms, &own->drain, 0);
 }
 
+/* Bytes in the kernel's buffer are not delivered yet. A peer that owes no confirmation may be frozen without delaying the close. */
+static void own_node_await_reader(void *arg, struct peer *peer) {
+    const struct own_node *own = arg;
+    struct channel *channel = peer_channel(peer);
+    if (channel && !channel_is_confirmed(channel))
+        channels_take_leave_by(&channel, 1, own->drain_end);
+}
+
 static void *own_node_run(void *arg) {
     struct own_node *own = arg;
     running_here = own;
+    unshared_set_thread(true);
     thread_claim(own->node);
     while (!own->is_over) {
         bool polls = spin_continues(own->spin, own->spin->node_deadline);
         if (event_base_loop(own->base, polls ? EVLOOP_ONCE | EVLOOP_NONBLOCK : EVLOOP_ONCE) < 0)
             break;
     }
+    own->has_lost = own->node->dist.counters.unconfirmed > 0;
+    peers_each(own->node, own_node_await_reader, own);
     hm_node_stop(own->node);
     return NULL;
 }
@@ -99,11 +112,15 @@ static void own_node_free(struct own_node *own) {
     free(own);
 }
 
-bool own_node_close(struct own_node *own) {
+int own_node_close(struct own_node *own) {
+    int error = HM_OK;
     pthread_join(own->thread, NULL);
-    bool is_delivered = !own->has_output;
+    if (own->has_lost)
+        error = client_fail(HM_ETIMEOUT, "some messages may be lost, because their connection ended before their node had read them");
+    else if (own->has_output || own->node->dist.counters.unconfirmed)
+        error = client_fail(HM_ETIMEOUT, "some messages were not delivered, because their node did not read them in time");
     own_node_free(own);
-    return is_delivered;
+    return error;
 }
 
 /* libevent exits the program if it cannot make the pipe of a new loop. */
@@ -130,11 +147,12 @@ static int own_node_prepare(struct own_node *own, struct hm_options options) {
     int error = hm_node_new(own->base, &options, &own->node, why, sizeof why);
     if (error)
         return client_fail(error, "%s", why);
+    own->node->dist.is_client = true;
     error = hm_node_start(own->node, NULL, NULL);
     return error ? client_fail(error, "cannot start the client's node: %s", hm_strerror(error)) : HM_OK;
 }
 
-static int own_node_open(const char *peer, const struct hm_options *options, hm_client **client) {
+int client_open(const char *peer, const struct hm_options *options, hm_client **client) {
     struct own_node *own = malloc(sizeof *own);
     if (!own)
         return client_fail(HM_ENOMEM, "%s", hm_strerror(HM_ENOMEM));
@@ -156,22 +174,6 @@ static int own_node_open(const char *peer, const struct hm_options *options, hm_
     }
     if (error)
         own_node_free(own);
-    return error;
-}
-
-int client_open(const char *peer, const struct hm_options *options, hm_client **result) {
-    const struct question connect = {.kind = REQUEST_CONNECT, .timeout_ms = -1}; /* setup_ms limits it */
-    hm_client *client = NULL;
-    int error = own_node_open(peer, options, &client);
-    if (!error)
-        error = caller_enter(client);
-    if (!error) {
-        error = client_ask(client, &connect, NULL, NULL);
-        caller_leave(client);
-    }
-    if (error)
-        hm_client_close(client);
-    *result = error ? NULL : client;
     return error;
 }
 

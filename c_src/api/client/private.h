@@ -11,7 +11,7 @@
 
 #define CLIENT_NEVER ((struct mono){INT64_MAX})
 
-enum request_kind { REQUEST_CONNECT, REQUEST_REGISTER, REQUEST_RPC, REQUEST_CALL, REQUEST_CAST, REQUEST_SEND };
+enum request_kind { REQUEST_CONNECT, REQUEST_REGISTER, REQUEST_RPC, REQUEST_CALL, REQUEST_CAST, REQUEST_SEND, REQUEST_MONITOR, REQUEST_DEMONITOR };
 
 /* The node's thread and a caller that gives up race to change UNSENT, so the caller knows whether its request has left. */
 enum request_fate { REQUEST_UNSENT, REQUEST_SENT, REQUEST_WITHDRAWN };
@@ -49,6 +49,8 @@ struct request {
     hm_client *client; /* NULL when the request is finished */
     hm_pid global_pid;
     const hm_node_name *destination;
+    bool is_paused; /* it waits for the client's next attempt to connect */
+    uint64_t marks; /* of the connection, when the request was sent */
     unsigned char bytes[];
 };
 
@@ -65,7 +67,6 @@ struct inbox {
     struct letter *newest;
     size_t count, bytes, max_count, max_bytes;
     struct gap gap; /* before the first letter */
-    bool was_read;
     pthread_cond_t changed;
 };
 
@@ -87,6 +88,7 @@ struct hm_client {
     _Atomic unsigned holders; /* the user and the process */
     _Atomic unsigned callers; /* threads inside a function */
     _Atomic bool has_room;    /* the peer is connected and not busy */
+    _Atomic bool shares_name; /* the peer has had another connection under the node's name */
     _Atomic unsigned wakers;  /* threads that are about to use `wake` outside the lock */
     struct platform_wake wake;
     struct spin spin;
@@ -103,6 +105,7 @@ struct hm_client {
     hm_process *process;
     struct request_list active;
     struct alarm retry;
+    struct alarm redial; /* set during the pause after a failed attempt to connect */
     bool monitors_rex;
 };
 
@@ -136,12 +139,15 @@ void spin_note_answer(struct spin *spin, struct mono asked, bool is_near, bool i
 
 /* Explains a failed request, and returns the error. It reads the request's outcome only if is_done. */
 int client_explain(const hm_client *client, const struct request *request, int error, bool is_done);
+/* Adds to this thread's explanation if a clash of names may have cost the connection. Returns the error. */
+int client_explain_clash(const hm_client *client, int error);
 
 /* ---- dispatch.c: the node's thread ---- */
 
 /* Starts the queued requests. Returns false if the client is closed. */
 bool dispatch_queue(hm_client *client);
 void dispatch_on_retry(struct alarm *alarm);
+void dispatch_on_redial(struct alarm *alarm);
 void dispatch_note_room(hm_client *client);
 /* Forgets the active requests of a closed client. */
 void dispatch_end(hm_client *client);
@@ -159,14 +165,16 @@ struct hm_rpc_result rex_read_reply(int error, hm_term reply);
 void inbox_init(struct inbox *inbox, size_t max_count, size_t max_bytes);
 void inbox_fini(struct inbox *inbox);
 void inbox_put(hm_client *client, hm_term message);
-void inbox_note_connection(hm_client *client, bool is_up);
+void inbox_note_lost_peer(hm_client *client);
+/* Removes the 'DOWN' message with this reference. */
+void inbox_flush_down(hm_client *client, hm_term ref);
 
 /* ---- own_node.c ---- */
 
 bool own_node_is_this_thread(const struct own_node *own);
-/* Waits until the node of a closed client has stopped, and frees it. Returns false if output was left over. */
-bool own_node_close(struct own_node *own);
-/* On the node's thread: the client is closed, so the node stops when its output is written. */
+/* Waits until the node of a closed client has stopped, and frees it. Fails if a peer may not have read a message. */
+int own_node_close(struct own_node *own);
+/* On the node's thread: the client is closed, so the node stops when its messages are read. */
 void own_node_drain(struct own_node *own);
 
 #endif

@@ -4,8 +4,10 @@
 #include <stdlib.h>
 
 #include "api/client/private.h"
+#include "etf/print.h"
 
 enum { TEXT_BYTES = 1024, SUBJECT_BYTES = 400, TERM_BYTES = 500 };
+enum { TERM_LEVELS = 24 }; /* printing recurses on the caller's stack, which may be small */
 
 static _Thread_local char last_failure[TEXT_BYTES];
 
@@ -23,7 +25,7 @@ int client_fail(int error, const char *format, ...) {
 
 static void why_print(hm_term term, char *text, size_t capacity) {
     char *printed = NULL;
-    bool is_printed = term.size && hm_term_print(term, HM_SYNTAX_ERLANG, capacity - sizeof "...", &printed) == HM_OK;
+    bool is_printed = term.size && print_levels(term, HM_SYNTAX_ERLANG, capacity - sizeof "...", TERM_LEVELS, &printed) == HM_OK;
     snprintf(text, capacity, "%s", is_printed ? printed : "?");
     free(printed);
 }
@@ -36,6 +38,8 @@ static void why_name_subject(const hm_client *client, const struct request *requ
         snprintf(subject, SUBJECT_BYTES, "%.255s", client->peer_text);
     else if (question->kind == REQUEST_REGISTER)
         snprintf(subject, SUBJECT_BYTES, "cannot register the client as %s", address);
+    else if (question->kind == REQUEST_DEMONITOR)
+        snprintf(subject, SUBJECT_BYTES, "cannot remove the monitor");
     else if (question->kind == REQUEST_RPC)
         snprintf(subject, SUBJECT_BYTES, "%.100s:%.100s/%ld on %.150s", question->module, question->function, request->arity, client->peer_text);
     else if (hm_term_type(question->to) == HM_TYPE_ATOM)
@@ -77,11 +81,19 @@ static int why_explain_exit(const struct request *request, const char *subject) 
     return client_fail(HM_EEXIT, "%s %s: %s%s", subject, verbs[request->exception.kind], reason, hint);
 }
 
+int client_explain_clash(const hm_client *client, int error) {
+    size_t used = strlen(last_failure);
+    if (atomic_load(&client->shares_name))
+        snprintf(last_failure + used, sizeof last_failure - used,
+                 "; the peer had another connection under this client's name: two clients with one name disconnect each other");
+    return error;
+}
+
 int client_explain(const hm_client *client, const struct request *request, int error, bool is_done) {
     char subject[SUBJECT_BYTES];
     long long timeout_ms = request->question.timeout_ms;
     if (is_done && request->detail)
-        return client_fail(error, "%s", request->detail);
+        return client_explain_clash(client, client_fail(error, "%s", request->detail));
     why_name_subject(client, request, subject);
     switch (error) {
     case HM_ETIMEOUT:
@@ -91,7 +103,7 @@ int client_explain(const hm_client *client, const struct request *request, int e
     case HM_ENOPROC:
         return why_explain_noproc(request, subject);
     case HM_ENOCONNECTION:
-        return client_fail(error, "the connection was lost before %s answered", subject);
+        return client_explain_clash(client, client_fail(error, "the connection was lost before %s answered", subject));
     case HM_EEXIT:
         return why_explain_exit(request, subject);
     default:

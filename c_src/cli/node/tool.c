@@ -183,13 +183,9 @@ unsigned tool_own_number(const char *command) {
 /* host: where the target is, for a long name. Several machines may say that they are there, so the name has
  * ours in it. Libraries that spread work over all connected nodes pass over names that begin with "remsh". */
 static void own_name(char *name, size_t capacity, const char *command, unsigned number, const char *host) {
-    char here[256];
-    if (!host)
-        snprintf(name, capacity, "remsh-hermod-%s-%u", command, number);
-    else if (short_host(here, sizeof here))
-        snprintf(name, capacity, "remsh-hermod-%s-%u@%s", command, number, host);
-    else
-        snprintf(name, capacity, "remsh-hermod-%s-%u-%s@%s", command, number, here, host);
+    char here[HOST_SUFFIX_BYTES];
+    host_suffix(host != NULL, here);
+    snprintf(name, capacity, "remsh-hermod-%s-%u%s%s%s", command, number, here, host ? "@" : "", host ? host : "");
 }
 
 /* In a container, a pod or a service's shell, the variables that name the node are around the tool that asks it, too. */

@@ -71,6 +71,7 @@ static void on_reap(struct turn_task *task) {
 
 static void count_end(const struct channel *channel, enum down_reason reason) {
     struct dist_counters *counters = &channel->dist->counters;
+    counters->unconfirmed += !channel_is_confirmed(channel);
     if (channel->state == CHANNEL_UP)
         counters->lost[reason]++;
     else
@@ -115,11 +116,11 @@ static void shut(struct channel *channel, enum down_reason reason) {
 /* What the socket takes at once, for a refusal or the last words of an orderly stop. */
 static void write_last(struct channel *channel) {
     size_t written;
-    if (!channel->transport.ops || !output_pending(&channel->output))
+    if (!channel->transport.ops)
         return;
-    if (output_write(&channel->output, &channel->transport, SIZE_MAX, &written) == OUTPUT_BLOCKED && channel->is_leaving)
-        log_warn(channel->dist->log, "peer.unsent", "node=%s this node stops, and drops %zu bytes: the peer has not read them in time",
-                 hm_node_name_text(channel->peer), output_pending(&channel->output));
+    enum output_result result = output_pending(&channel->output) ? output_write(&channel->output, &channel->transport, SIZE_MAX, &written) : OUTPUT_EMPTY;
+    if (channel->is_leaving && result != OUTPUT_FAILED)
+        channel_warn_of_unread(channel);
 }
 
 void channel_down(struct channel *channel, enum down_reason reason, const char *detail) {

@@ -108,6 +108,7 @@ struct dist_counters {
     uint64_t failed[DOWN_REASONS];    /* dialled, and did not */
     uint64_t lost[DOWN_REASONS];      /* were up */
     uint64_t half_open, pauses;       /* connections over max_half_open; times that no file descriptor was left for one */
+    uint64_t unconfirmed;             /* ended, and the peer may not have read a marked message */
     uint64_t over_frame, over_message, over_fragments, over_depth, over_output; /* the limits of struct dist */
 };
 
@@ -146,6 +147,7 @@ struct dist {
     struct keep keep;             /* of malloc's memory */
     uint32_t linger_us;           /* after it answered, it waits so long for the next message without sleeping; 0: not at all */
 
+    bool is_client;               /* of hm_client_open: no epmd keeps others from taking its name */
     bool is_worker;               /* the only peer is the VM of an application (channel_worker.c) */
     bool has_met_vm;              /* of a worker: every further peer has to be a call socket */
     struct call_socket *calls;    /* of a worker, while its VM is connected */
@@ -159,6 +161,8 @@ struct dist {
     LIST_HEAD(, channel) strangers; /* the half-open ones: until they have a name, nobody else knows them */
     uint64_t dynamic_seed; /* of names made up for NAME_ME */
     uint32_t next_dynamic;
+    const hm_node_name *name_user; /* a peer that had another connection under our name when we dialled it, or NULL */
+    struct mono name_used_at;
     struct dist_counters counters;
 };
 
@@ -184,6 +188,15 @@ enum { CHANNEL_LEAVE_MS = 500 };
 void channels_take_leave(struct channel *const channels[], size_t count);
 /* The same with a deadline. After either, channel_close warns of output that the peer has left unread. */
 void channels_take_leave_by(struct channel *const channels[], size_t count, struct mono end);
+
+/*
+ * For a sender who has to know that its messages were read. It marks each one after channel_send. The answer to a later request confirms the marks that
+ * the channel had at that request. So does a peer that closes after reading everything. channels_take_leave waits for any peer with unconfirmed marks.
+ */
+void channel_mark(struct channel *channel);
+uint64_t channel_marks(const struct channel *channel);
+void channel_confirm(struct channel *channel, uint64_t marks);
+bool channel_is_confirmed(const struct channel *channel);
 
 /* The peer's name: NULL for an accepted channel that has not told it yet. */
 const hm_node_name *channel_peer(const struct channel *channel);

@@ -202,6 +202,8 @@ static __attribute__((cold)) void on_end(struct channel *channel, ssize_t result
     }
     if (result < 0)
         snprintf(detail, sizeof detail, "%s", problem ? problem : strerror(errno));
+    else
+        channel_note_peers_close(channel);
     channel_down(channel, problem ? DOWN_TLS : DOWN_CLOSED, detail);
 }
 

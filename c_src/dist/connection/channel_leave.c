@@ -3,7 +3,8 @@
  * monitors report noconnection instead of shutdown, and our last messages are lost. So we shut down only our direction, and discard input until
  * the BEAM closes, which it does after reading everything.
  *
- * We wait only for BEAMs. Another node may run on this very thread, and a Hermod keeps reading after a failed write.
+ * We wait only for BEAMs, and for peers that have to confirm a marked message. Another node may run on this very thread, and a Hermod keeps reading
+ * after a failed write.
  */
 #include <errno.h>
 #include <poll.h>
@@ -14,15 +15,54 @@
 
 enum { WRITE_BYTES = 1024 * 1024 }; /* written to one peer before the others get their turn */
 
-static bool discard_input(int fd) {
+/* ---- what the peer has read ---- */
+
+void channel_mark(struct channel *channel) {
+    channel->marks++;
+}
+
+uint64_t channel_marks(const struct channel *channel) {
+    return channel->marks;
+}
+
+void channel_confirm(struct channel *channel, uint64_t marks) {
+    if (marks > channel->confirmed_marks)
+        channel->confirmed_marks = marks;
+}
+
+bool channel_is_confirmed(const struct channel *channel) {
+    return channel->confirmed_marks >= channel->marks;
+}
+
+/* A peer that closes with unread input resets the connection instead (RFC 2525, 2.17). So it has read what it has acknowledged. Our own FIN counts as a byte. */
+void channel_note_peers_close(struct channel *channel) {
+    if (!channel_is_confirmed(channel) && !output_pending(&channel->output) && platform_send_queue(channel->transport.fd).unacknowledged <= 1)
+        channel_confirm(channel, channel->marks);
+}
+
+/* The kernel drops what it has not sent yet, as soon as the peer writes to the closed socket. */
+void channel_warn_of_unread(const struct channel *channel) {
+    const char *peer = hm_node_name_text(channel->peer);
+    if (output_pending(&channel->output))
+        log_warn(channel->dist->log, "peer.unsent", "node=%s this node stops, and drops %zu bytes: the peer has not read them in time", peer,
+                 output_pending(&channel->output));
+    else if (channel->is_unread || platform_send_queue(channel->transport.fd).unsent > 1)
+        log_warn(channel->dist->log, "peer.unsent", "node=%s this node stops before the peer has read everything: the last messages may be lost", peer);
+}
+
+/* ---- leaving ---- */
+
+static bool discard_input(struct channel *channel) {
     char bytes[16 * 1024];
-    ssize_t n = recv(fd, bytes, sizeof bytes, MSG_DONTWAIT);
+    ssize_t n = recv(channel->transport.fd, bytes, sizeof bytes, MSG_DONTWAIT);
+    if (n == 0)
+        channel_note_peers_close(channel);
     return n > 0 || (n < 0 && (errno == EAGAIN || errno == EINTR));
 }
 
 /* Returns false when there is nothing more to wait for. */
 static bool leave_step(struct channel *channel, struct pollfd *watch) {
-    if ((watch->revents & ~POLLOUT) && !discard_input(watch->fd))
+    if ((watch->revents & ~POLLOUT) && !discard_input(channel))
         return false;
     if (!(watch->revents & POLLOUT))
         return true;
@@ -48,7 +88,7 @@ void channels_take_leave_by(struct channel *const channels[], size_t count, stru
     if (!watches)
         return;
     for (size_t i = 0; i < count; i++) {
-        bool is_awaited = channels[i]->beam && channels[i]->transport.ops->finish;
+        bool is_awaited = (channels[i]->beam || !channel_is_confirmed(channels[i])) && channels[i]->transport.ops->finish;
         watches[i] = (struct pollfd){.fd = is_awaited ? channels[i]->transport.fd : -1, .events = POLLIN | POLLOUT};
         left += is_awaited;
         channels[i]->is_leaving = !channels[i]->dist->is_worker;
@@ -64,5 +104,7 @@ void channels_take_leave_by(struct channel *const channels[], size_t count, stru
             }
         }
     }
+    for (size_t i = 0; i < count; i++)
+        channels[i]->is_unread = watches[i].fd >= 0;
     free(watches);
 }

@@ -95,6 +95,8 @@ struct channel {
     struct event coalesce_timer; /* of libevent: 1 ms, and often set anew */
     bool has_events;
     bool is_leaving; /* the node stops: output that channel_close cannot write is worth a warning */
+    bool is_unread;  /* the node stops, and has given up waiting for the peer to read */
+    uint64_t marks, confirmed_marks;
     struct call_socket *calls; /* of a worker, or NULL */
 
     struct input input;
@@ -138,6 +140,10 @@ void input_on_readable(evutil_socket_t fd, short what, void *arg);
 bool input_offer_processor(struct dist *dist); /* yields; false: the processors are too busy for polling */
 void input_shrink(struct channel *channel); /* at each tick */
 void input_fini(struct channel *channel);
+
+/* channel_leave.c */
+void channel_note_peers_close(struct channel *channel); /* a read has returned 0 */
+void channel_warn_of_unread(const struct channel *channel); /* after the last write */
 
 /* channel_message.c */
 /* The body of a frame. block: where it lies, or NULL. */

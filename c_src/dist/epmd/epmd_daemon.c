@@ -12,6 +12,8 @@
 
 #include <hermod/error.h>
 
+#include "base/platform.h"
+
 extern char **environ;
 
 enum { ARGUMENTS_MAX = 32 };
@@ -23,6 +25,20 @@ static int split(char *command, char *arguments[], int most) {
     for (char *word = strtok_r(command, " ", &rest); word && count < most; word = strtok_r(NULL, " ", &rest))
         arguments[count++] = word;
     return count;
+}
+
+#define SYSTEM_PATH "/usr/local/bin:/usr/bin:/bin"
+
+/* A privileged program must use neither its invoker's PATH nor the other variables. */
+static int spawn_privileged(pid_t *pid, const posix_spawn_file_actions_t *files, const posix_spawnattr_t *attributes, char *arguments[]) {
+    char path[] = "PATH=" SYSTEM_PATH, folders[] = SYSTEM_PATH, file[512], *rest = NULL;
+    char *environment[] = {path, NULL};
+    if (strchr(arguments[0], '/'))
+        return posix_spawn(pid, arguments[0], files, attributes, arguments, environment);
+    for (char *folder = strtok_r(folders, ":", &rest); folder; folder = strtok_r(NULL, ":", &rest))
+        if ((size_t)snprintf(file, sizeof file, "%s/%s", folder, arguments[0]) < sizeof file && access(file, X_OK) == 0)
+            return posix_spawn(pid, file, files, attributes, arguments, environment);
+    return ENOENT;
 }
 
 int epmd_daemon_start(const struct epmd_config *config, pid_t *pid) {
@@ -61,7 +77,8 @@ int epmd_daemon_start(const struct epmd_config *config, pid_t *pid) {
     if (!error)
         error = posix_spawn_file_actions_adddup2(&files, STDIN_FILENO, STDERR_FILENO);
     if (!error)
-        error = posix_spawnp(pid, arguments[0], &files, &attributes, arguments, environ);
+        error = platform_is_privileged() ? spawn_privileged(pid, &files, &attributes, arguments)
+                                         : posix_spawnp(pid, arguments[0], &files, &attributes, arguments, environ);
     posix_spawn_file_actions_destroy(&files);
     posix_spawnattr_destroy(&attributes);
     free(command);

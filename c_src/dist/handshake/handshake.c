@@ -317,6 +317,19 @@ void handshake_start(struct handshake *h, struct writer *out) {
     set_state(h, HS_STATUS);
 }
 
+/* Two nodes with one name replace each other's connection. Each finds the name free now and then, so the note stays for a while. */
+static void note_name_in_use(const struct handshake *h, bool is_in_use) {
+    enum { REMEMBERED_MS = 60000 };
+    struct dist *dist = h->dist;
+    if (is_in_use) {
+        dist->name_user = h->peer;
+        dist->name_used_at = mono_now();
+        log_info(dist->log, "hs.name_in_use", "node=%s has a connection under this node's name, which this one replaces", peer_text(h).text);
+    } else if (dist->name_user == h->peer && mono_ms_between(dist->name_used_at, mono_now()) > REMEMBERED_MS) {
+        dist->name_user = NULL;
+    }
+}
+
 static void on_status(struct handshake *h, struct bytes message, struct writer *out) {
     enum handshake_status status;
     struct bytes name;
@@ -329,11 +342,13 @@ static void on_status(struct handshake *h, struct bytes message, struct writer *
     switch (status) {
     case STATUS_OK:
     case STATUS_OK_SIMULTANEOUS:
+        note_name_in_use(h, false);
         set_state(h, HS_CHALLENGE);
         break;
     case STATUS_ALIVE:
         /* It has not noticed yet that the last connection is gone. This attempt is wanted, else it were
          * closed. */
+        note_name_in_use(h, true);
         write_status(out, STATUS_TRUE);
         set_state(h, HS_CHALLENGE);
         break;
@@ -447,8 +462,8 @@ void handshake_closed(struct handshake *h) {
         break;
     case HS_STATUS:
     case HS_CHALLENGE:
-        fail(h, DOWN_CLOSED, "hs.closed", "closed the connection in the handshake (%s): is it a node%s?", handshake_state_name(h->state),
-             h->dist->tls ? "" : ", or one that speaks TLS (tls-cert)");
+        fail(h, DOWN_CLOSED, "hs.closed", "closed the connection in the handshake (%s): is it a node%s?%s", handshake_state_name(h->state),
+             h->dist->tls ? "" : ", or one that speaks TLS (tls-cert)", h->dist->is_client ? " Is another client connecting under the same name?" : "");
         break;
     default:
         /* Port scanners and health checks come and go without a name. */

@@ -400,6 +400,7 @@ bool dns_is_name(const char *name) {
 struct hosts {
     dns_each *each;
     void *arg;
+    bool wants_name;
 };
 
 static void on_hosts(void *arg, int status, int timeouts, struct ares_addrinfo *list) {
@@ -408,7 +409,9 @@ static void on_hosts(void *arg, int status, int timeouts, struct ares_addrinfo *
     (void)timeouts;
     if (status != ARES_SUCCESS)
         return;
-    for (const struct ares_addrinfo_node *node = list->nodes; node; node = node->ai_next) {
+    if (hosts->wants_name && list->cnames && list->cnames->name)
+        hosts->each(hosts->arg, list->cnames->name);
+    for (const struct ares_addrinfo_node *node = list->nodes; node && !hosts->wants_name; node = node->ai_next) {
         union server address;
         memcpy(&address, node->ai_addr, node->ai_family == AF_INET6 ? sizeof address.in6 : sizeof address.in);
         if (inet_ntop(node->ai_family, node->ai_family == AF_INET6 ? (void *)&address.in6.sin6_addr : &address.in.sin_addr, text, sizeof text))
@@ -417,14 +420,21 @@ static void on_hosts(void *arg, int status, int timeouts, struct ares_addrinfo *
     ares_freeaddrinfo(list);
 }
 
-void dns_read_hosts(const char *name, dns_each *each, void *arg) {
+static void read_hosts(const char *name, struct hosts hosts) {
     char files[] = "f";
     struct ares_options options = {.lookups = files};
-    struct ares_addrinfo_hints hints = {.ai_family = AF_UNSPEC, .ai_flags = ARES_AI_NOSORT};
-    struct hosts hosts = {each, arg};
+    struct ares_addrinfo_hints hints = {.ai_family = AF_UNSPEC, .ai_flags = ARES_AI_NOSORT | (hosts.wants_name ? ARES_AI_CANONNAME : 0)};
     ares_channel channel;
     if (ares_init_options(&channel, &options, ARES_OPT_LOOKUPS) != ARES_SUCCESS)
         return;
     ares_getaddrinfo(channel, name, NULL, &hints, on_hosts, &hosts);
     ares_destroy(channel);
+}
+
+void dns_read_hosts(const char *name, dns_each *each, void *arg) {
+    read_hosts(name, (struct hosts){each, arg, false});
+}
+
+void dns_read_canonical_name(const char *alias, dns_each *found, void *arg) {
+    read_hosts(alias, (struct hosts){found, arg, true});
 }

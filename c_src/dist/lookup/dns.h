@@ -44,5 +44,7 @@ void dns_ask_cancel(struct dns_ask *ask); /* NULL is allowed */
 bool dns_is_name(const char *name);
 /* Looks up a name in /etc/hosts, synchronously. */
 void dns_read_hosts(const char *name, dns_each *each, void *arg);
+/* Passes the first name of the alias's line in /etc/hosts to `found`, if there is such a line. */
+void dns_read_canonical_name(const char *alias, dns_each *found, void *arg);
 
 #endif

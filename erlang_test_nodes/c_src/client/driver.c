@@ -32,6 +32,8 @@ static int run_open(hm_term peer, hm_term map) {
     options.cookie = hm_map_get_atom(map, "cookie", &value) ? text_of(value, cookie) : NULL;
     options.max_mailbox = number_option(map, "max_mailbox");
     options.max_message = number_option(map, "max_message");
+    if (hm_map_get_atom(map, "lazy", &value))
+        return hm_client_open_lazy(text_of(peer, peer_text), &options, &client);
     return hm_client_open(text_of(peer, peer_text), hm_map_size(map) ? &options : NULL, &client);
 }
 
@@ -59,10 +61,22 @@ static int run_flood(const char *name, int64_t count, hm_term payload, hm_build 
     return error;
 }
 
+/* Passes unchecked bytes where a term belongs. */
+static int run_raw(hm_term place, hm_term bytes) {
+    unsigned char room[HM_ATOM_ROOM];
+    hm_term echo = hm_atom_in(room, "echo");
+    if (hm_is_atom(place, "pattern"))
+        return hm_client_send(client, "echo", "#{a => ~t, b => 1}", bytes);
+    if (hm_is_atom(place, "arguments"))
+        return hm_client_rpc_term(client, -1, NULL, "erlang", "abs", bytes, NULL);
+    return hm_is_atom(place, "address") ? hm_client_send_term(client, bytes, echo) : hm_client_send_term(client, echo, bytes);
+}
+
 /* The result goes either into *answer or into out. */
 static int run_command(hm_term command, hm_term *answer, hm_build *out) {
     char name[HM_ATOM_BYTES], function_name[HM_ATOM_BYTES];
     hm_term to, function, body;
+    struct hm_text bytes;
     int64_t number;
     if (hm_match(command, "{open, ~t, ~t}", &to, &body))
         return run_open(to, body);
@@ -84,6 +98,12 @@ static int run_command(hm_term command, hm_term *answer, hm_build *out) {
         return run_flood(text_of(to, name), number, body, out);
     if (hm_match(command, "{take, ~i}", &number))
         return hm_client_receive(client, number, answer);
+    if (hm_match(command, "{monitor, ~t}", &to))
+        return hm_term_type(to) == HM_TYPE_ATOM ? hm_client_monitor(client, text_of(to, name), answer) : hm_client_monitor_term(client, to, answer);
+    if (hm_match(command, "{demonitor, ~t}", &body))
+        return hm_client_demonitor(client, body);
+    if (hm_match(command, "{raw, ~t, ~b}", &function, &bytes))
+        return run_raw(function, (hm_term){(const unsigned char *)bytes.at, bytes.size});
     if (hm_match(command, "{register, ~t}", &to))
         return hm_client_register(client, text_of(to, name));
     if (hm_is_atom(command, "close"))
