@@ -1,0 +1,219 @@
+root? = System.cmd("id", ["-u"]) == {"0\n", 0}
+ExUnit.start(assert_receive_timeout: 60_000, exclude: if(root?, do: [], else: [:root]))
+
+defmodule HostsTest do
+  use ExUnit.Case
+
+  @app "app@127.0.0.1"
+  @moduletag :tmp_dir
+
+  describe "a plug-in" do
+    for plugin <- ["./plugin.so", "./plugin-with-archive.so"] do
+      test "#{plugin} can be unloaded during a look-up" do
+        assert run("loader", [unquote(plugin)]) == []
+      end
+    end
+
+    test "has TLS in a host with its own OpenSSL", %{tmp_dir: folder} do
+      [pem, ca, settings] = for file <- ~w(node.pem ca.pem dist.conf), do: ~c"#{folder}/#{file}"
+      authority = :certificates.authority(~c"#{folder}", ~c"ca")
+      :ok = :certificates.issue(authority, pem, [{127, 0, 0, 1}])
+      :ok = :certificates.optfile(settings, pem, ca, [])
+      start_peer(~c"secure", :certificates.erl_args(settings))
+      env = [{"HERMOD_TLS_CERT", "#{pem}"}, {"HERMOD_TLS_CA", "#{ca}"}]
+
+      for host <- ["host", "host-with-openssl"] do
+        assert run(host, ~w(secure@127.0.0.1 cookie=secret open call close), env) ==
+                 ["open ok", "call ok", "close ok"]
+      end
+    end
+  end
+
+  test "a static program calls" do
+    assert run("host-static", ~w(#{@app} cookie=secret open call close)) == ["open ok", "call ok", "close ok"]
+  end
+
+  test "deep terms fit a small stack" do
+    assert ["open ok", "deep " <> reason, "deep " <> too_deep, "call ok"] =
+             run("host", ~w(#{@app} cookie=secret open deep=800 deep=100000 call))
+
+    assert reason =~ "raised an error: [[[["
+    assert too_deep =~ "too deep"
+  end
+
+  describe "a forked child" do
+    test "has none of the client's sockets, and can open its own client" do
+      assert [_, "call ok", parent, child, "call " <> refusal, "open ok", "call ok", "close ok", "parent ok"] =
+               run(
+                 "host",
+                 ~w(#{@app} cookie=secret open call descriptors fork descriptors call open call close)
+               )
+
+      for kind <- ~w(socket eventfd timerfd), do: assert(parent =~ kind and not (child =~ kind))
+      assert refusal =~ "before fork"
+    end
+
+    test "does not keep its dead parent connected" do
+      host = start("host", ~w(#{@app} cookie=secret open call name wait fork_and_exit wait))
+      assert ["open ok", "call ok", "name " <> name] = lines(host, 3)
+      node = String.to_atom(name)
+      Node.monitor(node, true)
+      Port.command(host, "x")
+      assert_receive {:nodedown, ^node}, 30_000
+    end
+  end
+
+  @tag :root
+  test "a server starts before its application, forks, and changes its root", %{tmp_dir: folder} do
+    write_cookie(folder)
+    File.mkdir!("#{folder}/empty")
+
+    steps =
+      ~w(late@127.0.0.1 fork_and_exit open_lazy) ++ ["confine=#{folder}/empty" | ~w(call wait call close)]
+
+    host = start("host", steps, [{"HOME", folder}])
+    assert ["open_lazy ok", "confine ok", "call no connection to late@" <> _] = lines(host, 3)
+    start_peer(~c"late", [])
+    Port.command(host, "x")
+    assert lines(host, 2) == ["call ok", "close ok"]
+  end
+
+  @tag :root
+  test "different full host names give different names", %{tmp_dir: folder} do
+    hosts = [
+      {"mx.eu.test", ""},
+      {"mx.us.test", ""},
+      {"mx_eu.test", ""},
+      {"mx", "mx.asia.test mx"},
+      {"mx", ""}
+    ]
+
+    script = ~S(echo "$0" >/proc/sys/kernel/hostname && mount --bind "$1" /etc/hosts && shift && exec "$@")
+
+    for peer <- [@app, "app@localhost"] do
+      names =
+        for {host, line} <- hosts do
+          File.write!("#{folder}/hosts", "127.0.1.1 other\n127.0.1.2 #{line}\n")
+          command = [host, "#{folder}/hosts", "./host", peer | ~w(cookie=secret open_lazy name)]
+
+          assert {"open_lazy ok\nname " <> name, 0} =
+                   System.cmd("unshare", ~w(-u -m -n sh -c) ++ [script | command])
+
+          name
+        end
+
+      assert names == Enum.uniq(names)
+      assert Enum.at(names, 0) =~ ~r/^remsh-hermod-client-1-(mx_eu_test@127.0.0.1|eu_test@mx)$/
+    end
+  end
+
+  for {kind, mode} <- [{"set-user-ID", 0o4755}, {"set-group-ID", 0o2755}] do
+    describe "a #{kind} program" do
+      @describetag :root
+      setup do: privileged_copies(unquote(mode))
+
+      test "takes no cookie from its invoker", %{folder: folder} do
+        write_cookie(folder)
+
+        for env <- [[{"HERMOD_COOKIE", "secret"}], [{"HOME", folder}]] do
+          assert ["open no cookie: " <> why] =
+                   run_as_nobody("#{folder}/host", [@app, epmd_option(), "open"], env)
+
+          assert why =~ "put it into the options"
+
+          assert {why, 1} =
+                   System.cmd("setpriv", as_nobody("#{folder}/server", []), env: env, stderr_to_stdout: true)
+
+          assert why =~ "put it into the options"
+        end
+      end
+
+      test "uses its options, and logs the variables that it ignores", %{folder: folder} do
+        env = [{"HERMOD_DIAL_PORT", "1"}, {"HERMOD_TLS_CERT", "/none"}, {"HERMOD_FAMILY", "junk"}]
+        steps = [@app, epmd_option() | ~w(cookie=secret log open call)]
+        assert ["log node.privileged " <> ignored | rest] = run_as_nobody("#{folder}/host", steps, env)
+        for {name, _} <- env, do: assert(ignored =~ "$#{name}")
+        assert Enum.reject(rest, &String.starts_with?(&1, "log ")) == ["open ok", "call ok"]
+      end
+
+      test "starts epmd without its invoker's PATH and variables", %{folder: folder} do
+        File.write!("#{folder}/epmd", "#!/bin/sh\nexit 1\n")
+        File.chmod!("#{folder}/epmd", 0o755)
+        port = "#{String.to_integer(System.fetch_env!("ERL_EPMD_PORT")) + 1}"
+
+        arguments =
+          ~w(--with-parent --cookie secret --epmd-port #{port} --epmd-address 127.0.0.1 gate@127.0.0.1)
+
+        env = [{"PATH", folder}, {"HERMOD_NO_EPMD", "true"}]
+        server = start(System.find_executable("setpriv"), as_nobody("#{folder}/server", arguments), env)
+        output = Stream.repeatedly(fn -> hd(lines(server, 1)) end)
+        assert Enum.find(output, &(&1 =~ "node.privileged")) =~ ~r/\$PATH .*\$HERMOD_NO_EPMD/
+        assert Enum.find(output, &(&1 =~ ~r/is ready|cannot start/)) == "gate@127.0.0.1 is ready"
+
+        {listener, 0} = System.cmd("ss", ["-Hltnp", "sport = :#{port}"])
+        [_, epmd] = Regex.run(~r/pid=(\d+)/, listener)
+        on_exit(fn -> System.cmd("kill", [epmd]) end)
+        assert File.read!("/proc/#{epmd}/environ") == "PATH=/usr/local/bin:/usr/bin:/bin\0"
+      end
+    end
+  end
+
+  @tag :root
+  test "file capabilities alone change nothing" do
+    %{folder: folder} = privileged_copies(0o755)
+    {_, 0} = System.cmd("setcap", ["cap_net_bind_service=ep", "#{folder}/host"])
+    assert run_as_nobody("#{folder}/host", [@app, "open"], [{"HERMOD_COOKIE", "secret"}]) == ["open ok"]
+  end
+
+  # Only root and the test's user can enter the folder. The programs are static, so they need nothing else of the tree.
+  defp privileged_copies(mode) do
+    {folder, 0} = System.cmd("mktemp", ["-d", "/var/tmp/hermod-hosts.XXXXXX"])
+    folder = String.trim(folder)
+    on_exit(fn -> File.rm_rf!(folder) end)
+
+    for program <- ["host", "server"] do
+      File.cp!("#{program}-static", "#{folder}/#{program}")
+      {_, 0} = System.cmd("chmod", [Integer.to_string(mode, 8), "#{folder}/#{program}"])
+    end
+
+    File.chgrp!(folder, 65_534)
+    File.chmod!(folder, 0o750)
+    %{folder: folder}
+  end
+
+  defp as_nobody(program, arguments),
+    do: ~w(--reuid 65534 --regid 65534 --clear-groups) ++ [program | arguments]
+
+  defp run_as_nobody(program, arguments, env),
+    do: run(System.find_executable("setpriv"), as_nobody(program, arguments), env)
+
+  defp epmd_option, do: "epmd_port=#{System.fetch_env!("ERL_EPMD_PORT")}"
+
+  defp write_cookie(home) do
+    File.write!("#{home}/.erlang.cookie", "secret")
+    File.chmod!("#{home}/.erlang.cookie", 0o400)
+  end
+
+  defp start_peer(name, arguments) do
+    options = %{name: name, host: ~c"127.0.0.1", longnames: true, connection: :standard_io, wait_boot: 60_000}
+    {:ok, _, _} = :peer.start_link(Map.put(options, :args, [~c"-setcookie", ~c"secret" | arguments]))
+  end
+
+  defp run(program, arguments, env \\ []) do
+    assert {output, 0} = System.cmd(Path.expand(program), arguments, env: env, stderr_to_stdout: true)
+    String.split(output, "\n", trim: true)
+  end
+
+  defp start(program, arguments, env \\ []) do
+    env = for {name, value} <- env, do: {~c"#{name}", ~c"#{value}"}
+    options = [:binary, :stderr_to_stdout, line: 2000, args: arguments, env: env]
+    Port.open({:spawn_executable, Path.expand(program)}, options)
+  end
+
+  defp lines(port, count) do
+    for _ <- 1..count do
+      assert_receive {^port, {:data, {:eol, line}}}
+      line
+    end
+  end
+end
