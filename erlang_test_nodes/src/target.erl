@@ -381,7 +381,7 @@ command(beam, Opts) ->
         #{long := true, host := H} -> ["-name", Name ++ "@" ++ H];
         #{host := H} -> ["-sname", Name ++ "@" ++ H];
         #{dynamic := true} -> ["-sname", "undefined"];
-        _ -> ["-sname", Name]
+        _ -> ["-sname", Name ++ "@" ++ host()] % or /etc/hosts could make it localhost
     end,
     Paths = lists:append([["-pa", P] || P <- string:tokens(os:getenv("TEST_PATHS", ""), ":")]),
     Args = NameArgs
