@@ -34,7 +34,8 @@ bool channel_is_confirmed(const struct channel *channel) {
     return channel->confirmed_marks >= channel->marks;
 }
 
-/* A peer that closes with unread input resets the connection instead (RFC 2525, 2.17). So it has read what it has acknowledged. Our own FIN counts as a byte. */
+/* A peer that closes with unread input resets the connection instead (RFC 2525, 2.17). So it has
+ * read what it has acknowledged. Our own FIN counts as a byte. */
 void channel_note_peers_close(struct channel *channel) {
     if (!channel_is_confirmed(channel) && !output_pending(&channel->output) && platform_send_queue(channel->transport.fd).unacknowledged <= 1)
         channel_confirm(channel, channel->marks);
