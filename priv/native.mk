@@ -84,7 +84,7 @@ hermod-module: $(NATIVE) $(HERMOD_WORK)/module
 	@if LC_ALL=C grep -q 'hermod1 ' $(NATIVE) || $(IS_GENERATED); then \
 		ebin=$(call quote,$(HERMOD)/ebin); \
 		[ -f "$$ebin/hermod_erlang_module.beam" ] || { ebin=$(HERMOD_WORK); erlc -o $(HERMOD_WORK) $(call quote,$(HERMOD))/src/build/*.erl \
-			$(foreach module,signature parameters,$(call quote,$(HERMOD))/src/native/base/hermod_$(module).erl); } && \
+			$(foreach module,signature parameters,$(call quote,$(HERMOD))/src/native/base/signatures/hermod_$(module).erl); } && \
 		erl -noinput -boot no_dot_erlang -pa "$$ebin" -run hermod_erlang_module main $(NATIVE) $(HERMOD_APP) $(GENERATED); \
 	fi
 endif

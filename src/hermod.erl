@@ -135,7 +135,7 @@ child_spec(Options) ->
         true -> hermod_member:child_spec(Options);
         {ok, Read = #{name := Name, shutdown := ShutdownMs}} ->
             %% The workers get that long to stop. The extra time is for killing those that don't.
-            StopMs = hermod_cluster_member:drain_ms(Read) + ShutdownMs + 2000,
+            StopMs = hermod_cluster_group:drain_ms(Read) + ShutdownMs + 2000,
             #{id => Name, start => {?MODULE, start_link, [Options]}, type => worker, shutdown => StopMs};
         {error, Problem} ->
             refuse(Options, Problem)
@@ -153,7 +153,7 @@ start_link(Options) ->
             end,
             Program = hermod_system:program(),
             case [File || File <- [Program | Files], map_get(size, Read) > 0, not filelib:is_regular(File)] of
-                [] -> hermod_pool:start_link(hermod_cluster_member:add_to(Read#{load := [filename:absname(File) || File <- Files]}));
+                [] -> hermod_pool:start_link(hermod_cluster_group:add_to(Read#{load := [filename:absname(File) || File <- Files]}));
                 [Program | _] -> hermod_system:check_program();
                 [Missing | _] -> {error, {no_native_code, Missing, "was it compiled? mix.exs needs compilers: [:hermod] ++ Mix.compilers()"}}
             end;
@@ -249,13 +249,16 @@ close(Handle) ->
 %% the object before it runs any later call.
 -spec close(handle(), timeout() | default) -> ok | {error, reason()}.
 close(Handle, Timeout) when ?IS_TIMEOUT(Timeout) ->
-    Name = case hermod_handles:child_of(Handle) of
-        {ok, Found} -> Found;
+    case hermod_handles:child_of(Handle) of
+        {ok, Name} -> close(Name, Handle, Timeout);
+        stopped -> ok;
         error ->
             Cause = "not a handle" ++ hermod_failure:other_node(Handle),
             erlang:error(badarg, [Handle, Timeout], [{error_info, #{cause => #{1 => Cause}}}])
-    end,
-    Result = case {hermod_cluster:close(Name, Handle, Timeout), hermod_children:find(Name)} of
+    end.
+
+close(Name, Handle, Timeout) ->
+    Result = case {hermod_cluster:close(Handle, Timeout), hermod_children:find(Name)} of
         {local, undefined} -> {error, not_started};
         {local, Child} -> hermod_call:run_uncancelled(Child#{module := hermod_typed}, close, [Handle], timeout(Timeout, Child));
         {Remote, _} -> Remote

@@ -123,7 +123,7 @@ ready(Name) ->
 setup(_, #{options := #{setup := Setup}}, #{own_setup := true}) ->
     {Setup, []};
 setup(#{setup := Setup, replay := Replay}, #{pool := Pool}, _) ->
-    Recorded = hermod_history:calls(hermod_children:recorded(Pool)),
+    Recorded = hermod_children:recorded(Pool),
     restore({Setup, without_prefix(Recorded, Replay)}, "the saved set-up has ~s" ?OWN_SETUP).
 
 %% The worker gets this VM's recorded calls anyway, such as those of on_load.

@@ -22,11 +22,15 @@ void thread_on_wake(struct hm_node *node) {
                   function);
 }
 
+bool thread_probe_pause(int *waited_ms) {
+    nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+    return ++*waited_ms <= PROBE_MS;
+}
+
 static bool loop_answers(struct hm_node *node) {
     unsigned wakes = atomic_load(&node->thread.wakes);
     post_wake(node);
-    for (int waited_ms = 0; waited_ms < PROBE_MS; waited_ms++) {
-        nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+    for (int waited_ms = 0; thread_probe_pause(&waited_ms);) {
         if (atomic_load(&node->thread.wakes) != wakes || atomic_load(&node->thread.is_in_handler))
             return true;
     }

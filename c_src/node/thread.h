@@ -31,6 +31,9 @@ static inline void thread_leave_handlers(struct hm_node *node) {
 /* The loop calls this after each post_wake. It logs the latest refusal, because only the node's thread may write the log. */
 void thread_on_wake(struct hm_node *node);
 
+/* Waits a moment for a loop that was woken. Returns false when the loop has been silent for so long that it counts as not running. */
+bool thread_probe_pause(int *waited_ms);
+
 /* The slow path of thread_is_wrong. */
 __attribute__((cold)) bool thread_refuses(struct hm_node *node, const char *function);
 

@@ -45,9 +45,9 @@ pool() -> hermod_children:where(stateful:name()).
 %% Records a call as if it had returned in the current worker, and then the setting 3.
 record(Call) ->
     {running, Pool} = sys:get_state(pool()),
-    Workers = hermod_pool_router:workers(Pool),
-    [Id] = hermod_pool_workers:with_status(serving, Workers),
-    Ran = {hermod_pool_workers:pid(Id, Workers), erlang:unique_integer([positive, monotonic])},
+    Roster = hermod_pool_workers:roster(hermod_pool_router:workers(Pool)),
+    [Id] = hermod_roster:with_status([serving], Roster),
+    Ran = {hermod_roster:pid(Id, Roster), erlang:unique_integer([positive, monotonic])},
     ok = gen_server:call(pool(), {hermod_replay, {record, Call, Ran}}),
     set([3]).
 

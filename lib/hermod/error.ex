@@ -68,7 +68,7 @@ defmodule Hermod.Error do
 
   defp cluster_pools(name) do
     case :hermod_children.find(name) do
-      %{cluster: true, options: options} -> :hermod_cluster_member.pools(options)
+      %{cluster: true, options: options} -> :hermod_cluster_group.pools(options)
       _ -> nil
     end
   end

@@ -1,7 +1,7 @@
 %% @private
 %% Calls, streams and handles of a child with `cluster: true', or of a named child on another node.
 -module(hermod_cluster).
--export([call/4, stream/4, close/3]).
+-export([call/4, stream/4, close/2]).
 
 -type child() :: hermod_children:child() | hermod_cluster_client:description().
 -type outcome() :: {hermod_result:result(), StartedAt :: integer() | undefined}.
@@ -100,10 +100,9 @@ prepare_stream(Route, Child, Timeout) ->
     end.
 
 %% Like hermod_call:run_uncancelled/4. Returns `local' unless another node has the object.
--spec close(hermod:name(), hermod:handle(), timeout() | default) ->
-          hermod_result:result() | later | local.
-close(Name, Handle, Given) ->
-    [Worker] = hermod_cluster_route:owners(Handle, #{number => hermod_handles:child_number(Name)}),
+-spec close(hermod:handle(), timeout() | default) -> hermod_result:result() | later | local.
+close(Handle, Given) ->
+    Worker = hermod_handles:worker(Handle),
     case hermod_cluster_client:of_worker(Worker) of
         undefined ->
             local;

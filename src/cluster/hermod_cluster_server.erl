@@ -45,7 +45,7 @@
 -spec start(Version :: pos_integer(), Pool :: pid(), Client :: pid()) ->
           {ok, pid(), description()} | {error, not_started | nif | version}.
 start(Version, Pool, Client) ->
-    case Version =:= hermod_cluster_member:version() andalso hermod_children:find(Pool) of
+    case Version =:= hermod_cluster_group:version() andalso hermod_children:find(Pool) of
         false ->
             {error, version};
         #{is_nif := true} ->
@@ -58,21 +58,21 @@ start(Version, Pool, Client) ->
             {error, not_started}
     end.
 
-%% Each of the returned servers calls hermod_cluster_member:drained/1 when it is idle.
+%% Each of the returned servers calls hermod_cluster_group:drained/1 when it is idle.
 -spec drain_all(Pool :: pid()) -> [pid()].
 drain_all(Pool) -> broadcast({drain, self()}, Pool).
 
 -spec broadcast(term(), pid() | exited) -> [pid()].
 broadcast(Message, Pool) ->
-    Servers = hermod_cluster_registry:match({server, Pool, '_'}),
+    Servers = hermod_registry:match({server, Pool, '_'}),
     lists:foreach(fun(Server) -> gen_server:cast(Server, Message) end, Servers),
     Servers.
 
 -spec init({hermod_children:child(), pid()}) -> {ok, #state{}}.
 init({#{pool := Pool, number := Number, bindings := Bindings}, Client}) ->
     process_flag(trap_exit, true),
-    hermod_cluster_registry:detach(),
-    true = hermod_cluster_registry:add({server, Pool, self()}, self()),
+    hermod_registry:detach(),
+    true = hermod_registry:add({server, Pool, self()}, self()),
     monitor(process, Pool),
     monitor(process, Client),
     {ok, #state{pool = Pool, client = Client, bindings = Bindings,
@@ -129,7 +129,7 @@ check_idle(State = #state{pool = exited}) ->
     {noreply, State};
 check_idle(State = #state{drain = {confirmed, Member}, exports = Exports}) ->
     IsNeeded = hermod_cluster_exports:has_usable(State#state.bindings, Exports),
-    _ = IsNeeded orelse hermod_cluster_member:drained(Member),
+    _ = IsNeeded orelse hermod_cluster_group:drained(Member),
     {noreply, State};
 check_idle(State) ->
     {noreply, State}.
@@ -170,7 +170,7 @@ on_client(idle, State = #state{drain = {_, Member}}) ->
 refusal(Request, #{name := Name, options := Options}) ->
     #{function := Function, arity := Arity, digest := Digest, has_handles := HasHandles} = Request,
     Own = hermod_cluster_signatures:find(Name, Function, Arity),
-    case hermod_cluster_member:is_leaving(Options) of
+    case hermod_cluster_group:is_leaving(Options) of
         true when not HasHandles -> not_started;
         _ when Digest =/= unknown, Digest =/= Own -> incompatible;
         _ -> none

@@ -87,7 +87,7 @@ retire(Library = #{listing := {Module, _, _}, given := Given, pool := Pool}) ->
 with_recorded(undefined) ->
     undefined;
 with_recorded(Library = #{pool := Pool}) ->
-    try Library#{recorded => hermod_children:recorded(Pool)} catch exit:_ -> Library end.
+    try Library#{history => gen_server:call(Pool, history, infinity)} catch exit:_ -> Library end.
 
 install(Module, Library) ->
     Old = find(Module),

@@ -6,7 +6,7 @@
 
 -type library() :: #{
     listing := hermod_nif:listing(), own := hermod_nif:own(), file := file:filename(), info := term(),
-    recorded => [{atom(), [term()]}], % the calls that a new pool repeats
+    history => hermod_history:history(), % what a new pool repeats
     has_resources => boolean(),       % whether on_load got a resource
     pool => pid(), functions => [{atom(), arity()}],
     given => [{atom(), term()}]       % the options when the pool started
@@ -35,7 +35,8 @@ start_pool(Library = #{listing := {Module, _, _}, file := File, info := Info}, O
     Name = binary_to_atom(<<"hermod_nif_start ", (atom_to_binary(Module))/binary>>),
     Dependents = hermod_nif_config:package_dependents(Module, map_get(given, Library)),
     All = Options#{name := Module, module := Module, load := [File], nif := #{info => Info},
-                   recorded => maps:get(recorded, Library, []), package_dependents := Dependents},
+                   history => maps:get(history, Library, hermod_history:new()),
+                   package_dependents := Dependents},
     Start = fun() ->
         case hermod_pool:start(Name, All) of
             {ok, Started} -> unregister(Name), {ok, Started};

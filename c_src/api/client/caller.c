@@ -4,11 +4,11 @@
 
 #include "api/client/private.h"
 #include "etf/build.h"
+#include "node/thread.h"
 
 enum {
     MAX_QUEUE_BYTES = 256 * 1024, /* beyond this, a sender waits for the node's thread */
     LARGE_BYTES = 64 * 1024,      /* from here on, a body is shared instead of copied */
-    PROBE_MS = 500,               /* a loop that is silent for this long counts as not running */
 };
 
 /* A thread that was cancelled inside a call would keep the lock for ever, so cancellation waits. */
@@ -43,9 +43,10 @@ bool client_wait(hm_client *client, pthread_cond_t *condition, struct mono deadl
 static bool client_loop_answers(hm_client *client) {
     uint64_t wakes = client->wakes;
     platform_wake(&client->wake);
-    for (int waited_ms = 0; waited_ms < PROBE_MS && client->wakes == wakes && !client->closed_because; waited_ms++) {
+    int waited_ms = 0;
+    for (bool may_run = true; may_run && client->wakes == wakes && !client->closed_because;) {
         pthread_mutex_unlock(&client->lock);
-        nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
+        may_run = thread_probe_pause(&waited_ms);
         pthread_mutex_lock(&client->lock);
     }
     return client->wakes != wakes;

@@ -12,14 +12,14 @@ defmodule Hermod.Compiler.Output do
   @doc "Records the project's folder, so that `load: \"priv/native.so\"` finds the library."
   @spec record_origin() :: :ok
   def record_origin do
-    file = in_ebin(:hermod_library.origin_name())
+    file = in_ebin(:hermod_library.project_file())
     if File.read(file) == {:ok, File.cwd!()}, do: :ok, else: File.write!(file, File.cwd!())
   end
 
   @doc "Removes all other libraries, including those built with sanitizers. Returns their names."
   @spec keep_only([:hermod_library.library()]) :: [:hermod_library.library()]
   def keep_only(kept) do
-    if kept == [], do: File.rm(in_ebin(:hermod_library.origin_name()))
+    if kept == [], do: File.rm(in_ebin(:hermod_library.project_file()))
     names = with {:ok, names} <- File.ls(in_ebin(".")), do: names, else: (_ -> [])
 
     for "native" <> _ = name <- names, {:ok, library} <- [:hermod_library.parse(name)], library not in kept do

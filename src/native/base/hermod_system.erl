@@ -85,19 +85,10 @@ forget_address(_) -> ok.
 %% Returns the resident memory of an OS process. Returns 0 if the process is gone, or if the VM has no free file descriptor to ask with.
 -spec resident_bytes(non_neg_integer()) -> non_neg_integer().
 resident_bytes(OsPid) ->
-    try
-        1024 * resident_kilobytes(os:type(), integer_to_list(OsPid))
-    catch
-        error:_ -> 0
+    case os:type() of
+        {unix, linux} -> lists:sum(hermod_cgroup:status(OsPid, ["VmRSS:"]));
+        _ -> try 1024 * list_to_integer(string:trim(os:cmd("ps -o rss= -p " ++ integer_to_list(OsPid)))) catch error:_ -> 0 end
     end.
-
-%% See proc(5). VmRSS is in KiB, whatever the page size.
-resident_kilobytes({unix, linux}, OsPid) ->
-    {ok, Status} = file:read_file(["/proc/", OsPid, "/status"]),
-    {match, [Kilobytes]} = re:run(Status, "^VmRSS:\\s+(\\d+)", [multiline, {capture, all_but_first, binary}]),
-    binary_to_integer(Kilobytes);
-resident_kilobytes(_, OsPid) ->
-    list_to_integer(string:trim(os:cmd("ps -o rss= -p " ++ OsPid))).
 
 %% Converts a file name or an argument to the form in which the VM passes it to the system. Without a UTF-8 locale, the VM treats each list element as a byte.
 -spec os_text(unicode:chardata()) -> string().

@@ -28,7 +28,7 @@
 }).
 -opaque request() :: #request{}.
 
--type event() :: queued | {started, Worker :: pid(), CallId :: pos_integer()} | {item, term(), Bytes :: non_neg_integer()}
+-type event() :: queued | {started, WorkerPid :: pid(), CallId :: pos_integer()} | {item, term(), Bytes :: non_neg_integer()}
                | {waiting, reference()} | offer % see perform_tentatively/3
                | {callback, hermod_callbacks:question()}. % the observer returns the reply
 
@@ -91,11 +91,11 @@ prepare(Child = #{module := Module, number := Number, classes := Classes}, Funct
     Timeout = timeout(Given, Pin, Child),
     Deadline = hermod_deadline:new(Timeout),
     HasIds = hermod_terms:has_ids(Arguments),
-    {Wire, Owners} = if HasIds -> hermod_handles:to_wire(Arguments, Number); true -> {Arguments, []} end,
+    {Wire, Workers} = if HasIds -> hermod_handles:to_wire(Arguments, Number); true -> {Arguments, []} end,
     Name = {Function, length(Arguments)},
-    case choose_worker(Name, Owners, Pin, Child) of
+    case choose_worker(Name, Workers, Pin, Child) of
         {error, Reason} = Error ->
-            hermod_gate:pass(Reason, lists:min(Owners), Deadline, Child),
+            hermod_gate:pass(Reason, lists:min(Workers), Deadline, Child),
             Error;
         {Why, Worker} ->
             Class = maps:get(Name, Classes, 0),
@@ -121,14 +121,14 @@ timeout(Timeout, _, _) -> Timeout.
 
 choose_worker(Name, [], none, #{bindings := Bindings}) ->
     {binding, hermod_bindings:find_worker(Name, Bindings)};
-choose_worker(_, Owners, Pin, Child) ->
-    choose_worker(Owners, Pin, Child).
+choose_worker(_, Workers, Pin, Child) ->
+    choose_worker(Workers, Pin, Child).
 
-choose_worker(Owners, {_, Worker} = Pin, _) when Owners =:= []; Owners =:= [Worker] -> Pin;
+choose_worker(Workers, {_, Worker} = Pin, _) when Workers =:= []; Workers =:= [Worker] -> Pin;
 choose_worker([Other], {block, _}, Child) -> foreign_handle(Other, Child); % a block's data must not reach another worker
 choose_worker([Worker], _, _) -> {handles, Worker};
-choose_worker(Owners, _, #{is_nif := IsNif, bindings := Bindings}) ->
-    case IsNif andalso not lists:all(fun(Worker) -> hermod_bindings:is_running(Worker, Bindings) end, Owners) of
+choose_worker(Workers, _, #{is_nif := IsNif, bindings := Bindings}) ->
+    case IsNif andalso not lists:all(fun(Worker) -> hermod_bindings:is_running(Worker, Bindings) end, Workers) of
         true -> {error, stale_handle};
         false -> {error, different_workers}
     end.
@@ -238,16 +238,12 @@ tell_pool(Message, #request{child = #{pool := Pool}}) ->
     ok.
 
 ask_pool(Message, Request = #request{child = #{pool := Pool}, call = Call}) ->
-    Alias = erlang:monitor(process, Pool, [{alias, reply_demonitor}]),
-    tell_pool({Message, Alias}, Request),
+    Alias = hermod_children:request(Pool, hermod_lending, Message),
     report(if is_map_key(is_tentative, Call) -> {waiting, Alias}; true -> queued end, Request),
-    receive
-        {Alias, Reply} -> Reply;
-        {'DOWN', Alias, _, _, noproc} when element(1, Message) =:= wait -> {error, not_started};
-        {'DOWN', Alias, _, _, _} -> {error, stopped}
-    after hermod_deadline:time_left(deadline(Request)) ->
-        erlang:demonitor(Alias, [flush]),
-        receive {Alias, _} -> timeout after 0 -> timeout end
+    case hermod_children:await(Alias, deadline(Request)) of
+        {down, noproc} when element(1, Message) =:= wait -> {error, not_started};
+        {down, _} -> {error, stopped};
+        Reply -> Reply
     end.
 
 %% The worker of the caller's handles may have begun to drain since the call was prepared.
@@ -357,7 +353,7 @@ give_up(#{key := Key, route := Route}, Request = #request{child = #{grace := Gra
 start(Loan, Request = #request{call = #{kind := resumed, id := Id}}) ->
     enter(hermod_nif_protocol:resume(Id), Loan, Request);
 start(Loan = #{route := Route = #{home := Home}}, Request = #request{call = #{id := Id}}) ->
-    report({started, map_get(worker, Route), Id}, Request),
+    report({started, map_get(worker_pid, Route), Id}, Request),
     case hermod_route:is_usable(Route) of
         true ->
             #request{child = Child = #{protocol := Protocol}} = Request,
@@ -569,12 +565,12 @@ call_back(Question, Loan = #{route := Route}, Request = #request{call = #{id := 
 %% A callback's result is converted like the arguments of a call.
 reply(Reply, Loan = #{route := Route = #{number := Worker}}, Request = #request{child = Child}) ->
     HasIds = hermod_terms:has_ids(Reply),
-    {Wire, Owners} = if HasIds -> hermod_handles:to_wire(Reply, map_get(number, Child)); true -> {Reply, []} end,
-    _ = Owners =/= [] andalso note_handle(Request), % it needs the worker of its caller's handles
+    {Wire, Workers} = if HasIds -> hermod_handles:to_wire(Reply, map_get(number, Child)); true -> {Reply, []} end,
+    _ = Workers =/= [] andalso note_handle(Request), % it needs the worker of its caller's handles
     Home = home(HasIds),
     Sent = Request#request{arguments = [Reply], term = Wire, encoded = erlang:term_to_iovec(Wire),
                            has_ids = HasIds, home = Home},
-    case {Owners -- [Worker], iolist_size(Sent#request.encoded) =< ?MAX_REQUEST_BYTES andalso arguments(Route, Sent)} of
+    case {Workers -- [Worker], iolist_size(Sent#request.encoded) =< ?MAX_REQUEST_BYTES andalso arguments(Route, Sent)} of
         {[], {ok, Encoded}} -> give(Route, Sent), send([<<$A>>, Encoded], Loan, Request);
         {[], false} -> {incomplete, {refused, system_limit}};
         {[], Failure} -> Failure;

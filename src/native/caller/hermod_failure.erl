@@ -29,6 +29,7 @@ raise(Reason, _, _, _, _) ->
 other_child(Position, Text, Arguments) when Position >= 1, Position =< length(Arguments) ->
     case {hermod_handles:child_of(lists:nth(Position, Arguments)), binary:match(Text, <<"got a handle">>)} of
         {{ok, Child}, nomatch} -> [", which is a handle of the child ", hermod_text:label(Child)];
+        {stopped, nomatch} -> ", which is a handle of a child that has stopped";
         {error, nomatch} ->
             GotReference = binary:match(Text, <<"#Ref">>) =/= nomatch,
             Ids = hermod_terms:ids(lists:nth(Position, Arguments)),

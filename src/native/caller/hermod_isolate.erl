@@ -71,12 +71,8 @@ block(Name) ->
 why_ended(Pool, Worker) -> ask(Pool, {why_ended, Worker}, hermod_deadline:new(1000), {error, stale_handle}).
 
 ask(Pool, Request, Deadline, Late) ->
-    Alias = erlang:monitor(process, Pool, [{alias, reply_demonitor}]),
-    Pool ! {hermod_blocks, {Request, Alias}},
-    receive
-        {Alias, Reply} -> Reply;
-        {'DOWN', Alias, _, _, _} -> {error, stopped}
-    after hermod_deadline:time_left(Deadline) ->
-        erlang:demonitor(Alias, [flush]),
-        receive {Alias, _} -> Late after 0 -> Late end
+    case hermod_children:await(hermod_children:request(Pool, hermod_blocks, Request), Deadline) of
+        {down, _} -> {error, stopped};
+        timeout -> Late;
+        Reply -> Reply
     end.

@@ -221,7 +221,7 @@ unusable(State = #state{route = Route}) ->
     hermod_route:set_unusable(Route),
     State.
 
-notify(Event, State = #state{route = #{worker := Worker}}) ->
+notify(Event, State = #state{route = #{worker_pid := Worker}}) ->
     Worker ! {?MODULE, Event},
     State.
 

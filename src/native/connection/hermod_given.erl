@@ -31,9 +31,9 @@ keys(Term) ->
     lists:reverse(Keys).
 
 given_key(Id) ->
-    case is_reference(Id) andalso hermod_handles:child_of(Id) of
-        {ok, _} -> {handle, key(Id)};
-        _ -> key(Id)
+    case is_reference(Id) andalso hermod_handles:is_handle(Id) of
+        true -> {handle, key(Id)};
+        false -> key(Id)
     end.
 
 -spec add([key()], given()) -> ok.

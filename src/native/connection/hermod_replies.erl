@@ -109,8 +109,8 @@ is_lost({Pid, _}, Deadline, #{connection := Connection}) ->
 
 %% The receiver may be a dependent, so the error waits at the gate. The pool has been told of the
 %% loss when the worker's process exits.
-reply_error(From, Deadline, #{worker := Worker, number := Number}, Child) ->
-    Monitor = monitor(process, Worker),
+reply_error(From, Deadline, #{worker_pid := Pid, number := Number}, Child) ->
+    Monitor = monitor(process, Pid),
     receive {'DOWN', Monitor, _, _, _} -> ok end,
     hermod_gate:pass(stale_handle, Number, Deadline, Child),
     gen_server:reply(From, ?ERROR).

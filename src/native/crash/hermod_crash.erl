@@ -52,7 +52,7 @@ describe(Child = #{name := Name, pool := Pool, options := Options}, Call, Argume
       reason => Reason, os_pid => OsPid, time => os:system_time(second)}.
 
 recorded(Pool) ->
-    try hermod_history:calls(hermod_children:recorded(Pool)) catch exit:_ -> [] end.
+    try hermod_children:recorded(Pool) catch exit:_ -> [] end.
 
 function(#{is_nif := true}, #{function := Function}) ->
     {nif, Function};

@@ -26,9 +26,9 @@ placeholder(Pid) when is_pid(Pid) -> '$hermod_pid';
 placeholder(Port) when is_port(Port) -> '$hermod_port';
 placeholder(Fun) when is_function(Fun) -> '$hermod_callback';
 placeholder(Reference) when is_reference(Reference) ->
-    case hermod_handles:child_of(Reference) of
-        {ok, _} -> '$hermod_handle';
-        error -> '$hermod_reference'
+    case hermod_handles:is_handle(Reference) of
+        true -> '$hermod_handle';
+        false -> '$hermod_reference'
     end;
 placeholder(Other) -> Other.
 

@@ -97,7 +97,7 @@ open(Deadline, State = #state{pool = Pool, route = Route}) ->
             timer:sleep(?NO_DESCRIPTOR_MS),
             handle_continue(open, State);
         {{error, Reason}, 0} ->
-            hermod_worker:kill(map_get(worker, Route), {no_connection, Reason}),
+            hermod_worker:kill(map_get(worker_pid, Route), {no_connection, Reason}),
             {noreply, State};
         _ ->
             timer:sleep(?RETRY_MS),

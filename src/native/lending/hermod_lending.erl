@@ -8,11 +8,10 @@
 %%
 %% The pool receives {hermod_lending, Worker, event()}.
 -module(hermod_lending).
--export([new/1, add/3, set_updating/3, serve/2, isolate/2, drain/2, retire/2, ended/3, refuse/2, finish/1, cancel_all/1, close/1]).
--export([status/2, workers/1, describe/2, has_abandoned_call/2, waiting/1, handle/2]).
--export_type([lending/0, status/0, message/0, event/0]).
+-export([new/1, add/4, update/3, set_updating/3, advance/3, refuse/2, finish/1, cancel_all/1, close/1]).
+-export([roster/1, describe/2, has_abandoned_call/2, waiting/1, handle/2]).
+-export_type([lending/0, message/0, event/0]).
 
--type status() :: hermod_roster:status().
 -type event() :: opened | last_call | idle | cancelled | stuck | recovered | hung
                | {drain_is_over, hermod_drain:limit(), Handles :: pos_integer()}.
 
@@ -69,32 +68,29 @@ nif_capacity(#{module := Module}) ->
 
 %% ---- workers
 
-%% Opens the first sockets of a new worker. The event `opened' follows.
--spec add(hermod_route:route(), hermod_listener:listener(), lending()) -> lending().
-add(Route, Listener, Lending = #lending{roster = Roster}) ->
-    settle(Lending#lending{roster = hermod_roster:add(Route, Listener, Roster)}).
+-spec roster(lending()) -> hermod_roster:roster().
+roster(#lending{roster = Roster}) -> Roster.
 
--spec set_updating(pos_integer(), boolean(), lending()) -> lending().
-set_updating(Number, IsUpdating, Lending = #lending{roster = Roster}) ->
-    settle(Lending#lending{roster = hermod_roster:set_updating(Number, IsUpdating, Roster)}).
+-spec add(hermod_roster:id(), pid(), hermod_roster:slot(), lending()) -> lending().
+add(Number, Pid, Slot, Lending = #lending{roster = Roster}) ->
+    Lending#lending{roster = hermod_roster:add(Number, Pid, Slot, Roster)}.
 
--spec serve(pos_integer(), lending()) -> lending().
-serve(Number, Lending) -> change(Number, [starting], serving, Lending).
+%% For changes that concern no call.
+-spec update(hermod_roster:id(), Changes :: map(), lending()) -> lending().
+update(Number, Changes, Lending = #lending{roster = Roster}) ->
+    Lending#lending{roster = hermod_roster:update(Number, Changes, Roster)}.
 
--spec isolate(pos_integer(), lending()) -> lending().
-isolate(Number, Lending = #lending{roster = Roster}) ->
-    Reserved = hermod_roster:reserve_for_block(Number, Roster),
-    change(Number, [starting], isolated, Lending#lending{roster = Reserved}).
+-spec set_updating(hermod_roster:id(), boolean(), lending()) -> lending().
+set_updating(Number, IsUpdating, Lending) ->
+    settle(update(Number, #{is_updating => IsUpdating}, Lending)).
 
--spec drain(pos_integer(), lending()) -> lending().
-drain(Number, Lending) -> change(Number, [serving], draining, Lending).
-
--spec retire(pos_integer(), lending()) -> lending().
-retire(Number, Lending) -> change(Number, [starting, serving, isolated, draining], retired, Lending).
-
-change(Number, From, To, Lending) ->
-    case lists:member(status(Number, Lending), From) of
-        true -> settle(set_status(Number, To, Lending));
+%% Changes a worker's status, unless it is already beyond the new one. `connected' opens its first
+%% sockets, and the event `opened' follows.
+-spec advance(hermod_roster:id(), hermod_roster:status(), lending()) -> lending().
+advance(Number, Status, Lending = #lending{sockets = Sockets}) ->
+    _ = [hermod_call_sockets:shut_down(Number, Sockets) || {ended, _} <- [Status]],
+    case hermod_roster:is_before(status(Number, Lending), Status) of
+        true -> settle(set_status(Number, Status, Lending));
         false -> Lending
     end.
 
@@ -106,11 +102,6 @@ review_queue(Target, Lending = #lending{roster = Roster, waiting = Waiting}) ->
     Judge = fun(Call) -> hermod_roster:refusal(Call, Roster) end,
     Lending#lending{waiting = hermod_waiting:refuse(Target, Judge, Waiting)}.
 
--spec ended(pos_integer(), hermod:reason(), lending()) -> lending().
-ended(Number, Reason, Lending) ->
-    hermod_call_sockets:shut_down(Number, Lending#lending.sockets),
-    change(Number, [starting, serving, isolated, draining, retired, stopping], {ended, Reason}, Lending).
-
 %% Fails the calls that wait for any worker, now and from now on. `keep' ends that.
 -spec refuse(hermod:reason() | keep, lending()) -> lending().
 refuse(Reason, Lending = #lending{roster = Roster}) ->
@@ -121,26 +112,27 @@ refuse(Reason, Lending = #lending{roster = Roster}) ->
 -spec finish(lending()) -> lending().
 finish(Lending = #lending{roster = Roster}) ->
     Refusing = refuse(busy, Lending#lending{roster = hermod_roster:finish(Roster)}),
-    lists:foldl(fun retire/2, Refusing, workers(Lending)).
+    advance_all(retired, Refusing).
+
+advance_all(Status, Lending) ->
+    lists:foldl(fun(Number, L) -> advance(Number, Status, L) end, Lending, workers(Lending)).
 
 %% Fails the running calls, and then asks their functions to return.
 -spec cancel_all(lending()) -> lending().
 cancel_all(Lending = #lending{roster = Roster, claims = Claims}) ->
     Running = [{hermod_roster:pid(Number, Roster), Id}
                || #{worker := Number, call := #{id := Id}} <- hermod_claims:all(Claims),
-                  hermod_roster:is_member(Number, Roster)],
-    Ended = lists:foldl(fun(Number, L) -> ended(Number, stopped, L) end, Lending, workers(Lending)),
+                  hermod_roster:has_route(Number, Roster)],
+    Ended = advance_all({ended, stopped}, Lending),
     lists:foreach(fun({Pid, Id}) -> hermod_worker:interrupt(Pid, Id) end, Running),
     Ended.
 
 -spec close(lending()) -> ok.
 close(#lending{sockets = Sockets}) -> hermod_call_sockets:close_all(Sockets).
 
--spec status(pos_integer(), lending()) -> status().
 status(Number, #lending{roster = Roster}) -> hermod_roster:status(Number, Roster).
 
 %% A worker that has ended is among these until its callers have given their sockets back.
--spec workers(lending()) -> [pos_integer()].
 workers(#lending{roster = Roster}) -> hermod_roster:numbers(Roster).
 
 -spec describe(pos_integer() | undefined, lending()) -> hermod_roster:description().
@@ -206,13 +198,13 @@ handle({abandon, Key, Why}, Lending = #lending{claims = Claims}) ->
     end;
 handle({broken, Key, Why}, Lending) ->
     case socket(Key, Lending) of
-        #{status := open, loan := #{route := #{worker := Pid}}} -> hermod_worker:kill(Pid, Why);
+        #{status := open, loan := #{route := #{worker_pid := Pid}}} -> hermod_worker:kill(Pid, Why);
         _ -> ok % the socket was taken from a suspended caller, which has then read only a part of the answer
     end,
     Lending;
 handle({{lost, Key}, Alias}, Lending) ->
     case socket(Key, Lending) of
-        Socket = #{status := open, loan := #{route := Route = #{worker := Pid}}} ->
+        Socket = #{status := open, loan := #{route := Route = #{worker_pid := Pid}}} ->
             hermod_route:set_unusable(Route),
             hermod_worker:disconnected(Pid),
             settle(set_socket(Socket, {lost, Alias}, Lending));
@@ -266,7 +258,7 @@ note_duration(#{worker := Number, call := Call, since_us := Since}, Lending) ->
 note_duration(Number, Queue, Function, Since, Lending) ->
     #lending{roster = Roster, waiting = Waiting} = Lending,
     Us = erlang:monotonic_time(microsecond) - Since,
-    case hermod_roster:is_member(Number, Roster) of
+    case hermod_roster:has_route(Number, Roster) of
         true ->
             Lending#lending{waiting = hermod_waiting:note_duration(Queue, Function, Us, Waiting)};
         false ->
@@ -275,7 +267,7 @@ note_duration(Number, Queue, Function, Since, Lending) ->
 
 note_opened(#{status := opening, worker := Number}, Lending = #lending{sockets = Sockets}) ->
     case {status(Number, Lending), hermod_call_sockets:with_status(opening, Number, Sockets)} of
-        {starting, []} -> notify(opened, Number);
+        {connected, []} -> notify(opened, Number);
         _ -> ok
     end;
 note_opened(#{worker := Number}, #lending{roster = Roster}) ->
@@ -453,13 +445,12 @@ stop_worker(Number, Lending = #lending{roster = Roster}) ->
     set_status(Number, stopping, Lending).
 
 %% A new worker gets a socket of each class, because later it may have run out of threads.
-open_sockets(_, Status, [], Lending) when Status =/= starting ->
+open_sockets(_, Status, [], Lending) when Status =/= connected ->
     Lending;
 open_sockets(Number, Status, Awaited, Lending = #lending{roster = Roster, sockets = Sockets}) ->
-    Route = hermod_roster:route(Number, Roster),
-    Listener = hermod_roster:listener(Number, Roster),
+    #{route := Route, listener := Listener} = hermod_roster:worker(Number, Roster),
     Capacity = hermod_roster:capacity(Number, Roster),
-    First = [{Class, 1} || Status =:= starting, Class <- maps:keys(Capacity)],
+    First = [{Class, 1} || Status =:= connected, Class <- maps:keys(Capacity)],
     Wanted = First ++ maps:to_list(maps:with(Awaited, Capacity)),
     Open = fun({Class, Max}, Before) ->
         hermod_call_sockets:open(Route, Listener, Class, Max, Before)
@@ -469,8 +460,8 @@ open_sockets(Number, Status, Awaited, Lending = #lending{roster = Roster, socket
 close_sockets(Number, Reason, Lending = #lending{roster = Roster, waiting = Waiting}) ->
     Left = hermod_call_sockets:close(Number, Reason, Lending#lending.sockets),
     case hermod_call_sockets:of_worker(Number, Left) of
-        [] -> Lending#lending{sockets = Left, roster = hermod_roster:remove(Number, Roster),
-                              waiting = hermod_waiting:forget_worker(Number, Waiting)};
+        [] -> Lending#lending{sockets = Left, waiting = hermod_waiting:forget_worker(Number, Waiting),
+                              roster = hermod_roster:update(Number, #{route => none}, Roster)};
         _ -> Lending#lending{sockets = Left}
     end.
 

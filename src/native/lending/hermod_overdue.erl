@@ -102,10 +102,9 @@ confirm_pause(Claim = #{call := #{watch := Watch}}, #{id := Id, is_nested := IsN
 confirm_pause(_, _, _) ->
     true.
 
-role(Status) when Status =:= starting; Status =:= serving -> open;
 role(Status) when Status =:= draining; Status =:= retired -> replaced;
 role(isolated) -> isolated;
-role(_) -> gone.
+role(Status) -> case hermod_roster:is_before(serving, Status) of true -> gone; false -> open end.
 
 is_in_callback(#{key := Key, call := #{id := Id}}, Sockets) ->
     case hermod_call_sockets:find(Key, Sockets) of

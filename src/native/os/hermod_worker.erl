@@ -7,7 +7,7 @@
 %%   running      the pool gives it calls
 %%   frozen       it is a template, and has no connection
 %%   stopping     it was told to stop, or was killed
-%%   draining     it has exited, and the connection handles its last frames
+%%   exited       it has exited, and the connection handles its last frames
 %%
 %% This process never waits for the worker, the connection or the log, so it can always kill the worker. The pool
 %% receives {hermod_worker, Number, event()}, and the exit reason {shutdown, ending()}.
@@ -37,7 +37,7 @@
              | {load_nif, Reason :: atom(), Text :: binary()} | {sandbox, Problem :: binary()} | {forbidden, Act :: binary()}.
 -type ending() :: #{why := why(), status := hermod_watchdog:status(), last_lines := [binary()]}.
 
--type state() :: pending | starting | connecting | running | frozen | stopping | draining.
+-type state() :: pending | starting | connecting | running | frozen | stopping | exited.
 
 -record(data, {
     context :: hermod_pool:context(),
@@ -64,17 +64,17 @@
 -define(END_MS, 1000).    % how long a worker may take to exit after it was killed or closed its connection
 -define(REPORT_MS, 5000). % how much longer a starved watchdog may take to say why a connection has closed
 -define(FREEZE_MS, 5000).
--define(DRAIN_MS, 5000).
+-define(LAST_FRAMES_MS, 5000).
 
 -spec start_link(hermod_pool:context()) -> {ok, pid()}.
 start_link(Context) ->
     {ok, _} = gen_statem:start_link(?MODULE, Context, []).
 
-%% Starts a worker whose origin is `pending'.
+%% Gives a pending worker its OS process.
 -spec launch(pid(), hermod_template:template() | new) -> ok.
 launch(Worker, Source) -> gen_statem:cast(Worker, {launch, Source}).
 
-%% Ends the set-up of a worker whose origin is `template'. The event `template' or `no_template' follows.
+%% Ends the set-up of a template. The event `template' or `no_template' follows.
 -spec freeze(pid()) -> ok.
 freeze(Worker) -> gen_statem:cast(Worker, freeze).
 
@@ -122,7 +122,7 @@ callback_mode() -> handle_event_function.
 init(Context = #{options := Options}) ->
     process_flag(trap_exit, true),
     Data = #data{context = Context#{options := hermod_upgrade:follow(Options)}},
-    {ok, pending, Data, [{next_event, cast, {launch, new}} || origin(Data) =/= pending]}.
+    {ok, pending, Data, [{next_event, cast, {launch, new}} || start_as(Data) =/= fork]}.
 
 -spec handle_event(gen_statem:event_type(), term(), state(), #data{}) -> gen_statem:event_handler_result(state(), #data{}).
 handle_event(cast, {launch, Source}, pending, Data) ->
@@ -176,7 +176,7 @@ handle_event(info, {hermod_connection, {broken, {no_connection, _} = Why}}, _, _
     {keep_state_and_data, {{timeout, lost}, ?END_MS, Why}};
 handle_event(info, {hermod_connection, {broken, Why}}, State, Data) ->
     kill(Why, State, Data);
-handle_event(info, {'EXIT', Connection, _}, draining, Data = #data{connection = Connection}) ->
+handle_event(info, {'EXIT', Connection, _}, exited, Data = #data{connection = Connection}) ->
     finish(Data);
 handle_event(info, {'EXIT', Connection, _}, frozen, Data = #data{connection = Connection}) ->
     {keep_state, Data#data{connection = undefined}};
@@ -195,7 +195,7 @@ handle_event({timeout, rejoin}, _, _, Data = #data{watched = Watched = #{}}) ->
     {keep_state, Data#data{watched = hermod_memory_watch:join(Watched)}};
 
 %% Reports of the watchdog
-handle_event(info, Message, State, Data = #data{watchdog = Watchdog}) when State =/= draining ->
+handle_event(info, Message, State, Data = #data{watchdog = Watchdog}) when State =/= exited ->
     case hermod_watchdog:read(Message, Watchdog) of
         {Event, Watchdog1} -> on_watchdog(Event, State, Data#data{watchdog = Watchdog1});
         unknown -> keep_state_and_data
@@ -218,7 +218,7 @@ handle_event({timeout, shutdown}, _, stopping, Data = #data{why = Why}) ->
     kill(Why, stopping, Data);
 handle_event({timeout, killed}, _, stopping, Data) -> % a process that hangs in a system call cannot be killed
     ended({signal, sigkill}, Data);
-handle_event(state_timeout, _, draining, #data{connection = Connection}) ->
+handle_event(state_timeout, _, exited, #data{connection = Connection}) ->
     exit(Connection, kill),
     keep_state_and_data;
 handle_event({timeout, memory}, _, running, Data) ->
@@ -232,7 +232,7 @@ handle_event(_, _, _, _) ->
 
 option(Key, #data{context = #{options := Options}}) -> map_get(Key, Options).
 
-origin(#data{context = Context}) -> maps:get(origin, Context, new).
+start_as(#data{context = Context}) -> map_get(start_as, Context).
 
 os_pid(#data{watchdog = Watchdog}) -> hermod_watchdog:os_pid(Watchdog).
 
@@ -271,7 +271,7 @@ open_watchdog(new, Listen, Cookie, Data = #data{context = #{options := Options, 
     {Command, Variables} = hermod_command:of_options(Options),
     Environment = Variables ++ [{"HERMOD_COOKIE", Cookie}],
     Arguments = watchdog_options([Name || {Name, _} <- Environment], Data) ++ Command ++ ["--listen", Listen],
-    Scope = case origin(Data) of template -> template; _ -> all end,
+    Scope = case start_as(Data) of template -> template; _ -> all end,
     Changes = hermod_environment:of_worker(Options, Environment),
     hermod_watchdog:open(Arguments, Changes, Scope, option(max_lines, Data), Output);
 open_watchdog(Template, Listen, Cookie, Data = #data{context = #{output := Output}}) ->
@@ -300,7 +300,7 @@ memory_options(Data) ->
     end.
 
 watch_memory(Data = #data{context = #{output := Output}}) ->
-    MayKill = option(memory_limit, Data) =:= container andalso origin(Data) =/= template,
+    MayKill = option(memory_limit, Data) =:= container andalso start_as(Data) =/= template,
     Worker = #{name => option(name, Data), os_pid => os_pid(Data), output => Output,
                may_kill => MayKill, is_set_up => false},
     Data#data{watched = hermod_memory_watch:join(Worker)}.
@@ -363,12 +363,12 @@ check_ready(Data = #data{set_up = SetUp, listener = Listener, servers = Servers}
     case {missing_servers(Data), SetUp} of
         {[], {Route, Loaded}} ->
             notify_pool({connected, Route, Listener, Servers, Loaded}, Data),
-            case is_booting(Data) orelse origin(Data) =:= template of
+            case is_booting(Data) orelse start_as(Data) =:= template of
                 true -> ok;
                 false -> hermod_telemetry:worker_started(option(name, Data), os_pid(Data))
             end,
             Checks = [{{timeout, memory}, ?MEMORY_MS, memory} || option(max_memory, Data) =/= infinity,
-                                                                origin(Data) =/= template]
+                                                                start_as(Data) =/= template]
                 ++ [{{timeout, ping}, ping_ms(Data), ping} || map_size(Servers) > 0],
             {next_state, running, Data#data{was_ready = true, fresh_bytes = fresh_bytes(Data)}, [{{timeout, start}, cancel} | Checks]};
         _ ->
@@ -414,7 +414,7 @@ ping_ms(Data) -> min(?MAX_PING_MS, max(1, option(max_silence, Data) div 4)).
 %% ---- stopping
 
 %% Kills the worker. If it was already stopped or killed, the first reason is kept.
-kill(_, draining, Data) ->
+kill(_, exited, Data) ->
     {keep_state, Data};
 kill(Why, _, Data = #data{watchdog = Watchdog, why = Before}) ->
     case Data of
@@ -433,7 +433,7 @@ ended(Status, Data = #data{watchdog = Watchdog, listener = Listener, connection 
             finish(Data#data{status = Status});
         _ ->
             hermod_connection:finish(Connection, if Why =:= stopped; Why =:= finished -> shutdown; true -> {shutdown, Status} end),
-            {next_state, draining, Data#data{status = Status}, {state_timeout, ?DRAIN_MS, drain}}
+            {next_state, exited, Data#data{status = Status}, {state_timeout, ?LAST_FRAMES_MS, last_frames}}
     end.
 
 finish(Data = #data{watchdog = Watchdog, why = Why, status = Status, was_ready = WasReady, context = Context}) ->
@@ -470,7 +470,7 @@ report_end(Data = #data{watchdog = Watchdog, why = Why, status = Status}) ->
         _ -> report_kill(explain(Why), Data)
     end,
     Reason = if Why =:= undefined -> Status; true -> Why end,
-    case origin(Data) of
+    case start_as(Data) of
         template -> ok;
         _ -> hermod_telemetry:worker_stopped(option(name, Data), os_pid(Data), Reason)
     end.

@@ -1,19 +1,20 @@
 %% @private
 %% The blocks of hermod:isolate/3, each with a worker of its own. The pool keeps this state, passes each
-%% {hermod_blocks, event()} to handle/2, and carries out the effects.
+%% {hermod_blocks, event()} to handle/3.
 %%
 %% At most `max_isolated' blocks have a worker. In addition, each of them may have one nested block at a time.
 %% Otherwise all blocks could wait for their nested ones.
 -module(hermod_blocks).
--export([new/2, handle/2, workers/1, waiting/1]).
--export_type([blocks/0, event/0, effect/0]).
+-export([new/2, handle/3, workers/1, waiting/1]).
+-export_type([blocks/0, event/0]).
 
 %% A block's id is also the number of its worker.
--type id() :: pos_integer().
+-type id() :: hermod_roster:id().
+-type workers() :: hermod_pool_workers:workers().
 -type event() ::
-    {{enter, hermod_call_info:call(), hermod_options:options()} | {leave | why_ended, id()},
-     ReplyTo :: reference()}
-  | {withdraw | caller_exited | timeout | ready, id()}
+    {{enter, hermod_call_info:call(), hermod_options:options()}
+     | {leave | why_ended | has_abandoned_call, id()}, ReplyTo :: reference()}
+  | {withdraw | caller_exited | timeout | ready | left, id()}
   | {exited, id(), hermod:reason()}
   | stop.
 -type effect() :: {start, id(), hermod_options:options()} | {stop, id()} | {kill, id(), hermod_worker:why(), hermod:reason()}.
@@ -38,6 +39,9 @@
 }).
 -opaque blocks() :: #blocks{}.
 
+%% How long other processes' calls, such as a janitor's, may run after their block.
+-define(LEAVE_MS, 100).
+
 -spec new(hermod_options:options(), hermod_bindings:bindings()) -> blocks().
 new(#{max_isolated := Given}, Bindings) ->
     Max = case Given of undefined -> erlang:system_info(schedulers_online); _ -> Given end,
@@ -49,8 +53,32 @@ workers(#blocks{running = Running}) -> lists:sort(maps:keys(Running)).
 -spec waiting(blocks()) -> non_neg_integer().
 waiting(#blocks{queue = Queue, nested = Nested}) -> hermod_queue:size(Queue) + length(Nested).
 
--spec handle(event(), blocks()) -> {blocks(), [effect()]}.
-handle({{enter, Call = #{id := Id, caller := Caller, worker := Outer}, Options}, Alias},
+-spec handle(event(), blocks(), workers()) -> {blocks(), workers()}.
+handle({{has_abandoned_call, Id}, Alias}, Blocks, Workers) ->
+    Alias ! {Alias, hermod_lending:has_abandoned_call(Id, hermod_pool_workers:lending(Workers))},
+    {Blocks, Workers};
+handle({left, Id}, Blocks, Workers) ->
+    case hermod_roster:status(Id, hermod_pool_workers:roster(Workers)) of
+        retired -> {Blocks, hermod_pool_workers:kill(Id, finished, stale_handle, Workers)};
+        _ -> {Blocks, Workers}
+    end;
+handle(Event, Blocks, Workers) ->
+    {Changed, Effects} = decide(Event, Blocks),
+    lists:foldl(fun carry_out/2, {Changed, Workers}, Effects).
+
+carry_out({start, Id, Options}, {Blocks, Workers}) ->
+    case hermod_pool_workers:start(Id, block, Options, Workers) of
+        {ok, Started} -> {Blocks, Started};
+        error -> handle({exited, Id, busy}, Blocks, Workers)
+    end;
+carry_out({stop, Id}, {Blocks, Workers}) ->
+    erlang:send_after(?LEAVE_MS, self(), {?MODULE, {left, Id}}),
+    {Blocks, hermod_pool_workers:advance(Id, retired, Workers)};
+carry_out({kill, Id, Why, Reason}, {Blocks, Workers}) ->
+    {Blocks, hermod_pool_workers:kill(Id, Why, Reason, Workers)}.
+
+-spec decide(event(), blocks()) -> {blocks(), [effect()]}.
+decide({{enter, Call = #{id := Id, caller := Caller, worker := Outer}, Options}, Alias},
        Before = #blocks{queue = Queue}) ->
     Monitor = erlang:monitor(process, Caller, [{tag, {?MODULE, Id}}]),
     Blocks = store(#block{call = Call, options = Options, monitor = Monitor, reply_to = Alias}, Before),
@@ -59,14 +87,14 @@ handle({{enter, Call = #{id := Id, caller := Caller, worker := Outer}, Options},
         true -> start_next(Blocks#blocks{nested = Blocks#blocks.nested ++ [Id]});
         false -> {drop(Id, {error, busy}, Blocks), []}
     end;
-handle({{why_ended, Id}, Alias}, Blocks = #blocks{blocks = All}) ->
+decide({{why_ended, Id}, Alias}, Blocks = #blocks{blocks = All}) ->
     Alias ! {Alias, {error, case All of #{Id := #block{reason = Reason}} when Reason =/= undefined -> Reason; _ -> stale_handle end}},
     {Blocks, []};
-handle({{leave, Id}, Alias}, Blocks = #blocks{blocks = All}) ->
+decide({{leave, Id}, Alias}, Blocks = #blocks{blocks = All}) ->
     leave((map_get(Id, All))#block{reply_to = Alias}, {stop, Id}, Blocks);
-handle({Event, Id}, Blocks = #blocks{blocks = All}) when is_map_key(Id, All) ->
+decide({Event, Id}, Blocks = #blocks{blocks = All}) when is_map_key(Id, All) ->
     on_event(Event, Id, map_get(Id, All), Blocks);
-handle({exited, Id, Reason}, Blocks = #blocks{blocks = All, running = Running, queue = Queue}) ->
+decide({exited, Id, Reason}, Blocks = #blocks{blocks = All, running = Running, queue = Queue}) ->
     {Since, Others} = maps:take(Id, Running),
     {TooLate, Left} = hermod_queue:finished(isolate, erlang:monotonic_time(microsecond) - Since, Queue),
     LateIds = [Late || {#{id := Late}, _} <- TooLate],
@@ -78,10 +106,10 @@ handle({exited, Id, Reason}, Blocks = #blocks{blocks = All, running = Running, q
         #block{reason = timeout} -> drop(Id, {error, busy}, Freed);
         _ -> drop(Id, {error, Reason}, Freed)
     end);
-handle(stop, Blocks = #blocks{queue = Queue, nested = Nested}) ->
+decide(stop, Blocks = #blocks{queue = Queue, nested = Nested}) ->
     Queued = [Id || {#{id := Id}, _} <- hermod_queue:to_list(Queue)],
     {refuse(Queued ++ Nested, Blocks#blocks{max = 0}), []};
-handle(_, Blocks) -> % the block has ended
+decide(_, Blocks) -> % the block has ended
     {Blocks, []}.
 
 on_event(ready, Id, Block = #block{reason = undefined}, Blocks) ->

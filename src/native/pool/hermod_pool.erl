@@ -25,17 +25,12 @@
     credit := pid(), output := hermod_output:output(), claims := hermod_claims:claims(),
     is_first_start := boolean(), bindings := hermod_bindings:bindings(),
     child_number := pos_integer(), worker_number => pos_integer(),
-    loss := hermod_loss:loss(), origin => new | pending | template
+    loss := hermod_loss:loss(), start_as => process | fork | template
 }.
 
 -type state() :: starting | running | leaving | stopping.
 -type result() :: gen_statem:event_handler_result(state()).
 -type pool() :: hermod_pool_router:pool().
-
--record(starting, {
-    pool :: pool(),
-    deferred = [] :: [gen_statem:action()] % the events for `running', the newest first
-}).
 
 -record(stopping, {
     pool :: pool(),
@@ -43,20 +38,33 @@
     has_cancelled = false :: boolean()
 }).
 
+-define(INFO_MS, 5000).
 -define(HEAP_WORDS, 4000). % with less, every few waiting calls would cost a garbage collection
 -define(SPAWN, [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
 -define(RETURN(Result), {shutdown, {?MODULE, Result}}). % the exit reason that ends run_state/2
 
 -spec start_link(hermod_options:options()) -> {ok, pid()} | {error, term()}.
 start_link(Options = #{name := Name}) when is_atom(Name) ->
-    gen_statem:start_link({local, Name}, ?MODULE, Options, ?SPAWN);
+    start_workers(gen_statem:start_link({local, Name}, ?MODULE, Options, ?SPAWN));
 start_link(Options = #{name := Name}) ->
-    gen_statem:start_link(Name, ?MODULE, Options, ?SPAWN).
+    start_workers(gen_statem:start_link(Name, ?MODULE, Options, ?SPAWN)).
 
 %% Starts the pool of a NIF library without a link, because that pool belongs to no application.
 -spec start(Registered :: atom(), hermod_options:options()) -> {ok, pid()} | {error, term()}.
 start(Registered, Options) ->
-    gen_statem:start({local, Registered}, ?MODULE, Options, ?SPAWN).
+    start_workers(gen_statem:start({local, Registered}, ?MODULE, Options, ?SPAWN)).
+
+%% This is no part of init/1, because the pool serves the calls of the set-up meanwhile.
+start_workers({ok, Pool}) ->
+    try
+        gen_server:call(Pool, {?MODULE, start}, infinity)
+    catch
+        exit:{Reason, _} ->
+            unlink(Pool),
+            receive {'EXIT', Pool, _} -> {error, Reason} after 0 -> {error, Reason} end
+    end;
+start_workers(Error) ->
+    Error.
 
 %% Returns the module and the functions of the NIF library.
 -spec loaded(pid()) -> {ok, module(), [{atom(), arity()}]}.
@@ -69,14 +77,38 @@ loaded(Pool) ->
 activate(Pool) -> gen_server:call(Pool, activate, infinity).
 
 -spec info(hermod:child()) -> hermod:info().
-info(Name) -> hermod_pool_client:info(Name).
+info(Name) ->
+    %% A NIF module starts its child when it is loaded.
+    _ = [code:ensure_loaded(Name) || is_atom(Name), hermod_children:find(Name) =:= undefined],
+    maps:map(fun add_memory/2, call(Name, info, ?INFO_MS)).
+
+add_memory(waiting, Count) -> Count;
+add_memory(_, Workers) -> [Worker#{memory => memory(Worker)} || Worker <- Workers].
+
+memory(#{os_pid := undefined}) -> 0;
+memory(#{os_pid := OsPid}) -> hermod_system:resident_bytes(OsPid).
 
 -spec os_pid(pid(), Worker :: pos_integer()) -> pos_integer() | undefined.
 os_pid(Pool, Worker) -> gen_server:call(Pool, {os_pid, Worker}, infinity).
 
 %% Replaces all workers. Waits at most Timeout for the new ones.
 -spec restart(hermod:child(), timeout()) -> ok | not_started.
-restart(Name, Timeout) -> hermod_pool_client:restart(Name, Timeout).
+restart(Name, Timeout) ->
+    try
+        call(Name, restart, Timeout)
+    catch
+        exit:{noproc, _} -> not_started;
+        exit:_ -> ok
+    end.
+
+%% A wrong name may belong to any process, which an unknown request could crash.
+call(Name, Request, Timeout) ->
+    Pid = hermod_children:where(Name),
+    IsLocal = is_pid(Pid) andalso node(Pid) =:= node(),
+    case IsLocal andalso proc_lib:translate_initial_call(Pid) =/= {?MODULE, init, 1} of
+        true -> exit({noproc, {gen_server, call, [Name, Request, Timeout]}});
+        false -> gen_server:call(hermod_children:process(Name), Request, Timeout)
+    end.
 
 %% ---- the process
 
@@ -91,60 +123,52 @@ init(Options = #{nif := Nif}) ->
         _ -> group_leader(whereis(init), self()) % or it would die with the loading application
     end,
     hermod_system:load_modules(),
-    case run_state(starting, #starting{pool = hermod_pool_router:new(Options)}) of
-        {started, Pool, Deferred} ->
-            {ok, running, hermod_pool_router:end_first_start(Pool), Deferred};
-        {failed, Reason, Pool} ->
-            stop(Pool),
-            {stop, Reason};
-        {terminated, Reason} ->
-            {stop, Reason}
-    end.
+    {ok, starting, Options}.
 
--spec terminate(term(), state(), #starting{} | pool() | #stopping{}) -> ok.
-terminate(_, running, Pool) -> leave(Pool);
+-spec terminate(term(), state(), term()) -> ok.
 terminate(?RETURN(_), _, _) -> ok;
 terminate(_, leaving, Pool) -> stop(Pool);
-terminate(_, starting, #starting{pool = Pool}) -> stop(Pool);
-terminate(_, stopping, Data) -> drain(Data). % a second request to stop does not shorten the first
+terminate(_, stopping, Data) -> await_workers(Data); % a second request does not shorten the first
+terminate(Reason, running, Pool) -> leave(Pool), forget(Reason, Pool);
+terminate(Reason, starting, {Pool, _}) -> stop(Pool), forget(Reason, Pool);
+terminate(_, starting, #{}) -> ok.
 
-%% Runs gen_statem's loop in one state, and returns that state's result. OTP ends a start when
-%% init/1 returns, and a stop when terminate/3 does, but the pool serves calls during both.
+forget(Reason, Pool) ->
+    #{name := Name} = hermod_pool_workers:options(hermod_pool_router:workers(Pool)),
+    hermod_children:forget(Name, Reason).
+
+%% Runs gen_statem's loop in one state, and returns that state's result. OTP ends a stop when
+%% terminate/3 returns, but the pool serves calls until then.
 %%
 %% enter_loop/6 takes the first ancestor for the parent, and fails if that is the name of a process
-%% that has exited. So the pool poses as its own parent, until the first event restores the list.
+%% that has exited. So the pool poses as its own parent.
 %% The state must not hibernate, because that would discard the stack.
 run_state(State, Data) ->
-    Ancestors = put('$ancestors', [self()]),
-    Entered = {next_event, internal, {entered, Ancestors}},
+    put('$ancestors', [self() | get('$ancestors')]),
     try
-        gen_statem:enter_loop(?MODULE, [], State, Data, self(), [Entered])
+        gen_statem:enter_loop(?MODULE, [], State, Data, self(), [{next_event, internal, entered}])
     catch
         exit:?RETURN(Result) -> Result;
         exit:Reason -> {terminated, Reason}
+    after
+        put('$ancestors', tl(get('$ancestors')))
     end.
 
 %% ---- starting
 
--spec starting(gen_statem:event_type(), term(), #starting{}) -> result().
-starting(internal, {entered, Ancestors}, Data = #starting{pool = Pool}) ->
-    put('$ancestors', Ancestors),
-    check_started(Pool, Data);
-starting(info, {'EXIT', Pid, Reason} = Message, Data = #starting{pool = Pool}) ->
-    {parent, Parent} = process_info(self(), parent),
+-spec starting(gen_statem:event_type(), term(), hermod_options:options() | {pool(), gen_statem:from()}) ->
+          result().
+starting({call, From}, {?MODULE, start}, Options = #{}) ->
+    check_started(hermod_pool_router:new(Options), From);
+starting(info, {'EXIT', Pid, Reason} = Message, {Pool, From}) ->
     case hermod_pool_router:is_in_slot(Pid, Pool) of
-        true ->
-            Left = hermod_pool_router:remove_worker(Pid, Reason, Pool),
-            {stop, ?RETURN({failed, hermod_ending:start_error(Reason), Left})};
-        false when Pid =:= Parent ->
-            {stop, ?RETURN({failed, Reason, Pool})};
-        false ->
-            check_started(hermod_pool_router:handle(Message, Pool), Data)
+        true -> fail(Reason, hermod_pool_router:remove_worker(Pid, Reason, Pool));
+        false -> check_started(hermod_pool_router:handle(Message, Pool), From)
     end;
-starting(Type, Event, Data = #starting{pool = Pool, deferred = Deferred}) ->
-    case Type =:= info andalso is_part_of_start(Event) of
-        true -> check_started(hermod_pool_router:handle(Event, Pool), Data);
-        false -> {keep_state, Data#starting{deferred = [{next_event, Type, Event} | Deferred]}}
+starting(Type, Event, Data) ->
+    case {Type =:= info andalso is_part_of_start(Event), Data} of
+        {true, {Pool, From}} -> check_started(hermod_pool_router:handle(Event, Pool), From);
+        _ -> {keep_state_and_data, postpone}
     end.
 
 %% Blocks, and the events that would replace a worker, wait until the pool runs.
@@ -156,11 +180,19 @@ is_part_of_start({hermod_slot, _, _}) -> true;
 is_part_of_start({hermod_setup, _, _}) -> true;
 is_part_of_start(_) -> false.
 
-check_started(Pool, Data = #starting{deferred = Deferred}) ->
+check_started(Pool, From) ->
     case hermod_pool_router:is_serving(Pool) of
-        true -> {stop, ?RETURN({started, Pool, lists:reverse(Deferred)})};
-        false -> {keep_state, Data#starting{pool = Pool}}
+        true -> {next_state, running, hermod_pool_router:end_first_start(Pool), {reply, From, {ok, self()}}};
+        false -> {keep_state, {Pool, From}}
     end.
+
+%% The starter gets the error, so gen_statem must not log it.
+fail(Reason, Pool) ->
+    stop(Pool),
+    forget(failed_to_start, Pool),
+    process_flag(trap_exit, false),
+    exit(self(), hermod_ending:start_error(Reason)),
+    keep_state_and_data.
 
 %% ---- running
 
@@ -185,8 +217,7 @@ leave(Pool) ->
     end.
 
 -spec leaving(gen_statem:event_type(), term(), pool()) -> result().
-leaving(internal, {entered, Ancestors}, _) ->
-    put('$ancestors', Ancestors),
+leaving(internal, entered, _) ->
     keep_state_and_data;
 leaving(Type, Event, Pool) ->
     Companion = hermod_pool_router:companion(Pool),
@@ -203,9 +234,9 @@ stop(Pool) ->
     Workers = hermod_pool_router:workers(Pool),
     #{shutdown := Ms} = hermod_pool_workers:options(Workers),
     erlang:send_after(Ms * 4 div 5, self(), {?MODULE, cancel_calls}),
-    drain(#stopping{pool = hermod_pool_router:finish(Pool), kill_after_ms = Ms div 5}).
+    await_workers(#stopping{pool = hermod_pool_router:finish(Pool), kill_after_ms = Ms div 5}).
 
-drain(Data) ->
+await_workers(Data) ->
     case run_state(stopping, Data) of
         {crashed, Class, Reason, Stack} -> erlang:raise(Class, Reason, Stack);
         _ -> ok
@@ -220,15 +251,14 @@ stopping(Type, Event, Data) ->
         Class:Reason:Stack -> {stop, ?RETURN({crashed, Class, Reason, Stack})}
     end.
 
-while_stopping(internal, {entered, Ancestors}, Data = #stopping{pool = Pool}) ->
-    put('$ancestors', Ancestors),
+while_stopping(internal, entered, Data = #stopping{pool = Pool}) ->
     check_stopped(Pool, Data);
 while_stopping(info, {?MODULE, cancel_calls}, Data = #stopping{pool = Pool, kill_after_ms = Ms}) ->
     Cancelled = hermod_pool_router:cancel_calls(Pool),
     erlang:send_after(Ms, self(), {?MODULE, kill}),
     check_stopped(Cancelled, Data#stopping{has_cancelled = true});
 while_stopping(info, {?MODULE, kill}, #stopping{pool = Pool}) ->
-    hermod_pool_workers:kill_all(hermod_pool_router:workers(Pool)),
+    _ = hermod_pool_workers:kill_all(hermod_pool_router:workers(Pool)),
     keep_state_and_data;
 while_stopping(info, {'EXIT', Pid, Reason}, Data = #stopping{pool = Pool}) ->
     check_stopped(hermod_pool_router:remove_worker(Pid, Reason, Pool), Data);
@@ -246,7 +276,7 @@ is_part_of_stop(_) -> false.
 
 check_stopped(Pool, Before) ->
     Data = Before#stopping{pool = Pool},
-    case is_drained(Data) of
+    case is_stopped(Data) of
         true ->
             hermod_pool_router:close(Pool),
             {stop, ?RETURN(stopped)};
@@ -254,8 +284,7 @@ check_stopped(Pool, Before) ->
             {keep_state, Data}
     end.
 
-is_drained(#stopping{pool = Pool, has_cancelled = HasCancelled}) ->
-    Workers = hermod_pool_router:workers(Pool),
-    Lending = hermod_pool_workers:lending(Workers),
-    AreCallsOver = HasCancelled orelse hermod_lending:workers(Lending) =:= [],
-    AreCallsOver andalso hermod_pool_workers:is_empty(Workers).
+is_stopped(#stopping{pool = Pool, has_cancelled = HasCancelled}) ->
+    Roster = hermod_pool_workers:roster(hermod_pool_router:workers(Pool)),
+    AreCallsOver = HasCancelled orelse hermod_roster:numbers(Roster) =:= [],
+    AreCallsOver andalso hermod_roster:all(Roster) =:= [].

@@ -14,8 +14,8 @@
 -type workers() :: hermod_pool_workers:workers().
 -type deferred() :: {hermod_slot:effect(), Slot :: pos_integer()}.
 -type event() ::
-    {lost | hung | last_call | drain_is_over | retiring | exited, hermod_pool_workers:id()}
-  | {restart, Replaced :: hermod_pool_workers:id()}
+    {lost | hung | last_call | drain_is_over | retiring | exited, hermod_roster:id()}
+  | {restart, Replaced :: hermod_roster:id()}
   | served
   | no_successor
   | resume
@@ -50,7 +50,7 @@ has_deferred(#dependents{deferred = Deferred}) -> Deferred =/= [].
 -spec defer(hermod_slot:effect(), Slot :: pos_integer(), dependents(), workers()) ->
           {deferred, dependents()} | now.
 defer({retire, Id} = Effect, Slot, Dependents = #dependents{status = running}, Workers) ->
-    case is_serving(Id, Workers) andalso may_have_state(Id, Workers) of
+    case has_live_handles(Id, Workers) andalso may_have_state(Id, Workers) of
         true ->
             Context = hermod_pool_workers:context(Workers),
             Request = hermod_dependents:stop_in_order(pid(Dependents), Context),
@@ -89,29 +89,26 @@ handle(Event, Dependents, Workers) ->
     {[], update(Event, Dependents, Workers)}.
 
 update({lost, Id}, Dependents, Workers) ->
-    case is_draining(Id, Workers) orelse is_serving(Id, Workers) of
+    case has_live_handles(Id, Workers) of
         true -> lose(leave(Id, Dependents, Workers), Workers);
         false -> Dependents
     end;
 update({restart, Id}, Dependents, Workers) -> % the current worker is about to leave too
-    case is_draining(Id, Workers) of
-        true -> update({lost, Id}, Dependents#dependents{has_worker = false}, Workers);
-        false -> Dependents
-    end;
+    update({lost, Id}, Dependents#dependents{has_worker = false}, Workers);
 update(no_successor, Dependents, Workers) ->
-    case hermod_pool_workers:with_status(serving, Workers) of
+    case serving(Workers) of
         [] -> Dependents;
         _ -> update(served, Dependents, Workers)
     end;
 update({hung, Id}, Dependents, Workers) ->
-    case is_integer(hermod_pool_workers:slot(Id, Workers)) of
+    case is_integer(slot(Id, Workers)) of
         true -> lose(leave(Id, Dependents, Workers), Workers);
         false -> Dependents
     end;
 update({last_call, Id}, Dependents, Workers) ->
     case hermod_drain:follows_max_calls(hermod_pool_workers:options(Workers)) of
         true -> Dependents;
-        false -> update({lost, Id}, Dependents, Workers)
+        false -> lose(leave(Id, Dependents, Workers), Workers)
     end;
 update({drain_is_over, Id}, Dependents, Workers) ->
     lose(leave(Id, Dependents, Workers), Workers);
@@ -130,7 +127,7 @@ update(_, Dependents, _) -> % the event is about an earlier request
 
 %% The worker's handles become stale.
 leave(Id, Dependents = #dependents{has_worker = HasWorker}, Workers) ->
-    IsLeft = HasWorker andalso not is_serving(Id, Workers),
+    IsLeft = HasWorker andalso lists:member(slot(Id, Workers), [slot(Other, Workers) || Other <- serving(Workers) -- [Id]]),
     close_gate(Id, Dependents#dependents{has_worker = IsLeft}).
 
 lose(Dependents = #dependents{status = Status}, _) when Status =:= none; Status =:= stopped ->
@@ -151,7 +148,7 @@ stopped(Dependents, Workers) ->
     take_deferred(start(Stopped), Workers).
 
 take_deferred(Dependents = #dependents{deferred = Deferred}, Workers) ->
-    HasWorker = fun({{_Change, Id}, _Slot}) -> hermod_pool_workers:exists(Id, Workers) end,
+    HasWorker = fun({{_Change, Id}, _Slot}) -> hermod_roster:exists(Id, hermod_pool_workers:roster(Workers)) end,
     {lists:filter(HasWorker, lists:reverse(Deferred)), Dependents#dependents{deferred = []}}.
 
 start(Dependents = #dependents{status = stopped, has_worker = true, pid = Pid}) ->
@@ -166,10 +163,12 @@ close_gate(Cause, Dependents = #dependents{gate = Gate}) ->
 open_gate(Cause, Dependents = #dependents{gate = Gate}) ->
     Dependents#dependents{gate = hermod_gate:open(Cause, Gate)}.
 
-is_draining(Id, Workers) ->
-    hermod_lending:status(Id, hermod_pool_workers:lending(Workers)) =:= draining.
+has_live_handles(Id, Workers) ->
+    lists:member(map_get(status, hermod_pool_workers:worker(Id, Workers)), [serving, draining]).
 
-is_serving(Id, Workers) -> hermod_pool_workers:status(Id, Workers) =:= serving.
+serving(Workers) -> hermod_roster:with_status([serving], hermod_pool_workers:roster(Workers)).
+
+slot(Id, Workers) -> map_get(slot, hermod_pool_workers:worker(Id, Workers)).
 
 -spec close(dependents()) -> true.
 close(#dependents{pid = undefined}) -> true;

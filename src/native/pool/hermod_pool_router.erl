@@ -4,10 +4,9 @@
 %%
 %%   hermod_pool_slots        the shared workers, and their replacement
 %%   hermod_pool_dependents   when `dependents' stop and start
-%%   hermod_pool_blocks       the workers of hermod:isolate/3
-%%   hermod_pool_setup        `replay' and `after_start'
-%%   hermod_pool_origin       new processes and forks
-%%   hermod_pool_workers      the table of all workers
+%%   hermod_blocks            the workers of hermod:isolate/3
+%%   hermod_pool_workers      the life of each worker
+%%   hermod_lending           the calls that wait, and the table of all workers (hermod_roster)
 -module(hermod_pool_router).
 -export([new/1, workers/1, is_serving/1, is_in_slot/2, end_first_start/1, request/3, handle/2]).
 -export([companion/1, tell_companion/2]).
@@ -37,7 +36,7 @@ new(Options = #{name := Name}) ->
     Context = #{pool => self(), options => Options, guard => hermod_guard:new(Options),
                 credit => Credit, output => Output, claims => hermod_claims:new(),
                 bindings => Bindings, is_first_start => true, loss => hermod_loss:new(Options),
-                child_number => hermod_handles:child_number(Name)},
+                child_number => hermod_children:remember(Name)},
     case Options of % otherwise the first worker publishes the child
         #{size := 0} -> hermod_children:publish(Context, hermod_protocol:of_options(Options), none);
         #{} -> ok
@@ -58,16 +57,16 @@ start_credit(#{max_unread := MaxUnread}) ->
 -spec workers(pool()) -> hermod_pool_workers:workers().
 workers(#pool{workers = Workers}) -> Workers.
 
-%% Returns true if each slot has a worker that serves.
+%% Returns true if each slot has a worker that serves, or has served.
 -spec is_serving(pool()) -> boolean().
-is_serving(#pool{workers = Workers}) ->
+is_serving(Pool = #pool{workers = Workers}) ->
     #{size := Size} = hermod_pool_workers:options(Workers),
-    length(hermod_pool_workers:with_status(serving, Workers)) >= Size.
+    length(hermod_roster:with_status([serving, draining, retired, stopping], roster(Pool))) >= Size.
 
 -spec is_in_slot(pid(), pool()) -> boolean().
-is_in_slot(Pid, #pool{workers = Workers}) ->
-    Id = hermod_pool_workers:find(Pid, Workers),
-    Id =/= undefined andalso is_integer(hermod_pool_workers:slot(Id, Workers)).
+is_in_slot(Pid, Pool) ->
+    Id = hermod_roster:find(Pid, roster(Pool)),
+    Id =/= undefined andalso is_integer(slot(Id, Pool)).
 
 -spec end_first_start(pool()) -> pool().
 end_first_start(Pool = #pool{workers = Workers}) ->
@@ -98,12 +97,12 @@ request({os_pid, Id}, _, Pool = #pool{workers = Workers}) ->
     {reply, OsPid, Pool};
 request(loaded, _, Pool = #pool{workers = Workers}) ->
     {reply, hermod_pool_workers:loaded(Workers), Pool};
-request(recorded, _, Pool = #pool{workers = Workers}) ->
-    {reply, hermod_setup:recorded(hermod_pool_workers:setup(Workers)), Pool};
+request(history, _, Pool = #pool{workers = Workers}) ->
+    {reply, hermod_pool_workers:history(Workers), Pool};
 request(activate, _, Pool = #pool{workers = Workers}) ->
-    {reply, ok, after_setup(hermod_pool_setup:activate(Workers), Pool)};
+    {reply, ok, after_setup(hermod_pool_workers:activate(Workers), Pool)};
 request({hermod_replay, Request}, _, Pool = #pool{workers = Workers}) ->
-    {Reply, Result} = hermod_pool_setup:replay(Request, Workers),
+    {Reply, Result} = hermod_pool_workers:replay(Request, Workers),
     {reply, Reply, after_setup(Result, Pool)};
 request(restart, From, Pool) ->
     _ = tell_companion(restart, Pool),
@@ -111,10 +110,10 @@ request(restart, From, Pool) ->
 request(_, _, Pool) -> % users easily mistake the child for one of its servers
     {reply, {error, unknown_call}, Pool}.
 
-info(#pool{workers = Workers, slots = Slots, blocks = Blocks}) ->
+info(Pool = #pool{workers = Workers, slots = Slots, blocks = Blocks}) ->
     Describe = fun(Id) -> hermod_pool_workers:describe(Id, Workers) end,
     Current = hermod_pool_slots:current(Slots),
-    Replaced = hermod_pool_workers:with_status(retired, Workers) -- Current,
+    Replaced = hermod_roster:with_status([draining, retired, stopping], roster(Pool)) -- Current,
     #{programs => lists:map(Describe, Current),
       draining => lists:map(Describe, Replaced),
       isolated => lists:map(Describe, hermod_blocks:workers(Blocks)),
@@ -136,9 +135,8 @@ route({caller_exited, _, process, Pid, Reason}, Pool) ->
 route({?MODULE, collect}, Pool) ->
     garbage_collect(),
     Pool#pool{is_collecting = false};
-route({Source, Id, Event}, Pool = #pool{workers = Workers})
-        when Source =:= hermod_worker; Source =:= hermod_lending ->
-    case hermod_pool_workers:exists(Id, Workers) of
+route({Source, Id, Event}, Pool) when Source =:= hermod_worker; Source =:= hermod_lending ->
+    case hermod_roster:exists(Id, roster(Pool)) of
         true -> on_worker(Event, Id, Pool);
         false -> Pool
     end;
@@ -146,8 +144,10 @@ route({hermod_blocks, Event}, Pool) ->
     tell_blocks(Event, Pool);
 route({{hermod_blocks, Id}, _, process, _, Reason}, Pool) ->
     tell_blocks({caller_exited, Id}, collect_soon(Reason, Pool));
-route({hermod_setup, Subject, Event}, Pool = #pool{workers = Workers}) ->
-    after_setup(hermod_pool_setup:handle(Subject, Event, Workers), Pool);
+route({hermod_setup, Pid, timeout}, Pool) ->
+    end_step(Pid, timeout, Pool);
+route({hermod_setup, Id, retry}, Pool = #pool{workers = Workers}) ->
+    after_setup(hermod_pool_workers:retry_setup(Id, Workers), Pool);
 route({hermod_dependents, Event}, Pool) ->
     tell_slots({dependents, Event}, Pool);
 route({hermod_gate, Event}, Pool) ->
@@ -156,10 +156,10 @@ route({hermod_slot, Index, fill}, Pool) ->
     tell_slots({slot, Index, fill}, Pool);
 route({'EXIT', Companion, Reason}, #pool{companion = Companion}) ->
     exit(Reason);
-route({'EXIT', Pid, Reason}, Pool = #pool{workers = Workers}) ->
-    case hermod_pool_workers:find(Pid, Workers) of
+route({'EXIT', Pid, Reason}, Pool) ->
+    case hermod_roster:find(Pid, roster(Pool)) of
         undefined -> on_other_exit(Pid, Reason, Pool);
-        Id -> forget(Id, on_worker_exit(Id, Reason, Pool))
+        Id -> update(Id, #{pid => exited}, on_worker_exit(Id, Reason, Pool))
     end;
 route(_, Pool) ->
     Pool.
@@ -173,24 +173,22 @@ collect_soon(Reason, Pool = #pool{is_collecting = false}) when not is_atom(Reaso
 collect_soon(_, Pool) ->
     Pool.
 
-on_worker({started, OsPid}, Id, Pool = #pool{workers = Workers}) ->
-    Pool#pool{workers = hermod_pool_workers:set_os_pid(Id, OsPid, Workers)};
-on_worker({sandbox, Kind}, Id, Pool = #pool{workers = Workers}) ->
-    Pool#pool{workers = hermod_pool_workers:set_sandbox(Id, Kind, Workers)};
+on_worker({started, OsPid}, Id, Pool) ->
+    update(Id, #{os_pid => OsPid}, Pool);
+on_worker({sandbox, Kind}, Id, Pool) ->
+    update(Id, #{sandbox => Kind}, Pool);
+on_worker(not_forked, Id, Pool) ->
+    update(Id, #{progress => none}, Pool);
 on_worker({connected, _, _, _, _} = Event, Id, Pool = #pool{workers = Workers}) ->
     Pool#pool{workers = hermod_pool_workers:connected(Id, Event, Workers)};
 on_worker(opened, Id, Pool = #pool{workers = Workers}) ->
-    after_setup(hermod_pool_setup:opened(Id, Workers), Pool);
-on_worker(left, Id, Pool = #pool{workers = Workers}) ->
-    Pool#pool{workers = hermod_pool_blocks:left(Id, Workers)};
-on_worker(not_forked, Id, Pool = #pool{workers = Workers}) ->
-    Pool#pool{workers = hermod_pool_workers:set_progress(Id, none, Workers)};
-on_worker({template, Template}, Id, Pool = #pool{workers = Workers}) ->
-    tell_origin({frozen, Id, Template, hermod_pool_workers:progress(Id, Workers)}, Pool);
+    after_setup(hermod_pool_workers:opened(Id, Workers), Pool);
+on_worker({template, Template}, Id, Pool) ->
+    tell_template({template, Id, Template}, Pool);
 on_worker({no_template, Why}, Id, Pool = #pool{workers = Workers}) ->
     Text = ["workers start as new processes, and not as forks, because ", Why],
     hermod_pool_workers:log_once(Text, Workers),
-    tell_origin({cannot_fork, Id}, Pool);
+    tell_template({no_template, Id}, Pool);
 on_worker({server, Name, Proxy}, Id, Pool = #pool{workers = Workers}) ->
     Pool#pool{workers = hermod_pool_workers:set_server(Id, Name, Proxy, Workers)};
 on_worker(hung, Id, Pool = #pool{workers = Workers}) ->
@@ -214,15 +212,17 @@ on_worker(Event, Id, Pool) when Event =:= outdated; Event =:= idle; Event =:= ca
 on_worker(_, _, Pool) ->
     Pool.
 
-on_worker_exit(Id, Reason, Pool = #pool{workers = Workers}) ->
-    case hermod_pool_workers:slot(Id, Workers) of
-        block ->
-            {Blocks, Ended} = hermod_pool_blocks:exited(Id, Reason, Pool#pool.blocks, Workers),
-            Pool#pool{blocks = Blocks, workers = Ended};
-        template ->
-            Ended = hermod_pool_workers:exited(Id, Reason, Workers),
-            tell_origin({exited, Id}, Pool#pool{workers = Ended});
-        _ ->
+on_worker_exit(Id, Reason, Pool) ->
+    case hermod_roster:worker(Id, roster(Pool)) of
+        #{slot := block, status := Status} ->
+            Error = case hermod_roster:is_before(Status, isolated) of
+                true -> hermod_ending:block_error(Reason);
+                false -> hermod_ending:call_error(Reason)
+            end,
+            tell_blocks({exited, Id, Error}, exited(Id, Reason, Pool));
+        #{slot := template} ->
+            tell_template({exited, Id}, exited(Id, Reason, Pool));
+        #{} ->
             tell_slots({exited, Id, Reason}, Pool)
     end.
 
@@ -240,18 +240,17 @@ on_other_exit(Pid, Reason, Pool = #pool{workers = Workers, slots = Slots, output
         Dependents ->
             tell_slots({dependents, process_exited}, Pool);
         _ -> % a set-up, or the owner of a call socket
-            Changed = after_setup(hermod_pool_setup:finished(Pid, Reason, Workers), Pool),
-            tell_lending({owner_exited, Pid, Reason}, Changed)
+            tell_lending({owner_exited, Pid, Reason}, end_step(Pid, Reason, Pool))
     end.
 
 %% ---- the stop
 
 %% Handles an exit without starting another worker.
 -spec remove_worker(pid(), Reason :: term(), pool()) -> pool().
-remove_worker(Pid, Reason, Pool = #pool{workers = Workers}) ->
-    case hermod_pool_workers:find(Pid, Workers) of
+remove_worker(Pid, Reason, Pool) ->
+    case hermod_roster:find(Pid, roster(Pool)) of
         undefined -> Pool;
-        Id -> forget(Id, Pool#pool{workers = hermod_pool_workers:exited(Id, Reason, Workers)})
+        Id -> update(Id, #{pid => exited}, exited(Id, Reason, Pool))
     end.
 
 %% Refuses new calls and blocks, and lets the running calls finish.
@@ -280,25 +279,28 @@ after_setup({replace, Workers}, Pool) ->
 after_setup({Ready, Workers}, Pool) ->
     lists:foldl(fun on_ready/2, Pool#pool{workers = Workers}, Ready).
 
-on_ready(Id, Pool = #pool{workers = Workers}) ->
-    case hermod_pool_workers:slot(Id, Workers) of
+on_ready(Id, Pool) ->
+    case slot(Id, Pool) of
         block -> tell_blocks({ready, Id}, Pool);
         _ -> tell_slot(ready, Id, Pool)
     end.
 
-tell_slot(Event, Id, Pool = #pool{workers = Workers}) ->
-    tell_slots({slot, hermod_pool_workers:slot(Id, Workers), {Event, Id}}, Pool).
+end_step(Pid, Reason, Pool = #pool{workers = Workers, slots = Slots}) ->
+    Current = hermod_pool_slots:current(Slots),
+    after_setup(hermod_pool_workers:finished(Pid, Reason, Current, Workers), Pool).
+
+tell_slot(Event, Id, Pool) -> tell_slots({slot, slot(Id, Pool), {Event, Id}}, Pool).
 
 tell_slots(Event, Pool) ->
     {Slots, Workers} = hermod_pool_slots:handle(Event, Pool#pool.slots, Pool#pool.workers),
     Pool#pool{slots = Slots, workers = Workers}.
 
 tell_blocks(Event, Pool) ->
-    {Blocks, Workers} = hermod_pool_blocks:handle(Event, Pool#pool.blocks, Pool#pool.workers),
+    {Blocks, Workers} = hermod_blocks:handle(Event, Pool#pool.blocks, Pool#pool.workers),
     Pool#pool{blocks = Blocks, workers = Workers}.
 
-tell_origin(Event, Pool = #pool{workers = Workers}) ->
-    Pool#pool{workers = hermod_pool_origin:handle(Event, Workers)}.
+tell_template(Event, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:tell_template(Event, Workers)}.
 
 tell_lending(Message, Pool = #pool{workers = Workers}) ->
     Pool#pool{workers = hermod_pool_workers:tell_lending(Message, Workers)}.
@@ -306,5 +308,12 @@ tell_lending(Message, Pool = #pool{workers = Workers}) ->
 update_context(Changes, Pool = #pool{workers = Workers}) ->
     Pool#pool{workers = hermod_pool_workers:update_context(Changes, Workers)}.
 
-forget(Id, Pool = #pool{workers = Workers}) ->
-    Pool#pool{workers = hermod_pool_workers:forget(Id, Workers)}.
+update(Id, Changes, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:update(Id, Changes, Workers)}.
+
+exited(Id, Reason, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:exited(Id, Reason, Workers)}.
+
+roster(#pool{workers = Workers}) -> hermod_pool_workers:roster(Workers).
+
+slot(Id, Pool) -> map_get(slot, hermod_roster:worker(Id, roster(Pool))).

@@ -4,10 +4,10 @@
 -export([new/1, current/1, dependents/1, handle/3, answer_restarts/1, finish/1]).
 -export_type([slots/0, event/0]).
 
--type id() :: hermod_pool_workers:id().
+-type id() :: hermod_roster:id().
 -type workers() :: hermod_pool_workers:workers().
 -type event() ::
-    {slot, hermod_pool_workers:slot(), hermod_slot:event()}
+    {slot, hermod_roster:slot(), hermod_slot:event()}
   | {all, fill | restart}
   | {restart, gen_statem:from()}
   | replace                         % all current workers are unfit
@@ -53,18 +53,18 @@ handle({slot, Index, Event}, Slots = #slots{table = Table}, Workers) ->
 handle({all, Event}, Slots = #slots{table = Table}, Workers) ->
     handle_all([{slot, Index, Event} || Index <- maps:keys(Table)], Slots, Workers);
 handle({restart, From}, Slots = #slots{restarting = Restarting}, Workers) ->
-    Draining = hermod_pool_workers:with_status(retired, Workers),
+    Draining = hermod_roster:with_status([draining], hermod_pool_workers:roster(Workers))
+               -- current(Slots),
     Lose = fun(Id, Before) -> tell_dependents({restart, Id}, Before, Workers) end,
     Lost = lists:foldl(Lose, Slots, Draining),
-    Retired = lists:foldl(fun hermod_pool_workers:retire_sockets/2, Workers, Draining),
-    Outdated = hermod_pool_origin:handle(outdated, Retired),
+    Outdated = hermod_pool_workers:restart(lists:foldl(fun hermod_pool_workers:retire/2, Workers, Draining)),
     handle({all, restart}, Lost#slots{restarting = [From | Restarting]}, Outdated);
 handle(replace, Slots, Workers) ->
     Current = lists:enumerate(current(Slots)),
     Events = [{slot, Index, {unfit, Id}} || {Index, Id} <- Current, Id =/= undefined],
     handle_all(Events, Slots, Workers);
 handle({exited, Id, Reason}, Slots, Workers) ->
-    Index = hermod_pool_workers:slot(Id, Workers),
+    #{slot := Index} = hermod_pool_workers:worker(Id, Workers),
     Event = {exited, Id, is_bad_start(Id, Reason, Workers), erlang:monotonic_time(millisecond)},
     Lost = tell_dependents({exited, Id}, Slots, Workers),
     handle({slot, Index, Event}, Lost, hermod_pool_workers:exited(Id, Reason, Workers));
@@ -102,7 +102,7 @@ carry_out_all([{Effect, Index} | Rest], Slots = #slots{dependents = Dependents},
 carry_out({start, Role}, Index, Slots, Workers) ->
     Id = erlang:unique_integer([positive, monotonic]),
     Options = hermod_pool_workers:options(Workers),
-    case hermod_pool_origin:start_worker(Id, Index, Options, Workers) of
+    case hermod_pool_workers:start(Id, Index, Options, Workers) of
         {ok, Started} -> handle({slot, Index, {started, Role, Id}}, Slots, Started);
         error -> carry_out(pause, Index, tell_dependents(no_successor, Slots, Workers), Workers)
     end;
@@ -117,11 +117,11 @@ carry_out({serve, Id}, _, Slots, Workers) ->
             {Slots, Workers}
     end;
 carry_out({drain, Id}, _, Slots, Workers) ->
-    {Slots, hermod_pool_workers:drain(Id, Workers)};
+    {Slots, hermod_pool_workers:advance(Id, draining, Workers)};
 carry_out({retire, Id}, _, Slots, Workers) ->
     {tell_dependents({retiring, Id}, Slots, Workers), hermod_pool_workers:retire(Id, Workers)};
 carry_out({end_grace, Id}, _, Slots, Workers) ->
-    hermod_worker:end_grace(hermod_pool_workers:pid(Id, Workers)),
+    hermod_worker:end_grace(map_get(pid, hermod_pool_workers:worker(Id, Workers))),
     {Slots, Workers};
 carry_out(start_failed, _, Slots, Workers) ->
     case could_calls_hang(Workers) of
@@ -136,7 +136,8 @@ carry_out({restart_failed, Id}, _, Slots, Workers) ->
 %% Calls of NIFs have no timeout by default.
 could_calls_hang(Workers) ->
     #{nif := Nif} = hermod_pool_workers:options(Workers),
-    Nif =/= undefined andalso hermod_pool_workers:with_status(serving, Workers) =:= [].
+    Serving = hermod_roster:with_status([serving], hermod_pool_workers:roster(Workers)),
+    Nif =/= undefined andalso Serving =:= [].
 
 %% A supervisor repeats a failed init/1 at once. An error for each failed start of a worker would
 %% use up its max_restarts.

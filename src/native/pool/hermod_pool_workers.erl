@@ -1,35 +1,27 @@
 %% @private
-%% The table of a pool's workers. Each change of a worker's status also reaches its process, its
-%% call sockets, its set-up and the names of its servers. Other modules decide about the changes.
+%% Takes a pool's workers through their life: the start as a process or a fork, the set-up, the
+%% service and the end. Each change of status also reaches the worker's process, its set-up and the
+%% names of its servers. hermod_slot and hermod_blocks decide about the changes.
 -module(hermod_pool_workers).
 -export([new/1, context/1, update_context/2, options/1, loaded/1, log/5, log_once/2]).
--export([lending/1, tell_lending/2, refuse/2, setup/1, set_setup/2, origin/1, set_origin/2]).
--export([find/2, exists/2, is_empty/1, with_status/2, pid/2, slot/2, status/2, describe/2]).
--export([progress/2, set_progress/3, set_os_pid/3, set_sandbox/3, set_server/4, set_updating/3]).
--export([add/4, connected/3, opened/2, ready/2, serve/2, drain/2, retire/2, retire_sockets/2]).
--export([kill/4, exited/3, forget/2, finish/1, cancel_calls/1, kill_all/1]).
--export_type([workers/0, id/0, slot/0]).
+-export([lending/1, tell_lending/2, refuse/2, history/1]).
+-export([roster/1, worker/2, update/3, describe/2, set_server/4]).
+-export([start/4, tell_template/2, restart/1, connected/3]).
+-export([opened/2, retry_setup/2, finished/4, replay/2, activate/1]).
+-export([serve/2, advance/3, retire/2, kill/4, exited/3, finish/1, cancel_calls/1, kill_all/1]).
+-export_type([workers/0, set_up/0]).
 
--type id() :: pos_integer().
--type slot() :: pos_integer() | block | template.
--type status() :: starting | connected | setting_up | ready | serving | retired | killed.
-
--record(worker, {
-    pid :: pid(),
-    slot :: slot(),
-    progress = none :: hermod_setup:progress(), % what it has inherited from the template
-    os_pid :: pos_integer() | undefined,
-    sandbox :: hermod:sandbox_kind() | undefined,
-    status = starting :: status(),
-    servers = #{} :: #{atom() => pid()}
-}).
+-type id() :: hermod_roster:id().
+%% Ready lists the workers whose first set-up has just ended.
+-type set_up() :: {Ready :: [id()], workers()}.
+-type template_event() :: {template, id(), hermod_template:template()} | {no_template | exited, id()}.
 
 -record(workers, {
     context :: hermod_pool:context(),
-    table = #{} :: #{id() => #worker{}},
-    lending :: hermod_lending:lending(),
+    lending :: hermod_lending:lending(), % has the roster
     setup :: hermod_setup:setup(),
-    origin :: hermod_origin:origin(),
+    template = none :: none | cannot_fork | {starting, id(), Forks :: [id()]}
+                     | {frozen, id(), hermod_template:template()},
     loaded = none :: hermod_protocol:loaded()
 }).
 -opaque workers() :: #workers{}.
@@ -38,8 +30,7 @@
 new(Context = #{options := Options, bindings := Bindings}) ->
     #workers{context = Context,
              lending = hermod_lending:new(Context),
-             setup = hermod_setup:new(Options, Bindings),
-             origin = hermod_origin:new(Options)}.
+             setup = hermod_setup:new(Options, Bindings)}.
 
 %% ---- what all workers share
 
@@ -57,6 +48,9 @@ options(#workers{context = #{options := Options}}) -> Options.
 -spec loaded(workers()) -> hermod_protocol:loaded().
 loaded(#workers{loaded = Loaded}) -> Loaded.
 
+-spec history(workers()) -> hermod_history:history().
+history(#workers{setup = Setup}) -> hermod_setup:history(Setup).
+
 -spec lending(workers()) -> hermod_lending:lending().
 lending(#workers{lending = Lending}) -> Lending.
 
@@ -73,99 +67,43 @@ refuse(Reason, Workers = #workers{lending = Lending}) ->
         false -> Workers#workers{lending = hermod_lending:refuse(Reason, Lending)}
     end.
 
--spec setup(workers()) -> hermod_setup:setup().
-setup(#workers{setup = Setup}) -> Setup.
-
--spec set_setup(hermod_setup:setup(), workers()) -> workers().
-set_setup(Setup, Workers) -> Workers#workers{setup = Setup}.
-
--spec origin(workers()) -> hermod_origin:origin().
-origin(#workers{origin = Origin}) -> Origin.
-
--spec set_origin(hermod_origin:origin(), workers()) -> workers().
-set_origin(Origin, Workers) -> Workers#workers{origin = Origin}.
-
 -spec log(warning | error, string(), [term()], id(), workers()) -> ok.
 log(Level, Format, Arguments, Id, Workers = #workers{context = #{output := Output}}) ->
-    case os_pid(Id, Workers) of
-        undefined -> hermod_output:event(Output, 0, Level, Format, Arguments);
-        OsPid -> hermod_output:event(Output, OsPid, Level, Format, Arguments)
+    case worker(Id, Workers) of
+        #{os_pid := undefined} -> hermod_output:event(Output, 0, Level, Format, Arguments);
+        #{os_pid := OsPid} -> hermod_output:event(Output, OsPid, Level, Format, Arguments)
     end.
 
 -spec log_once(unicode:chardata(), workers()) -> ok.
 log_once(Text, #workers{context = #{output := Output}}) ->
     hermod_output:write(Output, 0, {once, unicode:characters_to_binary(Text)}).
 
-%% ---- the table
+%% ---- the roster
 
--spec find(pid() | port(), workers()) -> id() | undefined.
-find(Pid, #workers{table = Table}) ->
-    case [Id || {Id, Worker} <- maps:to_list(Table), Worker#worker.pid =:= Pid] of
-        [Id] -> Id;
-        [] -> undefined
-    end.
+-spec roster(workers()) -> hermod_roster:roster().
+roster(#workers{lending = Lending}) -> hermod_lending:roster(Lending).
 
--spec exists(id(), workers()) -> boolean().
-exists(Id, #workers{table = Table}) -> is_map_key(Id, Table).
+-spec worker(id(), workers()) -> hermod_roster:worker().
+worker(Id, Workers) -> hermod_roster:worker(Id, roster(Workers)).
 
--spec is_empty(workers()) -> boolean().
-is_empty(#workers{table = Table}) -> map_size(Table) =:= 0.
+-spec update(id(), Changes :: map(), workers()) -> workers().
+update(Id, Changes, Workers = #workers{lending = Lending}) ->
+    Workers#workers{lending = hermod_lending:update(Id, Changes, Lending)}.
 
--spec with_status(status(), workers()) -> [id()].
-with_status(Status, #workers{table = Table}) ->
-    lists:sort([Id || {Id, Worker} <- maps:to_list(Table), Worker#worker.status =:= Status]).
+%% Changes the status, unless the worker is already beyond it.
+-spec advance(id(), hermod_roster:status(), workers()) -> workers().
+advance(Id, Status, Workers = #workers{lending = Lending}) ->
+    Workers#workers{lending = hermod_lending:advance(Id, Status, Lending)}.
 
--spec pid(id(), workers()) -> pid().
-pid(Id, Workers) -> (worker(Id, Workers))#worker.pid.
-
--spec slot(id(), workers()) -> slot().
-slot(Id, Workers) -> (worker(Id, Workers))#worker.slot.
-
--spec status(id(), workers()) -> status().
-status(Id, Workers) -> (worker(Id, Workers))#worker.status.
-
--spec progress(id(), workers()) -> hermod_setup:progress().
-progress(Id, Workers) -> (worker(Id, Workers))#worker.progress.
-
-%% Returns the worker's entry for hermod:info/1, without its memory.
--spec describe(id() | undefined, workers()) -> map().
-describe(Id, Workers = #workers{lending = Lending}) ->
-    Description = hermod_lending:describe(Id, Lending),
-    add_sandbox(Id, Description#{os_pid => os_pid(Id, Workers)}, Workers).
-
-add_sandbox(Id, Description, #workers{table = Table}) ->
-    case Table of
-        #{Id := #worker{sandbox = Kind}} when Kind =/= undefined -> Description#{sandbox => Kind};
-        #{} -> Description
-    end.
-
-os_pid(Id, #workers{table = Table}) ->
-    case Table of
-        #{Id := #worker{os_pid = OsPid}} -> OsPid;
-        #{} -> undefined
-    end.
-
--spec set_progress(id(), hermod_setup:progress(), workers()) -> workers().
-set_progress(Id, Progress, Workers) ->
-    Worker = worker(Id, Workers),
-    store(Id, Worker#worker{progress = Progress}, Workers).
-
--spec set_os_pid(id(), pos_integer(), workers()) -> workers().
-set_os_pid(Id, OsPid, Workers) ->
-    Worker = worker(Id, Workers),
-    store(Id, Worker#worker{os_pid = OsPid}, Workers).
-
--spec set_sandbox(id(), hermod:sandbox_kind(), workers()) -> workers().
-set_sandbox(Id, Kind, Workers) ->
-    Worker = worker(Id, Workers),
-    store(Id, Worker#worker{sandbox = Kind}, Workers).
+-spec describe(id() | undefined, workers()) -> hermod_roster:description().
+describe(Id, #workers{lending = Lending}) -> hermod_lending:describe(Id, Lending).
 
 -spec set_server(id(), atom(), Proxy :: pid(), workers()) -> workers().
 set_server(Id, Name, Proxy, Workers) ->
-    Worker = #worker{pid = Pid, status = Status, servers = Servers} = worker(Id, Workers),
+    #{pid := Pid, status := Status, servers := Servers} = worker(Id, Workers),
     hermod_server_names:unregister(maps:with([Name], Servers)),
     _ = [register_servers(#{Name => Proxy}, Pid) || Status =:= serving],
-    store(Id, Worker#worker{servers = Servers#{Name => Proxy}}, Workers).
+    update(Id, #{servers => Servers#{Name => Proxy}}, Workers).
 
 register_servers(Servers, Pid) ->
     case hermod_server_names:register(Servers) of
@@ -176,134 +114,244 @@ register_servers(Servers, Pid) ->
             error
     end.
 
-set_status(Id, Status, Workers) ->
-    Worker = worker(Id, Workers),
-    store(Id, Worker#worker{status = Status}, Workers).
+%% ---- the start
 
-worker(Id, #workers{table = Table}) -> map_get(Id, Table).
+%% Returns `error' if the process table is full.
+-spec start(id(), hermod_roster:slot(), hermod_options:options(), workers()) ->
+          {ok, workers()} | error.
+start(Id, Slot, Options, Workers = #workers{context = Shared, lending = Lending, setup = Setup}) ->
+    StartAs = case Options of
+        _ when Slot =:= template -> template;
+        #{fork := true} -> fork;
+        #{} -> process
+    end,
+    Context = Shared#{worker_number => Id, options := Options, start_as => StartAs},
+    try hermod_worker:start_link(Context) of
+        {ok, Pid} ->
+            Added = Workers#workers{lending = hermod_lending:add(Id, Pid, Slot, Lending),
+                                    setup = hermod_setup:announce(Id, Slot, Options, Setup)},
+            {ok, fork([Id || StartAs =:= fork], Added)}
+    catch
+        error:system_limit -> error
+    end.
 
-store(Id, Worker, Workers = #workers{table = Table}) ->
-    Workers#workers{table = Table#{Id => Worker}}.
+fork([], Workers) ->
+    Workers;
+fork(Forks, Workers = #workers{template = none}) ->
+    Id = erlang:unique_integer([positive, monotonic]),
+    Options = options(Workers),
+    case start(Id, template, Options#{max_memory := infinity}, Workers) of
+        {ok, Started} -> Started#workers{template = {starting, Id, Forks}};
+        error -> launch(Forks, new, none, Workers)
+    end;
+fork(Forks, Workers = #workers{template = {starting, Id, Waiting}}) ->
+    Workers#workers{template = {starting, Id, Waiting ++ Forks}};
+fork(Forks, Workers = #workers{template = {frozen, Id, Template}}) ->
+    launch(Forks, Template, map_get(progress, worker(Id, Workers)), Workers);
+fork(Forks, Workers = #workers{template = cannot_fork}) ->
+    launch(Forks, new, none, Workers).
 
-%% ---- the life of a worker
+launch(Forks, From, Progress, Workers) ->
+    Launch = fun(Id, Before) ->
+        hermod_worker:launch(pid(Id, Before), From),
+        update(Id, #{progress => Progress}, Before)
+    end,
+    lists:foldl(Launch, Workers, [Id || Id <- Forks, hermod_roster:exists(Id, roster(Workers))]).
 
--spec add(id(), pid(), slot(), workers()) -> workers().
-add(Id, Pid, Slot, Workers) -> store(Id, #worker{pid = Pid, slot = Slot}, Workers).
-
--spec connected(id(), Event :: tuple(), workers()) -> workers().
-connected(Id, {connected, Route, Listener, Servers, Loaded}, Workers) ->
-    case worker(Id, Workers) of
-        Worker = #worker{status = starting} ->
-            publish(Loaded, Workers),
-            Lending = hermod_lending:add(Route, Listener, Workers#workers.lending),
-            Connected = Worker#worker{status = connected, servers = Servers},
-            store(Id, Connected, Workers#workers{lending = Lending, loaded = Loaded});
-        #worker{} ->
+%% If the template fails to start, so will the waiting workers, and their callers learn why.
+-spec tell_template(template_event(), workers()) -> workers().
+tell_template(Event, Workers = #workers{template = State}) ->
+    case {Event, State} of
+        {{template, Id, Template}, {starting, Id, Forks}} ->
+            fork(Forks, Workers#workers{template = {frozen, Id, Template}});
+        {{no_template, Id}, {starting, Id, Forks}} ->
+            fork(Forks, kill(Id, replaced, stale_handle, Workers#workers{template = cannot_fork}));
+        {{exited, Id}, {starting, Id, Forks}} ->
+            launch(Forks, new, none, Workers#workers{template = none});
+        {{exited, Id}, {frozen, Id, _}} ->
+            Workers#workers{template = none};
+        _ ->
             Workers
     end.
 
-%% The child is published before it serves, because the set-up makes calls.
-publish(Loaded, #workers{context = Context = #{options := Options}}) ->
-    case hermod_children:find(self()) of
-        undefined -> hermod_children:publish(Context, hermod_protocol:of_options(Options), Loaded);
-        _ -> ok
+%% The library or its set-up has changed.
+end_template(Workers = #workers{template = State}) ->
+    Ended = Workers#workers{template = none},
+    case State of
+        {starting, Id, Forks} -> fork(Forks, kill(Id, replaced, stale_handle, Ended));
+        {frozen, Id, _} -> kill(Id, replaced, stale_handle, Ended);
+        _ -> Ended
     end.
+
+%% Prepares a restart of all workers.
+-spec restart(workers()) -> workers().
+restart(Workers = #workers{setup = Setup}) ->
+    end_template(Workers#workers{setup = hermod_setup:restart(Setup)}).
+
+%% The child is published before it serves, because the set-up makes calls.
+-spec connected(id(), Event :: tuple(), workers()) -> workers().
+connected(Id, {connected, Route, Listener, Servers, Loaded}, Workers) ->
+    case worker(Id, Workers) of
+        #{status := starting} ->
+            Protocol = hermod_protocol:of_options(options(Workers)),
+            _ = [hermod_children:publish(context(Workers), Protocol, Loaded)
+                 || hermod_children:find(self()) =:= undefined],
+            Changes = #{route => Route, listener => Listener, servers => Servers},
+            advance(Id, connected, update(Id, Changes, Workers#workers{loaded = Loaded}));
+        #{} ->
+            Workers
+    end.
+
+%% ---- the set-up
 
 %% The worker's call sockets are open.
--spec opened(id(), workers()) -> workers().
+-spec opened(id(), workers()) -> set_up().
 opened(Id, Workers = #workers{setup = Setup}) ->
-    Added = hermod_setup:add(Id, progress(Id, Workers), Setup),
-    set_status(Id, setting_up, Workers#workers{setup = Added}).
-
--spec set_updating(id(), boolean(), workers()) -> workers().
-set_updating(Id, IsUpdating, Workers = #workers{lending = Lending}) ->
-    Workers#workers{lending = hermod_lending:set_updating(Id, IsUpdating, Lending)}.
-
-%% The worker's first set-up is over. The worker of a slot gets no calls before serve/2.
--spec ready(id(), workers()) -> workers().
-ready(Id, Workers = #workers{lending = Lending, setup = Setup}) ->
-    Ready = set_status(Id, ready, Workers),
     case worker(Id, Workers) of
-        #worker{slot = block} ->
-            Ready#workers{lending = hermod_lending:isolate(Id, Lending)};
-        #worker{slot = template, pid = Pid} ->
-            Closed = end_calls(Id, stale_handle, Ready),
-            hermod_worker:freeze(Pid),
-            set_progress(Id, hermod_setup:progress(Id, Setup), Closed);
-        #worker{} ->
-            Ready
+        #{status := connected, progress := Progress} ->
+            Added = Workers#workers{setup = hermod_setup:add(Id, Progress, Setup)},
+            set_up([Id], advance(Id, setting_up, Added));
+        #{} ->
+            {[], Workers}
     end.
+
+-spec retry_setup(id(), workers()) -> set_up().
+retry_setup(Id, Workers = #workers{setup = Setup}) ->
+    set_up([Id || lists:member(Id, hermod_setup:workers(Setup))], Workers).
+
+%% Handles the end of a process, which may be a step of a set-up. Current has each slot's worker.
+-spec finished(pid(), Reason :: term(), Current :: [id() | undefined], workers()) -> set_up().
+finished(Pid, Reason, Current, Workers) ->
+    Replaces = fun(New) ->
+        #{slot := Slot} = worker(New, Workers),
+        [Old || {Index, Old} <- lists:enumerate(Current), Index =:= Slot, Old < New]
+    end,
+    case hermod_setup:finished(Pid, Reason, Replaces, Workers#workers.setup) of
+        {Id, {ok, Errors}, Setup} ->
+            _ = [log(error, "~ts", [Error], Id, Workers) || Error <- Errors],
+            set_up([Id], Workers#workers{setup = Setup});
+        {Id, {error, Why}, Setup} ->
+            {[], Workers#workers{setup = fail_setup(Id, worker(Id, Workers), Why, Setup)}};
+        unknown ->
+            {[], Workers}
+    end.
+
+%% A retired worker refuses the calls of its set-up, and may still finish its own.
+fail_setup(Id, #{status := Status}, _, Setup) when Status =:= retired; Status =:= stopping ->
+    hermod_setup:remove(Id, Setup);
+fail_setup(_, #{pid := Pid}, Why, Setup) ->
+    hermod_worker:kill(Pid, Why),
+    Setup.
+
+%% Answers a request of hermod_replay.
+-spec replay(Request :: term(), workers()) -> {Reply :: term(), set_up()}.
+replay({may_record, Call}, Workers) ->
+    {hermod_history:may_add(Call, history(Workers)), {[], Workers}};
+replay({record, Call, {Pid, CallId}}, Workers) ->
+    Id = hermod_roster:find(Pid, roster(Workers)),
+    {Result, Setup} = hermod_setup:record(Call, Id, CallId, Workers#workers.setup),
+    Text = "replay has too many repeats of equal calls, and drops the oldest; "
+           "a new worker may get another state if their order matters",
+    _ = [log_once(Text, Workers) || Result =:= dropped],
+    {ok, set_up_all(Workers#workers{setup = Setup})};
+replay({cannot_record, Function, Arity}, Workers) ->
+    Text = io_lib:format("a call of ~tp/~b has a resource or a callback in its arguments, "
+                         "so replay cannot repeat it in other workers", [Function, Arity]),
+    {log_once(Text, Workers), {[], Workers}};
+replay(_, Workers) ->
+    {{error, unknown_call}, {[], Workers}}.
+
+%% Lets a NIF library's after_start run. Its template was made before that. `replace' asks the
+%% caller to fork all workers again, so that they share what after_start loads.
+-spec activate(workers()) -> set_up() | {replace, workers()}.
+activate(Before = #workers{setup = Setup}) ->
+    Workers = Before#workers{setup = hermod_setup:activate(Setup)},
+    case {options(Workers), hermod_history:calls(history(Workers))} of
+        _ when Workers#workers.setup =:= Setup -> {[], Workers};
+        {#{fork := true, after_start := {_, _, _}, dependents := []}, _} ->
+            {replace, end_template(Workers)};
+        {#{after_start := undefined}, []} -> set_up_all(Workers);
+        _ -> set_up_all(end_template(Workers))
+    end.
+
+set_up_all(Workers = #workers{setup = Setup}) -> set_up(hermod_setup:workers(Setup), Workers).
+
+set_up(Ids, Workers) -> lists:foldl(fun set_up_one/2, {[], Workers}, Ids).
+
+set_up_one(Id, {Ready, Workers = #workers{setup = Before, lending = Lending}}) ->
+    {Progress, Setup} = hermod_setup:start(Id, Before),
+    HasEnded = hermod_setup:is_set_up(Id, Setup) andalso not hermod_setup:is_set_up(Id, Before),
+    _ = [hermod_worker:set_up(pid(Id, Workers)) || HasEnded],
+    Updating = hermod_lending:set_updating(Id, Progress =:= running, Lending),
+    Started = Workers#workers{setup = Setup, lending = Updating},
+    case {worker(Id, Started), Progress} of
+        {#{status := setting_up, slot := Slot}, done} -> {Ready ++ [Id], ready(Id, Slot, Started)};
+        _ -> {Ready, Started}
+    end.
+
+ready(Id, block, Workers) ->
+    advance(Id, isolated, Workers);
+ready(Id, template, Workers = #workers{setup = Setup}) ->
+    Closed = end_calls(Id, stale_handle, Workers),
+    hermod_worker:freeze(pid(Id, Workers)),
+    update(Id, #{progress => hermod_setup:progress(Id, Setup)}, Closed);
+ready(Id, _, Workers) ->
+    advance(Id, ready, Workers).
+
+%% ---- the service and the end
 
 %% Kills the worker instead, if the name of one of its servers is taken.
 -spec serve(id(), workers()) -> {ok, workers()} | error.
-serve(Id, Workers = #workers{lending = Lending}) ->
-    #worker{pid = Pid, servers = Servers} = worker(Id, Workers),
+serve(Id, Workers) ->
+    #{pid := Pid, servers := Servers} = worker(Id, Workers),
     case register_servers(Servers, Pid) of
-        ok ->
-            Serving = hermod_lending:serve(Id, Lending),
-            {ok, set_status(Id, serving, Workers#workers{lending = Serving})};
-        error ->
-            error
+        ok -> {ok, advance(Id, serving, Workers)};
+        error -> error
     end.
-
--spec drain(id(), workers()) -> workers().
-drain(Id, Workers = #workers{lending = Lending}) ->
-    set_status(Id, retired, Workers#workers{lending = hermod_lending:drain(Id, Lending)}).
 
 -spec retire(id(), workers()) -> workers().
 retire(Id, Workers) ->
     case worker(Id, Workers) of
-        #worker{status = starting, pid = Pid} -> hermod_worker:stop(Pid, replaced);
-        #worker{servers = Servers} -> hermod_server_names:unregister(Servers)
+        #{status := starting, pid := Pid} -> hermod_worker:stop(Pid, replaced);
+        #{servers := Servers} -> hermod_server_names:unregister(Servers)
     end,
-    set_status(Id, retired, retire_sockets(Id, Workers)).
-
-%% The worker gets no more calls, but keeps its status and the names of its servers.
--spec retire_sockets(id(), workers()) -> workers().
-retire_sockets(Id, Workers = #workers{lending = Lending}) ->
-    Workers#workers{lending = hermod_lending:retire(Id, Lending)}.
+    advance(Id, retired, Workers).
 
 %% The worker's calls fail with Reason at once.
 -spec kill(id(), hermod_worker:why(), hermod:reason(), workers()) -> workers().
-kill(Id, Why, Reason, Workers = #workers{table = Table}) when is_map_key(Id, Table) ->
-    hermod_worker:kill(pid(Id, Workers), Why),
-    end_calls(Id, Reason, set_status(Id, killed, Workers));
-kill(_, _, _, Workers) ->
-    Workers.
+kill(Id, Why, Reason, Workers) ->
+    _ = [hermod_worker:kill(pid(Id, Workers), Why) || hermod_roster:exists(Id, roster(Workers))],
+    end_calls(Id, Reason, Workers).
 
-%% The worker stays in the table until forget/2.
 -spec exited(id(), ExitReason :: term(), workers()) -> workers().
 exited(Id, Reason, Workers) ->
-    #worker{servers = Servers} = worker(Id, Workers),
-    hermod_server_names:unregister(Servers),
+    hermod_server_names:unregister(map_get(servers, worker(Id, Workers))),
     {Errors, Setup} = hermod_setup:exited(Id, Reason, Workers#workers.setup),
     _ = [log(error, "~ts", [Error], Id, Workers) || Error <- Errors],
     end_calls(Id, hermod_ending:call_error(Reason), Workers#workers{setup = Setup}).
 
--spec forget(id(), workers()) -> workers().
-forget(Id, Workers = #workers{table = Table}) -> Workers#workers{table = maps:remove(Id, Table)}.
+end_calls(Id, Reason, Workers = #workers{setup = Setup}) ->
+    advance(Id, {ended, Reason}, Workers#workers{setup = hermod_setup:remove(Id, Setup)}).
 
-end_calls(Id, Reason, Workers = #workers{lending = Lending, setup = Setup}) ->
-    Removed = hermod_setup:remove(Id, Setup),
-    Workers#workers{setup = Removed, lending = hermod_lending:ended(Id, Reason, Lending)}.
+pid(Id, Workers) -> map_get(pid, worker(Id, Workers)).
 
 %% ---- the three steps of a pool's stop
 
 %% Each worker stops as soon as no caller waits for it.
 -spec finish(workers()) -> workers().
-finish(Workers = #workers{table = Table, lending = Lending, setup = Setup}) ->
+finish(Workers = #workers{lending = Lending, setup = Setup}) ->
     Removed = lists:foldl(fun hermod_setup:remove/2, Setup, hermod_setup:workers(Setup)),
-    All = maps:values(Table),
-    _ = [hermod_worker:stop(Pid, stopped) || #worker{status = starting, pid = Pid} <- All],
-    _ = [hermod_worker:kill(Pid, stopped) || #worker{slot = template, pid = Pid} <- All],
+    All = hermod_roster:all(roster(Workers)),
+    _ = [hermod_worker:stop(Pid, stopped) || #{status := starting, pid := Pid} <- All],
+    _ = [hermod_worker:kill(Pid, stopped) || #{slot := template, pid := Pid} <- All],
     Workers#workers{setup = Removed, lending = hermod_lending:finish(Lending)}.
 
 -spec cancel_calls(workers()) -> workers().
-cancel_calls(Workers = #workers{table = Table, lending = Lending}) ->
+cancel_calls(Workers = #workers{lending = Lending}) ->
     Cancelled = hermod_lending:cancel_all(Lending),
-    maps:foreach(fun(_, #worker{pid = Pid}) -> hermod_worker:stop(Pid, stopped) end, Table),
+    _ = [hermod_worker:stop(Pid, stopped) || #{pid := Pid} <- hermod_roster:all(roster(Workers))],
     Workers#workers{lending = Cancelled}.
 
--spec kill_all(workers()) -> ok.
-kill_all(#workers{table = Table}) ->
-    maps:foreach(fun(_, #worker{pid = Pid}) -> hermod_worker:kill(Pid, stopped) end, Table).
+-spec kill_all(workers()) -> [ok].
+kill_all(Workers) ->
+    [hermod_worker:kill(Pid, stopped) || #{pid := Pid} <- hermod_roster:all(roster(Workers))].

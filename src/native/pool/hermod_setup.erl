@@ -4,8 +4,8 @@
 %%
 %% Each step runs in a process of its own, which is linked to the pool and pinned to its worker.
 -module(hermod_setup).
--export([new/2, recorded/1, may_record/2, record/4, activate/1]).
--export([add_block/3, add/3, progress/2, is_set_up/2, remove/2, workers/1]).
+-export([new/2, history/1, record/4, activate/1]).
+-export([announce/4, add/3, progress/2, is_set_up/2, remove/2, workers/1]).
 -export([start/2, finished/4, restart/1, exited/3, is_retrying/1]).
 -export_type([setup/0, call/0, progress/0]).
 
@@ -15,7 +15,8 @@
 -type progress() :: non_neg_integer() | none.
 -type errors() :: [unicode:chardata()].
 
--record(worker, {
+%% How far one worker has come.
+-record(cursor, {
     serial = 0 :: non_neg_integer(), % of the last step that it has got
     step :: hermod_setup_step:step() | undefined,
     is_new = true :: boolean(), % until its first set-up has ended, and again after activate/1
@@ -28,7 +29,7 @@
     %% A pool that replaces another is `paused', so that no recorded call can fail its start.
     phase :: loading | paused | active,
     history :: hermod_history:history(),
-    workers = #{} :: #{id() => #worker{}},
+    workers = #{} :: #{id() => #cursor{}},
     %% A block gets the history as it was at its start.
     blocks = #{} :: #{id() => {HasOwnOptions :: boolean(), hermod_history:history()}},
     not_for_blocks = #{} :: #{call() => FailedUpTo :: non_neg_integer()},
@@ -43,12 +44,11 @@
 %% A NIF library starts during on_load, when neither its module nor the configuration can be used.
 -spec new(hermod_options:options(), hermod_bindings:bindings()) -> setup().
 new(Options = #{nif := Nif}, Bindings) ->
-    Inherited = maps:get(recorded, Options, []),
-    Setup = #setup{options = Options, bindings = Bindings, phase = loading,
-                   history = hermod_history:new(Inherited)},
-    case {Nif, Inherited} of
+    History = maps:get(history, Options, hermod_history:new()),
+    Setup = #setup{options = Options, bindings = Bindings, phase = loading, history = History},
+    case {Nif, hermod_history:last(History)} of
         {undefined, _} -> activate(Setup);
-        {_, []} -> Setup;
+        {_, 0} -> Setup;
         _ -> Setup#setup{phase = paused}
     end.
 
@@ -60,17 +60,13 @@ activate(Setup = #setup{history = History, workers = Workers}) ->
         true -> {ok, History};
         false -> hermod_history:add(hermod_history:mark(), History)
     end,
-    New = maps:map(fun(_, Worker) -> Worker#worker{is_new = true} end, Workers),
+    New = maps:map(fun(_, Cursor) -> Cursor#cursor{is_new = true} end, Workers),
     Setup#setup{phase = active, history = Marked, workers = New}.
 
 %% ---- recorded calls
 
-%% The list includes the mark of hermod_history.
--spec recorded(setup()) -> [call()].
-recorded(#setup{history = History}) -> hermod_history:to_list(History).
-
--spec may_record(call(), setup()) -> ok | {full, unicode:chardata()}.
-may_record(Call, #setup{history = History}) -> hermod_history:may_add(Call, History).
+-spec history(setup()) -> hermod_history:history().
+history(#setup{history = History}) -> History.
 
 %% Records a call that this worker has run. The worker repeats it only if another call was recorded
 %% meanwhile, so that all workers end with the same order.
@@ -80,50 +76,52 @@ record(Call, Id, CallId, Setup = #setup{history = Before, workers = Workers}) ->
     Added = Setup#setup{history = History},
     case hermod_history:last(Before) < CallId andalso is_up_to_date(Id, Setup) of
         true ->
-            Worker = map_get(Id, Workers),
-            {Result, store(Id, Worker#worker{serial = hermod_history:last(History)}, Added)};
+            Cursor = map_get(Id, Workers),
+            {Result, store(Id, Cursor#cursor{serial = hermod_history:last(History)}, Added)};
         false ->
             {Result, Added}
     end.
 
 is_up_to_date(Id, Setup = #setup{workers = Workers}) ->
     case Workers of
-        #{Id := #worker{state = idle, serial = Serial}} -> next(Id, Serial, Setup) =:= none;
+        #{Id := #cursor{state = idle, serial = Serial}} -> next(Id, Serial, Setup) =:= none;
         #{} -> false
     end.
 
 %% ---- workers
 
-%% Announces the worker of a block, before add/3.
--spec add_block(id(), hermod_options:options(), setup()) -> setup().
-add_block(Id, Options, Setup = #setup{options = Shared, history = History, blocks = Blocks}) ->
+%% Announces a worker that starts, before add/3.
+-spec announce(id(), hermod_roster:slot(), hermod_options:options(), setup()) -> setup().
+announce(Id, block, Options, Setup = #setup{options = Shared, history = History, blocks = Blocks}) ->
     Keys = [sandbox, memory_limit, setup, env],
     HasOwnOptions = maps:with(Keys, Options) =/= maps:with(Keys, Shared),
-    Setup#setup{blocks = Blocks#{Id => {HasOwnOptions, History}}}.
+    Setup#setup{blocks = Blocks#{Id => {HasOwnOptions, History}}};
+announce(_, _, _, Setup) ->
+    Setup.
 
 -spec add(id(), progress(), setup()) -> setup().
-add(Id, none, Setup) -> store(Id, #worker{}, Setup);
-add(Id, Serial, Setup) -> store(Id, #worker{serial = Serial}, Setup).
+add(Id, none, Setup) -> store(Id, #cursor{}, Setup);
+add(Id, Serial, Setup) -> store(Id, #cursor{serial = Serial}, Setup).
 
 -spec progress(id(), setup()) -> progress().
-progress(Id, #setup{workers = Workers}) -> (map_get(Id, Workers))#worker.serial.
+progress(Id, #setup{workers = Workers}) -> (map_get(Id, Workers))#cursor.serial.
 
 %% No worker is set up before activate/1, because its after_start has yet to run.
 -spec is_set_up(id(), setup()) -> boolean().
 is_set_up(Id, #setup{phase = Phase, workers = Workers}) ->
-    Phase =:= active andalso not (map_get(Id, Workers))#worker.is_new.
+    Phase =:= active andalso not (map_get(Id, Workers))#cursor.is_new.
 
 %% Also ends the worker's set-up.
 -spec remove(id(), setup()) -> setup().
 remove(Id, Setup = #setup{workers = Workers, blocks = Blocks}) ->
-    end_step(maps:get(Id, Workers, #worker{}), Setup),
+    end_step(maps:get(Id, Workers, #cursor{}), Setup),
     Setup#setup{workers = maps:remove(Id, Workers), blocks = maps:remove(Id, Blocks)}.
 
 -spec workers(setup()) -> [id()].
 workers(#setup{workers = Workers}) -> maps:keys(Workers).
 
-store(Id, Worker, Setup = #setup{workers = Workers}) ->
-    Setup#setup{workers = Workers#{Id => Worker}}.
+store(Id, Cursor, Setup = #setup{workers = Workers}) ->
+    Setup#setup{workers = Workers#{Id => Cursor}}.
 
 %% ---- steps
 
@@ -132,11 +130,11 @@ store(Id, Worker, Setup = #setup{workers = Workers}) ->
 %% If the process table is full, the pool later receives {hermod_setup, Id, retry}.
 -spec start(id(), setup()) -> {running | done, setup()}.
 start(Id, Setup = #setup{workers = Workers}) ->
-    Worker = map_get(Id, Workers),
-    case Worker#worker.state =:= idle andalso next(Id, Worker#worker.serial, Setup) of
+    Cursor = map_get(Id, Workers),
+    case Cursor#cursor.state =:= idle andalso next(Id, Cursor#cursor.serial, Setup) of
         false -> {running, Setup};
-        none -> {done, store(Id, Worker#worker{is_new = false}, Setup)};
-        {Serial, Step} -> {running, run(Id, Worker#worker{serial = Serial, step = Step}, Setup)}
+        none -> {done, store(Id, Cursor#cursor{is_new = false}, Setup)};
+        {Serial, Step} -> {running, run(Id, Cursor#cursor{serial = Serial, step = Step}, Setup)}
     end.
 
 next(_, _, #setup{phase = paused}) ->
@@ -156,24 +154,24 @@ next(Id, After, Setup = #setup{options = #{after_start := Hook}}) ->
         {Serial, Call} -> {Serial, {replay, Call}}
     end.
 
-run(Id, Worker = #worker{step = Step}, Setup = #setup{options = #{start_timeout := Ms}}) ->
+run(Id, Cursor = #cursor{step = Step}, Setup = #setup{options = #{start_timeout := Ms}}) ->
     Pool = self(),
     try spawn_link(fun() -> receive pinned -> hermod_setup_step:run(Pool, Step) end end) of
         Pid ->
             hermod_bindings:pin(Pid, {setup, Id}, Setup#setup.bindings),
             Pid ! pinned,
-            Timer = case Worker#worker.is_new of
+            Timer = case Cursor#cursor.is_new of
                 true -> erlang:send_after(Ms, Pool, {?MODULE, Pid, timeout});
                 false -> none
             end,
-            store(Id, Worker#worker{state = {Pid, Timer}}, Setup)
+            store(Id, Cursor#cursor{state = {Pid, Timer}}, Setup)
     catch
         error:system_limit ->
             erlang:send_after(?RETRY_MS, Pool, {?MODULE, Id, retry}),
             Setup
     end.
 
-end_step(#worker{state = {Pid, Timer}}, #setup{bindings = Bindings}) ->
+end_step(#cursor{state = {Pid, Timer}}, #setup{bindings = Bindings}) ->
     unlink(Pid),
     exit(Pid, kill),
     hermod_bindings:unpin(Pid, Bindings),
@@ -191,12 +189,12 @@ restart(Setup) -> Setup#setup{restarted_at = erlang:unique_integer([positive, mo
 -spec finished(pid(), Reason :: term(), Replaces :: fun((id()) -> [id()]), setup()) ->
           {id(), {ok, errors()} | {error, hermod_worker:why()}, setup()} | unknown.
 finished(Pid, Reason, Replaces, Setup = #setup{workers = Workers}) ->
-    case [Found || Found = {_, #worker{state = {P, _}}} <- maps:to_list(Workers), P =:= Pid] of
-        [{Id, Worker}] ->
-            end_step(Worker, Setup),
+    case [Found || Found = {_, #cursor{state = {P, _}}} <- maps:to_list(Workers), P =:= Pid] of
+        [{Id, Cursor}] ->
+            end_step(Cursor, Setup),
             Outcome = allow_for_lock(hermod_setup_step:outcome(Reason), Replaces(Id), Setup),
-            {State, Result, Changed} = judge(Outcome, Id, Worker, Setup),
-            {Id, Result, store(Id, Worker#worker{state = State}, Changed)};
+            {State, Result, Changed} = judge(Outcome, Id, Cursor, Setup),
+            {Id, Result, store(Id, Cursor#cursor{state = State}, Changed)};
         [] ->
             unknown
     end.
@@ -205,11 +203,11 @@ finished(Pid, Reason, Replaces, Setup = #setup{workers = Workers}) ->
 allow_for_lock({raised, Text}, [Old], #setup{restarted_at = At}) when Old > At -> {failed, Text};
 allow_for_lock(Outcome, _, _) -> Outcome.
 
-judge(ok, _, Worker, Setup) ->
-    {idle, {ok, []}, clear_suspect(Worker, Setup)};
-judge({raised, Text}, Id, Worker = #worker{serial = Serial, step = Step}, Setup) ->
+judge(ok, _, Cursor, Setup) ->
+    {idle, {ok, []}, clear_suspect(Cursor, Setup)};
+judge({raised, Text}, Id, Cursor = #cursor{serial = Serial, step = Step}, Setup) ->
     Error = [name(Step), " has raised ", Text],
-    Cleared = #setup{history = History} = clear_suspect(Worker, Setup),
+    Cleared = #setup{history = History} = clear_suspect(Cursor, Setup),
     case is_map_key(Id, Setup#setup.blocks) of
         true ->
             {idle, {ok, [[Error, ", so this block skips the call"]]}, Cleared};
@@ -217,11 +215,11 @@ judge({raised, Text}, Id, Worker = #worker{serial = Serial, step = Step}, Setup)
             Forgotten = Cleared#setup{history = hermod_history:forget(Serial, History)},
             {idle, {ok, [[Error, ", so the call is forgotten"]]}, Forgotten}
     end;
-judge(timeout, _, #worker{step = Step}, Setup) ->
+judge(timeout, _, #cursor{step = Step}, Setup) ->
     {hung, failure(setup, [name(Step), " took longer than start_timeout"]), Setup};
-judge({failed, Text}, _, #worker{step = {after_start, _}}, Setup) ->
+judge({failed, Text}, _, #cursor{step = {after_start, _}}, Setup) ->
     {failed, failure(after_start, Text), Setup};
-judge({failed, Text}, _, #worker{step = Step}, Setup) ->
+judge({failed, Text}, _, #cursor{step = Step}, Setup) ->
     {failed, failure(setup, [name(Step), ": ", Text]), Setup}.
 
 failure(Kind, Text) -> {error, {Kind, unicode:characters_to_binary(Text)}}.
@@ -241,9 +239,9 @@ exited(_, {shutdown, #{why := Why}}, Setup) when Why =:= stopped; Why =:= replac
 exited(Id, _, Setup = #setup{workers = Workers, blocks = Blocks}) ->
     {HasOwnOptions, _} = maps:get(Id, Blocks, {false, none}),
     case Workers of
-        #{Id := Worker = #worker{is_new = true, step = {replay, _}, state = State}}
+        #{Id := Cursor = #cursor{is_new = true, step = {replay, _}, state = State}}
                 when State =/= idle, not HasOwnOptions ->
-            blame(Id, Worker, Setup#setup{is_retrying = true});
+            blame(Id, Cursor, Setup#setup{is_retrying = true});
         #{} ->
             {[], Setup#setup{is_retrying = false}}
     end.
@@ -253,12 +251,12 @@ exited(Id, _, Setup = #setup{workers = Workers, blocks = Blocks}) ->
 is_retrying(#setup{is_retrying = IsRetrying}) -> IsRetrying.
 
 %% One exit proves nothing, because somebody may have killed the worker.
-blame(Id, Worker = #worker{state = hung}, Setup) ->
-    give_up(" took longer than start_timeout", Id, Worker, Setup);
-blame(Id, Worker = #worker{serial = Serial, step = {_, Call}}, Setup) ->
+blame(Id, Cursor = #cursor{state = hung}, Setup) ->
+    give_up(" took longer than start_timeout", Id, Cursor, Setup);
+blame(Id, Cursor = #cursor{serial = Serial, step = {_, Call}}, Setup) ->
     case Setup#setup.suspects of
         #{Call := {_, Since}} when Since < Id ->
-            give_up(" has ended two new workers", Id, Worker, Setup);
+            give_up(" has ended two new workers", Id, Cursor, Setup);
         #{Call := _} ->
             {[], Setup};
         Suspects ->
@@ -266,7 +264,7 @@ blame(Id, Worker = #worker{serial = Serial, step = {_, Call}}, Setup) ->
             {[], Setup#setup{suspects = Suspects#{Call => {Serial, Now}}}}
     end.
 
-clear_suspect(#worker{serial = Serial, step = {_, Call}}, Setup = #setup{suspects = Suspects}) ->
+clear_suspect(#cursor{serial = Serial, step = {_, Call}}, Setup = #setup{suspects = Suspects}) ->
     case Suspects of
         #{Call := {Suspect, _}} when Suspect =< Serial ->
             Setup#setup{suspects = maps:remove(Call, Suspects)};
@@ -275,7 +273,7 @@ clear_suspect(#worker{serial = Serial, step = {_, Call}}, Setup = #setup{suspect
     end.
 
 %% A block takes no setting from the shared workers. Its call may have failed for a lock of theirs.
-give_up(Why, Id, #worker{serial = Serial, step = Step = {_, Call}}, Before) ->
+give_up(Why, Id, #cursor{serial = Serial, step = Step = {_, Call}}, Before) ->
     #setup{history = History, not_for_blocks = Skipped, suspects = Suspects} = Before,
     Setup = Before#setup{suspects = maps:remove(Call, Suspects)},
     case Setup#setup.blocks of

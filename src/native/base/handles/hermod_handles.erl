@@ -7,11 +7,11 @@
 %% Each worker has a table of its handles, which callers share. The table keeps only weak references (hermod_weak).
 %% hermod_sweeps looks for the dead ones.
 -module(hermod_handles).
--export([child_number/1, child_of/1, to_wire/2]).
+-export([child_of/1, is_handle/1, worker/1, to_wire/2]).
 -export([new/2, count/1, from_wire/2, numbers/2, next/2, delete_if_dead/2, note_holder/2, may_be_collected/1]).
 -export_type([table/0, exports/0]).
 
--include("../hermod_dist.hrl").
+-include("../../hermod_dist.hrl").
 
 -record(table, {
     child :: pos_integer(),
@@ -33,29 +33,20 @@
 -define(LATEST_HOLDERS, 8).
 -define(RECENT_MINOR_GCS, 2). % a process with no more minor collections than this may just have had a full one
 
-%% Returns the number of the child with this name. The number outlives the child, so a restarted child recognizes old handles as stale.
--spec child_number(hermod:name()) -> pos_integer().
-child_number(Name) ->
-    case persistent_term:get({?MODULE, number, Name}, undefined) of
-        undefined ->
-            Number = erlang:unique_integer([positive]),
-            persistent_term:put({?MODULE, name, Number}, Name),
-            persistent_term:put({?MODULE, number, Name}, Number),
-            Number;
-        Number ->
-            Number
-    end.
-
 %% Returns the name of the child that created this handle.
--spec child_of(term()) -> {ok, hermod:name()} | error.
+-spec child_of(term()) -> {ok, hermod:name()} | stopped | error.
 child_of(Term) ->
     case is_handle(Term) of
-        true -> {ok, persistent_term:get({?MODULE, name, atomics:get(Term, ?CHILD)})};
+        true -> hermod_children:name(atomics:get(Term, ?CHILD));
         false -> error
     end.
 
+-spec is_handle(term()) -> boolean().
 is_handle(Term) ->
     try atomics:get(Term, ?MARK) =:= ?IS_HANDLE catch error:badarg -> false end.
+
+-spec worker(hermod:handle()) -> pos_integer().
+worker(Handle) -> atomics:get(Handle, ?WORKER).
 
 %% Replaces this child's handles in a term by their wire form. Returns the workers that they belong to.
 -spec to_wire(term(), Child :: pos_integer()) -> {term(), Workers :: [pos_integer()]}.

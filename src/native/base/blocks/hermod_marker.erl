@@ -8,28 +8,21 @@
 -export_type([scope/0, block/0, outcome/0]).
 
 %% Identifies a child across restarts, and counts its markers.
--type scope() :: atomics:atomics_ref().
+-type scope() :: {Child :: pos_integer(), atomics:atomics_ref(), Index :: pos_integer()}.
 -type block() :: {scope(), Worker :: pos_integer(), Marker :: pid()}.
 -type outcome() :: ended | failed.
 
 -define(FAILED_MS, 60000).
 
-%% Called by the pool that has this name.
 -spec scope(hermod:name() | undefined) -> scope().
-scope(undefined) ->
-    atomics:new(1, []);
 scope(Name) ->
-    case persistent_term:get({?MODULE, Name}, undefined) of
-        undefined ->
-            Scope = atomics:new(1, []),
-            persistent_term:put({?MODULE, Name}, Scope),
-            Scope;
-        Scope ->
-            Scope
-    end.
+    Counters = hermod_registry:counters(),
+    Child = hermod_children:number(Name),
+    {Child, Counters, 1 + Child rem map_get(size, atomics:info(Counters))}.
 
+%% Children may share a counter, so only `false' is certain.
 -spec any_alive(scope()) -> boolean().
-any_alive(Scope) -> atomics:get(Scope, 1) > 0.
+any_alive({_, Counters, Index}) -> atomics:get(Counters, Index) > 0.
 
 %% Starts the marker of the calling process's block. The marker's parent exits at once. Otherwise
 %% code that follows both callers and parents, such as ProcessTree, would go in circles.
@@ -76,9 +69,9 @@ read(Pid) ->
     end.
 
 -spec init(Parent :: pid(), Owner :: pid(), scope(), Worker :: pos_integer()) -> ok.
-init(Parent, Owner, Scope, Worker) ->
+init(Parent, Owner, Scope = {_, Counters, Index}, Worker) ->
     put(?MODULE, {Scope, Worker, self()}),
-    atomics:add(Scope, 1, 1),
+    atomics:add(Counters, Index, 1),
     Monitor = monitor(process, Owner),
     Parent ! {self(), ready},
     receive
@@ -86,7 +79,7 @@ init(Parent, Owner, Scope, Worker) ->
         {?MODULE, failed} -> linger(Monitor);
         {'DOWN', Monitor, _, _, _} -> linger(Monitor)
     end,
-    atomics:sub(Scope, 1, 1).
+    atomics:sub(Counters, Index, 1).
 
 linger(Monitor) ->
     demonitor(Monitor, [flush]),

@@ -10,7 +10,7 @@
 
 -type route() :: #{
     number := pos_integer(),
-    worker := pid(),
+    worker_pid := pid(), % its hermod_worker process
     os_pid := non_neg_integer(),
     connection := pid(),
     home := hermod_home:home(), % the VM's name, as the worker knows it
@@ -52,11 +52,11 @@
 -define(SHARED_SIZE, 8).
 
 %% Called by the connection.
--spec new(Number :: pos_integer(), Worker :: pid(), OsPid :: non_neg_integer(), hermod_home:home(),
+-spec new(Number :: pos_integer(), WorkerPid :: pid(), OsPid :: non_neg_integer(), hermod_home:home(),
           hermod_guard:guard(), hermod_given:given() | undefined, hermod_handles:table()) ->
           route().
-new(Number, Worker, OsPid, Home, Guard, Given, Handles) ->
-    #{number => Number, worker => Worker, os_pid => OsPid, connection => self(),
+new(Number, WorkerPid, OsPid, Home, Guard, Given, Handles) ->
+    #{number => Number, worker_pid => WorkerPid, os_pid => OsPid, connection => self(),
       home => Home, guard => Guard, given => Given, handles => Handles, replies => none,
       shared => atomics:new(?SHARED_SIZE, [])}.
 

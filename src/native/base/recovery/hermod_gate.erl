@@ -12,7 +12,7 @@
 -export_type([gate/0, event/0]).
 
 -type cause() :: dependents | Worker :: pos_integer().
--type event() :: {arrived, Worker :: pos_integer() | any, ReplyTo :: reference()}
+-type event() :: {{arrived, Worker :: pos_integer() | any}, ReplyTo :: reference()}
                | {expired, cause(), reference()}.
 
 -record(gate, {
@@ -46,15 +46,9 @@ is_starter() ->
     end.
 
 wait(Pool, Worker, Ms) ->
-    Alias = monitor(process, Pool, [{alias, reply_demonitor}]),
-    Pool ! {?MODULE, {arrived, Worker, Alias}},
-    receive
-        {Alias, open} -> ok;
-        {'DOWN', Alias, _, _, _} -> ok
-    after Ms ->
-        demonitor(Alias, [flush]),
-        receive {Alias, open} -> ok after 0 -> ok end
-    end.
+    Alias = hermod_children:request(Pool, ?MODULE, {arrived, Worker}),
+    _ = hermod_children:await(Alias, hermod_deadline:new(Ms)),
+    ok.
 
 %% ---- for the pool, which passes each {hermod_gate, event()} to handle/2
 
@@ -72,7 +66,7 @@ open(Cause, #gate{causes = Causes, held = Held}) ->
     lists:foldr(fun admit/2, #gate{causes = maps:remove(Cause, Causes)}, Held).
 
 -spec handle(event(), gate()) -> gate().
-handle({arrived, Worker, Alias}, Gate) ->
+handle({{arrived, Worker}, Alias}, Gate) ->
     admit({Worker, Alias}, Gate);
 handle({expired, Cause, Ref}, Gate = #gate{causes = Causes}) ->
     case Causes of

@@ -2,7 +2,7 @@
 %% The companion of a pool with `cluster: true'. It owns the child's pg scope, and keeps the pool
 %% in the group. When the pool is told to stop, this process lasts until other nodes have finished
 %% their calls and dropped their handles.
--module(hermod_cluster_member).
+-module(hermod_cluster_group).
 -behaviour(gen_server).
 
 -export([add_to/1, start_link/1, pools/1, is_leaving/1, drain_ms/1, version/0, drained/1]).

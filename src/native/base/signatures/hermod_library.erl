@@ -2,7 +2,7 @@
 %% Finds the libraries of an application. The Mix compiler writes them to ebin/, which is separate for each
 %% environment. native.mk writes them to priv/.
 -module(hermod_library).
--export([of_application/2, built/1, resolve/1, name/1, parse/1, origin_name/0]).
+-export([of_application/2, built/1, resolve/1, name/1, parse/1, project_file/0]).
 -export_type([library/0]).
 
 -include_lib("kernel/include/file.hrl").
@@ -37,8 +37,8 @@ built(Directory) ->
                             {ok, Library} <- [parse(filename:basename(File))]]).
 
 %% Returns the name of the file, next to the library, that holds the path of its Mix project.
--spec origin_name() -> string().
-origin_name() -> "native.origin".
+-spec project_file() -> string().
+project_file() -> "native.origin".
 
 %% Returns the path of the library in an application's directory. If there is none yet, returns the path where the build tool will write it.
 -spec of_application(Directory :: file:filename(), library()) -> file:filename().
@@ -67,7 +67,7 @@ resolve(File) ->
     end.
 
 belongs_to(Ebin, Root) ->
-    case file:read_file(filename:join(Ebin, origin_name())) of
+    case file:read_file(filename:join(Ebin, project_file())) of
         {ok, Project} -> is_same(Project, Root) orelse is_same(filename:dirname(Ebin), Root);
         {error, _} -> false
     end.

@@ -1,13 +1,15 @@
 %% @private
-%% A table of this node's clients and servers. A row lasts as long as the process that added it.
+%% A table in which Hermod's processes of this node find each other. A row lasts as long as the process that added it.
 %%
-%% The registry starts with the first call that crosses nodes. It belongs to no supervisor, because
-%% a node can call a named child without having any child itself.
--module(hermod_cluster_registry).
+%% The registry starts when it is first needed. It belongs to no supervisor, because a NIF library
+%% loads before any application starts.
+-module(hermod_registry).
 -behaviour(gen_server).
 
--export([add/2, find/1, match/1, child_number/1, detach/0]).
+-export([add/2, find/1, match/1, counters/0, detach/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+
+-define(COUNTERS, 1024).
 
 %% Links the calling process to the registry. Returns false if a live process has this key.
 -spec add(Key :: term(), Value :: term()) -> boolean().
@@ -21,9 +23,9 @@ find(Key) ->
 match(Pattern) ->
     try ets:select(?MODULE, [{{Pattern, '$1', '_'}, [], ['$1']}]) catch error:badarg -> [] end.
 
-%% Clients that start at the same time must agree on the number.
--spec child_number(hermod:name()) -> pos_integer().
-child_number(Name) -> call({child_number, Name}).
+%% Returns the array in which hermod_marker counts. All pools have to get the same one.
+-spec counters() -> atomics:atomics_ref().
+counters() -> call(counters).
 
 %% Keeps the calling process from ending with the application that happened to start it.
 -spec detach() -> true.
@@ -38,15 +40,17 @@ call(Request) ->
 init([]) ->
     process_flag(trap_exit, true),
     detach(),
-    {ok, ets:new(?MODULE, [named_table, {read_concurrency, true}])}.
+    Table = ets:new(?MODULE, [named_table, {read_concurrency, true}]),
+    ets:insert(Table, {counters, atomics:new(?COUNTERS, []), self()}),
+    {ok, Table}.
 
 -spec handle_call(term(), gen_server:from(), ets:table()) -> {reply, term(), ets:table()}.
 handle_call({add, Key, Value}, {Pid, _}, Table) ->
     Owners = [Owner || {_, _, Owner} <- ets:lookup(Table, Key), is_process_alive(Owner)],
     link(Pid),
     {reply, Owners =:= [] andalso ets:insert(Table, {Key, Value, Pid}), Table};
-handle_call({child_number, Name}, _, Table) ->
-    {reply, hermod_handles:child_number(Name), Table}.
+handle_call(counters, _, Table) ->
+    {reply, find(counters), Table}.
 
 -spec handle_cast(term(), ets:table()) -> {noreply, ets:table()}.
 handle_cast(_, Table) -> {noreply, Table}.

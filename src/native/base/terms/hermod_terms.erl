@@ -5,7 +5,7 @@
 -export([any_id/2, map_ids/2]).
 -dialyzer(no_improper_lists).
 
--include("../hermod_dist.hrl").
+-include("../../hermod_dist.hrl").
 
 -type id() :: pid() | port() | reference().
 

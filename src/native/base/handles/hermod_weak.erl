@@ -5,7 +5,7 @@
 -export([new/1, strong/1]).
 -export_type([weak/0]).
 
--include("../hermod_dist.hrl").
+-include("../../hermod_dist.hrl").
 
 -type weak() :: binary().
 

@@ -9,7 +9,7 @@
 -export([current/0, is_current/1, encode/2, encode_pid/2, has_names/1, decode/3, key/1]).
 -export_type([home/0]).
 
--include("../hermod_dist.hrl").
+-include("../../hermod_dist.hrl").
 
 -type home() :: {Name :: binary(), node(), Creation :: non_neg_integer()}.
 -type id() :: pid() | port() | reference().

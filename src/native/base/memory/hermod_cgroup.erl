@@ -2,7 +2,7 @@
 %% Reads how much memory the VM's cgroups have left. See cgroup-v2.rst and cgroup-v1/memory.rst in
 %% the documentation of Linux. `Proc' is the VM's folder in /proc.
 -module(hermod_cgroup).
--export([find/1, read/1, kernel_kills/1, process_bytes/1]).
+-export([find/1, read/1, kernel_kills/1, process_bytes/1, status/2]).
 -export_type([cgroup/0, usage/0]).
 
 -record(cgroup, {
@@ -90,9 +90,14 @@ kernel_kills(Proc) ->
 %% Returns the size of an OS process as c_src/watchdog/memory.c counts it, or 0 if it has exited.
 -spec process_bytes(OsPid :: non_neg_integer()) -> integer().
 process_bytes(OsPid) ->
+    [Resident, Files, Swap] = status(OsPid, ["VmRSS:", "RssFile:", "VmSwap:"]),
+    Resident - Files + Swap.
+
+%% Returns these sizes of a process in bytes, or zeros if it has exited. proc(5) has them in KiB.
+-spec status(OsPid :: non_neg_integer(), Keys :: [string()]) -> [non_neg_integer()].
+status(OsPid, Keys) ->
     Status = text("/proc/" ++ integer_to_list(OsPid), "status"),
-    Resident = field("VmRSS:", Status, 0) - field("RssFile:", Status, 0),
-    1024 * (Resident + field("VmSwap:", Status, 0)).
+    [1024 * field(Key, Status, 0) || Key <- Keys].
 
 %% ---- the folders of the VM's cgroup and of its visible ancestors, the nearest first
 

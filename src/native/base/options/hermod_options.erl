@@ -13,7 +13,7 @@
     grace := non_neg_integer(), max_result := pos_integer() | undefined, max_unread := pos_integer(), max_atoms := non_neg_integer(),
     max_processes := non_neg_integer(), max_lines := pos_integer(), transport := socket | shared_memory,
     env := [{string(), string() | false}], args := [string()], busy_wait := boolean(),
-    replay := [atom() | {atom(), arity()}], ignore_stale := [atom() | {atom(), arity()}], recorded => [hermod_setup:call()],
+    replay := [atom() | {atom(), arity()}], ignore_stale := [atom() | {atom(), arity()}], history => hermod_history:history(),
     after_start := {module(), atom(), [term()]} | undefined, dependents := [hermod:dependent()],
     package_dependents := [module()], % unlike `dependents', these let a replaced worker drain
     otp_app := atom(), library := hermod_library:library(), fork := boolean(), max_isolated := pos_integer() | undefined,

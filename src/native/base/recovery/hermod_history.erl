@@ -5,8 +5,8 @@
 %%
 %% A repeat is a call that has an equal call after it. Repeats have limits of their own.
 -module(hermod_history).
--export([new/1, mark/0, has_mark/1, may_add/2, add/2, forget/2, forget_from/2]).
--export([next/2, last/1, to_list/1, calls/1]).
+-export([new/0, mark/0, has_mark/1, may_add/2, add/2, forget/2, forget_from/2]).
+-export([next/2, last/1, calls/1]).
 -export_type([history/0, step/0]).
 
 -type step() :: {Function :: atom(), Arguments :: [term()]}.
@@ -28,8 +28,8 @@
 -define(MAX_REPEATS, 1000).
 -define(MAX_BYTES, (64 bsl 20)).
 
--spec new([step()]) -> history().
-new(Steps) -> lists:foldl(fun append/2, #history{}, Steps).
+-spec new() -> history().
+new() -> #history{}.
 
 -spec mark() -> step().
 mark() -> ?MARK.
@@ -37,12 +37,8 @@ mark() -> ?MARK.
 -spec has_mark(history()) -> boolean().
 has_mark(#history{mark = Mark}) -> Mark > 0.
 
--spec to_list(history()) -> [step()].
-to_list(#history{steps = Steps}) -> gb_trees:values(Steps).
-
-%% Removes the mark from the result of to_list/1.
--spec calls([step()]) -> [step()].
-calls(Steps) -> lists:delete(?MARK, Steps).
+-spec calls(history()) -> [step()].
+calls(#history{steps = Steps}) -> lists:delete(?MARK, gb_trees:values(Steps)).
 
 -spec last(history()) -> serial() | 0.
 last(#history{last = Last}) -> Last.

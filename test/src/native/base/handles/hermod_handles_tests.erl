@@ -1,6 +1,6 @@
 -module(hermod_handles_tests).
 -include_lib("eunit/include/eunit.hrl").
--include("../../../../src/native/hermod_dist.hrl").
+-include("../../../../../src/native/hermod_dist.hrl").
 
 handles_test_() -> {spawn, {timeout, 300, fun callers_get_the_same_handle/0}}.
 
