@@ -18,7 +18,10 @@ cases() ->
      the_specification_may_name_the_module, bystanders_keep_running, a_stopped_child_stays_stopped,
      a_missing_module_is_an_error, failed_starts_do_not_fail_init,
      a_stale_handle_means_that_the_worker_has_exited, a_stale_handle_names_the_option,
-     a_lasting_failure_reaches_the_caller,
+     a_lasting_failure_reaches_the_caller, a_late_worker_costs_no_restart,
+     a_suspended_supervisor_stays_suspended, a_failed_start_holds_back_only_later_entries,
+     an_included_application_is_named, a_reload_waits_for_suspended_dependents,
+     an_upgrade_that_suspends_first, an_upgrade_that_loads_first,
      defaults_follow_crashes_and_restarts, defaults_restart_after_the_drain,
      defaults_follow_a_draining_worker, options_change_the_defaults].
 
@@ -203,6 +206,104 @@ a_lasting_failure_reaches_the_caller(_) ->
     crash(),
     ?assertEqual({error, load_failed}, call(open, [])).
 
+%% The dependents start ahead of the next worker, and this one calls it only after its init/1.
+a_late_worker_costs_no_restart(_) ->
+    Path = stateful:new_path(),
+    SetUp = at_calls([2], fun() -> value(wait, [Path]) end),
+    ok = stateful:start(typed, [?BY_MODULE, {after_start, {erlang, apply, [SetUp, []]}}]),
+    Open = fun() -> gen_server:cast(self(), fun(_) -> {ok, _} = hermod:call(stateful, open, [], 500) end) end,
+    supervise([keeper(keeper_a, Open)]),
+    ?EXPECT({started, keeper_a, _}),
+    sys:get_state(keeper_a),
+    crash(),
+    ?EXPECT({started, keeper_a, _}),
+    target:wait(fun() -> whereis(keeper_a) =:= undefined andalso filelib:is_file(Path) end),
+    ok = file:delete(Path),
+    ?EXPECT({started, keeper_a, _}).
+
+a_suspended_supervisor_stays_suspended(_) ->
+    ok = stateful:start(typed, [?BY_MODULE]),
+    Supervisor = start_keepers([keeper_a]),
+    ok = sys:suspend(Supervisor),
+    crash(),
+    stateful:os_pid(),
+    ?assertMatch({status, _, _, [_, suspended | _]}, sys:get_status(Supervisor)),
+    ok = sys:resume(Supervisor),
+    expect_started([keeper_a]).
+
+a_failed_start_holds_back_only_later_entries(_) ->
+    ok = logger:add_handler(unruly, unruly, #{config => self()}),
+    ok = stateful:start(typed, [{dependents, [{module, ?MODULE}, later]}]),
+    Path = stateful:new_path(),
+    Fragile = fun() -> false = filelib:is_file(Path), value(open, []) end,
+    supervise([keeper(keeper_a, Fragile), keeper(keeper_b)]),
+    supervise([#{id => later, start => {gen_event, start_link, [{local, later}]}}]),
+    expect_started([keeper_a, keeper_b]),
+    ok = file:write_file(Path, ""),
+    crash(),
+    expect_started([keeper_b]),
+    unruly:logged("failed to start, next attempt in 200 ms"),
+    ?assertEqual(undefined, whereis(later)),
+    ok = file:delete(Path),
+    expect_started([keeper_a]),
+    target:wait(fun() -> is_pid(whereis(later)) end).
+
+an_included_application_is_named(_) ->
+    ok = logger:add_handler(unruly, unruly, #{config => self()}),
+    ok = application:load({application, inner, []}),
+    ok = application:load({application, outer, [{included_applications, [inner]}]}),
+    ok = stateful:start(typed, [{dependents, [inner]}]),
+    crash(),
+    unruly:logged("inner cannot be restarted, because another application includes it").
+
+%% ---- hot upgrades
+
+%% Returns busy servers of a running application, whose supervisor allows no restart.
+start_upgradable() ->
+    ok = stateful:start(nif, [{dependents, [{module, tree_server}]}]),
+    _ = application:load({application, upgradable, [{mod, {?MODULE, []}}]}),
+    ok = application:start(upgradable),
+    [gen_server:cast(Name, spin) || Name <- ?NAMES],
+    lists:map(fun erlang:whereis/1, ?NAMES).
+
+start(normal, []) ->
+    Spec = fun(Name) ->
+        #{id => Name, start => {gen_server, start_link, [{local, Name}, tree_server, false, []]}, modules => [tree_server]}
+    end,
+    supervisor:start_link(?MODULE, {supervisor, lists:map(Spec, ?NAMES)}).
+
+stop(_) -> ok.
+
+expect_upgraded(Old) ->
+    target:wait(fun() -> not lists:any(fun erlang:is_process_alive/1, Old) end),
+    target:wait(fun() -> lists:all(fun(Name) -> is_pid(whereis(Name)) end, ?NAMES) end),
+    [?assertEqual(stateful:os_pid(), gen_server:call(Name, os_pid)) || Name <- ?NAMES],
+    ok = application:stop(upgradable).
+
+a_reload_waits_for_suspended_dependents(_) ->
+    Old = start_upgradable(),
+    lists:foreach(fun sys:suspend/1, Old),
+    ok = stateful:reload(),
+    stateful:os_pid(),
+    [ok = sys:change_code(Pid, tree_server, old, []) || Pid <- Old],
+    lists:foreach(fun sys:resume/1, Old),
+    expect_upgraded(Old).
+
+an_upgrade_that_suspends_first(_) -> upgrade([suspend, reload, pause, change, resume]).
+
+an_upgrade_that_loads_first(_) -> upgrade([reload, pause, suspend, pause, change, resume]).
+
+%% OTP's release handler runs these instructions of a relup.
+upgrade(Steps) ->
+    Old = start_upgradable(),
+    Instructions = #{suspend => {suspend, [tree_server]}, reload => {apply, {stateful, reload, []}},
+                     pause => {apply, {timer, sleep, [100]}}, resume => {resume, [tree_server]},
+                     change => {code_change, up, [{tree_server, []}]}},
+    Alive = {apply, {erlang, apply, [fun() -> true = lists:all(fun erlang:is_process_alive/1, Old) end, []]}},
+    Script = [point_of_no_return | [map_get(Step, Instructions) || Step <- Steps]] ++ [Alive],
+    ?assertMatch({ok, _}, release_handler_1:eval_script(Script, [], [], [], [])),
+    expect_upgraded(Old).
+
 %% ---- what is restarted
 
 %% An Agent is such a child.
@@ -252,11 +353,8 @@ a_missing_module_is_an_error(_) ->
 %% ---- the defaults of known packages
 
 start_as_package(Given) ->
-    persistent_term:put(stateful, typed),
-    Common = [{name, stateful}, {timeout, ?PATIENCE}, {start_timeout, ?PATIENCE},
-              {load, filename:join(filename:dirname(unruly:library()), "stateful.so")}],
-    {ok, Options} = hermod_options:read(Common ++ Given),
-    {ok, _} = hermod_pool:start(stateful, Options#{package_dependents := [?MODULE]}).
+    {ok, Pool} = stateful:start_link(Given, [?MODULE]),
+    unlink(Pool).
 
 defaults_follow_crashes_and_restarts(_) ->
     start_as_package([{max_calls, 1 bsl 30}]),

@@ -11,7 +11,8 @@ groups() ->
     Both = [new_workers_have_the_same_state, forks_have_the_same_state,
             a_running_block_keeps_its_settings, a_call_that_raises_is_forgotten,
             a_call_that_crashes_is_forgotten, blocks_get_past_a_call_that_crashes],
-    [{nif, Both ++ [a_new_pool_has_the_same_state, a_call_that_hangs_is_forgotten]},
+    [{nif, Both ++ [a_new_pool_has_the_same_state, a_call_that_hangs_is_forgotten,
+                    a_repeated_call_sees_its_caller, a_fork_sees_the_caller]},
      {typed, Both ++ [the_oldest_repeats_are_dropped, one_kill_costs_no_setting,
                       a_call_is_tried_again_without_the_old_worker, a_restart_forgets_a_call]}].
 
@@ -42,13 +43,32 @@ isolate(Fun) -> hermod:isolate(stateful:name(), Fun).
 
 pool() -> hermod_children:where(stateful:name()).
 
+a_repeated_call_sees_its_caller(_) -> check_caller([]).
+
+a_fork_sees_the_caller(_) -> check_caller([{fork, true}]).
+
+check_caller(Options) ->
+    ok = stateful:start(nif, [{replay, [listen]} | Options]),
+    ok = value(listen, []),
+    crash(),
+    ?assertEqual(pid_to_list(self()), value(listener, [])),
+    {Latest, Monitor} = spawn_monitor(fun() -> ok = value(listen, []) end),
+    ?EXPECT({'DOWN', Monitor, _, _, normal}),
+    StopPool = fun() -> ok = gen_server:stop(pool()) end,
+    [begin
+         End(),
+         ?assertEqual(pid_to_list(Latest), value(listener, [])),
+         InBlock = isolate(fun() -> value(listener, []) end),
+         ?assertNot(lists:member(InBlock, ["", pid_to_list(Latest), pid_to_list(self())]))
+     end || End <- [fun crash/0, fun() -> stateful:restart(), crash() end, StopPool]].
+
 %% Records a call as if it had returned in the current worker, and then the setting 3.
 record(Call) ->
     {running, Pool} = sys:get_state(pool()),
-    Roster = hermod_pool_workers:roster(hermod_pool_router:workers(Pool)),
+    Roster = hermod_pool_workers:roster(lists:keyfind(workers, 1, tuple_to_list(Pool))),
     [Id] = hermod_roster:with_status([serving], Roster),
     Ran = {hermod_roster:pid(Id, Roster), erlang:unique_integer([positive, monotonic])},
-    ok = gen_server:call(pool(), {hermod_replay, {record, Call, Ran}}),
+    ok = gen_server:call(pool(), {hermod_replay, {record, Call, self(), Ran}}),
     set([3]).
 
 is_recorded(Call) -> lists:member(Call, hermod_children:recorded(pool())).

@@ -1,6 +1,7 @@
 %% Runs c_src/stateful as a NIF library or as typed functions, behind one interface.
 -module(stateful).
 -export([start/2, stop/0, info/0, restart/0, call/2, value/2, os_pid/0, os_pid/1, settings/0]).
+-export([start_link/2, make_known/1, reload/0]).
 -export([name/0, megabytes_of_limit/0, new_path/0]).
 -export_type([kind/0]).
 
@@ -28,6 +29,34 @@ start_kind(typed, Options) ->
         {ok, Pool} -> unlink(Pool), ok;
         Error -> Error
     end.
+
+%% Starts the typed functions under a supervisor, with these modules as a package's defaults.
+-spec start_link([{atom(), term()}], [module()]) -> {ok, pid()}.
+start_link(Given, Defaults) ->
+    persistent_term:put(?MODULE, typed),
+    Common = [{name, ?MODULE}, {timeout, ?PATIENCE}, {start_timeout, ?PATIENCE}, {load, built("stateful.so")}],
+    {ok, Options} = hermod_options:read(Common ++ Given),
+    hermod_pool:start_link(Options#{package_dependents := Defaults}).
+
+%% Adds the NIF library to the table of known packages, with these modules as its dependents.
+-spec make_known([module()]) -> ok.
+make_known(Modules) ->
+    {_, Beam, File} = code:get_object_code(hermod_packages),
+    {ok, {_, [{abstract_code, {_, Forms}}]}} = beam_lib:chunks(Beam, [abstract_code]),
+    Facts = [{default, {dependents, [{module, Module}]}} || Module <- Modules],
+    Add = fun({function, At, all, 0, [{clause, _, [], [], [Table]}]}) ->
+                  Entry = {map_field_assoc, At, {atom, At, ?NAME}, erl_parse:abstract(Facts)},
+                  {function, At, all, 0, [{clause, At, [], [], [{map, At, Table, [Entry]}]}]};
+             (Form) ->
+                  Form
+          end,
+    {ok, _, Changed} = compile:forms(lists:map(Add, Forms)),
+    _ = code:purge(hermod_packages),
+    {module, _} = code:load_binary(hermod_packages, File, Changed),
+    ok.
+
+-spec reload() -> ok.
+reload() -> stateful_nif:load(built("stateful_nif")).
 
 built(File) -> filename:join(filename:dirname(unruly:library()), File).
 

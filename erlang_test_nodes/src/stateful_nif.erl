@@ -1,7 +1,7 @@
 %% The module of c_src/stateful/as_nif.c. c_src/stateful/stateful.h says what the functions do.
 -module(stateful_nif).
 -export([load/1, set/1, wait/1, leak/1, leak_and_wait/2, journal/1, quit/1, touch/1, open/0, state/1]).
--export([crash/0, access/1, relay/1, documents/0]).
+-export([crash/0, access/1, relay/1, documents/0, listen/0, listener/0]).
 
 -spec load(file:filename()) -> ok | {error, {atom(), string()}}.
 load(Path) -> erlang:load_nif(Path, 0).
@@ -37,6 +37,14 @@ relay(_) -> erlang:nif_error(not_loaded).
 %% Returns how many documents are alive.
 -spec documents() -> non_neg_integer().
 documents() -> erlang:nif_error(not_loaded).
+
+%% Remembers the calling process.
+-spec listen() -> ok.
+listen() -> erlang:nif_error(not_loaded).
+
+%% Returns the text of that process's pid.
+-spec listener() -> string().
+listener() -> erlang:nif_error(not_loaded).
 
 %% Only checks its argument.
 -spec touch(Document :: reference()) -> ok.

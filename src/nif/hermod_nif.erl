@@ -95,7 +95,7 @@ call(Place = {Module, Function, PoolName}, Arguments) ->
         Pool -> call_pool(Pool, Place, Arguments);
         _ -> call_unsettled(Place, Arguments)
     end,
-    case Result of
+    case hermod_packages:adapt(Module, Function, Result) of
         {ok, Value} -> Value;
         {error, Reason} -> raise(Reason, Module, Function, Arguments)
     end.
@@ -107,6 +107,11 @@ call_pool(Pool, Place = {Module, Function, _}, Arguments) ->
             case hermod_children:where(Module) =/= Pool of
                 true -> call_unsettled(Place, Arguments);
                 false -> Error
+            end;
+        {error, stale_handle} = Error ->
+            case hermod_nif_libraries:previous(Module) -- [Pool] of
+                [Previous] -> call_pool(Previous, Place, Arguments);
+                [] -> Error
             end;
         Result ->
             Result

@@ -5,10 +5,12 @@
 %% no supervisor. If one is killed, the next call starts it again.
 -module(hermod_nif_libraries).
 -export([find/1, listings/0, prepare/2, replace/2, discard/2, remove_unless/1]).
--export([pool/1, activate/1, activate_all/0, stop_all/0]).
+-export([pool/1, previous/1, activate/1, activate_all/0, stop_all/0]).
 
 -type library() :: hermod_nif_start:library() | undefined.
 -type found() :: {ok, Pool :: pid()} | {error, unloaded | stopped} | hermod_nif_start:failure().
+
+-define(UPGRADE_POLL_MS, 20).
 
 -spec find(module()) -> library().
 find(Module) -> persistent_term:get({?MODULE, Module}, undefined).
@@ -45,7 +47,7 @@ replace(Module, Library) ->
         case {Old, Library} of
             {undefined, _} -> ok;
             {#{pool := Pool}, #{pool := Pool}} -> ok;
-            _ -> _ = spawn(fun() -> retire(Old) end), ok
+            _ -> _ = retire(Old, Library), ok
         end
     end).
 
@@ -68,21 +70,45 @@ remove_unless(Listing = {Module, _, _}) ->
         _ -> ok
     end.
 
-%% The dependents hold resources of the old library.
-retire(Library = #{listing := {Module, _, _}, given := Given, pool := Pool}) ->
-    Listed = proplists:get_value(dependents, Given, []),
-    case {Listed, hermod_nif_config:package_dependents(Module, Given)} of
-        {[], []} ->
-            hermod_nif_start:stop(Library);
-        {_, Modules} ->
-            {_, Output} = hermod_output:start_link(Module, [], hermod_options:default(max_lines)),
-            Options = #{dependents => Listed, package_dependents => Modules},
-            Dependents = hermod_dependents:start_link(Options, Output),
-            Request = hermod_dependents:stop_in_order(Dependents, hermod_children:find(Pool)),
-            receive {hermod_dependents, {stopped, Request}} -> hermod_nif_start:stop(Library) end,
-            gen_server:stop(Dependents),
-            hermod_output:stop(Output)
+%% The dependents hold resources of the old library, so the new pool counts a loss. A hot upgrade fails
+%% if a process stops that it has suspended, or is about to. So the loss waits for the upgrade's end,
+%% and the old library serves its resources until then.
+retire(Old = #{listing := {Module, _, _}, pool := Pool}, New) ->
+    case {hermod_children:find(Pool), New} of
+        {#{options := Options, claims := Claims, loss := Loss}, #{pool := Next}} when Loss =/= none ->
+            Lose = fun() -> Next ! {hermod_dependents, {predecessor, Pool, hermod_claims:callers(Claims)}} end,
+            Dependents = hermod_dependents_search:processes(Options, hermod_claims:callers(Claims)),
+            Upgraders = [Pid || erlang:module_loaded(release_handler_1), Pid <- processes()],
+            case lists:filter(fun is_upgrading/1, Upgraders ++ Dependents) of
+                [] ->
+                    Lose(),
+                    spawn(fun() -> hermod_nif_start:stop(Old) end);
+                Pids ->
+                    persistent_term:put({?MODULE, previous, Module}, Pool),
+                    spawn(fun() -> await_upgrade(Pids), Lose(), hermod_nif_start:stop(Old) end)
+            end;
+        _ ->
+            spawn(fun() -> hermod_nif_start:stop(Old) end)
     end.
+
+await_upgrade(Pids) ->
+    lists:any(fun is_upgrading/1, Pids) andalso timer:sleep(?UPGRADE_POLL_MS) =:= ok
+        andalso await_upgrade(Pids).
+
+%% Returns true for a process that is suspended, or runs the script of an upgrade.
+is_upgrading(Pid) ->
+    [] =/= [Frame || {_, Stack} <- [process_info(Pid, current_stacktrace)],
+                     Frame = {Module, Function, _, _} <- Stack,
+                     Module =:= release_handler_1
+                         orelse {Module, Function} =:= {sys, suspend_loop}
+                         orelse {Module, Function} =:= {sys, do_change_code}].
+
+%% Returns the pool that still serves its resources during an upgrade. It must not lack a sandbox.
+-spec previous(module()) -> [pid()].
+previous(Module) ->
+    Pool = persistent_term:get({?MODULE, previous, Module}, Module),
+    [Pool || is_pid(Pool), #{options := #{sandbox := Old}} <- [hermod_children:find(Pool)],
+             #{options := #{sandbox := New}} <- [hermod_children:find(Module)], Old =:= New].
 
 with_recorded(undefined) ->
     undefined;

@@ -81,6 +81,16 @@ NIF(state) {
     return list;
 }
 
+static char listener[64];
+
+NIF(listen) {
+    ErlNifPid caller;
+    enif_snprintf(listener, sizeof listener, "%T", enif_make_pid(env, enif_self(env, &caller)));
+    return enif_make_atom(env, "ok");
+}
+
+NIF(listener) { return enif_make_string(env, listener, ERL_NIF_LATIN1); }
+
 static void document_destroy(ErlNifEnv *env, void *document) {
     stateful_close(document);
     document_count--;
@@ -123,6 +133,8 @@ static ErlNifFunc functions[] = {
     {"relay", 1, nif_relay, 0},
     {"documents", 0, nif_documents, 0},
     {"touch", 1, nif_touch, 0},
+    {"listen", 0, nif_listen, 0},
+    {"listener", 0, nif_listener, 0},
     {"open", 0, nif_open, 0},
     {"state", 1, nif_state, 0},
 };

@@ -14,7 +14,8 @@
     is_concurrent := boolean(), is_nif := boolean(), bindings := hermod_bindings:bindings(),
     replay := [atom() | {atom(), arity()}], ignore_stale := [atom() | {atom(), arity()}],
     cluster := boolean(), output := hermod_output:output(), loss := hermod_loss:loss(),
-    options := hermod_options:options(), classes := #{{atom(), arity()} => hermod_claims:class()}
+    options := hermod_options:options(), classes := #{{atom(), arity()} => hermod_claims:class()},
+    recorded_caller => pid() % only in a copy, for a call that `replay' repeats
 }.
 
 -spec find(hermod:child()) -> child() | undefined.

@@ -344,8 +344,12 @@ lost({error, Reason}, #{os_pid := OsPid},
 give_up(#{key := Key, route := Route}, Request = #request{child = #{grace := Grace}}) ->
     tell_pool({abandon, Key, timeout}, Request),
     case Grace of
-        0 -> hermod_route:set_unusable(Route);
-        _ -> ok
+        0 ->
+            hermod_route:set_unusable(Route),
+            Call = Request#request.call,
+            pass_gate(killed, Request#request{call = Call#{worker := map_get(number, Route)}});
+        _ ->
+            ok
     end.
 
 %% ---- sending
@@ -426,6 +430,7 @@ bind(_, _) ->
 
 %% The process that C sees. Only a local owner can hold handles.
 caller(#request{call = #{origin := _, owner := Remote}}) -> Remote;
+caller(#request{child = #{recorded_caller := Pid}}) -> Pid;
 caller(#request{owner = Owner}) -> Owner.
 
 give(#{given := undefined}, _) -> ok;

@@ -30,15 +30,16 @@ call(Child = #{number := Number, bindings := Bindings, module := Module}, Functi
 run(Child = #{claims := Claims}, Call, Request) ->
     hermod_claims:note_caller(Claims),
     Alias = alias([reply]),
-    {_, Monitor} = spawn_monitor(fun() -> Alias ! {Alias, run_and_record(Child, Call, Request)} end),
+    Caller = self(),
+    {_, Monitor} = spawn_monitor(fun() -> Alias ! {Alias, run_and_record(Child, Call, Caller, Request)} end),
     receive
         {Alias, Answer} -> erlang:demonitor(Monitor, [flush]), Answer;
         {'DOWN', Monitor, _, _, _} -> unalias(Alias), {error, disconnected}
     end.
 
-run_and_record(Child, Call, Request) ->
+run_and_record(Child, Call, Caller, Request) ->
     case hermod_call:perform(Request, fun({started, Worker, Id}) -> put(started, {Worker, Id}); (_) -> ok end) of
-        {done, {_, return, _}} = Answer -> _ = ask_pool(Child, {record, Call, get(started)}), Answer;
+        {done, {_, return, _}} = Answer -> _ = ask_pool(Child, {record, Call, Caller, get(started)}), Answer;
         Answer -> Answer
     end.
 

@@ -68,7 +68,7 @@ before_call(#{claims := Claims}, Loan, Deadline) -> hermod_order:await_library(C
 -spec request(pos_integer(), pid(), iodata(), hermod_home:home()) -> iodata().
 request(Id, Caller, Encoded, Home) ->
     [<<$C, Id:64, (erlang:monotonic_time(nanosecond)):64, (erlang:time_offset(nanosecond)):64,
-       ?VERSION>>, hermod_own_pids:encode([Caller], Home), Encoded].
+       ?VERSION>>, hermod_frames:pids([Caller], Home), Encoded].
 
 -spec resume(CallId :: pos_integer()) -> iodata().
 resume(Id) -> [<<$R, Id:64>>].

@@ -83,7 +83,7 @@ before_call(#{servers := Servers}, #{route := Route}, Deadline) ->
 %% Builds a spawn request for erpc:execute_call/4 from the encoded list of its arguments.
 -spec request(non_neg_integer(), pid(), iodata(), hermod_home:home()) -> iodata().
 request(Id, Caller, Encoded, Home) ->
-    Pids = hermod_own_pids:encode([Caller, leader(Caller)], Home),
+    Pids = hermod_frames:pids([Caller, leader(Caller)], Home),
     [<<?PASS_THROUGH, ?VERSION, ?SMALL_TUPLE_EXT, 6, ?SMALL_INTEGER_EXT, ?SPAWN_REQUEST, ?CALL_REF(Id)>>, Pids, ?EXECUTE_CALL, Encoded].
 
 %% In an rpc the group leader is on another node. The worker's output stays on this one.

@@ -13,6 +13,7 @@
 -export_type([lending/0, message/0, event/0]).
 
 -type event() :: opened | last_call | idle | cancelled | stuck | recovered | hung
+               | {lost, hermod_roster:slot()} % its handles become stale, and no slot has planned that
                | {drain_is_over, hermod_drain:limit(), Handles :: pos_integer()}.
 
 -type key() :: hermod_claims:key().
@@ -390,6 +391,7 @@ count_call(Call, Number, Lending = #lending{roster = Roster}) ->
         {ok, Counted} ->
             Lending#lending{roster = Counted};
         {last_call, Counted} ->
+            _ = [note_loss(Number, Roster) || hermod_roster:status(Number, Counted) =:= retired],
             notify(last_call, Number),
             review_queue(Number, Lending#lending{roster = Counted})
     end.
@@ -417,6 +419,7 @@ check_drain(Number, Lending = #lending{roster = Roster, sockets = Sockets}) ->
                 false -> Lending % a crash has taken the handles, so its exit has to count as a loss
             end;
         {over, Limit, Handles} ->
+            note_loss(Number, Roster),
             notify({drain_is_over, Limit, Handles}, Number),
             set_status(Number, retired, Lending)
     end.
@@ -549,6 +552,7 @@ check_worker(Number, Lending = #lending{roster = Roster, waiting = Waiting, sock
         keep ->
             Lending;
         retire ->
+            note_loss(Number, Roster),
             notify(hung, Number),
             set_status(Number, retired, Lending);
         kill ->
@@ -575,6 +579,9 @@ set_socket(Socket, Status, Lending = #lending{sockets = Sockets}) ->
 
 set_abandoned(Socket, Lending) ->
     set_socket(Socket, {abandoned, erlang:monotonic_time(millisecond)}, Lending).
+
+note_loss(Number, Roster) ->
+    notify({lost, map_get(slot, hermod_roster:worker(Number, Roster))}, Number).
 
 -spec notify(event(), pos_integer()) -> ok.
 notify(Event, Number) ->

@@ -31,7 +31,7 @@
 
 -record(blocks, {
     max :: non_neg_integer(),
-    bindings :: hermod_bindings:bindings(),
+    pins :: hermod_pins:pins(),
     blocks = #{} :: #{id() => #block{}},
     running = #{} :: #{id() => SinceUs :: integer()}, % the blocks that have a worker
     queue :: hermod_queue:queue(),
@@ -45,7 +45,7 @@
 -spec new(hermod_options:options(), hermod_bindings:bindings()) -> blocks().
 new(#{max_isolated := Given}, Bindings) ->
     Max = case Given of undefined -> erlang:system_info(schedulers_online); _ -> Given end,
-    #blocks{max = Max, bindings = Bindings, queue = hermod_queue:new(Max)}.
+    #blocks{max = Max, pins = hermod_bindings:pins(Bindings), queue = hermod_queue:new(Max)}.
 
 -spec workers(blocks()) -> [id()].
 workers(#blocks{running = Running}) -> lists:sort(maps:keys(Running)).
@@ -118,7 +118,7 @@ on_event(ready, Id, Block = #block{reason = undefined}, Blocks) ->
 on_event(timeout, Id, Block = #block{reason = undefined}, Blocks) ->
     {store(Block#block{reason = timeout}, Blocks), [{kill, Id, block_timeout, timeout}]};
 on_event(caller_exited, Id, Block = #block{call = #{caller := Caller}}, Blocks) ->
-    hermod_bindings:unpin(Caller, Blocks#blocks.bindings),
+    hermod_pins:unpin(Caller, Blocks#blocks.pins),
     on_event(withdraw, Id, Block, Blocks);
 on_event(withdraw, Id, Block, Blocks) ->
     leave(Block, {kill, Id, finished, stale_handle}, Blocks);

@@ -1,14 +1,19 @@
 %% @private
 %% Stops and starts one dependent, through its supervisor or the application controller.
 -module(hermod_dependent).
--export([running/1, prepare_stop/1, request_stop/1, await_stop/1, start/1]).
--export([stop_children/1, children/1, applications/1, is_vm_stopping/0]).
--export_type([target/0]).
+-export([running/1, prepare_stop/1, request_stops/3, await_stop/1, start/1, drop_idle/1]).
+-export([barrier/0, hold/1, stop_children/1, children/1, master/1, applications/1, is_vm_stopping/0]).
+-export_type([target/0, starts/0]).
 
 -type target() :: {child, Supervisor :: pid(), Id :: term()} | {application, atom()}.
+%% When the starts are requested: right behind the stops, behind them and the exit of a process, or
+%% by a later call of start/1.
+-type starts() :: at_once | {behind, pid()} | later.
+
+-define(CHECK_OUT_MS, 200).
 
 %% Returns the targets that nobody has stopped, each with its entries for hermod_loss.
--spec running([target()]) -> #{target() => [hermod_loss:member()]}.
+-spec running([target()]) -> #{target() => [hermod_loss:entry()]}.
 running(Targets) ->
     Supervisors = lists:usort([Supervisor || {child, Supervisor, _} <- Targets]),
     Children = [{{child, Supervisor, Id}, [Pid || is_pid(Pid)]}
@@ -21,12 +26,12 @@ running(Targets) ->
 
 %% Requests the stops of the children among the targets, before it waits for any supervisor.
 %% Returns those that were running, like running/1.
--spec stop_children([target()]) -> #{target() => [hermod_loss:member()]}.
+-spec stop_children([target()]) -> #{target() => [hermod_loss:entry()]}.
 stop_children(Targets) ->
     Children = [Target || Target = {child, _, _} <- Targets],
     Supervisors = lists:usort([Supervisor || {child, Supervisor, _} <- Children]),
     Listings = [{Pid, gen_server:send_request(Pid, which_children)} || Pid <- Supervisors],
-    _ = [gen_server:receive_response(request_stop(Child), 0) || Child <- Children],
+    _ = [tell(Supervisor, {terminate_child, Id}) || {child, Supervisor, Id} <- Children],
     Running = [{{child, Supervisor, Id}, [Pid || is_pid(Pid)]}
                || {Supervisor, Listing} <- Listings,
                   {reply, Listed} <- [gen_server:receive_response(Listing, infinity)],
@@ -45,9 +50,39 @@ prepare_stop({application, App}) ->
         _ -> persistent_term:put({?MODULE, App}, permanent)
     end.
 
-%% Sends the message of supervisor:terminate_child/2 or application:stop/1, which have no
-%% asynchronous form. A supervisor counts no restart for a child that exits after this.
--spec request_stop(target()) -> gen_server:request_id().
+%% Requests the stops, the last target's first. The supervisors are held meanwhile, so they read all
+%% requests before any exit that follows from them. They count no restart for these children, and
+%% restart no other child before the queued starts. Crashing lists the processes that get an abnormal
+%% exit signal, so that their transient callers restart too.
+-spec request_stops([target()], Crashing :: [pid()], starts()) -> [gen_server:request_id()].
+request_stops(Targets, Crashing, Starts) ->
+    Barrier = barrier(),
+    Supervisors = lists:usort([Supervisor || {child, Supervisor, _} <- Targets]),
+    _ = [request_hold(Supervisor, Barrier) || Supervisor <- Supervisors],
+    Requests = lists:map(fun request_stop/1, lists:reverse(Targets)),
+    _ = [request_hold(Supervisor, Pid) || {behind, Pid} <- [Starts], Supervisor <- Supervisors],
+    _ = [tell(Supervisor, {restart_child, Id}) || Starts =/= later, {child, Supervisor, Id} <- Targets],
+    _ = [exit(Pid, {hermod, worker_lost}) || Pid <- Crashing, node(Pid) =:= node(),
+                                             process_info(Pid, trap_exit) =:= {trap_exit, false}],
+    exit(Barrier, shutdown),
+    Requests.
+
+%% Returns a process that lives until it gets an exit signal, or the calling process exits.
+-spec barrier() -> pid().
+barrier() -> spawn(?MODULE, hold, [self()]).
+
+%% Unlike sys:suspend/1, a start function needs no resume, which could undo somebody else's suspend.
+request_hold(Supervisor, Pid) ->
+    tell(Supervisor, {start_child, #{id => make_ref(), start => {?MODULE, hold, [Pid]}, restart => temporary}}).
+
+-spec hold(UntilExitOf :: pid()) -> ignore.
+hold(Pid) ->
+    Monitor = monitor(process, Pid),
+    receive {'DOWN', Monitor, _, _, _} -> ignore end.
+
+tell(Supervisor, Request) -> gen_server:receive_response(gen_server:send_request(Supervisor, Request), 0).
+
+%% The functions of supervisor and application have no asynchronous form, so these are their messages.
 request_stop({child, Supervisor, Id}) ->
     gen_server:send_request(Supervisor, {terminate_child, Id});
 request_stop({application, App}) ->
@@ -75,6 +110,24 @@ start({application, App}) ->
         {Result, _} -> Result
     end.
 
+%% DBConnection's pool lends out the state of an idle connection even after that connection's process
+%% has exited. A client that exits with a connection makes the pool forget it.
+%% Call this only while the targets are stopped, or have been asked to stop.
+-spec drop_idle([target()]) -> ok.
+drop_idle(Targets) ->
+    Clients = [spawn_monitor(fun() -> check_out(Pool) end)
+               || Target <- Targets, Pool <- hermod_packages:connection_pool(Target)],
+    Deadline = hermod_deadline:new(?CHECK_OUT_MS),
+    lists:foreach(fun({Pid, Monitor}) ->
+        _ = hermod_children:await(Monitor, Deadline),
+        exit(Pid, kill)
+    end, Clients).
+
+check_out(Pool) ->
+    Exit = fun(_) -> exit(self(), kill) end,
+    try 'Elixir.DBConnection':run(Pool, Exit, [{queue, false}]) catch _:_ -> ok end.
+
+-spec master(App :: term()) -> pid() | undefined.
 master(App) -> proplists:get_value(App, applications(running)).
 
 %% OTP halts the VM if a permanent application fails to start, which a second crash of the worker

@@ -1,21 +1,18 @@
 %% @private
 %% Stops and starts a pool's `dependents'. It is a process of its own, because they may call the
-%% pool meanwhile.
+%% pool meanwhile. It outlives its pool while they keep that pool's handles, so that the next pool of
+%% this name learns of them.
 -module(hermod_dependents).
 -behaviour(gen_server).
--export([start_link/2, stop_in_order/2, stop_at_once/2, start_all/1]).
+-export([start_link/1, stop/4, start_all/1, predecessors/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export_type([request/0]).
 
 -type request() :: pos_integer(). % a later request has a higher number
-%% The tables of a pool, unless it has exited.
--type tables() :: hermod_pool:context() | hermod_children:child() | undefined.
--type entry() :: {hermod:name(), hermod_dependent:target()}.
+-type entry() :: {hermod:name() | {sibling, term()}, hermod_dependent:target()}.
 
 -record(state, {
-    pool :: pid(),
-    listed :: [hermod:dependent() | {package_module, module()}],
-    output :: hermod_output:output(),
+    context :: hermod_pool:context(),
     request = 0 :: request() | 0,
     found = [] :: [entry()],
     taken = [] :: [entry()],   % what the last request has stopped, or is stopping
@@ -28,29 +25,33 @@
 -define(FIRST_RETRY_MS, 100).
 -define(MAX_RETRY_MS, 5000).
 
--spec start_link(#{dependents := [hermod:dependent()], package_dependents := [module()], _ => _},
-                 hermod_output:output()) -> pid().
-start_link(#{dependents := Given, package_dependents := Modules}, Output) ->
-    Listed = [{package_module, Module} || Module <- Modules] ++ Given,
-    State = #state{pool = self(), listed = Listed, output = Output},
-    {ok, Pid} = gen_server:start_link(?MODULE, State, []),
+-spec start_link(hermod_pool:context()) -> pid().
+start_link(Context = #{claims := Claims}) ->
+    {ok, Pid} = gen_server:start_link(?MODULE, Context, []),
+    hermod_claims:bequeath(Pid, Claims),
     Pid.
 
-%% Stops the dependents one by one, the last first.
-%% Then the pool gets {hermod_dependents, {stopped, Request}}.
--spec stop_in_order(pid(), tables()) -> request().
-stop_in_order(Pid, Tables) ->
+%% Stops the dependents, the last first. Then the pool gets {hermod_dependents, {stopped, Request}}.
+%% After a loss they all stop at once, and the pool first gets {hermod_dependents, {asked, Request}}
+%% when all supervisors have been asked. Callers are those of the pool's predecessor.
+-spec stop(pid(), in_order | lost, hermod_dependent:starts(), Callers :: [pid()]) -> request().
+stop(Pid, How, Starts, Callers) ->
     Request = erlang:unique_integer([positive, monotonic]),
-    gen_server:cast(Pid, {stop_in_order, Request, Tables}),
+    Pid ! {How, Request, Starts, Callers},
     Request.
 
-%% Like stop_in_order/2, for a lost worker. As soon as all supervisors have been asked, the pool
-%% gets {hermod_dependents, {asked, Request}}.
--spec stop_at_once(pid(), hermod_pool:context()) -> request().
-stop_at_once(Pid, Tables) ->
-    Request = erlang:unique_integer([positive, monotonic]),
-    Pid ! {lost, Request, Tables},
-    Request.
+%% Returns a message to the calling pool for each exited pool of its name whose dependents still run.
+-spec predecessors(hermod_options:options()) -> [{?MODULE, hermod_pool_dependents:event()}].
+predecessors(#{dependents := [], package_dependents := []}) ->
+    [];
+predecessors(Options = #{name := Name}) ->
+    Others = [Row || Row = {_, Pool, _} <- hermod_registry:match({?MODULE, hermod_children:number(Name), '_'}),
+                     Pool =/= self()],
+    IsReload = lists:any(fun({_, Pool, _}) -> is_process_alive(Pool) end, Others),
+    [{?MODULE, {predecessor, Pool, Callers}}
+     || not IsReload, {Pid, Pool, Claims} <- Others, is_process_alive(Pid),
+        Callers <- [hermod_claims:callers(Claims)], _ <- [Pid ! succeeded],
+        hermod_dependents_search:processes(Options, Callers) =/= []].
 
 %% Starts the dependents that this process has stopped.
 -spec start_all(pid()) -> ok.
@@ -58,47 +59,59 @@ start_all(Pid) -> gen_server:cast(Pid, start_all).
 
 %% ---- the process
 
--spec init(#state{}) -> {ok, #state{}}.
-init(State) ->
+-spec init(hermod_pool:context()) -> {ok, #state{}}.
+init(Context = #{pool := Pool, child_number := Number, claims := Claims}) ->
     process_flag(trap_exit, true),
-    {ok, check_later(State)}.
+    hermod_registry:detach(),
+    true = hermod_registry:add({?MODULE, Number, self()}, {self(), Pool, Claims}),
+    {ok, check_later(#state{context = Context})}.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_call}, #state{}}.
 handle_call(_, _, State) -> {reply, {error, unknown_call}, State}.
 
--spec handle_cast({stop_in_order, request(), tables()} | start_all, #state{}) ->
-          {noreply, #state{}}.
-handle_cast({stop_in_order, Request, _}, State) when Request < State#state.request ->
-    {noreply, State}; % a loss has overtaken it
-handle_cast({stop_in_order, Request, Tables}, State) ->
-    {_, Taken} = take(Request, Tables, State),
-    {noreply, stop_each(last_first(Taken), Taken)};
-handle_cast(start_all, State) ->
+-spec handle_cast(start_all, #state{}) -> {noreply, #state{}}.
+handle_cast(start_all, State = #state{stopped = Stopped}) ->
+    hermod_dependent:drop_idle(targets([Entry || State#state.retry =:= undefined, Entry <- Stopped])),
     {noreply, start_stopped(?FIRST_RETRY_MS, State)}.
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}}.
-handle_info({lost, _, _} = Lost, State) ->
+handle_info({in_order, Request, Starts, _}, State) when Request > State#state.request ->
+    {_, Taken} = take(Request, [], State), % otherwise a loss has overtaken it
+    Targets = targets(Taken#state.taken),
+    case starts(Starts, Taken) of
+        later -> {noreply, stop_each([[Target] || Target <- lists:reverse(Targets)], later, Taken)};
+        _ -> {noreply, stop_each([Targets], Starts, Taken)}
+    end;
+handle_info({lost, _, _, _} = Lost, State) ->
     {noreply, lose(Lost, State)};
 handle_info({timeout, Timer, Delay}, State = #state{retry = Timer}) ->
     {noreply, start_stopped(min(2 * Delay, ?MAX_RETRY_MS), State)};
-handle_info(check, State = #state{pool = Pool}) ->
+handle_info(check, State) ->
     case is_vm_up() of
-        true -> {noreply, State#state{found = find_all(hermod_children:find(Pool), State)}};
+        true -> {noreply, State#state{found = find_all([], State)}};
         false -> {noreply, check_later(State)}
     end;
 handle_info(_, State) ->
     {noreply, State}.
 
-%% No other process would start the stopped dependents, so this one outlives its pool until
-%% they run.
+%% No other process would start the stopped dependents, so this one does that first.
 -spec terminate(term(), #state{}) -> ok.
-terminate(Reason, State) ->
+terminate(Reason, State = #state{context = #{options := Options, claims := Claims}}) ->
     case start_stopped(?MAX_RETRY_MS, State) of
         #state{stopped = []} ->
-            ok;
+            Pids = hermod_dependents_search:processes(Options, hermod_claims:callers(Claims)),
+            await_successor([monitor(process, Pid) || Pid <- Pids]);
         Left ->
             timer:sleep(?MAX_RETRY_MS),
             terminate(Reason, Left)
+    end.
+
+await_successor([]) ->
+    ok;
+await_successor([Monitor | Others]) ->
+    receive
+        {'DOWN', Monitor, _, _, _} -> await_successor(Others);
+        succeeded -> ok
     end.
 
 check_later(State) ->
@@ -114,52 +127,56 @@ is_vm_up() ->
         andalso (whereis('Elixir.Mix.ProjectStack') =:= undefined
                  orelse lists:keymember(hermod, 1, hermod_dependent:applications(started))).
 
-log(Name, Format, Arguments, #state{output = Output}) ->
+log(Name, Format, Arguments, #state{context = #{output := Output}}) ->
     Label = hermod_text:label(Name),
     hermod_output:event(Output, 0, error, "dependents: ~ts " ++ Format, [Label | Arguments]).
 
-report(Event, #state{pool = Pool, request = Request}) ->
+report(Event, #state{context = #{pool := Pool}, request = Request}) ->
     Pool ! {?MODULE, {Event, Request}},
     ok.
 
 %% ---- finding
 
-find_all(Tables, State = #state{listed = Listed}) ->
+find_all(Earlier, State = #state{context = #{pool := Pool, options := Options, claims := Claims}}) ->
+    #{dependents := Listed, package_dependents := Modules} = Options,
+    Callers = Earlier ++ hermod_claims:callers(Claims),
     case hermod_dependent:is_vm_stopping() of
-        true -> [];
-        false -> lists:flatmap(fun(Dependent) -> find(Dependent, Tables, State) end, Listed)
+        true ->
+            [];
+        false ->
+            Defaults = lists:flatmap(fun(Module) -> find_default(Module, Callers, State) end, Modules),
+            hermod_dependents_search:with_siblings(Defaults, Pool)
+                ++ lists:flatmap(fun(Dependent) -> find(Dependent, Callers, State) end, Listed)
     end.
 
-find({package_module, Module}, Tables, #state{pool = Pool}) ->
-    Likely = hermod_dependents_search:likely_callers(Module, callers(Tables)),
-    Shared = outside_blocks(Likely, Tables),
-    [{Module, Target} || {ok, Target} <- hermod_dependents_search:by_module(Module, Shared, Pool)];
-find({module, Module}, Tables, State = #state{pool = Pool}) ->
+find_default(Module, Callers, State) ->
+    Likely = hermod_dependents_search:likely_callers(Module, Callers),
+    [{Module, Target} || {ok, Target} <- by_module(Module, Likely, State)].
+
+find({module, Module}, Callers, State) ->
     case hermod_options:check_dependents([{module, Module}]) of
         ok -> ok;
         {error, _} -> log(Module, "is not a module", [], State) % the library was loaded after boot
     end,
-    Shared = outside_blocks(callers(Tables), Tables),
-    Results = lists:uniq(hermod_dependents_search:by_module(Module, Shared, Pool)),
+    Results = lists:uniq(by_module(Module, Callers, State)),
     lists:append([accept(Module, Result, State) || Result <- Results, Result =/= missing]);
-find(Name, _, State = #state{pool = Pool, found = Found}) ->
+find(Name, _, State = #state{context = #{pool := Pool}, found = Found}) ->
     case {hermod_dependents_search:by_name(Name, Pool), lists:keyfind(Name, 1, Found)} of
         {missing, {_, _} = Known} -> [Known]; % a process that has just crashed has no name
         {Result, _} -> accept(Name, Result, State)
     end.
 
-callers(#{claims := Claims}) -> hermod_claims:callers(Claims);
-callers(undefined) -> [].
-
-outside_blocks(Pids, Tables) ->
-    [Pid || Pid <- Pids, not hermod_bindings:is_in_block(Pid, map_get(bindings, Tables))].
+by_module(Module, Callers, #state{context = #{pool := Pool, bindings := Bindings}}) ->
+    Scope = hermod_pins:scope(hermod_bindings:pins(Bindings)),
+    Shared = [Pid || Pid <- Callers, not hermod_markers:is_member(Pid, Scope)],
+    hermod_dependents_search:by_module(Module, Shared, Pool).
 
 accept(Name, {ok, Target}, _) ->
     [{Name, Target}];
 accept(Name, {error, Why}, State) ->
     log(Name, "cannot be restarted, because ~s", [Why], State),
     [];
-accept(Name, missing, State = #state{pool = Pool}) ->
+accept(Name, missing, State = #state{context = #{pool := Pool}}) ->
     case is_process_alive(Pool) of
         true -> log(Name, "is neither a running process nor an application", [], State);
         false -> ok % the pool and its dependents have stopped together
@@ -169,40 +186,42 @@ accept(Name, missing, State = #state{pool = Pool}) ->
 %% ---- stopping and starting
 
 %% Decides what to stop, and later to start. What somebody else has stopped stays stopped.
-take(Request, Tables, State = #state{stopped = Stopped}) ->
-    Found = find_all(Tables, State),
+take(Request, Callers, State = #state{stopped = Stopped}) ->
+    Found = find_all(Callers, State),
     Known = unique(Found ++ Stopped),
-    Running = hermod_dependent:running([Target || {_, Target} <- Known]),
+    Running = hermod_dependent:running(targets(Known)),
     lists:foreach(fun hermod_dependent:prepare_stop/1, maps:keys(Running)),
     Taken = [Entry || Entry = {_, Target} <- Known,
                       is_map_key(Target, Running) orelse lists:keymember(Target, 2, Stopped)],
-    Changed = State#state{request = Request, found = Found, taken = Taken, stopped = Taken,
-                          retry = undefined},
-    {lists:append(maps:values(Running)), Changed}.
+    {Running, State#state{request = Request, found = Found, taken = Taken, stopped = Taken,
+                          retry = undefined}}.
 
-last_first(#state{taken = Taken}) -> [Target || {_, Target} <- lists:reverse(Taken)].
+targets(Entries) -> [Target || {_, Target} <- Entries].
 
-lose({lost, Request, Tables = #{loss := Loss}}, State) ->
-    {Members, Taken} = take_lost(Request, Tables, State),
-    hermod_loss:add(Members, Loss),
-    stop_taken(Taken),
+%% A sibling stops as its supervisor would stop it. A connection has no callers of its own.
+lose({lost, Request, Starts, Callers}, State = #state{context = #{loss := Loss}}) ->
+    {Running, Taken = #state{taken = Entries}} = take_lost(Request, Callers, State),
+    hermod_loss:add(lists:append(maps:values(Running)), Loss),
+    Crashing = [Pid || {Name, Target} <- Entries, not is_sibling(Name), not is_connection(Target),
+                       Pid <- maps:get(Target, Running, []), is_pid(Pid)],
+    stop_taken(Crashing, Starts, Taken),
     report(stopped, Taken),
     Taken.
 
 %% Like take/3. A supervisor that is starting a slow child delays the search, and the dependents
 %% would crash meanwhile. So another process then stops those that earlier searches have found.
-take_lost(Request, Tables = #{loss := Loss}, State) ->
+take_lost(Request, Callers, State = #state{context = #{loss := Loss}}) ->
     Known = unique(State#state.taken ++ State#state.found),
     Self = self(),
     Backup = spawn_link(fun() -> Self ! {self(), stop_unless_searched(Known, Loss)} end),
-    {Members, Searched = #state{taken = Taken}} = take(Request, Tables, State),
+    {Running, Searched = #state{taken = Taken}} = take(Request, Callers, State),
     Backup ! searched,
     All = receive
         {Backup, []} -> Taken;
         {Backup, Stopped} -> in_order_of(Known, Stopped ++ Taken);
         {'EXIT', Backup, _} -> Taken
     end,
-    {Members, Searched#state{taken = All, stopped = All}}.
+    {Running, Searched#state{taken = All, stopped = All}}.
 
 stop_unless_searched(Known, Loss) ->
     receive
@@ -219,43 +238,80 @@ in_order_of(Known, Entries) ->
 
 unique(Entries) -> lists:uniq(fun({_, Target}) -> Target end, Entries).
 
-stop_taken(State) ->
-    Requests = [hermod_dependent:request_stop(Target) || Target <- last_first(State)],
+stop_taken(Crashing, Starts, State = #state{taken = Taken}) ->
+    Requests = hermod_dependent:request_stops(targets(Taken), Crashing, starts(Starts, State)),
+    hermod_dependent:drop_idle(targets(Taken)),
     report(asked, State),
     lists:foreach(fun hermod_dependent:await_stop/1, Requests).
 
-stop_each([], State) ->
-    report(stopped, State),
-    State;
-stop_each([Target | Rest], State) ->
-    Stop = fun() -> hermod_dependent:await_stop(hermod_dependent:request_stop(Target)) end,
-    case step(Stop, State) of
-        {lost, Stopped} -> Stopped;
-        _ -> stop_each(Rest, State)
+%% Only one supervisor can keep the order by itself, and only within one entry may a start follow a
+%% failed one. A connection has to stay stopped while its pool forgets it.
+starts(Starts, State = #state{taken = Taken}) ->
+    Groups = [{list_entry(Name, State), element(1, Target), element(2, Target), is_connection(Target)}
+              || {Name, Target} <- Taken],
+    case lists:usort(Groups) of
+        [{_, child, _, false}] -> Starts;
+        _ -> later
     end.
 
-start_stopped(_, State = #state{stopped = []}) ->
+%% The defaults of a package count as one entry of the list.
+list_entry(Name, #state{context = #{options := #{package_dependents := Modules}}}) ->
+    case is_sibling(Name) orelse lists:member(Name, Modules) of
+        true -> defaults;
+        false -> {listed, Name}
+    end.
+
+is_sibling(Name) -> is_tuple(Name) andalso element(1, Name) =:= sibling.
+
+is_connection(Target) -> hermod_packages:connection_pool(Target) =/= [].
+
+stop_each([], _, State) ->
+    report(stopped, State),
     State;
-start_stopped(Delay, State = #state{stopped = [{Name, Target} | Rest]}) ->
+stop_each([Targets | Rest], Starts, State) ->
+    Stop = fun() ->
+        lists:foreach(fun hermod_dependent:await_stop/1, hermod_dependent:request_stops(Targets, [], Starts))
+    end,
+    case step(Stop, State) of
+        {lost, Stopped} -> Stopped;
+        _ -> stop_each(Rest, Starts, State)
+    end.
+
+start_stopped(Delay, State = #state{stopped = Stopped}) -> start_each(Stopped, [], Delay, State).
+
+%% A dependent that fails to start holds back the later entries of the list, but not its own.
+start_each([], [], _, State) ->
+    State#state{stopped = []};
+start_each(Rest, Failed, Delay, State) ->
+    Entries = [list_entry(Name, State) || {Name, _} <- lists:sublist(Rest, 1) ++ Failed],
+    case Rest =/= [] andalso length(lists:usort(Entries)) =:= 1 of
+        true ->
+            start_first(Rest, Failed, Delay, State);
+        false ->
+            State#state{stopped = lists:reverse(Failed, Rest),
+                        retry = erlang:start_timer(Delay, self(), Delay)}
+    end.
+
+start_first([Entry = {Name, Target} | Rest], Failed, Delay, State) ->
     case step(fun() -> hermod_dependent:start(Target) end, State) of
         {lost, Stopped} ->
             Stopped;
         {error, Reason} ->
             log(Name, "failed to start, next attempt in ~b ms: ~0tP", [Delay, Reason, 30], State),
-            State#state{retry = erlang:start_timer(Delay, self(), Delay)};
+            start_each(Rest, [Entry | Failed], Delay, State);
         _ ->
-            start_stopped(Delay, State#state{stopped = Rest})
+            start_each(Rest, Failed, Delay, State)
     end.
 
-%% Stops or starts one dependent. If the worker is lost meanwhile, that dependent may wait at the
-%% gate, and block its supervisor. So the known dependents are then stopped before any search.
+%% Stops or starts dependents. If the worker is lost meanwhile, one of them may wait at the gate,
+%% and block its supervisor. So the known dependents are then stopped before any search.
 step(Action, State = #state{taken = Taken}) ->
     {_, Monitor} = spawn_monitor(erlang, apply, [fun run_step/1, [Action]]),
     receive
         {'DOWN', Monitor, _, _, Result} ->
             Result;
-        {lost, Request, _} = Lost ->
-            stop_taken(State#state{request = Request}),
+        {lost, Request, Starts, _} = Lost ->
+            stop_taken([], Starts, State#state{request = Request}),
             receive {'DOWN', Monitor, _, _, _} -> ok end,
             {lost, lose(Lost, State#state{stopped = Taken})}
     end.

@@ -1,7 +1,7 @@
 %% @private
 %% Finds the children and applications for which the entries of `dependents' stand.
 -module(hermod_dependents_search).
--export([by_name/2, by_module/3, likely_callers/2, where/1]).
+-export([by_name/2, by_module/3, likely_callers/2, with_siblings/2, where/1, processes/2]).
 -export_type([result/0]).
 
 -type result() :: {ok, hermod_dependent:target()} | {error, Why :: string()} | missing.
@@ -11,12 +11,31 @@
 -spec by_name(hermod:name(), Pool :: pid()) -> result().
 by_name(Name, Pool) ->
     Needed = [kernel, stdlib, hermod | [App || {ok, App} <- [application:get_application(Pool)]]],
-    IsApplication = lists:keymember(Name, 1, application:loaded_applications()),
-    case {IsApplication, lists:member(Name, Needed)} of
+    Loaded = [App || {App, _, _} <- application:loaded_applications()],
+    case {lists:member(Name, Loaded), lists:member(Name, Needed)} of
         {true, true} -> ?NEEDED;
-        {true, false} -> {ok, {application, Name}};
+        {true, false} -> application(Name, Loaded);
         {false, _} -> by_pid(where(Name), Pool)
     end.
+
+application(Name, Loaded) ->
+    Included = [Other || App <- Loaded, {ok, Others} <- [application:get_key(App, included_applications)],
+                         Other <- Others],
+    case lists:member(Name, Included) andalso hermod_dependent:master(Name) =:= undefined of
+        true -> {error, "another application includes it; list its supervisor instead"};
+        false -> {ok, {application, Name}}
+    end.
+
+%% Returns the running processes for which the entries stand. It asks no supervisor, so it also
+%% works while one is busy. The result may include processes that Hermod can't restart.
+-spec processes(hermod_options:options(), Callers :: [pid()]) -> [pid()].
+processes(#{dependents := Listed, package_dependents := Defaults}, Callers) ->
+    Modules = Defaults ++ [Module || {module, Module} <- Listed],
+    Started = [Pid || Caller <- Callers, is_supervisor(Caller),
+                      {links, Links} <- [process_info(Caller, links)], Pid <- Links, is_pid(Pid)],
+    Named = lists:map(fun where/1, Listed) ++ lists:map(fun hermod_dependent:master/1, Listed),
+    [Pid || Pid <- Named, hermod_lineage:is_local(Pid)]
+        ++ [Pid || Modules =/= [], Pid <- Callers ++ Started, lists:member(module(Pid), Modules)].
 
 %% The registry of a name may not be running.
 -spec where(hermod:dependent()) -> pid() | port() | undefined.
@@ -48,6 +67,25 @@ by_module(Module, Callers, Pool) ->
     [child(Supervisor, Child) || Supervisor <- Supervisors,
                                  Child = {_, Pid, _, _} <- users(Module, Supervisor, Called),
                                  not is_needed(Pid, Pool)].
+
+%% Adds the children that their supervisor's strategy would restart together with these.
+-spec with_siblings([{module(), hermod_dependent:target()}], Pool :: pid()) ->
+          [{module() | {sibling, Id :: term()}, hermod_dependent:target()}].
+with_siblings(Entries, Pool) ->
+    Names = maps:from_list([{Target, Name} || {Name, Target} <- Entries]),
+    [{maps:get(Target, Names, {sibling, Id}), Target}
+     || Supervisor <- lists:uniq([Supervisor || {_, {child, Supervisor, _}} <- Entries]),
+        {Id, Pid, _, _} <- restarted_with(Names, Supervisor),
+        Target <- [{child, Supervisor, Id}], not is_needed(Pid, Pool)].
+
+restarted_with(Names, Supervisor) ->
+    Children = hermod_dependent:children(Supervisor),
+    IsOwn = fun({Id, _, _, _}) -> is_map_key({child, Supervisor, Id}, Names) end,
+    case try element(3, sys:get_state(Supervisor, infinity)) catch _:_ -> unknown end of
+        one_for_all -> Children;
+        rest_for_one -> lists:dropwhile(fun(Child) -> not IsOwn(Child) end, Children);
+        _ -> lists:filter(IsOwn, Children)
+    end.
 
 users(Module, Supervisor, Called) ->
     Children = [Child || Child <- hermod_dependent:children(Supervisor), is_of(Module, Child)],

@@ -11,7 +11,14 @@
 %% The option `companion' starts a linked process once the pool runs. It receives
 %% {hermod_pool, restart | stop}. The pool stops only after it, and never runs without it.
 %%
-%% This module decides which messages each state takes. hermod_pool_router handles them.
+%% The pool passes each message to the part that it concerns. All parts run in the pool's process.
+%% Each calls only parts that come later in this list:
+%%
+%%   hermod_pool_slots        the shared workers, and their replacement
+%%   hermod_pool_dependents   when `dependents' stop and start
+%%   hermod_blocks            the workers of hermod:isolate/3
+%%   hermod_pool_workers      the life of each worker
+%%   hermod_lending           the calls that wait, and the table of all workers (hermod_roster)
 -module(hermod_pool).
 -behaviour(gen_statem).
 
@@ -30,14 +37,20 @@
 
 -type state() :: starting | running | leaving | stopping.
 -type result() :: gen_statem:event_handler_result(state()).
--type pool() :: hermod_pool_router:pool().
 
--record(stopping, {
-    pool :: pool(),
-    kill_after_ms :: non_neg_integer(),
-    has_cancelled = false :: boolean()
+-record(pool, {
+    workers :: hermod_pool_workers:workers(),
+    slots :: hermod_pool_slots:slots(),
+    blocks :: hermod_blocks:blocks(),
+    starter :: gen_statem:from(),
+    output_pid :: pid(),
+    companion :: pid() | undefined,
+    is_collecting = false :: boolean(),
+    has_cancelled = false :: boolean() % while it stops
 }).
+-type pool() :: #pool{}.
 
+-define(WAITING_PER_MS, 50).
 -define(INFO_MS, 5000).
 -define(HEAP_WORDS, 4000). % with less, every few waiting calls would cost a garbage collection
 -define(SPAWN, [{spawn_opt, [{min_heap_size, ?HEAP_WORDS}]}]).
@@ -125,17 +138,12 @@ init(Options = #{nif := Nif}) ->
     hermod_system:load_modules(),
     {ok, starting, Options}.
 
--spec terminate(term(), state(), term()) -> ok.
+-spec terminate(term(), state(), hermod_options:options() | pool()) -> ok.
 terminate(?RETURN(_), _, _) -> ok;
+terminate(_, starting, #{}) -> ok;
 terminate(_, leaving, Pool) -> stop(Pool);
-terminate(_, stopping, Data) -> await_workers(Data); % a second request does not shorten the first
-terminate(Reason, running, Pool) -> leave(Pool), forget(Reason, Pool);
-terminate(Reason, starting, {Pool, _}) -> stop(Pool), forget(Reason, Pool);
-terminate(_, starting, #{}) -> ok.
-
-forget(Reason, Pool) ->
-    #{name := Name} = hermod_pool_workers:options(hermod_pool_router:workers(Pool)),
-    hermod_children:forget(Name, Reason).
+terminate(_, stopping, Pool) -> await_workers(Pool); % a second request does not shorten the first
+terminate(Reason, _, Pool) -> leave(Pool), hermod_children:forget(option(name, Pool), Reason).
 
 %% Runs gen_statem's loop in one state, and returns that state's result. OTP ends a stop when
 %% terminate/3 returns, but the pool serves calls until then.
@@ -156,19 +164,19 @@ run_state(State, Data) ->
 
 %% ---- starting
 
--spec starting(gen_statem:event_type(), term(), hermod_options:options() | {pool(), gen_statem:from()}) ->
-          result().
+-spec starting(gen_statem:event_type(), term(), hermod_options:options() | pool()) -> result().
 starting({call, From}, {?MODULE, start}, Options = #{}) ->
-    check_started(hermod_pool_router:new(Options), From);
-starting(info, {'EXIT', Pid, Reason} = Message, {Pool, From}) ->
-    case hermod_pool_router:is_in_slot(Pid, Pool) of
-        true -> fail(Reason, hermod_pool_router:remove_worker(Pid, Reason, Pool));
-        false -> check_started(hermod_pool_router:handle(Message, Pool), From)
+    check_started(new(Options, From));
+starting(info, {'EXIT', Pid, Reason} = Message, Pool = #pool{}) ->
+    Id = hermod_roster:find(Pid, roster(Pool)),
+    case Id =/= undefined andalso is_integer(slot(Id, Pool)) of
+        true -> fail(Reason, remove_worker(Pid, Reason, Pool));
+        false -> check_started(handle(Message, Pool))
     end;
-starting(Type, Event, Data) ->
-    case {Type =:= info andalso is_part_of_start(Event), Data} of
-        {true, {Pool, From}} -> check_started(hermod_pool_router:handle(Event, Pool), From);
-        _ -> {keep_state_and_data, postpone}
+starting(Type, Event, Pool) ->
+    case Type =:= info andalso is_record(Pool, pool) andalso is_part_of_start(Event) of
+        true -> check_started(handle(Event, Pool));
+        false -> {keep_state_and_data, postpone}
     end.
 
 %% Blocks, and the events that would replace a worker, wait until the pool runs.
@@ -180,16 +188,53 @@ is_part_of_start({hermod_slot, _, _}) -> true;
 is_part_of_start({hermod_setup, _, _}) -> true;
 is_part_of_start(_) -> false.
 
-check_started(Pool, From) ->
-    case hermod_pool_router:is_serving(Pool) of
-        true -> {next_state, running, hermod_pool_router:end_first_start(Pool), {reply, From, {ok, self()}}};
-        false -> {keep_state, {Pool, From}}
+%% Starts the pool's own processes, and a worker for each slot.
+new(Options = #{name := Name}, Starter) ->
+    {OutputPid, Output} = start_output(Options),
+    Credit = start_credit(Options),
+    Bindings = hermod_bindings:new(Options),
+    Context = #{pool => self(), options => Options, guard => hermod_guard:new(Options),
+                credit => Credit, output => Output, claims => hermod_claims:new(),
+                bindings => Bindings, is_first_start => true, loss => hermod_loss:new(Options),
+                child_number => hermod_children:remember(Name)},
+    case Options of % otherwise the first worker publishes the child
+        #{size := 0} -> hermod_children:publish(Context, hermod_protocol:of_options(Options), none);
+        #{} -> ok
+    end,
+    Pool = #pool{workers = hermod_pool_workers:new(Context),
+                 slots = hermod_pool_slots:new(Context),
+                 blocks = hermod_blocks:new(Options, Bindings),
+                 starter = Starter, output_pid = OutputPid},
+    tell_slots({all, fill}, Pool).
+
+start_output(#{name := Name, load := Files, max_lines := MaxLines}) ->
+    hermod_output:start_link(Name, Files, MaxLines).
+
+start_credit(#{max_unread := MaxUnread}) ->
+    {ok, Credit} = hermod_credit:start_link(MaxUnread),
+    Credit.
+
+%% A worker may have had its last call before the others serve.
+check_started(Pool = #pool{starter = Starter}) ->
+    Served = hermod_roster:with_status([serving, draining, retired, stopping], roster(Pool)),
+    case length(Served) >= option(size, Pool) of
+        true -> {next_state, running, end_first_start(Pool), {reply, Starter, {ok, self()}}};
+        false -> {keep_state, Pool}
     end.
+
+end_first_start(Pool = #pool{workers = Workers}) ->
+    Options = hermod_pool_workers:options(Workers),
+    {ok, Companion} = case Options of
+        #{companion := Start} -> Start(Options);
+        #{} -> {ok, undefined}
+    end,
+    Started = update_context(#{is_first_start => false}, Pool#pool{companion = Companion}),
+    lists:foldl(fun route/2, Started, hermod_dependents:predecessors(Options)).
 
 %% The starter gets the error, so gen_statem must not log it.
 fail(Reason, Pool) ->
     stop(Pool),
-    forget(failed_to_start, Pool),
+    hermod_children:forget(option(name, Pool), failed_to_start),
     process_flag(trap_exit, false),
     exit(self(), hermod_ending:start_error(Reason)),
     keep_state_and_data.
@@ -198,73 +243,96 @@ fail(Reason, Pool) ->
 
 -spec running(gen_statem:event_type(), term(), pool()) -> result().
 running(info, Message, Pool) ->
-    {keep_state, hermod_pool_router:handle(Message, Pool)};
+    {keep_state, handle(Message, Pool)};
 running({call, From}, Request, Pool) ->
-    case hermod_pool_router:request(Request, From, Pool) of
+    case request(Request, From, Pool) of
         {reply, Reply, Changed} -> {keep_state, Changed, [{reply, From, Reply}]};
         {noreply, Changed} -> {keep_state, Changed}
     end;
 running(cast, _, _) ->
     keep_state_and_data.
 
-%% ---- leaving
+request(info, _, Pool) ->
+    {reply, describe(Pool), Pool};
+request({os_pid, Id}, _, Pool = #pool{workers = Workers}) ->
+    #{os_pid := OsPid} = hermod_pool_workers:describe(Id, Workers),
+    {reply, OsPid, Pool};
+request(loaded, _, Pool = #pool{workers = Workers}) ->
+    {reply, hermod_pool_workers:loaded(Workers), Pool};
+request(history, _, Pool = #pool{workers = Workers}) ->
+    {reply, hermod_pool_workers:history(Workers), Pool};
+request(activate, _, Pool = #pool{workers = Workers}) ->
+    {reply, ok, after_setup(hermod_pool_workers:activate(Workers), Pool)};
+request({hermod_replay, Request}, _, Pool = #pool{workers = Workers}) ->
+    {Reply, Result} = hermod_pool_workers:replay(Request, Workers),
+    {reply, Reply, after_setup(Result, Pool)};
+request(restart, From, Pool) ->
+    _ = tell_companion(restart, Pool),
+    {noreply, tell_slots({restart, From}, Pool)};
+request(_, _, Pool) -> % users easily mistake the child for one of its servers
+    {reply, {error, unknown_call}, Pool}.
+
+describe(Pool = #pool{workers = Workers, slots = Slots, blocks = Blocks}) ->
+    Describe = fun(Id) -> hermod_pool_workers:describe(Id, Workers) end,
+    Current = hermod_pool_slots:current(Slots),
+    Replaced = hermod_roster:with_status([draining, retired, stopping], roster(Pool)) -- Current,
+    #{programs => lists:map(Describe, Current),
+      draining => lists:map(Describe, Replaced),
+      isolated => lists:map(Describe, hermod_blocks:workers(Blocks)),
+      waiting => waiting_calls(Workers) + hermod_blocks:waiting(Blocks)}.
+
+waiting_calls(Workers) -> hermod_lending:waiting(hermod_pool_workers:lending(Workers)).
+
+%% ---- leaving and stopping
 
 leave(Pool) ->
-    case hermod_pool_router:tell_companion(stop, Pool) andalso run_state(leaving, Pool) of
+    case tell_companion(stop, Pool) andalso run_state(leaving, Pool) of
         false -> stop(Pool);
         {left, Left} -> stop(Left);
         {terminated, _} -> ok
     end.
 
 -spec leaving(gen_statem:event_type(), term(), pool()) -> result().
-leaving(internal, entered, _) ->
-    keep_state_and_data;
-leaving(Type, Event, Pool) ->
-    Companion = hermod_pool_router:companion(Pool),
-    case Event of
-        {'EXIT', Companion, _} -> {stop, ?RETURN({left, Pool})};
-        _ -> running(Type, Event, Pool)
-    end.
+leaving(internal, entered, _) -> keep_state_and_data;
+leaving(info, {'EXIT', Pid, _}, Pool = #pool{companion = Pid}) -> {stop, ?RETURN({left, Pool})};
+leaving(Type, Event, Pool) -> running(Type, Event, Pool).
 
-%% ---- stopping
+%% Refuses new calls and blocks. Running calls may finish during four fifths of `shutdown'. The rest
+%% is for destructors. A timeout of gen_statem would not survive a second request to stop.
+stop(Pool = #pool{slots = Slots}) ->
+    erlang:send_after(option(shutdown, Pool) * 4 div 5, self(), {?MODULE, cancel_calls}),
+    _ = hermod_children:withdraw(),
+    Refusing = tell_blocks(stop, Pool#pool{slots = hermod_pool_slots:finish(Slots)}),
+    await_workers(Refusing#pool{workers = hermod_pool_workers:finish(Refusing#pool.workers)}).
 
-%% Running calls may finish during four fifths of `shutdown'. The rest is for destructors.
-%% A timeout of gen_statem would not survive a second request to stop.
-stop(Pool) ->
-    Workers = hermod_pool_router:workers(Pool),
-    #{shutdown := Ms} = hermod_pool_workers:options(Workers),
-    erlang:send_after(Ms * 4 div 5, self(), {?MODULE, cancel_calls}),
-    await_workers(#stopping{pool = hermod_pool_router:finish(Pool), kill_after_ms = Ms div 5}).
-
-await_workers(Data) ->
-    case run_state(stopping, Data) of
+await_workers(Pool) ->
+    case run_state(stopping, Pool) of
         {crashed, Class, Reason, Stack} -> erlang:raise(Class, Reason, Stack);
         _ -> ok
     end.
 
 %% After a crash, terminate/3 must not resume the wait, because the lost event may be the last.
--spec stopping(gen_statem:event_type(), term(), #stopping{}) -> result().
-stopping(Type, Event, Data) ->
+-spec stopping(gen_statem:event_type(), term(), pool()) -> result().
+stopping(Type, Event, Pool) ->
     try
-        while_stopping(Type, Event, Data)
+        while_stopping(Type, Event, Pool)
     catch
         Class:Reason:Stack -> {stop, ?RETURN({crashed, Class, Reason, Stack})}
     end.
 
-while_stopping(internal, entered, Data = #stopping{pool = Pool}) ->
-    check_stopped(Pool, Data);
-while_stopping(info, {?MODULE, cancel_calls}, Data = #stopping{pool = Pool, kill_after_ms = Ms}) ->
-    Cancelled = hermod_pool_router:cancel_calls(Pool),
-    erlang:send_after(Ms, self(), {?MODULE, kill}),
-    check_stopped(Cancelled, Data#stopping{has_cancelled = true});
-while_stopping(info, {?MODULE, kill}, #stopping{pool = Pool}) ->
-    _ = hermod_pool_workers:kill_all(hermod_pool_router:workers(Pool)),
+while_stopping(internal, entered, Pool) ->
+    check_stopped(Pool);
+while_stopping(info, {?MODULE, cancel_calls}, Pool = #pool{workers = Workers}) ->
+    erlang:send_after(option(shutdown, Pool) div 5, self(), {?MODULE, kill}),
+    check_stopped(Pool#pool{workers = hermod_pool_workers:cancel_calls(Workers), has_cancelled = true});
+while_stopping(info, {?MODULE, kill}, Pool) ->
+    _ = [hermod_worker:kill(Pid, stopped) || #{pid := Pid} <- hermod_roster:all(roster(Pool))],
     keep_state_and_data;
-while_stopping(info, {'EXIT', Pid, Reason}, Data = #stopping{pool = Pool}) ->
-    check_stopped(hermod_pool_router:remove_worker(Pid, Reason, Pool), Data);
-while_stopping(Type, Event, Data = #stopping{pool = Pool}) ->
+while_stopping(info, {'EXIT', Pid, Reason}, Pool) ->
+    check_stopped(remove_worker(Pid, Reason, Pool));
+while_stopping(Type, Event, Pool) ->
     case Type =:= info andalso is_part_of_stop(Event) of
-        true -> check_stopped(hermod_pool_router:handle(Event, Pool), Data);
+        true -> check_stopped(handle(Event, Pool));
         false -> keep_state_and_data % a request fails when the pool exits
     end.
 
@@ -274,17 +342,200 @@ is_part_of_stop({hermod_blocks, _}) -> true;
 is_part_of_stop({caller_exited, _, _, _, _}) -> true;
 is_part_of_stop(_) -> false.
 
-check_stopped(Pool, Before) ->
-    Data = Before#stopping{pool = Pool},
-    case is_stopped(Data) of
+check_stopped(Pool = #pool{workers = Workers, has_cancelled = HasCancelled}) ->
+    AreCallsOver = HasCancelled orelse hermod_roster:numbers(roster(Pool)) =:= [],
+    case AreCallsOver andalso hermod_roster:all(roster(Pool)) =:= [] of
         true ->
-            hermod_pool_router:close(Pool),
+            #{credit := Credit, output := Output} = hermod_pool_workers:context(Workers),
+            hermod_lending:close(hermod_pool_workers:lending(Workers)),
+            exit(Credit, shutdown),
+            hermod_output:stop(Output),
             {stop, ?RETURN(stopped)};
         false ->
-            {keep_state, Data}
+            {keep_state, Pool}
     end.
 
-is_stopped(#stopping{pool = Pool, has_cancelled = HasCancelled}) ->
-    Roster = hermod_pool_workers:roster(hermod_pool_router:workers(Pool)),
-    AreCallsOver = HasCancelled orelse hermod_roster:numbers(Roster) =:= [],
-    AreCallsOver andalso hermod_roster:all(Roster) =:= [].
+%% Handles an exit without starting another worker.
+remove_worker(Pid, Reason, Pool) ->
+    case hermod_roster:find(Pid, roster(Pool)) of
+        undefined -> Pool;
+        Id -> update(Id, #{pid => exited}, exited(Id, Reason, Pool))
+    end.
+
+%% ---- messages
+
+handle(Message, Pool) ->
+    Changed = #pool{slots = Slots, workers = Workers} = route(Message, Pool),
+    Changed#pool{slots = hermod_pool_slots:settle(Slots, Workers)}.
+
+route({hermod_lending, Message}, Pool) ->
+    tell_lending(Message, Pool);
+route({caller_exited, _, process, Pid, Reason}, Pool) ->
+    tell_lending({caller_exited, Pid, Reason}, collect_soon(Reason, Pool));
+route({?MODULE, collect}, Pool) ->
+    garbage_collect(),
+    Pool#pool{is_collecting = false};
+route({hermod_lending, Id, {lost, Slot}}, Pool) -> % the worker may have exited meanwhile
+    tell_slots({dependents, {lost, Id, Slot}}, Pool);
+route({predecessor_exited, _, process, _, _}, Pool) ->
+    tell_slots({dependents, no_successor}, Pool);
+route({Source, Id, Event}, Pool) when Source =:= hermod_worker; Source =:= hermod_lending ->
+    case hermod_roster:exists(Id, roster(Pool)) of
+        true -> on_worker(Event, Id, Pool);
+        false -> Pool
+    end;
+route({hermod_blocks, Event}, Pool) ->
+    tell_blocks(Event, Pool);
+route({{hermod_blocks, Id}, _, process, _, Reason}, Pool) ->
+    tell_blocks({caller_exited, Id}, collect_soon(Reason, Pool));
+route({hermod_setup, Pid, timeout}, Pool) ->
+    end_step(Pid, timeout, Pool);
+route({hermod_setup, Id, retry}, Pool = #pool{workers = Workers}) ->
+    after_setup(hermod_pool_workers:retry_setup(Id, Workers), Pool);
+route({hermod_dependents, Event}, Pool) ->
+    tell_slots({dependents, Event}, Pool);
+route({hermod_gate, Event}, Pool) ->
+    tell_slots({dependents, {gate, Event}}, Pool);
+route({hermod_slot, Index, fill}, Pool) ->
+    tell_slots({slot, Index, fill}, Pool);
+route({'EXIT', Companion, Reason}, #pool{companion = Companion}) ->
+    exit(Reason);
+route({'EXIT', Pid, Reason}, Pool) ->
+    case hermod_roster:find(Pid, roster(Pool)) of
+        undefined -> on_other_exit(Pid, Reason, Pool);
+        Id -> update(Id, #{pid => exited}, on_worker_exit(Id, Reason, Pool))
+    end;
+route(_, Pool) ->
+    Pool.
+
+%% A caller's exit reason may hold handles, which this process would keep alive. A collection takes
+%% longer with more waiting calls, so it is then done less often.
+collect_soon(Reason, Pool = #pool{is_collecting = false}) when not is_atom(Reason) ->
+    Ms = waiting_calls(Pool#pool.workers) div ?WAITING_PER_MS,
+    erlang:send_after(Ms, self(), {?MODULE, collect}),
+    Pool#pool{is_collecting = true};
+collect_soon(_, Pool) ->
+    Pool.
+
+on_worker({started, OsPid}, Id, Pool) ->
+    update(Id, #{os_pid => OsPid}, Pool);
+on_worker({sandbox, Kind}, Id, Pool) ->
+    update(Id, #{sandbox => Kind}, Pool);
+on_worker(not_forked, Id, Pool) ->
+    update(Id, #{progress => none}, Pool);
+on_worker({connected, _, _, _, _} = Event, Id, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:connected(Id, Event, Workers)};
+on_worker(opened, Id, Pool = #pool{workers = Workers}) ->
+    after_setup(hermod_pool_workers:opened(Id, Workers), Pool);
+on_worker({template, Template}, Id, Pool) ->
+    tell_template({template, Id, Template}, Pool);
+on_worker({no_template, Why}, Id, Pool = #pool{workers = Workers}) ->
+    Text = ["workers start as new processes, and not as forks, because ", Why],
+    hermod_pool_workers:log_once(Text, Workers),
+    tell_template({no_template, Id}, Pool);
+on_worker({server, Name, Proxy}, Id, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:set_server(Id, Name, Proxy, Workers)};
+on_worker(hung, Id, Pool = #pool{workers = Workers}) ->
+    Text = "a worker is replaced, because calls of exited processes hold all its threads "
+           "of one kind",
+    hermod_pool_workers:log(warning, Text, [], Id, Workers),
+    tell_slot(unfit, Id, Pool);
+on_worker({drain_is_over, Limit, Handles}, Id, Pool = #pool{workers = Workers}) ->
+    Format = "a replaced worker can drain no longer, so its ~b handles become stale; ~s",
+    Cause = case Limit of
+        drain -> "see the option drain";
+        max_memory -> "it has kept growing beyond max_memory"
+    end,
+    hermod_pool_workers:log(warning, Format, [Handles, Cause], Id, Workers),
+    Pool;
+on_worker(Event, Id, Pool) when Event =:= outdated; Event =:= idle; Event =:= cancelled;
+                                Event =:= stuck; Event =:= recovered; Event =:= last_call ->
+    tell_slot(Event, Id, Pool);
+on_worker(_, _, Pool) ->
+    Pool.
+
+on_worker_exit(Id, Reason, Pool) ->
+    case hermod_roster:worker(Id, roster(Pool)) of
+        #{slot := block, status := Status} ->
+            Error = case hermod_roster:is_before(Status, isolated) of
+                true -> hermod_ending:block_error(Reason);
+                false -> hermod_ending:call_error(Reason)
+            end,
+            tell_blocks({exited, Id, Error}, exited(Id, Reason, Pool));
+        #{slot := template} ->
+            tell_template({exited, Id}, exited(Id, Reason, Pool));
+        #{} ->
+            tell_slots({exited, Id, Reason}, Pool)
+    end.
+
+on_other_exit(Pid, Reason, Pool = #pool{workers = Workers, slots = Slots, output_pid = Writer}) ->
+    #{options := Options, credit := Credit} = hermod_pool_workers:context(Workers),
+    Dependents = hermod_pool_dependents:pid(hermod_pool_slots:dependents(Slots)),
+    case Pid of
+        Writer ->
+            {OutputPid, Output} = start_output(Options),
+            Changed = update_context(#{output => Output}, Pool#pool{output_pid = OutputPid}),
+            tell_slots({all, restart}, Changed);
+        Credit ->
+            Changed = update_context(#{credit => start_credit(Options)}, Pool),
+            tell_slots({all, restart}, Changed);
+        Dependents ->
+            tell_slots({dependents, process_exited}, Pool);
+        _ -> % a set-up, or the owner of a call socket
+            tell_lending({owner_exited, Pid, Reason}, end_step(Pid, Reason, Pool))
+    end.
+
+%% ---- the parts
+
+after_setup({replace, Workers}, Pool) ->
+    tell_slots(replace, Pool#pool{workers = Workers});
+after_setup({Ready, Workers}, Pool) ->
+    lists:foldl(fun on_ready/2, Pool#pool{workers = Workers}, Ready).
+
+on_ready(Id, Pool) ->
+    case slot(Id, Pool) of
+        block -> tell_blocks({ready, Id}, Pool);
+        _ -> tell_slot(ready, Id, Pool)
+    end.
+
+end_step(Pid, Reason, Pool = #pool{workers = Workers, slots = Slots}) ->
+    Current = hermod_pool_slots:current(Slots),
+    after_setup(hermod_pool_workers:finished(Pid, Reason, Current, Workers), Pool).
+
+tell_slot(Event, Id, Pool) -> tell_slots({slot, slot(Id, Pool), {Event, Id}}, Pool).
+
+tell_slots(Event, Pool) ->
+    {Slots, Workers} = hermod_pool_slots:handle(Event, Pool#pool.slots, Pool#pool.workers),
+    Pool#pool{slots = Slots, workers = Workers}.
+
+tell_blocks(Event, Pool) ->
+    {Blocks, Workers} = hermod_blocks:handle(Event, Pool#pool.blocks, Pool#pool.workers),
+    Pool#pool{blocks = Blocks, workers = Workers}.
+
+tell_template(Event, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:tell_template(Event, Workers)}.
+
+tell_lending(Message, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:tell_lending(Message, Workers)}.
+
+update_context(Changes, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:update_context(Changes, Workers)}.
+
+update(Id, Changes, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:update(Id, Changes, Workers)}.
+
+exited(Id, Reason, Pool = #pool{workers = Workers}) ->
+    Pool#pool{workers = hermod_pool_workers:exited(Id, Reason, Workers)}.
+
+roster(#pool{workers = Workers}) -> hermod_pool_workers:roster(Workers).
+
+slot(Id, Pool) -> map_get(slot, hermod_roster:worker(Id, roster(Pool))).
+
+option(Key, #pool{workers = Workers}) -> map_get(Key, hermod_pool_workers:options(Workers)).
+
+%% Returns false if the pool has no live companion.
+tell_companion(_, #pool{companion = undefined}) ->
+    false;
+tell_companion(Event, #pool{companion = Companion}) ->
+    Companion ! {hermod_pool, Event},
+    is_process_alive(Companion).

@@ -2,20 +2,22 @@
 %% Decides when a pool's `dependents' stop and start, and what waits for them meanwhile.
 %% The process of hermod_dependents stops and starts them.
 %%
-%%   running    they run, or are starting
+%%   running    they run, or start as soon as the next worker serves
 %%   stopping   they stop for a planned replacement, which waits for them
 %%   lost       they stop after a loss. The next worker does not wait, because their supervisor
 %%              may be in a child's init/1, which waits for that worker
-%%   stopped    until the next worker serves
+%%
+%% Handles that become stale without a plan are a loss, whatever the cause. lose/4 handles them all.
 -module(hermod_pool_dependents).
--export([new/1, pid/1, has_deferred/1, defer/4, handle/3, close/1]).
+-export([new/1, pid/1, has_deferred/1, defer/4, handle/3, release/1, close/1]).
 -export_type([dependents/0, event/0]).
 
 -type workers() :: hermod_pool_workers:workers().
 -type deferred() :: {hermod_slot:effect(), Slot :: pos_integer()}.
 -type event() ::
-    {lost | hung | last_call | drain_is_over | retiring | exited, hermod_roster:id()}
-  | {restart, Replaced :: hermod_roster:id()}
+    {lost, hermod_roster:id(), hermod_roster:slot()}
+  | {retiring | exited, hermod_roster:id()}
+  | {predecessor, Pool :: pid(), Callers :: [pid()]} % another pool has had this child's name
   | served
   | no_successor
   | resume
@@ -25,9 +27,11 @@
 
 -record(dependents, {
     pid :: pid() | undefined,
-    status = none :: none | running | stopping | lost | stopped,
+    status = none :: none | running | stopping | lost,
     request :: hermod_dependents:request() | undefined,
     has_worker = false :: boolean(), % whether a worker has taken over from the last one that left
+    is_early = false :: boolean(),   % whether they may have started ahead of that worker
+    barrier :: pid() | undefined,    % holds their starts back until the old worker has left
     gate = hermod_gate:new() :: hermod_gate:gate(),
     deferred = [] :: [deferred()]    % the newest first
 }).
@@ -35,10 +39,7 @@
 
 -spec new(hermod_pool:context()) -> dependents().
 new(#{loss := none}) -> #dependents{};
-new(Context) -> #dependents{pid = start_process(Context), status = running}.
-
-start_process(#{options := Options, output := Output}) ->
-    hermod_dependents:start_link(Options, Output).
+new(Context) -> #dependents{pid = hermod_dependents:start_link(Context), status = running}.
 
 -spec pid(dependents()) -> pid() | undefined.
 pid(#dependents{pid = Pid}) -> Pid.
@@ -49,14 +50,15 @@ has_deferred(#dependents{deferred = Deferred}) -> Deferred =/= [].
 %% Dependents stop while the old worker still serves them, and before the next one does.
 -spec defer(hermod_slot:effect(), Slot :: pos_integer(), dependents(), workers()) ->
           {deferred, dependents()} | now.
-defer({retire, Id} = Effect, Slot, Dependents = #dependents{status = running}, Workers) ->
+defer({retire, Id} = Effect, Slot, Dependents = #dependents{status = running, barrier = undefined},
+      Workers) ->
     case has_live_handles(Id, Workers) andalso may_have_state(Id, Workers) of
         true ->
-            Context = hermod_pool_workers:context(Workers),
-            Request = hermod_dependents:stop_in_order(pid(Dependents), Context),
-            Stopping = Dependents#dependents{status = stopping, request = Request,
-                                             has_worker = false},
-            defer(Effect, Slot, Stopping, Workers);
+            Barrier = hermod_dependent:barrier(),
+            Request = hermod_dependents:stop(pid(Dependents), in_order, {behind, Barrier}, []),
+            {deferred, Dependents#dependents{status = stopping, request = Request, is_early = true,
+                                             has_worker = false, barrier = Barrier,
+                                             deferred = [{Effect, Slot}]}};
         false ->
             now
     end;
@@ -79,83 +81,97 @@ handle({stopped, Request}, Dependents = #dependents{request = Request}, Workers)
     stopped(Dependents, Workers);
 handle(resume, Dependents = #dependents{status = lost}, Workers) ->
     take_deferred(Dependents, Workers);
-handle(process_exited, Dependents = #dependents{status = Status}, Workers) ->
-    Replaced = Dependents#dependents{pid = start_process(hermod_pool_workers:context(Workers))},
-    case Status of
-        running -> {[], Replaced};
-        _ -> stopped(Replaced, Workers)
-    end;
+handle(process_exited, Dependents, Workers) ->
+    Pid = hermod_dependents:start_link(hermod_pool_workers:context(Workers)),
+    stopped(Dependents#dependents{pid = Pid}, Workers);
 handle(Event, Dependents, Workers) ->
     {[], update(Event, Dependents, Workers)}.
 
-update({lost, Id}, Dependents, Workers) ->
+update({lost, Id, Slot}, Dependents, Workers) when is_integer(Slot) ->
+    lose(at_once, [], leave(Id, Slot, Dependents, Workers), Workers);
+update({exited, Id}, Dependents, Workers) ->
     case has_live_handles(Id, Workers) of
-        true -> lose(leave(Id, Dependents, Workers), Workers);
-        false -> Dependents
+        true -> open_gate(Id, update({lost, Id, slot(Id, Workers)}, Dependents, Workers));
+        false -> open_gate(Id, Dependents)
     end;
-update({restart, Id}, Dependents, Workers) -> % the current worker is about to leave too
-    update({lost, Id}, Dependents#dependents{has_worker = false}, Workers);
+update({predecessor, Pool, Callers}, Dependents, Workers) -> % its workers may still hold locks
+    monitor(process, Pool, [{tag, predecessor_exited}]),
+    lose({behind, Pool}, Callers, Dependents#dependents{has_worker = false}, Workers);
+update({retiring, Id}, Dependents, Workers) ->
+    leave(Id, slot(Id, Workers), Dependents, Workers);
 update(no_successor, Dependents, Workers) ->
     case serving(Workers) of
         [] -> Dependents;
         _ -> update(served, Dependents, Workers)
     end;
-update({hung, Id}, Dependents, Workers) ->
-    case is_integer(slot(Id, Workers)) of
-        true -> lose(leave(Id, Dependents, Workers), Workers);
-        false -> Dependents
-    end;
-update({last_call, Id}, Dependents, Workers) ->
-    case hermod_drain:follows_max_calls(hermod_pool_workers:options(Workers)) of
-        true -> Dependents;
-        false -> lose(leave(Id, Dependents, Workers), Workers)
-    end;
-update({drain_is_over, Id}, Dependents, Workers) ->
-    lose(leave(Id, Dependents, Workers), Workers);
-update({retiring, Id}, Dependents, Workers) ->
-    leave(Id, Dependents, Workers);
-update({exited, Id}, Dependents, Workers) ->
-    open_gate(Id, update({lost, Id}, Dependents, Workers));
 update(served, Dependents, _) ->
     start(Dependents#dependents{has_worker = true});
 update({asked, Request}, Dependents = #dependents{request = Request}, _) ->
     open_gate(dependents, Dependents);
-update({gate, Event}, Dependents = #dependents{gate = Gate}, _) ->
+update({gate, Event}, Before, Workers) ->
+    Dependents = #dependents{gate = Gate} = prepare_gate(Event, Before, Workers),
     Dependents#dependents{gate = hermod_gate:handle(Event, Gate)};
-update(_, Dependents, _) -> % the event is about an earlier request
+update(_, Dependents, _) -> % the event is about a block, or about an earlier request
+    Dependents.
+
+%% A caller learns of these two failures before the pool does. In the second, the next worker is
+%% late. Dependents that have started ahead of it would crash, so they stop again until it serves.
+prepare_gate({{killed, Id}, _}, Dependents, Workers) ->
+    close_worker(Id, Dependents, Workers);
+prepare_gate({{Reason, any}, _}, Dependents = #dependents{is_early = true}, Workers)
+        when Reason =:= busy; Reason =:= load_failed ->
+    case Dependents#dependents.has_worker orelse serving(Workers) =/= [] of
+        true -> Dependents;
+        false -> lose(later, [], Dependents, Workers)
+    end;
+prepare_gate(_, Dependents, _) ->
     Dependents.
 
 %% The worker's handles become stale.
-leave(Id, Dependents = #dependents{has_worker = HasWorker}, Workers) ->
-    IsLeft = HasWorker andalso lists:member(slot(Id, Workers), [slot(Other, Workers) || Other <- serving(Workers) -- [Id]]),
-    close_gate(Id, Dependents#dependents{has_worker = IsLeft}).
+leave(Id, Slot, Dependents = #dependents{has_worker = HasWorker}, Workers) ->
+    HasSuccessor = lists:member(Slot, [slot(Other, Workers) || Other <- serving(Workers) -- [Id]]),
+    close_worker(Id, Dependents#dependents{has_worker = HasWorker andalso HasSuccessor}, Workers).
 
-lose(Dependents = #dependents{status = Status}, _) when Status =:= none; Status =:= stopped ->
+lose(_, _, Dependents = #dependents{status = none}, _) ->
     Dependents;
-lose(Dependents = #dependents{pid = Pid}, Workers) ->
-    Context = hermod_pool_workers:context(Workers),
-    #{loss := Loss, options := #{dependents := Listed}} = Context,
+lose(at_once, Callers, Dependents = #dependents{barrier = Pid}, Workers) when is_pid(Pid) ->
+    lose({behind, Pid}, Callers, Dependents, Workers);
+lose(Starts, Callers, Dependents = #dependents{pid = Pid}, Workers) ->
+    #{loss := Loss, options := #{dependents := Listed}} = hermod_pool_workers:context(Workers),
     Pids = lists:filter(fun is_pid/1, lists:map(fun hermod_dependents_search:where/1, Listed)),
     hermod_loss:add(Pids ++ [{application, Name} || Name <- Listed], Loss),
-    Request = hermod_dependents:stop_at_once(Pid, Context),
+    Request = hermod_dependents:stop(Pid, lost, Starts, Callers),
     self() ! {hermod_dependents, resume}, % by then the pool has forgotten a worker that has exited
-    close_gate(dependents, Dependents#dependents{status = lost, request = Request}).
+    Lost = Dependents#dependents{status = lost, request = Request, is_early = Starts =/= later},
+    close_gate(dependents, Lost).
 
 stopped(Dependents, Workers) ->
-    #{loss := Loss} = hermod_pool_workers:context(Workers),
-    hermod_loss:clear(Loss),
-    Stopped = open_gate(dependents, Dependents#dependents{status = stopped}),
-    take_deferred(start(Stopped), Workers).
+    hermod_loss:clear(map_get(loss, hermod_pool_workers:context(Workers))),
+    take_deferred(start(open_gate(dependents, Dependents#dependents{status = running})), Workers).
 
 take_deferred(Dependents = #dependents{deferred = Deferred}, Workers) ->
-    HasWorker = fun({{_Change, Id}, _Slot}) -> hermod_roster:exists(Id, hermod_pool_workers:roster(Workers)) end,
-    {lists:filter(HasWorker, lists:reverse(Deferred)), Dependents#dependents{deferred = []}}.
+    Due = [Effect || Effect = {{_, Id}, _} <- lists:reverse(Deferred), exists(Id, Workers)],
+    {Due, Dependents#dependents{deferred = []}}.
 
-start(Dependents = #dependents{status = stopped, has_worker = true, pid = Pid}) ->
+%% Lets the queued starts run. Call it when no worker is about to leave.
+-spec release(dependents()) -> dependents().
+release(Dependents = #dependents{barrier = Barrier, deferred = []}) when is_pid(Barrier) ->
+    exit(Barrier, shutdown),
+    Dependents#dependents{barrier = undefined};
+release(Dependents) ->
+    Dependents.
+
+start(Dependents = #dependents{status = running, has_worker = true, pid = Pid}) ->
     hermod_dependents:start_all(Pid),
-    Dependents#dependents{status = running};
+    Dependents;
 start(Dependents) ->
     Dependents.
+
+close_worker(Id, Dependents, Workers) ->
+    case exists(Id, Workers) of
+        true -> close_gate(Id, Dependents);
+        false -> Dependents
+    end.
 
 close_gate(Cause, Dependents = #dependents{gate = Gate}) ->
     Dependents#dependents{gate = hermod_gate:close(Cause, Gate)}.
@@ -166,10 +182,12 @@ open_gate(Cause, Dependents = #dependents{gate = Gate}) ->
 has_live_handles(Id, Workers) ->
     lists:member(map_get(status, hermod_pool_workers:worker(Id, Workers)), [serving, draining]).
 
+exists(Id, Workers) -> hermod_roster:exists(Id, hermod_pool_workers:roster(Workers)).
+
 serving(Workers) -> hermod_roster:with_status([serving], hermod_pool_workers:roster(Workers)).
 
 slot(Id, Workers) -> map_get(slot, hermod_pool_workers:worker(Id, Workers)).
 
--spec close(dependents()) -> true.
-close(#dependents{pid = undefined}) -> true;
-close(#dependents{pid = Pid}) -> exit(Pid, shutdown).
+-spec close(dependents()) -> [true].
+close(#dependents{pid = Pid, barrier = Barrier}) ->
+    [exit(Process, shutdown) || Process <- [Pid, Barrier], is_pid(Process)].

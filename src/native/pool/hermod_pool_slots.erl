@@ -1,7 +1,7 @@
 %% @private
 %% Starts and replaces a pool's shared workers, as hermod_slot decides for each slot.
 -module(hermod_pool_slots).
--export([new/1, current/1, dependents/1, handle/3, answer_restarts/1, finish/1]).
+-export([new/1, current/1, dependents/1, handle/3, settle/2, finish/1]).
 -export_type([slots/0, event/0]).
 
 -type id() :: hermod_roster:id().
@@ -53,12 +53,12 @@ handle({slot, Index, Event}, Slots = #slots{table = Table}, Workers) ->
 handle({all, Event}, Slots = #slots{table = Table}, Workers) ->
     handle_all([{slot, Index, Event} || Index <- maps:keys(Table)], Slots, Workers);
 handle({restart, From}, Slots = #slots{restarting = Restarting}, Workers) ->
-    Draining = hermod_roster:with_status([draining], hermod_pool_workers:roster(Workers))
-               -- current(Slots),
-    Lose = fun(Id, Before) -> tell_dependents({restart, Id}, Before, Workers) end,
-    Lost = lists:foldl(Lose, Slots, Draining),
-    Outdated = hermod_pool_workers:restart(lists:foldl(fun hermod_pool_workers:retire/2, Workers, Draining)),
-    handle({all, restart}, Lost#slots{restarting = [From | Restarting]}, Outdated);
+    Current = current(Slots),
+    Draining = [{{retire, Id}, map_get(slot, hermod_pool_workers:worker(Id, Workers))}
+                || Id <- hermod_roster:with_status([draining], hermod_pool_workers:roster(Workers)),
+                   not lists:member(Id, Current)],
+    {Left, Retired} = carry_out_all(Draining, Slots#slots{restarting = [From | Restarting]}, Workers),
+    handle({all, restart}, Left, hermod_pool_workers:restart(Retired));
 handle(replace, Slots, Workers) ->
     Current = lists:enumerate(current(Slots)),
     Events = [{slot, Index, {unfit, Id}} || {Index, Id} <- Current, Id =/= undefined],
@@ -70,17 +70,15 @@ handle({exited, Id, Reason}, Slots, Workers) ->
     handle({slot, Index, Event}, Lost, hermod_pool_workers:exited(Id, Reason, Workers));
 handle({dependents, Event}, Slots = #slots{dependents = Before}, Workers) ->
     {Due, Dependents} = hermod_pool_dependents:handle(Event, Before, Workers),
-    carry_out_all(Due, Slots#slots{dependents = Dependents}, Workers).
+    CarryOut = fun({Effect, Index}, {S, W}) -> carry_out(Effect, Index, S, W) end,
+    lists:foldl(CarryOut, {Slots#slots{dependents = Dependents}, Workers}, Due).
 
 tell_dependents(Event, Slots = #slots{dependents = Before}, Workers) ->
     {[], Dependents} = hermod_pool_dependents:handle(Event, Before, Workers),
     Slots#slots{dependents = Dependents}.
 
-handle_all([], Slots, Workers) ->
-    {Slots, Workers};
-handle_all([Event | Events], Slots, Workers) ->
-    {NewSlots, NewWorkers} = handle(Event, Slots, Workers),
-    handle_all(Events, NewSlots, NewWorkers).
+handle_all(Events, Slots, Workers) ->
+    lists:foldl(fun(Event, {S, W}) -> handle(Event, S, W) end, {Slots, Workers}, Events).
 
 %% Only a worker that never got a call counts. A call that crashes its worker does not delay the
 %% next one.
@@ -123,21 +121,15 @@ carry_out({retire, Id}, _, Slots, Workers) ->
 carry_out({end_grace, Id}, _, Slots, Workers) ->
     hermod_worker:end_grace(map_get(pid, hermod_pool_workers:worker(Id, Workers))),
     {Slots, Workers};
-carry_out(start_failed, _, Slots, Workers) ->
-    case could_calls_hang(Workers) of
-        true -> refuse_if_due(Slots, Workers);
-        false -> {Slots, Workers}
+carry_out(start_failed, _, Slots, Workers) -> % calls of NIFs have no timeout by default
+    case {hermod_pool_workers:options(Workers), serving(Workers)} of
+        {#{nif := #{}}, []} -> refuse_if_due(Slots, Workers);
+        _ -> {Slots, Workers}
     end;
 carry_out({restart_failed, Id}, _, Slots, Workers) ->
     Text = "the restart has failed, so the old worker stays",
     hermod_pool_workers:log(error, Text, [], Id, Workers),
     {tell_dependents(no_successor, Slots, Workers), Workers}.
-
-%% Calls of NIFs have no timeout by default.
-could_calls_hang(Workers) ->
-    #{nif := Nif} = hermod_pool_workers:options(Workers),
-    Serving = hermod_roster:with_status([serving], hermod_pool_workers:roster(Workers)),
-    Nif =/= undefined andalso Serving =:= [].
 
 %% A supervisor repeats a failed init/1 at once. An error for each failed start of a worker would
 %% use up its max_restarts.
@@ -153,22 +145,26 @@ refuse_if_due(Slots = #slots{refuse_at = Deadline}, Workers) ->
             {Slots, Workers}
     end.
 
-%% Answers the requests for a restart, unless a slot still waits for its new worker.
--spec answer_restarts(slots()) -> slots().
-answer_restarts(Slots = #slots{restarting = []}) ->
-    Slots;
-answer_restarts(Slots = #slots{restarting = Restarting, table = Table}) ->
+%% Runs after each message. A restart is over when no slot waits for its new worker.
+-spec settle(slots(), workers()) -> slots().
+settle(Slots = #slots{restarting = [], dependents = Dependents}, _) ->
+    Slots#slots{dependents = hermod_pool_dependents:release(Dependents)};
+settle(Slots = #slots{restarting = Restarting, table = Table, dependents = Dependents}, Workers) ->
     IsStarting = lists:any(fun hermod_slot:is_starting/1, maps:values(Table)),
-    case IsStarting orelse hermod_pool_dependents:has_deferred(Slots#slots.dependents) of
-        true ->
+    case {IsStarting orelse hermod_pool_dependents:has_deferred(Dependents), serving(Workers)} of
+        {true, []} ->
+            Slots#slots{dependents = hermod_pool_dependents:release(Dependents)};
+        {true, _} ->
             Slots;
-        false ->
+        {false, _} ->
             lists:foreach(fun(From) -> gen_statem:reply(From, ok) end, Restarting),
-            Slots#slots{restarting = []}
+            settle(Slots#slots{restarting = []}, Workers)
     end.
+
+serving(Workers) -> hermod_roster:with_status([serving], hermod_pool_workers:roster(Workers)).
 
 %% The pool is stopping. The requests for a restart end when it exits.
 -spec finish(slots()) -> slots().
 finish(Slots = #slots{dependents = Dependents}) ->
-    hermod_pool_dependents:close(Dependents),
+    _ = hermod_pool_dependents:close(Dependents),
     Slots#slots{restarting = []}.

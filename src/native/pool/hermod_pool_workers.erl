@@ -8,7 +8,7 @@
 -export([roster/1, worker/2, update/3, describe/2, set_server/4]).
 -export([start/4, tell_template/2, restart/1, connected/3]).
 -export([opened/2, retry_setup/2, finished/4, replay/2, activate/1]).
--export([serve/2, advance/3, retire/2, kill/4, exited/3, finish/1, cancel_calls/1, kill_all/1]).
+-export([serve/2, advance/3, retire/2, kill/4, exited/3, finish/1, cancel_calls/1]).
 -export_type([workers/0, set_up/0]).
 
 -type id() :: hermod_roster:id().
@@ -30,7 +30,7 @@
 new(Context = #{options := Options, bindings := Bindings}) ->
     #workers{context = Context,
              lending = hermod_lending:new(Context),
-             setup = hermod_setup:new(Options, Bindings)}.
+             setup = hermod_setup:new(Options, hermod_bindings:pins(Bindings))}.
 
 %% ---- what all workers share
 
@@ -101,18 +101,26 @@ describe(Id, #workers{lending = Lending}) -> hermod_lending:describe(Id, Lending
 -spec set_server(id(), atom(), Proxy :: pid(), workers()) -> workers().
 set_server(Id, Name, Proxy, Workers) ->
     #{pid := Pid, status := Status, servers := Servers} = worker(Id, Workers),
-    hermod_server_names:unregister(maps:with([Name], Servers)),
+    unregister_servers(maps:with([Name], Servers)),
     _ = [register_servers(#{Name => Proxy}, Pid) || Status =:= serving],
     update(Id, #{servers => Servers#{Name => Proxy}}, Workers).
 
+%% Only the pool registers the proxies, so a name passes from one worker to the next without a race.
+%% A proxy that has exited in the meantime gets no name: its server is being restarted.
 register_servers(Servers, Pid) ->
-    case hermod_server_names:register(Servers) of
-        ok ->
-            ok;
-        Taken ->
-            hermod_worker:kill(Pid, Taken),
-            error
+    IsTaken = fun({Name, Proxy}) ->
+        try not register(Name, Proxy) catch error:badarg -> whereis(Name) =/= undefined end
+    end,
+    case lists:search(IsTaken, maps:to_list(Servers)) of
+        false -> ok;
+        {value, {Name, _}} -> hermod_worker:kill(Pid, {name_taken, Name}), error
     end.
+
+%% A name that now belongs to another process stays registered.
+unregister_servers(Servers) ->
+    maps:foreach(fun(Name, Proxy) ->
+        try whereis(Name) =:= Proxy andalso unregister(Name) catch error:badarg -> true end
+    end, Servers).
 
 %% ---- the start
 
@@ -247,9 +255,9 @@ fail_setup(_, #{pid := Pid}, Why, Setup) ->
 -spec replay(Request :: term(), workers()) -> {Reply :: term(), set_up()}.
 replay({may_record, Call}, Workers) ->
     {hermod_history:may_add(Call, history(Workers)), {[], Workers}};
-replay({record, Call, {Pid, CallId}}, Workers) ->
+replay({record, Call, Caller, {Pid, CallId}}, Workers) ->
     Id = hermod_roster:find(Pid, roster(Workers)),
-    {Result, Setup} = hermod_setup:record(Call, Id, CallId, Workers#workers.setup),
+    {Result, Setup} = hermod_setup:record(Call, Caller, Id, CallId, Workers#workers.setup),
     Text = "replay has too many repeats of equal calls, and drops the oldest; "
            "a new worker may get another state if their order matters",
     _ = [log_once(Text, Workers) || Result =:= dropped],
@@ -313,7 +321,7 @@ serve(Id, Workers) ->
 retire(Id, Workers) ->
     case worker(Id, Workers) of
         #{status := starting, pid := Pid} -> hermod_worker:stop(Pid, replaced);
-        #{servers := Servers} -> hermod_server_names:unregister(Servers)
+        #{servers := Servers} -> unregister_servers(Servers)
     end,
     advance(Id, retired, Workers).
 
@@ -325,7 +333,7 @@ kill(Id, Why, Reason, Workers) ->
 
 -spec exited(id(), ExitReason :: term(), workers()) -> workers().
 exited(Id, Reason, Workers) ->
-    hermod_server_names:unregister(map_get(servers, worker(Id, Workers))),
+    unregister_servers(map_get(servers, worker(Id, Workers))),
     {Errors, Setup} = hermod_setup:exited(Id, Reason, Workers#workers.setup),
     _ = [log(error, "~ts", [Error], Id, Workers) || Error <- Errors],
     end_calls(Id, hermod_ending:call_error(Reason), Workers#workers{setup = Setup}).
@@ -335,7 +343,7 @@ end_calls(Id, Reason, Workers = #workers{setup = Setup}) ->
 
 pid(Id, Workers) -> map_get(pid, worker(Id, Workers)).
 
-%% ---- the three steps of a pool's stop
+%% ---- the two steps of a pool's stop
 
 %% Each worker stops as soon as no caller waits for it.
 -spec finish(workers()) -> workers().
@@ -351,7 +359,3 @@ cancel_calls(Workers = #workers{lending = Lending}) ->
     Cancelled = hermod_lending:cancel_all(Lending),
     _ = [hermod_worker:stop(Pid, stopped) || #{pid := Pid} <- hermod_roster:all(roster(Workers))],
     Workers#workers{lending = Cancelled}.
-
--spec kill_all(workers()) -> [ok].
-kill_all(Workers) ->
-    [hermod_worker:kill(Pid, stopped) || #{pid := Pid} <- hermod_roster:all(roster(Workers))].

@@ -4,7 +4,7 @@
 %%
 %% Each step runs in a process of its own, which is linked to the pool and pinned to its worker.
 -module(hermod_setup).
--export([new/2, history/1, record/4, activate/1]).
+-export([new/2, history/1, record/5, activate/1]).
 -export([announce/4, add/3, progress/2, is_set_up/2, remove/2, workers/1]).
 -export([start/2, finished/4, restart/1, exited/3, is_retrying/1]).
 -export_type([setup/0, call/0, progress/0]).
@@ -25,13 +25,14 @@
 
 -record(setup, {
     options :: hermod_options:options(),
-    bindings :: hermod_bindings:bindings(),
+    pins :: hermod_pins:pins(),
     %% A pool that replaces another is `paused', so that no recorded call can fail its start.
     phase :: loading | paused | active,
     history :: hermod_history:history(),
     workers = #{} :: #{id() => #cursor{}},
     %% A block gets the history as it was at its start.
     blocks = #{} :: #{id() => {HasOwnOptions :: boolean(), hermod_history:history()}},
+    template :: id() | undefined,
     not_for_blocks = #{} :: #{call() => FailedUpTo :: non_neg_integer()},
     suspects = #{} :: #{call() => {Serial :: pos_integer(), Since :: pos_integer()}},
     restarted_at = 0 :: non_neg_integer(),
@@ -42,10 +43,10 @@
 -define(RETRY_MS, 1000).
 
 %% A NIF library starts during on_load, when neither its module nor the configuration can be used.
--spec new(hermod_options:options(), hermod_bindings:bindings()) -> setup().
-new(Options = #{nif := Nif}, Bindings) ->
+-spec new(hermod_options:options(), hermod_pins:pins()) -> setup().
+new(Options = #{nif := Nif}, Pins) ->
     History = maps:get(history, Options, hermod_history:new()),
-    Setup = #setup{options = Options, bindings = Bindings, phase = loading, history = History},
+    Setup = #setup{options = Options, pins = Pins, phase = loading, history = History},
     case {Nif, hermod_history:last(History)} of
         {undefined, _} -> activate(Setup);
         {_, 0} -> Setup;
@@ -56,9 +57,9 @@ new(Options = #{nif := Nif}, Bindings) ->
 activate(Setup = #setup{phase = active}) ->
     Setup;
 activate(Setup = #setup{history = History, workers = Workers}) ->
-    {_, Marked} = case hermod_history:has_mark(History) of
+    {_, Marked} = case hermod_history:is_past_mark(hermod_history:last(History), History) of
         true -> {ok, History};
-        false -> hermod_history:add(hermod_history:mark(), History)
+        false -> hermod_history:add(hermod_history:mark(), self(), History)
     end,
     New = maps:map(fun(_, Cursor) -> Cursor#cursor{is_new = true} end, Workers),
     Setup#setup{phase = active, history = Marked, workers = New}.
@@ -70,9 +71,10 @@ history(#setup{history = History}) -> History.
 
 %% Records a call that this worker has run. The worker repeats it only if another call was recorded
 %% meanwhile, so that all workers end with the same order.
--spec record(call(), id() | undefined, CallId :: pos_integer(), setup()) -> {ok | dropped, setup()}.
-record(Call, Id, CallId, Setup = #setup{history = Before, workers = Workers}) ->
-    {Result, History} = hermod_history:add(Call, Before),
+-spec record(call(), Caller :: pid(), id() | undefined, CallId :: pos_integer(), setup()) ->
+          {ok | dropped, setup()}.
+record(Call, Caller, Id, CallId, Setup = #setup{history = Before, workers = Workers}) ->
+    {Result, History} = hermod_history:add(Call, Caller, Before),
     Added = Setup#setup{history = History},
     case hermod_history:last(Before) < CallId andalso is_up_to_date(Id, Setup) of
         true ->
@@ -96,6 +98,8 @@ announce(Id, block, Options, Setup = #setup{options = Shared, history = History,
     Keys = [sandbox, memory_limit, setup, env],
     HasOwnOptions = maps:with(Keys, Options) =/= maps:with(Keys, Shared),
     Setup#setup{blocks = Blocks#{Id => {HasOwnOptions, History}}};
+announce(Id, template, _, Setup) ->
+    Setup#setup{template = Id};
 announce(_, _, _, Setup) ->
     Setup.
 
@@ -137,6 +141,7 @@ start(Id, Setup = #setup{workers = Workers}) ->
         {Serial, Step} -> {running, run(Id, Cursor#cursor{serial = Serial, step = Step}, Setup)}
     end.
 
+%% A template ends its set-up at the mark, because blocks must not inherit the later calls' callers.
 next(_, _, #setup{phase = paused}) ->
     none;
 next(Id, After, Setup = #setup{options = #{after_start := Hook}}) ->
@@ -146,8 +151,10 @@ next(Id, After, Setup = #setup{options = #{after_start := Hook}}) ->
         #{} -> {Setup#setup.history, #{}}
     end,
     Mark = hermod_history:mark(),
+    IsPastMark = hermod_history:is_past_mark(After, History),
     case hermod_history:next(After, History) of
         none -> none;
+        _ when Id =:= Setup#setup.template, IsPastMark -> none;
         {Serial, Mark} when Hook =:= undefined -> next(Id, Serial, Setup);
         {Serial, Mark} -> {Serial, {after_start, Hook}};
         {Serial, Call} when Serial =< map_get(Call, Skipped) -> next(Id, Serial, Setup);
@@ -156,9 +163,11 @@ next(Id, After, Setup = #setup{options = #{after_start := Hook}}) ->
 
 run(Id, Cursor = #cursor{step = Step}, Setup = #setup{options = #{start_timeout := Ms}}) ->
     Pool = self(),
-    try spawn_link(fun() -> receive pinned -> hermod_setup_step:run(Pool, Step) end end) of
+    IsShared = not is_map_key(Id, Setup#setup.blocks) andalso Id =/= Setup#setup.template,
+    Callers = [hermod_history:caller(Call, Setup#setup.history) || IsShared, {replay, Call} <- [Step]],
+    try spawn_link(fun() -> receive pinned -> hermod_setup_step:run(Pool, Step, Callers) end end) of
         Pid ->
-            hermod_bindings:pin(Pid, {setup, Id}, Setup#setup.bindings),
+            hermod_pins:pin(Pid, {setup, Id}, Setup#setup.pins),
             Pid ! pinned,
             Timer = case Cursor#cursor.is_new of
                 true -> erlang:send_after(Ms, Pool, {?MODULE, Pid, timeout});
@@ -171,10 +180,10 @@ run(Id, Cursor = #cursor{step = Step}, Setup = #setup{options = #{start_timeout 
             Setup
     end.
 
-end_step(#cursor{state = {Pid, Timer}}, #setup{bindings = Bindings}) ->
+end_step(#cursor{state = {Pid, Timer}}, #setup{pins = Pins}) ->
     unlink(Pid),
     exit(Pid, kill),
-    hermod_bindings:unpin(Pid, Bindings),
+    hermod_pins:unpin(Pid, Pins),
     _ = [erlang:cancel_timer(Timer) || Timer =/= none],
     ok;
 end_step(_, _) ->

@@ -1,20 +1,22 @@
 %% @private
 %% The process that runs one step of a worker's set-up. Its exit reason has the outcome.
 -module(hermod_setup_step).
--export([run/2, outcome/1]).
+-export([run/3, outcome/1]).
 -export_type([step/0]).
 
 -type step() :: {replay, hermod_setup:call()} | {after_start, {module(), atom(), [term()]}}.
 
--spec run(Pool :: pid(), step()) -> ok.
-run(Pool, {replay, {Function, Arguments}}) ->
-    try hermod_call:run(hermod_children:find(Pool), Function, Arguments, infinity) of
+%% The library sees the recorded caller, if there is one.
+-spec run(Pool :: pid(), step(), RecordedCaller :: [pid()]) -> ok.
+run(Pool, {replay, {Function, Arguments}}, Recorded) ->
+    Child = hermod_children:find(Pool),
+    try hermod_call:run(Child#{recorded_caller => hd(Recorded ++ [self()])}, Function, Arguments, infinity) of
         {{ok, _}, _} -> ok;
         {{error, Reason}, _} -> exit({?MODULE, failed, describe(Reason)})
     catch
         _:Reason -> exit({?MODULE, raised, text("~0tp", [Reason])})
     end;
-run(_, {after_start, Hook = {Module, Function, Arguments}}) ->
+run(_, {after_start, Hook = {Module, Function, Arguments}}, _) ->
     try apply(Module, Function, Arguments) of
         {error, Why} -> fail(Hook, describe(Why));
         _ -> ok

@@ -18,7 +18,7 @@
 -module(hermod_claims).
 -export([new/0, claim/2, release/3, release_unused/2, note_caller/1, note_callback/1,
          note_first_handle/1, pass_turn/2]).
--export([count/1, all/1, find/2, callers/1, inside/1, is_alone/2, is_claimed/2, is_offered/2]).
+-export([count/1, all/1, find/2, callers/1, bequeath/2, inside/1, is_alone/2, is_claimed/2, is_offered/2]).
 -export([find_free/4, in_turn/2]).
 -export([new_loan/3, add/2, remove/2, offer/4, mark/2, unmark/2, lend/3, last_lent/2, take/2,
          forget_caller/2]).
@@ -266,6 +266,10 @@ to_claim({Key = {Worker, _, _}, Call, SinceUs}) ->
     #{key => Key, worker => Worker, call => Call, since_us => SinceUs}.
 
 %% Returns the living processes that have made a call.
+%% The list of callers then outlives the pool, as long as this process lives.
+-spec bequeath(Heir :: pid(), claims()) -> true.
+bequeath(Heir, #claims{callers = Callers}) -> ets:setopts(Callers, {heir, Heir, none}).
+
 -spec callers(claims()) -> [pid()].
 callers(#claims{callers = Callers}) ->
     try

@@ -5,8 +5,8 @@
 %% That also applies to the processes that it starts. A pin (hermod_pins) overrides a binding.
 -module(hermod_bindings).
 -export([new/1, find_pin/1, find_worker/2, makers/1, is_draining/1, is_running/2]).
--export([set_worker/3, pin/3, unpin/2, count/4, note_use/2, heir/2, forget/2]).
--export([pins/1, is_in_block/2, collects_in_calls/3]).
+-export([set_worker/3, count/4, note_use/2, heir/2, forget/2]).
+-export([pins/1, collects_in_calls/3]).
 -export_type([bindings/0]).
 
 -record(bindings, {
@@ -47,10 +47,6 @@ find_pin(#bindings{pins = Pins}) -> hermod_pins:find(Pins).
 
 -spec pins(bindings()) -> hermod_pins:pins().
 pins(#bindings{pins = Pins}) -> Pins.
-
-%% Returns whether a process was started in a block of this child that runs, or has just failed.
--spec is_in_block(pid(), bindings()) -> boolean().
-is_in_block(Pid, #bindings{pins = Pins}) -> hermod_markers:is_member(Pid, hermod_pins:scope(Pins)).
 
 -spec find_worker({atom(), arity()}, bindings()) -> pos_integer() | any.
 find_worker(_, #bindings{applies = never}) ->
@@ -150,12 +146,6 @@ set_worker(Worker, Status, #bindings{holders = Holders, workers = Workers}) ->
         [] -> ets:delete(Workers, draining);
         _ -> ets:insert(Workers, {draining})
     end.
-
--spec pin(pid(), hermod_pins:pin(), bindings()) -> true.
-pin(Pid, Pin, #bindings{pins = Pins}) -> hermod_pins:pin(Pid, Pin, Pins).
-
--spec unpin(pid(), bindings()) -> true.
-unpin(Pid, #bindings{pins = Pins}) -> hermod_pins:unpin(Pid, Pins).
 
 %% A caller adds the handles that it gets, so its next call is bound at once. The connection subtracts dead ones.
 -spec count(pid(), Worker :: pos_integer(), Change :: integer(), bindings()) -> true.

@@ -4,7 +4,7 @@
 %% It is a module because a booting release needs it before it can read files.
 -module(hermod_packages).
 -export([defaults/1, dependent_modules/1, plugins/1, small_calls/1, problems/3, all/0]).
--export([parts/1, wrappers/1, replies_later/1]).
+-export([parts/1, wrappers/1, replies_later/1, adapt/3, connection_pool/1]).
 -export_type([fact/0, setting/0]).
 
 %% Each pair is a package that users know, and the package that has its NIF library.
@@ -73,6 +73,23 @@ small_calls(Module) ->
 -spec replies_later(module()) -> boolean().
 replies_later(Module) -> lists:member(replies_later, facts(Module)).
 
+%% No other library can use a worker's address, and explorer rejects 0. DBConnection stops a
+%% connection whose client raises, so a Repo in a block would use up max_restarts.
+-spec adapt(module(), Function :: atom(), hermod_result:result()) -> hermod_result:result().
+adapt('Elixir.Adbc.Nif', adbc_arrow_array_stream_get_pointer, {ok, _}) ->
+    {ok, 0};
+adapt('Elixir.Exqlite.Sqlite3NIF', Function, {error, different_workers})
+        when Function =:= prepare; Function =:= execute ->
+    {ok, {error, <<"different_workers: this connection belongs to another worker; "
+                   "query it outside Hermod.isolate">>}};
+adapt(_, _, Result) ->
+    Result.
+
+%% Returns DBConnection's pool, if this dependent is one of exqlite's connections.
+-spec connection_pool(hermod_dependent:target()) -> [pid()].
+connection_pool({child, _, {'Elixir.Exqlite.Connection', Pool, _}}) when is_pid(Pool) -> [Pool];
+connection_pool(_) -> [].
+
 exists({config, App, Key}) -> application:get_env(App, Key) =/= undefined;
 exists({env, Name}) -> os:getenv(Name) =/= false.
 
@@ -135,8 +152,7 @@ all() ->
           [{default, {dependents, [{module, 'Elixir.Adbc.Database'},
                                    {module, 'Elixir.Adbc.Connection'}]}},
            {problem_with, explorer,
-            "in a worker, query_pointer returns an address that is invalid in the VM, "
-            "so Explorer.DataFrame.from_query can crash the VM"}],
+            "Explorer.DataFrame.from_query fails, because query_pointer returns 0 in a worker"}],
       'Elixir.Explorer.PolarsBackend.Native' =>
           [{problem_with, adbc, "from_query fails in a worker, because it takes an address from adbc's library"}],
       'Elixir.EXLA.NIF' =>

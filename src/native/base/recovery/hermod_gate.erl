@@ -12,7 +12,7 @@
 -export_type([gate/0, event/0]).
 
 -type cause() :: dependents | Worker :: pos_integer().
--type event() :: {{arrived, Worker :: pos_integer() | any}, ReplyTo :: reference()}
+-type event() :: {{hermod:reason() | killed, Worker :: pos_integer() | any}, ReplyTo :: reference()}
                | {expired, cause(), reference()}.
 
 -record(gate, {
@@ -25,18 +25,25 @@
 
 %% ---- for callers
 
--spec pass(hermod:reason(), Worker :: pos_integer() | any, hermod_deadline:deadline(),
+%% `killed' is a timeout that kills its worker. That reason and `busy' come when the call's time is
+%% over, so they wait beyond it.
+-spec pass(hermod:reason() | killed, Worker :: pos_integer() | any, hermod_deadline:deadline(),
            hermod_children:child()) -> ok.
 pass(Reason, Worker, Deadline, #{pool := Pool, loss := Loss}) ->
     case is_delayed(Reason, Loss) andalso hermod_children:find(Pool) =/= undefined of
-        true -> wait(Pool, Worker, min(?MAX_MS, hermod_deadline:time_left(Deadline)));
-        false -> ok
+        true ->
+            Limit = if Reason =:= killed; Reason =:= busy -> infinity; true -> Deadline end,
+            Alias = hermod_children:request(Pool, ?MODULE, {Reason, Worker}),
+            _ = hermod_children:await(Alias, min(Limit, hermod_deadline:new(?MAX_MS))),
+            ok;
+        false ->
+            ok
     end.
 
 is_delayed(stale_handle, _) -> true;
 is_delayed(restarting, _) -> true;
 is_delayed(_, none) -> false;
-is_delayed(Reason, _) -> not (lists:member(Reason, [busy, timeout, reentrant]) orelse is_starter()).
+is_delayed(Reason, _) -> not (Reason =:= timeout orelse Reason =:= reentrant orelse is_starter()).
 
 %% A supervisor that calls from a start_link function has to answer before the gate can open.
 is_starter() ->
@@ -44,11 +51,6 @@ is_starter() ->
         {supervisor, _, _} -> true;
         _ -> false
     end.
-
-wait(Pool, Worker, Ms) ->
-    Alias = hermod_children:request(Pool, ?MODULE, {arrived, Worker}),
-    _ = hermod_children:await(Alias, hermod_deadline:new(Ms)),
-    ok.
 
 %% ---- for the pool, which passes each {hermod_gate, event()} to handle/2
 
@@ -66,7 +68,7 @@ open(Cause, #gate{causes = Causes, held = Held}) ->
     lists:foldr(fun admit/2, #gate{causes = maps:remove(Cause, Causes)}, Held).
 
 -spec handle(event(), gate()) -> gate().
-handle({{arrived, Worker}, Alias}, Gate) ->
+handle({{_, Worker}, Alias}, Gate) ->
     admit({Worker, Alias}, Gate);
 handle({expired, Cause, Ref}, Gate = #gate{causes = Causes}) ->
     case Causes of

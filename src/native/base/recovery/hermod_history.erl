@@ -5,8 +5,8 @@
 %%
 %% A repeat is a call that has an equal call after it. Repeats have limits of their own.
 -module(hermod_history).
--export([new/0, mark/0, has_mark/1, may_add/2, add/2, forget/2, forget_from/2]).
--export([next/2, last/1, calls/1]).
+-export([new/0, mark/0, is_past_mark/2, may_add/2, add/3, forget/2, forget_from/2]).
+-export([next/2, last/1, calls/1, caller/2]).
 -export_type([history/0, step/0]).
 
 -type step() :: {Function :: atom(), Arguments :: [term()]}.
@@ -15,6 +15,7 @@
 -record(history, {
     steps = gb_trees:empty() :: gb_trees:tree(serial(), step()),
     serials = #{} :: #{step() => [serial(), ...]}, % of each different call, the newest first
+    callers = #{} :: #{step() => pid()},           % the latest of each different call
     bytes = 0 :: non_neg_integer(),                % of the different calls
     repeats = gb_sets:empty() :: gb_sets:set(serial()),
     repeat_bytes = 0 :: non_neg_integer(),
@@ -34,11 +35,14 @@ new() -> #history{}.
 -spec mark() -> step().
 mark() -> ?MARK.
 
--spec has_mark(history()) -> boolean().
-has_mark(#history{mark = Mark}) -> Mark > 0.
+-spec is_past_mark(serial() | 0, history()) -> boolean().
+is_past_mark(Serial, #history{mark = Mark}) -> Mark > 0 andalso Serial >= Mark.
 
 -spec calls(history()) -> [step()].
 calls(#history{steps = Steps}) -> lists:delete(?MARK, gb_trees:values(Steps)).
+
+-spec caller(step(), history()) -> pid().
+caller(Call, #history{callers = Callers}) -> map_get(Call, Callers).
 
 -spec last(history()) -> serial() | 0.
 last(#history{last = Last}) -> Last.
@@ -62,13 +66,12 @@ may_add(Call, #history{serials = Serials, bytes = Bytes}) ->
     end.
 
 %% Returns `dropped' if the step has displaced the oldest repeats.
--spec add(step(), history()) -> {ok | dropped, history()}.
-add(Step, History) -> trim(ok, append(Step, History)).
-
-append(Step, History = #history{steps = Steps}) ->
+-spec add(step(), Caller :: pid(), history()) -> {ok | dropped, history()}.
+add(Step, Caller, History = #history{steps = Steps, callers = Callers}) ->
     Serial = erlang:unique_integer([positive, monotonic]),
-    index(Step, Serial, History#history{steps = gb_trees:insert(Serial, Step, Steps),
-                                        last = Serial}).
+    Added = History#history{steps = gb_trees:insert(Serial, Step, Steps), last = Serial,
+                            callers = Callers#{Step => Caller}},
+    trim(ok, index(Step, Serial, Added)).
 
 %% The calls before the mark are never dropped, because after_start may need them.
 index(?MARK, Serial, History) ->
@@ -110,7 +113,8 @@ forget_from({First, Call}, History = #history{serials = Serials}) ->
 unindex(Call, Serial, History = #history{serials = Serials, bytes = Bytes}) ->
     case lists:delete(Serial, map_get(Call, Serials)) of
         [] ->
-            History#history{serials = maps:remove(Call, Serials), bytes = Bytes - bytes(Call)};
+            History#history{serials = maps:remove(Call, Serials), bytes = Bytes - bytes(Call),
+                            callers = maps:remove(Call, History#history.callers)};
         [Newest | _] = Left -> % if the newest call goes, the one before it is no longer a repeat
             end_repeat(min(Serial, Newest), Call, History#history{serials = Serials#{Call := Left}})
     end.

@@ -5,20 +5,20 @@
 %% The table holds pids, so a process that has been restarted since the loss is served.
 -module(hermod_loss).
 -export([new/1, add/2, clear/1, is_stopping/2]).
--export_type([loss/0, member/0]).
+-export_type([loss/0, entry/0]).
 
 -type loss() :: ets:table() | none.
--type member() :: pid() | {application, term()}.
+-type entry() :: pid() | {application, term()}.
 
 %% A pool without dependents has no table.
 -spec new(hermod_options:options()) -> loss().
 new(#{dependents := [], package_dependents := []}) -> none;
 new(#{}) -> ets:new(?MODULE, [public, {read_concurrency, true}]).
 
--spec add([member()], loss()) -> true.
-add(Members, Loss) ->
+-spec add([entry()], loss()) -> true.
+add(Entries, Loss) ->
     try
-        ets:insert(Loss, [{Key} || Key <- [lost | Members]])
+        ets:insert(Loss, [{Key} || Key <- [lost | Entries]])
     catch
         error:badarg -> true % the pool has exited
     end.
@@ -32,12 +32,12 @@ is_stopping(_, none) ->
     false;
 is_stopping(Pid, Loss) ->
     try
-        ets:member(Loss, lost) andalso is_member(Pid, Loss)
+        ets:member(Loss, lost) andalso is_listed(Pid, Loss)
     catch
         error:badarg -> false % the pool has exited
     end.
 
-is_member(Pid, Loss) ->
+is_listed(Pid, Loss) ->
     Applications = [{application, App} || {ok, App} <- [application:get_application(Pid)]],
     lists:any(fun(Key) -> ets:member(Loss, Key) end, Applications ++ with_ancestors(Pid)).
 

@@ -1,0 +1,191 @@
+%% Random supervision trees with Elixir's default limits survive each way in which a worker ends.
+%% No supervisor exits, every child serves again, and a package's defaults follow the strategy.
+%% docs/native/recovery.md lists the trees that are left out. To run more seeds:
+%%
+%%     TEST_SEED=1000 TEST_ROUNDS=200 ./run hermod worker_trees
+-module(worker_trees_SUITE).
+-include("conformance.hrl").
+-compile([export_all, nowarn_export_all]).
+
+-define(WAYS, [crash, timeout, memory_limit, max_memory, restart, reload, stop_child, kill_child]).
+-define(SERVER, tree_server).
+
+suite() -> [{timetrap, {minutes, rounds()}}].
+
+all() -> [Way || target:kind() =:= hermod, Way <- ?WAYS].
+
+init_per_suite(Config) ->
+    unruly:load_application(),
+    Config.
+end_per_suite(_) -> ok.
+
+crash(_) -> check_seeds(crash).
+timeout(_) -> check_seeds(timeout).
+memory_limit(_) -> check_seeds(memory_limit).
+max_memory(_) -> check_seeds(max_memory).
+restart(_) -> check_seeds(restart).
+reload(_) -> check_seeds(reload).
+stop_child(_) -> check_seeds(stop_child).
+kill_child(_) -> check_seeds(kill_child).
+
+rounds() -> list_to_integer(os:getenv("TEST_ROUNDS", "9")).
+
+check_seeds(Way) ->
+    process_flag(trap_exit, true),
+    First = list_to_integer(os:getenv("TEST_SEED", "1")),
+    Count = if Way =:= timeout -> max(3, rounds() div 3); true -> rounds() end, % each takes seconds
+    ?assertEqual([], lists:append([check(Way, Seed) || Seed <- lists:seq(First, First + Count - 1)])).
+
+check(Way, Seed) ->
+    _ = rand:seed(exsss, {Seed, erlang:phash2(Way), 0}),
+    Plan = plan(Way, element(1 + Seed rem 3, {default, module, names})),
+    Top = start(Plan),
+    try
+        Before = processes_of(Top),
+        prepare(Plan),
+        end_worker(Plan, Top),
+        verify(Plan, Top, Before),
+        []
+    catch
+        Class:Why:Stack -> [{seed, Seed, Plan, Class, Why, hd(Stack)}]
+    after
+        exit(Top, shutdown),
+        target:wait(fun() -> not is_process_alive(Top) end),
+        stateful:stop()
+    end.
+
+%% ---- a random tree
+
+pick(List) -> lists:nth(rand:uniform(length(List)), List).
+
+strategy() -> pick([one_for_one, rest_for_one, one_for_all]).
+
+plan(Way, Dependents) ->
+    Kind = if
+        Way =:= reload; Way =:= timeout -> nif;
+        Way =:= stop_child -> typed;
+        true -> pick([nif, typed])
+    end,
+    Counts = pick([[1], [4], [5], [1, 4]]),
+    IsOneGroup = length(Counts) =:= 1 andalso (Dependents =/= names orelse Counts =:= [1]),
+    Groups = [group(Index, Count, Way, IsOneGroup) || {Index, Count} <- lists:enumerate(Counts)],
+    #{way => Way, kind => Kind, dependents => Dependents, strategy => strategy(), groups => Groups}.
+
+group(Index, Count, Way, IsOneGroup) ->
+    Name = fun(Text) -> list_to_atom(lists:concat([tree_, Index, "_", Text])) end,
+    Traps = pick([true, false]),
+    IsPlanned = Way =:= restart orelse Way =:= max_memory,
+    Restarts = [permanent | [transient || not Traps, not IsPlanned]],
+    Client = pick([none, waits] ++ [calls_in_init || IsOneGroup, _ <- [1, 2]]),
+    #{name => Name(supervisor), strategy => strategy(), traps => Traps,
+      servers => [{Name(Number), pick([permanent, transient])} || Number <- lists:seq(1, Count)],
+      clients => [{Name(client), Client, pick(Restarts)} || Client =/= none],
+      bystander => {Name(bystander), pick([first, last])}}.
+
+servers(#{groups := Groups}) -> [Name || #{servers := Servers} <- Groups, {Name, _} <- Servers].
+
+start(Plan = #{kind := Kind, dependents := Dependents, groups := Groups}) ->
+    Options = limits(Plan) ++ case Dependents of
+        default -> [];
+        module -> [{dependents, [{module, ?SERVER}]}];
+        names -> [{dependents, servers(Plan)}]
+    end,
+    Defaults = [?SERVER || Dependents =:= default],
+    Child = case Kind of
+        nif -> stateful:make_known(Defaults), ok = stateful:start(nif, Options), [];
+        typed -> [#{id => child, start => {stateful, start_link, [Options, Defaults]}}]
+    end,
+    Supervisors = [#{id => Name, start => {?MODULE, supervise, [Strategy, children(Group)]}, type => supervisor}
+                   || Group = #{name := Name, strategy := Strategy} <- Groups],
+    {ok, Top} = supervise(map_get(strategy, Plan), Child ++ Supervisors),
+    Top.
+
+limits(#{way := timeout}) -> [{timeout, 2000}];
+limits(#{way := memory_limit}) -> [{memory_limit, stateful:megabytes_of_limit() bsl 20}];
+limits(#{way := max_memory}) -> [{max_memory, stateful:megabytes_of_limit() bsl 20}, {drain, 50}];
+limits(#{}) -> [].
+
+children(#{servers := Servers = [{First, _} | _], traps := Traps, clients := Clients, bystander := {Other, Place}}) ->
+    Spec = fun(Name, Module, Argument, Restart) ->
+        #{id => Name, start => {gen_server, start_link, [{local, Name}, Module, Argument, []]}, restart => Restart}
+    end,
+    Bystander = Spec(Other, ?MODULE, waits, permanent),
+    [Bystander || Place =:= first]
+        ++ [Spec(Name, ?SERVER, Traps, Restart) || {Name, Restart} <- Servers]
+        ++ [Spec(Name, ?MODULE, if How =:= waits -> waits; true -> {calls, First} end, Restart)
+            || {Name, How, Restart} <- Clients]
+        ++ [Bystander || Place =:= last].
+
+supervise(Strategy, Children) -> supervisor:start_link(?MODULE, {supervisor, Strategy, Children}).
+
+%% The supervisors, and the clients
+init({supervisor, Strategy, Children}) -> {ok, {#{strategy => Strategy, intensity => 3, period => 5}, Children}};
+init({calls, Server}) -> {ok, gen_server:call(Server, os_pid, infinity)};
+init(waits) -> {ok, none}.
+
+handle_call(ping, _, State) -> {reply, pong, State}.
+
+handle_cast({wait_for, Server, Test}, State) -> {noreply, gen_server:call(Server, {keep, Test}, infinity), State}.
+
+%% ---- the end of the worker
+
+prepare(#{groups := Groups}) ->
+    [begin
+         gen_server:cast(Client, {wait_for, Server, self()}),
+         ?EXPECT(is_kept)
+     end || #{clients := [{Client, _, _}], servers := [{Server, _} | _]} <- Groups].
+
+hang_servers(Plan) ->
+    Paths = [{Server, stateful:new_path()} || Server <- servers(Plan)],
+    [gen_server:cast(Server, {hang, Path}) || {Server, Path} <- Paths],
+    target:wait(fun() -> lists:any(fun({_, Path}) -> filelib:is_file(Path) end, Paths) end).
+
+end_worker(Plan = #{way := crash}, _) ->
+    OsPid = stateful:os_pid(),
+    hang_servers(Plan),
+    os:cmd("kill -9 " ++ integer_to_list(OsPid));
+end_worker(Plan = #{way := timeout}, _) ->
+    hang_servers(Plan);
+end_worker(#{way := Way}, _) when Way =:= memory_limit; Way =:= max_memory ->
+    stateful:call(leak, [2 * stateful:megabytes_of_limit()]);
+end_worker(#{way := restart}, _) ->
+    stateful:restart();
+end_worker(#{way := reload}, _) ->
+    ok = stateful:reload();
+end_worker(#{way := stop_child}, Top) ->
+    ok = supervisor:terminate_child(Top, child),
+    {ok, _} = supervisor:restart_child(Top, child);
+end_worker(#{way := kill_child, kind := Kind}, _) ->
+    Monitor = monitor(process, hermod_children:where(stateful:name())),
+    exit(hermod_children:where(stateful:name()), kill),
+    ?EXPECT({'DOWN', Monitor, _, _, _}),
+    Kind =:= nif andalso stateful:os_pid(). % the next call starts a NIF library's pool again
+
+%% ---- what has to hold afterwards
+
+processes_of(Supervisor) ->
+    Children = supervisor:which_children(Supervisor),
+    maps:from_list([{Id, Pid} || {Id, Pid, _, _} <- Children]
+                   ++ [Entry || {_, Pid, supervisor, _} <- Children, Entry <- maps:to_list(processes_of(Pid))]).
+
+verify(Plan = #{groups := Groups, dependents := Dependents}, Top, Before) ->
+    IsNew = fun(Name) -> not lists:member(whereis(Name), [undefined, map_get(Name, Before)]) end,
+    await(Top, fun() -> lists:all(IsNew, servers(Plan)) end),
+    await(Top, fun() -> lists:all(fun(Name) -> answers(Name, os_pid) end, servers(Plan)) end),
+    Others = [Name || #{clients := Clients, bystander := Bystander} <- Groups,
+                      Child <- [Bystander | Clients], Name <- [element(1, Child)]],
+    await(Top, fun() -> lists:all(fun(Name) -> answers(Name, ping) end, Others) end),
+    case Plan of
+        #{way := kill_child, kind := typed, strategy := Strategy} when Strategy =/= one_for_one ->
+            ok; % OTP itself restarts the whole tree
+        #{} ->
+            Supervisors = [Name || #{name := Name} <- Groups],
+            ?assertEqual(maps:with(Supervisors, Before), maps:with(Supervisors, processes_of(Top))),
+            [?assertEqual({Name, Own =:= one_for_all orelse {Own, Place} =:= {rest_for_one, last}}, {Name, IsNew(Name)})
+             || Dependents =:= default, #{strategy := Own, bystander := {Name, Place}} <- Groups]
+    end.
+
+await(Top, Fact) -> target:wait(fun() -> ?assert(is_process_alive(Top)), Fact() end).
+
+answers(Name, Request) ->
+    try gen_server:call(Name, Request, ?PATIENCE) of _ -> true catch exit:_ -> false end.
