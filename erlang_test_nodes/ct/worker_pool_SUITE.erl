@@ -7,7 +7,8 @@ all() ->
     case target:kind() of
         hermod -> [requests_wait_for_the_start, a_failed_start_returns_its_reason,
                    a_parents_exit_ends_the_start, a_parents_exit_lets_calls_finish,
-                   a_second_stop_lets_calls_finish];
+                   a_second_stop_lets_calls_finish, a_stopped_child_leaves_no_term,
+                   a_crash_keeps_the_count_of_atoms];
         beam -> []
     end.
 
@@ -17,6 +18,38 @@ init_per_suite(Config) ->
 end_per_suite(_) -> ok.
 
 end_per_testcase(_, _) -> unruly:stop().
+
+start_game(Id) ->
+    Library = filename:join(filename:dirname(unruly:library()), "stateful.so"),
+    {ok, Pool} = hermod:start_link([{name, {global, {game, Id}}}, {load, Library},
+                                    {start_timeout, ?PATIENCE}, {timeout, ?PATIENCE}]),
+    unlink(Pool),
+    Pool.
+
+a_stopped_child_leaves_no_term(_) ->
+    Play = fun(Id) ->
+        Pool = start_game(Id),
+        {ok, Document} = hermod:call(Pool, open, []),
+        ok = gen_server:stop(Pool),
+        Document
+    end,
+    Play(0),
+    Before = [Key || {Key, _} <- persistent_term:get()],
+    [Old, Other] = lists:map(Play, [1, 2]),
+    ?assertEqual([], [Key || {Key, _} <- persistent_term:get()] -- Before),
+    ?assertEqual(ok, hermod:close(Other)),
+    Pool = start_game(1),
+    ?assertEqual({error, stale_handle}, hermod:call(Pool, touch, [Old])),
+    ?assertEqual(ok, hermod:close(Old)),
+    ok = gen_server:stop(Pool).
+
+a_crash_keeps_the_count_of_atoms(_) ->
+    Count = fun() -> hermod_children:created({global, {game, 3}}) end,
+    Killed = start_game(3),
+    First = Count(),
+    gen_server:stop(Killed, crash, ?PATIENCE),
+    ok = gen_server:stop(begin Pool = start_game(3), ?assertEqual(First, Count()), Pool end),
+    ?assertNotEqual(First, Count()).
 
 %% Starts a pool under a parent that has a name. Returns while after_start waits for its result.
 begin_start() ->

@@ -54,13 +54,16 @@ check_caller(Options) ->
     ?assertEqual(pid_to_list(self()), value(listener, [])),
     {Latest, Monitor} = spawn_monitor(fun() -> ok = value(listen, []) end),
     ?EXPECT({'DOWN', Monitor, _, _, normal}),
-    StopPool = fun() -> ok = gen_server:stop(pool()) end,
+    NewPool = fun() ->
+        ok = application:set_env(probe, stateful_nif, [{max_lines, 777}]),
+        ok = hermod_nif_libraries:activate_all()
+    end,
     [begin
          End(),
          ?assertEqual(pid_to_list(Latest), value(listener, [])),
          InBlock = isolate(fun() -> value(listener, []) end),
          ?assertNot(lists:member(InBlock, ["", pid_to_list(Latest), pid_to_list(self())]))
-     end || End <- [fun crash/0, fun() -> stateful:restart(), crash() end, StopPool]].
+     end || End <- [fun crash/0, fun() -> stateful:restart(), crash() end, NewPool]].
 
 %% Records a call as if it had returned in the current worker, and then the setting 3.
 record(Call) ->
