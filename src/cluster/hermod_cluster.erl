@@ -100,7 +100,7 @@ prepare_stream(Route, Child, Timeout) ->
     end.
 
 %% Like hermod_call:run_uncancelled/4. Returns `local' unless another node has the object.
--spec close(hermod:handle(), timeout() | default) -> hermod_result:result() | later | local.
+-spec close(Handle :: term(), timeout() | default) -> hermod_result:result() | later | local.
 close(Handle, Given) ->
     Worker = hermod_handles:worker(Handle),
     case hermod_cluster_client:of_worker(Worker) of

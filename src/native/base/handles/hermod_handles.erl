@@ -45,7 +45,7 @@ child_of(Term) ->
 is_handle(Term) ->
     try atomics:get(Term, ?MARK) =:= ?IS_HANDLE catch error:badarg -> false end.
 
--spec worker(hermod:handle()) -> pos_integer().
+-spec worker(Handle :: term()) -> pos_integer().
 worker(Handle) -> atomics:get(Handle, ?WORKER).
 
 %% Replaces this child's handles in a term by their wire form. Returns the workers that they belong to.
