@@ -1,7 +1,7 @@
 # Builds what the suites need into OUT, a directory that the caller names. ./run uses this file.
 #   make beams     ebin/ and lib/hermod/ebin/, with the Common Test suites that SUITES names (default: all)
 #   make subject   the fixtures in C
-#   make cxx       the fixtures in C++, which need another compiler
+#   make cxx       the fixtures in C++, which need another compiler, libarchive and SQLite
 #
 # It runs in the top folder of the tree. Its paths are relative, because make cannot handle a blank in one.
 OUT ?= $(error say where to build: make OUT=dir)
@@ -48,12 +48,12 @@ $(OUT)/.objects/settings: FORCE
 	@mkdir -p $(@D)
 	@echo '$(SETTINGS)' | cmp -s - $@ || echo '$(SETTINGS)' >$@
 
-# Adds a fixture to a goal: $(call fixture,GOAL,FILE,SOURCES IN c_src,COMPILER WITH FLAGS)
+# Adds a fixture to a goal: $(call fixture,GOAL,FILE,SOURCES IN c_src,COMPILER WITH FLAGS,LIBRARIES)
 fixture = $(eval $(fixture_rules))
 define fixture_rules
 $1: $(OUT)/$2
 $(OUT)/$2: $(patsubst $(HERE)/c_src/%,$(OUT)/.objects/$2/%.o,$(wildcard $(addprefix $(HERE)/c_src/,$3)))
-	$(link_$1) $(if $(filter %.so,$2),-shared) -pthread -o $$@ $$^
+	$(link_$1) $(if $(filter %.so,$2),-shared) -pthread -o $$@ $$^ $5
 $(OUT)/.objects/$2/%.o: $(HERE)/c_src/% $(HEADERS) $(HERE)/Makefile $(OUT)/.objects/settings
 	@mkdir -p $$(@D)
 	CCACHE_NOHASHDIR=1 $$(CCACHE) $4 -ffile-prefix-map='$(CURDIR)'=. -c -o $$@ $$<
@@ -82,6 +82,7 @@ $(call fixture,subject,replies_nif.so,replies/replies_nif.c,$(NIF))
 $(call fixture,subject,forked_nif.so,fork/forked.c,$(NIF) -DAS_NIF -O0 -Wno-unused-parameter)
 $(call fixture,subject,terms_nif.so,nif_terms/*.c,$(NIF) -O0 -Wno-unused-parameter -Wno-enum-conversion)
 $(call fixture,subject,stateful_nif.so,stateful/as_nif.c stateful/stateful.c,$(NIF) -O0 -Wno-unused-parameter)
+$(call fixture,cxx,libraries_nif.so,libraries/libraries_nif.cpp,$(CXX) -std=c++17 -O0 $(COMMON) -isystem $(ERL_INCLUDE),-larchive -lsqlite3)
 
 # NIF libraries that cannot be loaded
 $(foreach r,version symbol duplicate function size,$(call fixture,subject,refused_$r.so,nif/refused.c,$(NIF) -DREFUSED_$r))

@@ -2,6 +2,7 @@
  * nif/main: starts and stops hermod-nif, and dispatches the frames from the VM.
  */
 #include <errno.h>
+#include <locale.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -141,6 +142,7 @@ int main(int argc, char **argv) {
     strcpy(cookie, given);
     child_life_wipe_cookie();
     unsetenv("RUSTLER_BEAM_LIBRARY_PATH"); /* otherwise Rustler looks for enif_* in the VM's executable */
+    setlocale(LC_CTYPE, "");               /* as the VM does */
     int error = child_life_begin(true, obey);
     if (error)
         return fail("start a thread", error);

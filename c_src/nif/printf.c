@@ -1,5 +1,5 @@
 /*
- * nif/printf: printf with %T for a term. The VM prints the term, and the C library every other conversion.
+ * nif/printf: printf with %T for a term. The C library prints every other conversion.
  */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -56,16 +56,24 @@ static const char *conversion_format(struct conversion *conversion, const char *
     return conversion->text;
 }
 
-static void print_term(FILE *out, struct conversion *conversion, ERL_NIF_TERM term) {
+static void print_by_vm(FILE *out, ERL_NIF_TERM term) {
     ErlNifEnv env = {0};
     ErlNifBinary printed;
-    if (term != TERM_NONE && enif_inspect_binary(&env, question_ask(&env, "print", term), &printed)) {
-        char *text = env_allocate(&env, printed.size + 1);
-        memcpy(text, printed.data, printed.size);
-        text[printed.size] = '\0';
-        fprintf(out, conversion_format(conversion, "", 's'), text);
-    }
+    if (enif_inspect_binary(&env, question_ask(&env, "print", term), &printed))
+        fwrite(printed.data, 1, printed.size, out);
     enif_clear_env(&env);
+}
+
+static void print_term(FILE *out, struct conversion *conversion, ERL_NIF_TERM term) {
+    char *text = NULL;
+    size_t size;
+    bool has_width = conversion->size > 1;
+    FILE *target = has_width ? open_memstream(&text, &size) : out;
+    if (target && term != TERM_NONE)
+        term_print(target, term, print_by_vm);
+    if (target && has_width && fclose(target) == 0)
+        fprintf(out, conversion_format(conversion, "", 's'), text);
+    free(text);
 }
 
 /* NOLINTBEGIN(bugprone-branch-clone): the branches differ in the type that va_arg takes */

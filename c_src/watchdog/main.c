@@ -51,7 +51,7 @@ enum {
 };
 
 /* What the watchdog waits for. A descriptor that has reached its end is -1, which poll skips. */
-enum source { ORDERS, SIGNALS, CONTROL, OUTPUT, SYSTEM_CALLS, SOURCES };
+enum source { ORDERS, SIGNALS, CONTROL, OUTPUT, THREAD_TIMER, SOURCES };
 
 struct watchdog {
     pid_t worker;
@@ -147,9 +147,9 @@ static _Noreturn void become_worker(const struct watchdog *watchdog, int control
     _exit(EXIT_CANNOT_RUN);
 }
 
-static void watch_sources(struct watchdog *watchdog, int signals, int control, int output, int system_calls) {
+static void watch_sources(struct watchdog *watchdog, int signals, int control, int output, int thread_timer) {
     const int fds[SOURCES] = {[ORDERS] = STDIN_FILENO, [SIGNALS] = signals, [CONTROL] = control, [OUTPUT] = output,
-                              [SYSTEM_CALLS] = system_calls};
+                              [THREAD_TIMER] = thread_timer};
     for (int source = 0; source < SOURCES; source++)
         watchdog->sources[source] = (struct pollfd){.fd = fds[source], .events = POLLIN};
 }
@@ -172,25 +172,26 @@ static bool start_worker(struct watchdog *watchdog, char **command) {
     close(control[1]);
     close(output[1]);
     report_number(stdout, REPORT_PID, (uint64_t)watchdog->worker);
-    int system_calls = is_confined ? sandbox_start(watchdog->worker, command[0]) : -1;
-    watch_sources(watchdog, signals, control[0], output[0], system_calls);
+    int thread_timer = is_confined ? sandbox_start(watchdog->worker, command[0]) : -1;
+    watch_sources(watchdog, signals, control[0], output[0], thread_timer);
     return true;
 }
 
 /* All signals have been blocked since before the fork, so its exit can't be missed. */
 static bool adopt_worker(struct watchdog *watchdog, const struct adoption *adoption, char **command) {
-    int signals = watch_signals(), system_calls = -1;
+    int signals = watch_signals(), thread_timer = -1;
     if (signals < 0 || fcntl(adoption->control, F_SETFL, O_NONBLOCK) != 0 ||
         fcntl(adoption->output, F_SETFL, O_NONBLOCK) != 0 ||
         !adoption_name(adoption, command, watchdog->sandbox, watchdog->temporary))
         return false;
+    temporary_remove_abandoned();
     watchdog->worker = adoption->worker;
     report_number(stdout, REPORT_PID, (uint64_t)watchdog->worker);
     if (watchdog->sandbox)
-        system_calls = sandbox_start_fork(watchdog->sandbox, watchdog->worker, adoption->start);
+        thread_timer = sandbox_start_fork(watchdog->sandbox, watchdog->worker, adoption->start);
     else
         close(adoption->start);
-    watch_sources(watchdog, signals, adoption->control, adoption->output, system_calls);
+    watch_sources(watchdog, signals, adoption->control, adoption->output, thread_timer);
     return true;
 }
 
@@ -254,6 +255,7 @@ static void on_control_line(void *arg, const char *text, size_t size, bool is_cu
     (void)is_cut;
     if (!watchdog->is_ready && is_line(text, size, WATCHDOG_READY)) {
         watchdog->is_ready = true;
+        sandbox_note_listening();
         report_text(stdout, REPORT_READY, "", 0);
     } else if (is_line(text, size, WATCHDOG_GROWN)) {
         pass_growth(watchdog);
@@ -335,14 +337,6 @@ static int run_timers(struct watchdog *watchdog) {
     return -1;
 }
 
-static void answer_system_call(struct watchdog *watchdog) {
-    struct pollfd *source = &watchdog->sources[SYSTEM_CALLS];
-    if (source->revents & POLLIN)
-        sandbox_answer(!watchdog->is_ready);
-    else if (source->revents & POLLHUP)
-        source->fd = -1;
-}
-
 static void watch_worker(struct watchdog *watchdog) {
     for (;;) {
         int wait_ms = run_timers(watchdog);
@@ -352,7 +346,8 @@ static void watch_worker(struct watchdog *watchdog) {
         for (enum source source = 0; source <= OUTPUT; source++)
             if (watchdog->sources[source].revents)
                 read_source(watchdog, source);
-        answer_system_call(watchdog);
+        if (watchdog->sources[THREAD_TIMER].revents)
+            sandbox_check_threads();
         if (watchdog->sources[SIGNALS].revents && has_worker_exited(watchdog))
             return;
     }
@@ -382,6 +377,7 @@ static void end_worker(struct watchdog *watchdog) {
         for (int i = 0; i < LAST_READS && read_source(watchdog, source); i++)
             continue;
     output_lines_end(&watchdog->output);
+    sandbox_finish();
     temporary_remove();
     report_end(stdout, status);
 }

@@ -37,14 +37,18 @@ static void report_event(enum sandbox_event event, const char *text) {
                                              [SANDBOX_ACTIVE] = REPORT_SANDBOX};
     char escaped[TEXT_BYTES] = "";
     size_t size = escape(text, escaped);
+    flockfile(stdout); /* also guards the list of denials */
     if (event != SANDBOX_DENIAL || is_new_denial(escaped))
         report_text(stdout, kinds[event], escaped, size);
+    if (event == SANDBOX_DENIAL)
+        fflush(stdout);
+    funlockfile(stdout);
 }
 
 /* ---- options ---- */
 
 static void append(char **list, char *item) {
-    while (*list)
+    while (*list && *list != item)
         list++;
     *list = item;
 }
@@ -87,9 +91,23 @@ static bool take_option(struct sandbox_options *options, const char *name, char 
     return true;
 }
 
+/* These choose among the time zones and locales that every sandbox may read. hermod_nif_questions has the same list. */
+static void keep_regional_variables(struct sandbox_options *options) {
+    static const char *const starts[] = {"TZ=", "TZDIR=", "LANG=", "LC_"};
+    for (char **variable = environ; *variable; variable++) {
+        bool is_wanted = false;
+        for (size_t i = 0; i < sizeof starts / sizeof *starts; i++)
+            is_wanted |= strncmp(*variable, starts[i], strlen(starts[i])) == 0;
+        if (is_wanted)
+            append(options->environment, *variable);
+    }
+}
+
 char **sandbox_parse(char **arguments, struct sandbox_options *options) {
     size_t room = 1;
     while (arguments[room - 1])
+        room++;
+    for (char **variable = environ; *variable; variable++)
         room++;
     char **lists = calloc(7 * room, sizeof *lists);
     if (!lists)
@@ -98,6 +116,7 @@ char **sandbox_parse(char **arguments, struct sandbox_options *options) {
         .read = lists, .write = lists + room, .libraries = lists + 2 * room, .environment = lists + 3 * room,
         .package_files = lists + 4 * room, .private_paths = lists + 5 * room, .temporary_parents = lists + 6 * room,
         .report = report_event};
+    keep_regional_variables(options);
     for (; *arguments && strncmp(*arguments, "--", 2) == 0; arguments += 2)
         if (!arguments[1] || !take_option(options, arguments[0], arguments[1]))
             return NULL;

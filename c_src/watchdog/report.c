@@ -26,10 +26,12 @@ static const struct {
 };
 
 void report_text(FILE *vm, enum report_kind kind, const char *text, size_t size) {
+    flockfile(vm);
     fputc(1, vm);
     fputc(kind, vm);
     fwrite(text, 1, size, vm);
     fputc('\n', vm);
+    funlockfile(vm);
 }
 
 void report_number(FILE *vm, enum report_kind kind, uint64_t number) {

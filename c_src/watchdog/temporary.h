@@ -1,7 +1,7 @@
 /*
  * watchdog/temporary: the temporary folder of a sandboxed worker, which TMPDIR names.
  *
- * Libraries cache that name, so a fork cannot change it. A template's TMPDIR therefore names a descriptor, at which
+ * Libraries cache that name, so a fork cannot change it everywhere. A template's TMPDIR therefore names a descriptor, at which
  * each fork opens its own folder (worker/temporary_descriptor.h).
  */
 #ifndef HM_WATCHDOG_TEMPORARY_H

@@ -196,6 +196,9 @@ static struct fork_identity *fork_begin(const struct channels *channels) {
         close(start);
     else if (!temporary_descriptor_open(identity.temporary) || !fork_enter_sandbox(start))
         _exit(EXIT_CANNOT_RUN);
+    const char *temporary = getenv("TMPDIR"); /* some libraries refuse a link; the descriptor still serves a cached name */
+    if (identity.has_sandbox && temporary && strcmp(temporary, TEMPORARY_DESCRIPTOR_PATH) == 0 && strcmp(identity.temporary, NO_TEMPORARY_FOLDER) != 0)
+        setenv("TMPDIR", identity.temporary, 1);
     sigaction(SIGCHLD, &template.on_child, NULL);
     sigprocmask(SIG_SETMASK, &template.signal_mask, NULL);
     return &identity;

@@ -50,7 +50,8 @@ version_1_is_read(_) ->
     Root = new_system(),
     ?assertEqual([], change(Root, "v 1/memory.limit_in_bytes", "9223372036854771712\n")),
     write(Root, "v 1/memory.usage_in_bytes", mib(127)),
-    Stat = [{hierarchical_memory_limit, 128}, {total_rss, 20}, {total_shmem, 8}],
+    Stat = [{hierarchical_memory_limit, 128}, {total_rss, 100}, {total_inactive_file, 80}, % freed pages
+            {total_inactive_anon, 12}, {total_active_anon, 8}, {total_unevictable, 8}],
     ?assertEqual([{128, 100}], change(Root, "v 1/memory.stat", stat(Stat))),
     ?assertEqual([{128, 600}], add_swap(Root)),
     Swap = [{hierarchical_memsw_limit, 256}, {total_swapcached, 1}, {total_swap, 28}],

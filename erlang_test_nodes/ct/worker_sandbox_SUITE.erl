@@ -81,11 +81,13 @@ folder(Name) ->
 file_attempts(Other, Read, Write) ->
     ok = file:make_symlink(Other ++ "/file", Write ++ "/link"),
     Changes = [{write, "/file"}, {create, "/new"}, {remove, "/file"}, {mkdir, "/new"}, {rename, "/file"}],
-    Never = [{empty, "/file"}, {chmod, "/file"}, {chown, "/file"}, {touch, "/file"}, {xattr, "/file"}, {exec, "/file"}, {create_setuid, "/new"},
+    Never = [{empty, "/file"}, {chmod, ""}, {chown, "/file"}, {touch, ""}, {xattr, "/file"}, {exec, "/file"}, {create_setuid, "/new"},
              {symlink, "/new"}, {fifo, "/new"}],
     [{read, Folder ++ Name, Outcome} || {Folder, Outcome} <- [{Other, eacces}, {Read, ok}, {Write, ok}], Name <- ["", "/file"]]
         ++ [{What, Folder ++ Name, Outcome} || {Folder, Outcome} <- [{Other, eacces}, {Read, eacces}, {Write, ok}], {What, Name} <- Changes]
         ++ [{What, Folder ++ Name, eperm} || Folder <- [Read, Write], {What, Name} <- Never]
+        ++ [{What, Folder ++ "/file", eperm} || Folder <- [Other, Read], What <- [chmod, touch]]
+        ++ [{chmod, Write ++ "/link", eperm}, {chmod, "/dev/null", eperm}]
         ++ [{fchmod, Read ++ "/file", eperm}, {truncate, Read ++ "/file", denied}, {read, Write ++ "/link", eacces},
             {read, Read ++ "/../" ++ filename:basename(Other) ++ "/file", eacces}, {write, "/dev/null", ok},
             {write, "/dev/stderr", ok}, {read, "/dev/urandom", ok}].
@@ -101,7 +103,7 @@ socket_attempts(Path) ->
 process_attempts() ->
     {os_pid, Other} = erlang:port_info(open_port({spawn_executable, os:find_executable("cat")}, []), os_pid),
     [{What, Other, eperm} || What <- [signal, signal_thread, set_owner, set_limit]]
-        ++ [{What, "", eperm} || What <- [fork, set_group, outlive, memfd]]
+        ++ [{What, "", eperm} || What <- [fork, set_group, outlive]] ++ [{memfd, "", enosys}]
         ++ [{read, "/proc/" ++ integer_to_list(Other) ++ "/environ", eacces}, {set_limit, 0, eperm}, {signal_self, "", own_signal()}, {threads, 4, ok}].
 
 %% Without a listener, only Landlock's scopes (Linux 6.12) can tell the worker's threads from others.
@@ -188,8 +190,8 @@ capabilities(Sandbox) ->
 outcomes_and_denials(Sandbox, Attempts) ->
     start(Sandbox),
     Outcomes = [attempt(What, Target) || {What, Target} <- Attempts],
-    eperm = attempt(memfd, ""),
-    Events = lists:droplast(logged_until("call memfd_create")),
+    eacces = attempt(read, "/etc/group"), % files are reported in order
+    Events = lists:droplast(logged_until("reading /etc/group")),
     stop(),
     {Outcomes, [Text || Text <- Events, re:run(Text, "was denied") =/= nomatch]}.
 
@@ -335,7 +337,7 @@ lacks(Part) ->
     File = folder("other") ++ "/file",
     {Missing, Unprotected, Outcomes} =
         case Part of
-            landlock -> {"the kernel has no Landlock.*refuses a seccomp listener", "files, the cookie", [ok, eperm]};
+            landlock -> {"the kernel has no Landlock.*refuses a seccomp listener", "files, the cookie", [ok, enosys]};
             seccomp -> {"refuses a seccomp filter", "the network", [eacces, ok]}
         end,
     ?assertMatch({match, _}, re:run(refusal(true), Missing)),

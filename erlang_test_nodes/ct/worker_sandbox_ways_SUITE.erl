@@ -8,7 +8,7 @@
 -export([random_trees/1, special_files/1, a_changing_path/1]).
 -import(worker_sandbox_SUITE, [built/1]).
 
--define(STEPS, 600).
+-define(STEPS, 800).
 -define(NAMES, ["a", "b", "c"]).
 -define(KEPT, "/proc/self/fd/100"). % the step `keep' opens it
 -define(EACCES, -13).
@@ -77,7 +77,7 @@ random_trees(Config) ->
     Seeds = lists:seq(First, First + Rounds - 1),
     Outcomes = lists:append([compare(Seed, Config) || Seed <- Seeds]),
     Calls = [open, mkdir, unlink, rename],
-    ?assertEqual([], Calls -- [What || {{What, _, _}, Result} <- Outcomes, Result >= 0]),
+    ?assertEqual([], (Calls ++ [chmod, creat]) -- [What || {{What, _, _}, Result} <- Outcomes, Result >= 0]),
     ?assertEqual([], Calls -- [What || {{What, _, _}, ?EACCES} <- Outcomes]).
 
 compare(Seed, Config) ->
@@ -92,7 +92,9 @@ compare(Seed, Config) ->
 %% A removal or renaming that fails for two reasons may name either. So may creating "name/".
 agree(_, Same, Same) -> true;
 agree(_, ?EISDIR, Other) -> Other < 0;
-agree({What, _, _}, _, _) when What =:= open; What =:= openat; What =:= mkdir -> false;
+agree({What, _, _}, _, _) when What =:= open; What =:= openat; What =:= old_open; What =:= creat;
+                               What =:= full; What =:= mkdir ->
+    false;
 agree(_, A, B) -> A < 0 andalso B < 0.
 
 play(Seed, Way, Root) ->
@@ -127,8 +129,11 @@ step(Root) ->
         1 -> {rename_outside, Top ++ "/" ++ pick(?NAMES), Root ++ "/b/" ++ pick(?NAMES)};
         N when N < 5 -> {chdir, pick([Root, Top]), ""};
         N when N < 10 -> {keep, pick([Root, Top]), pick(["", "P"])};
-        N when N < 55 -> {pick([open, openat]), path(Root), Flags};
-        N when N < 75 -> {pick([mkdir, mkdirat, rmdir, unlink, unlinkat]), path(Root), ""};
+        N when N < 12 -> {full, path(Root), Flags};
+        N when N < 22 -> {pick([chmod, fchmod, fchmodat]), path(Root), pick(["755", "700", "4755", "2755"])};
+        N when N < 26 -> {pick([utimensat, futimens]), path(Root), pick(["", "nofollow"])};
+        N when N < 60 -> {pick([open, openat, open, openat, old_open, creat]), path(Root), Flags};
+        N when N < 78 -> {pick([mkdir, mkdirat, rmdir, unlink, unlinkat]), path(Root), ""};
         _ -> {pick([rename, renameat, noreplace, exchange]), path(Root), path(Root)}
     end.
 
@@ -143,12 +148,13 @@ names() ->
 pick(List) -> lists:nth(rand:uniform(length(List)), List).
 
 snapshot(Path) ->
-    case file:read_link_info(Path) of
+    case file:read_link_info(Path, [{time, posix}]) of
         {ok, #file_info{type = directory, mode = Mode}} ->
             {ok, Names} = file:list_dir(Path),
             {Mode, [{Name, snapshot(Path ++ "/" ++ Name)} || Name <- lists:sort(Names)]};
-        {ok, #file_info{type = regular, mode = Mode}} ->
-            {Mode, file:read_file(Path)};
+        {ok, #file_info{type = regular, mode = Mode, mtime = Time}} ->
+            ?assertEqual(0, Mode band 8#6000),
+            {Mode, Time =:= 1000000000, file:read_file(Path)};
         {ok, #file_info{type = Type}} ->
             Type
     end.

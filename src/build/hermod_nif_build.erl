@@ -4,7 +4,7 @@
 %% Several applications can share a build directory, so one file there records the list of each. A module is restored when no
 %% list names it any more. Nothing outside the build directory is written, even through symbolic links.
 -module(hermod_nif_build).
--export([read/1, candidates/1, resolve/2, warnings/2, recorded/1, listings/1, update/2]).
+-export([read/1, candidates/1, resolve/2, warnings/2, problems/2, recorded/1, listings/1, update/2]).
 -export_type([project/0, listed/0]).
 
 -include_lib("kernel/include/file.hrl").
@@ -97,9 +97,14 @@ is_installed(Name) ->
 
 %% Returns a text for each known problem of the listed modules.
 -spec warnings([listed()], project()) -> [unicode:chardata()].
-warnings(Listed, #{apps := Apps}) ->
-    [[hermod_text:label(Module), ": ", Text]
-     || {Module, _, Options} <- Listed, Text <- hermod_packages:problems(Module, Options, proplists:get_keys(Apps))].
+warnings(Listed, Project) ->
+    [[hermod_text:label(Module), ": ", Text] || Entry = {Module, _, _} <- Listed, Text <- problems(Entry, Project)].
+
+-spec problems(listed(), project()) -> [string()].
+problems({Module, Folder, Options}, #{build := Build, apps := Apps}) ->
+    hermod_packages:problems(Module, Options, proplists:get_keys(Apps))
+        ++ [Text || {ok, Beam} <- [file:read_file(beam_file(Build, Folder, Module))],
+                    Text <- hermod_packages:unmatched(Module, Options, Beam)].
 
 %% ---- the files
 
@@ -117,7 +122,7 @@ listings(Ebins) ->
                           || Ebin <- Ebins, filename:basename(Ebin) =:= "ebin"]),
     Lists = lists:flatmap(fun read_record/1, Builds)
         ++ lists:append([read_lists(filename:join(Ebin, ?OWN_RECORD)) || Ebin <- Ebins]),
-    [{Module, App, Options} || {{Module, _}, {App, Options}} <- wanted(lists:usort(Lists))].
+    [{Module, App, hermod_nif_fallback:unmark(Options)} || {{Module, _}, {App, Options}} <- wanted(lists:usort(Lists))].
 
 %% Replaces the project's list, then patches and restores files. Returns the files that are patched now or were before, and the modules that failed.
 -spec update([listed()], project()) -> {[{module(), file:filename_all()}], Problems :: [{module(), unicode:chardata()}]}.

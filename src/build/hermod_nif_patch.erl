@@ -22,9 +22,9 @@
 -define(LOCAL_CALLS, #{call_ext => call, call_ext_last => call_last, call_ext_only => call_only}).
 
 -define(LOADER, '-hermod_load_nif/2-').
--define(LOADER_LABELS, 3).
+-define(LOADER_LABELS, 4).
 -define(IMPORTS, [{hermod_nif, load_nif, 3}, {hermod_nif, call, 2}, {persistent_term, get, 2},
-                  {code, which, 1}, {code, add_pathz, 1}, {filename, dirname, 1}, {filename, join, 2}]).
+                  {code, which, 1}, {erl_eval, expr, 2}, {erlang, load_nif, 2}]).
 
 %% The indexes that the new instructions refer to.
 -record(refs, {
@@ -102,14 +102,15 @@ rewrite(Beam, App, Options) ->
 
     Functions = functions(Instructions),
     Nifs = [{Nif, key(Module, element(F, Atoms), Arity)} || Nif = {F, Arity} <- possible_nifs(Functions, Atoms)],
-    Names = lists:usort([?LOADER, non_existing, missed_load_nif] ++ [Name || {M, F, _} <- ?IMPORTS, Name <- [M, F]] ++ [Key || {_, Key} <- Nifs]),
+    Names = lists:usort([?LOADER, non_existing, missed_load_nif, worker, vm] ++ [Name || {M, F, _} <- ?IMPORTS, Name <- [M, F]] ++ [Key || {_, Key} <- Nifs]),
     Refs = #refs{atoms = indexes(Names, tuple_size(Atoms) + 1), imports = indexes(?IMPORTS, ImportCount), loads = Loads, literal = length(Literals),
                  label = LabelCount},
     Prologues = maps:from_list([{Nif, prologue(Arity, Key, Label, Refs)}
                                 || {Label, {Nif = {_, Arity}, Key}} <- lists:enumerate(LabelCount + ?LOADER_LABELS, Nifs)]),
     Header = <<16:32, 0:32, (max(MaxOpcode, ?PUT_LIST)):32, (LabelCount + ?LOADER_LABELS + length(Nifs)):32, (FunctionCount + 1):32>>,
     Own = maps:from_list([{{element(F, Atoms), Arity}, is_map_key({F, Arity}, Prologues)} || [{func_info, [_, F, Arity], _} | _] <- Functions]),
-    NewLiterals = [term_to_binary(Term, [deterministic, {minor_version, 2}]) || Term <- [{{Module, App, Options}, Own}, "../../hermod/ebin"]],
+    Terms = [{{Module, App, hermod_nif_fallback:unmark(Options)}, Own}, hermod_nif_fallback:without_hermod(Module, App, Options)],
+    NewLiterals = [term_to_binary(Term, [deterministic, {minor_version, 2}]) || Term <- Terms],
     build(Chunks, #{"AtU8" => hermod_nif_format:add_atoms(AtomChunk, Names),
                     "ImpT" => import_chunk(Imports, Refs),
                     "Code" => iolist_to_binary([Header | [function(Function, Prologues, Refs) || Function <- Functions]]),
@@ -187,31 +188,40 @@ redirect(Instruction = {Name, Operands, Bytes}, #refs{loads = Loads, label = Loa
             Bytes
     end.
 
-%% When Mix compiles a dependency that calls the patched module, Hermod is in the build directory but not yet in the code path.
+%% The file may outlive Hermod, so it carries the expression that decides what happens then.
 %%
 %%     Loader(Path, Info) ->
-%%         code:which(hermod_nif) =:= non_existing andalso code:add_pathz(filename:join(filename:dirname(code:which(?MODULE)), "../../hermod/ebin")),
-%%         hermod_nif:load_nif(Path, Info, {{Module, App, Options}, Functions}).
-loader(Refs = #refs{imports = #{{hermod_nif, load_nif, 3} := LoadNif}, literal = Listing, label = First}) ->
-    Module = {atom, 1},
+%%         case code:which(hermod_nif) =:= non_existing andalso element(2, erl_eval:expr(Fallback, [])) of
+%%             Found when Found =:= false; Found =:= worker -> hermod_nif:load_nif(Path, Info, {{Module, App, Options}, Functions});
+%%             vm -> erlang:load_nif(Path, Info);
+%%             Error -> Error
+%%         end.
+loader(Refs = #refs{imports = Imports, literal = Listing, label = First}) ->
+    {InWorker, Refused} = {First + 2, First + 3},
+    Arguments = [instruction(move, [{y, N}, {x, N}]) || N <- [0, 1]],
     [instruction(label, [{u, First}]),
-     instruction(func_info, [Module, atom(?LOADER, Refs), {u, 2}]),
+     instruction(func_info, [{atom, 1}, atom(?LOADER, Refs), {u, 2}]),
      instruction(label, [{u, First + 1}]),
      instruction(allocate, [{u, 2}, {u, 2}]),
      [instruction(move, [{x, N}, {y, N}]) || N <- [0, 1]],
      instruction(move, [atom(hermod_nif, Refs), {x, 0}]),
      call({code, which, 1}, Refs),
-     instruction(is_eq_exact, [{label, First + 2}, {x, 0}, atom(non_existing, Refs)]),
-     instruction(move, [Module, {x, 0}]),
-     call({code, which, 1}, Refs),
-     call({filename, dirname, 1}, Refs),
-     instruction(move, [{literal, Listing + 1}, {x, 1}]),
-     call({filename, join, 2}, Refs),
-     call({code, add_pathz, 1}, Refs),
-     instruction(label, [{u, First + 2}]),
-     [instruction(move, [{y, N}, {x, N}]) || N <- [0, 1]],
+     instruction(is_eq_exact, [{label, InWorker}, {x, 0}, atom(non_existing, Refs)]),
+     instruction(move, [{literal, Listing + 1}, {x, 0}]),
+     instruction(move, [nil, {x, 1}]),
+     call({erl_eval, expr, 2}, Refs),
+     instruction(get_tuple_element, [{x, 0}, {u, 1}, {x, 0}]),
+     instruction(is_ne_exact, [{label, InWorker}, {x, 0}, atom(worker, Refs)]),
+     instruction(is_eq_exact, [{label, Refused}, {x, 0}, atom(vm, Refs)]),
+     Arguments,
+     call({erlang, load_nif, 2}, Refs),
+     instruction(label, [{u, Refused}]),
+     instruction(deallocate, [{u, 2}]),
+     instruction(return, []),
+     instruction(label, [{u, InWorker}]),
+     Arguments,
      instruction(move, [{literal, Listing}, {x, 2}]),
-     instruction(call_ext_last, [{u, 3}, {u, LoadNif}, {u, 2}])].
+     instruction(call_ext_last, [{u, 3}, {u, map_get({hermod_nif, load_nif, 3}, Imports)}, {u, 2}])].
 
 prologue(Arity, Key, Original, Refs = #refs{imports = #{{hermod_nif, call, 2} := Call}}) ->
     Arguments = lists:seq(0, Arity - 1),

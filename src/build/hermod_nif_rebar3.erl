@@ -33,13 +33,13 @@ patch({ok, Entries}, Project) ->
     case hermod_system:supports_nifs() of
         true ->
             {Listed, NotFound} = hermod_nif_build:resolve(Entries, Project),
-            {_, Failed} = hermod_nif_build:update(Listed, Project),
+            HasSandbox = fun(Keys) -> asking_files(any, Keys) =/= [] end,
+            {_, Failed} = hermod_nif_build:update(hermod_nif_fallback:mark(Listed, HasSandbox, Project), Project),
             lists:foreach(fun warn/1, hermod_nif_build:warnings(Listed, Project)),
             explain(NotFound ++ Failed, Project);
         false ->
             Names = hermod_nif_fallback:names(Entries, Project),
-            Files = filelib:wildcard("config/**/*.config{,.src}") ++ filelib:wildcard("sys.config{,.src}"),
-            fall_back(hermod_nif_fallback:judge(Entries, [File || File <- Files, asks_for_sandbox(File, Names)]))
+            fall_back(hermod_nif_fallback:judge(Entries, asking_files(required, Names)))
     end.
 
 fall_back(ok) ->
@@ -52,16 +52,22 @@ fall_back({error, Text}) ->
 
 warn(Text) -> io:format(standard_error, "hermod: warning: ~ts~n", [Text]).
 
+asking_files(Kind, Names) ->
+    Files = filelib:wildcard("config/**/*.config{,.src}") ++ filelib:wildcard("sys.config{,.src}"),
+    [File || File <- Files, asks_for_sandbox(Kind, File, Names)].
+
 %% A template with ${VARIABLES} is not a term, so only its text can tell.
-asks_for_sandbox(File, Names) ->
+asks_for_sandbox(Kind, File, Names) ->
+    {Asks, Harmless} = case Kind of
+        any -> {fun hermod_nif_fallback:names_sandbox/1, "false"};
+        required -> {fun hermod_nif_fallback:requires_sandbox/1, "false|\\[\\s*{optional,\\s*true}"}
+    end,
     case file:consult(File) of
         {ok, [Apps]} when is_list(Apps) ->
-            lists:any(fun hermod_nif_fallback:requires_sandbox/1,
-                      [Options || {_, Keys = [_ | _]} <- Apps, {Key, Options} <- Keys, lists:member(Key, Names)]);
+            lists:any(Asks, [Options || {_, Keys = [_ | _]} <- Apps, {Key, Options} <- Keys, lists:member(Key, Names)]);
         _ ->
             {ok, Text} = file:read_file(File),
-            Required = "^[^%\\n]*\\bsandbox\\s*(,|=>)\\s*+(?!false|\\[\\s*{optional,\\s*true})",
-            re:run(Text, Required, [multiline]) =/= nomatch
+            re:run(Text, ["^[^%\\n]*\\bsandbox\\s*(,|=>)\\s*+(?!", Harmless, ")"], [multiline]) =/= nomatch
     end.
 
 explain([], _) ->

@@ -3,10 +3,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/un.h>
@@ -44,15 +44,10 @@ static int find(struct notification call, struct worker_path path, enum lookup_m
     return is_waiting(call) ? error : EINTR;
 }
 
-/* Returns the worker's number for the descriptor, or -1 with errno. A signal would make the worker's call return 0. */
+/* Returns the worker's number for the descriptor, or -1 with errno. A signal would make the worker's call return 0, but this thread gets none. */
 static int hand_over(struct notification call, int fd, int flags) {
     struct added_fd added = {.id = call.id, .flags = ADDFD_SEND, .source = (uint32_t)fd, .target_flags = flags & O_CLOEXEC};
-    sigset_t all, before;
-    sigfillset(&all);
-    sigprocmask(SIG_SETMASK, &all, &before);
-    int number = ioctl(call.listener, NOTIF_ADDFD, &added);
-    sigprocmask(SIG_SETMASK, &before, NULL);
-    return number;
+    return ioctl(call.listener, NOTIF_ADDFD, &added);
 }
 
 static int answer_of(long result) {
@@ -145,8 +140,25 @@ static int open_entry(const struct entry *entry, pid_t worker, int flags, mode_t
     return *fd < 0 ? errno : 0;
 }
 
+/* The kernel checks this first, so the open then neither creates nor empties a file. The highest number is usually free. */
+static bool has_free_descriptor(pid_t worker) {
+    char link[64];
+    struct stat status;
+    struct rlimit limit;
+    if (prlimit(worker, RLIMIT_NOFILE, NULL, &limit) != 0)
+        return true;
+    for (rlim_t number = limit.rlim_cur; number > 0; number--) {
+        snprintf(link, sizeof link, "/proc/%d/fd/%lu", (int)worker, (unsigned long)number - 1);
+        if (lstat(link, &status) != 0)
+            return true;
+    }
+    return false;
+}
+
 int broker_open(struct notification call, struct worker_path path, int flags, mode_t mode) {
     struct entry entry;
+    if (!has_free_descriptor(path.worker))
+        return EMFILE;
     bool follows = !(flags & O_NOFOLLOW) && !(flags & O_CREAT && flags & O_EXCL);
     if (flags & O_CREAT || (flags & O_TMPFILE) == O_TMPFILE)
         umask(lookup_umask(path.thread));
@@ -212,6 +224,49 @@ int broker_rename(struct notification call, struct worker_path from, struct work
     int answer = error ? error : rename_entry(&source, &target, flags);
     entry_close(&source);
     entry_close(&target);
+    return answer;
+}
+
+/* ---- modes and times ---- */
+
+/* A folder with a rule of its own stays as it is, because the VM or other workers need it. A file without a name is the worker's if it writes to it. */
+static bool may_change(const struct entry *entry) {
+    bool is_folder = S_ISDIR(entry->status.st_mode);
+    if (!is_folder && !S_ISREG(entry->status.st_mode))
+        return false;
+    if (landlock_has_rule(&entry->status, ACCESS_WRITE))
+        return !is_folder;
+    return entry->folder >= 0 ? is_folder_granted(entry->folder, ACCESS_WRITE) : entry->status.st_nlink == 0 && entry->held_flags & WRITES;
+}
+
+/* The link in /proc leads to the very file that was checked. A folder may keep the set-id bit that it has inherited. */
+static int change_entry(const struct entry *entry, struct attribute_change change) {
+    char checked[64];
+    struct timespec times[2];
+    mode_t kept = S_ISDIR(entry->status.st_mode) ? entry->status.st_mode : 0;
+    if (entry->file < 0)
+        return change.is_descriptor ? EBADF : ENOENT;
+    if (entry->has_slash && !S_ISDIR(entry->status.st_mode))
+        return ENOTDIR;
+    if (!may_change(entry) || change.mode & (S_ISUID | S_ISGID) & ~kept)
+        return EPERM;
+    snprintf(checked, sizeof checked, "/proc/self/fd/%d", entry->file);
+    if (!change.sets_times)
+        return answer_of(chmod(checked, change.mode));
+    if (change.times && lookup_read_memory(change.path.thread, change.times, times, sizeof times) != sizeof times)
+        return EFAULT;
+    return answer_of(utimensat(AT_FDCWD, checked, change.times ? times : NULL, 0));
+}
+
+int broker_change_attributes(struct notification call, struct attribute_change change) {
+    struct entry entry;
+    if (change.flags & ~AT_SYMLINK_NOFOLLOW || (change.is_descriptor && change.flags))
+        return EINVAL;
+    if (change.is_descriptor && change.path.folder < 0)
+        return EBADF;
+    int error = find(call, change.path, change.is_descriptor ? LOOKUP_DESCRIPTOR : change.flags ? LOOKUP_NOFOLLOW : LOOKUP_FOLLOW, &entry);
+    int answer = error ? error : change_entry(&entry, change);
+    entry_close(&entry);
     return answer;
 }
 

@@ -1,7 +1,7 @@
 /*
  * watchdog/sandbox/broker: enforces the rules for files on a system without Landlock. The watchdog performs the
  * worker's system call itself, on its own copy of the path. The kernel never runs the worker's call, because
- * another thread could change the path after the check.
+ * another thread could change the path after the check. Changes of modes and times always come here, because Landlock does not check them.
  */
 #ifndef HM_WATCHDOG_SANDBOX_BROKER_H
 #define HM_WATCHDOG_SANDBOX_BROKER_H
@@ -20,6 +20,15 @@ struct notification {
     uint64_t id;
 };
 
+/* A call of the chmod family, or utimensat. */
+struct attribute_change {
+    struct worker_path path;
+    bool is_descriptor, sets_times;
+    mode_t mode;
+    uint64_t times; /* their address in the worker; 0: now */
+    int flags;
+};
+
 /* Drops this process's capabilities. Returns NULL, or why the broker cannot work here. */
 const char *broker_start(pid_t worker, int listener);
 
@@ -28,6 +37,7 @@ int broker_open(struct notification call, struct worker_path path, int flags, mo
 int broker_mkdir(struct notification call, struct worker_path path, mode_t mode);
 int broker_unlink(struct notification call, struct worker_path path, int flags);
 int broker_rename(struct notification call, struct worker_path from, struct worker_path to, unsigned flags);
+int broker_change_attributes(struct notification call, struct attribute_change change);
 /* For the socket on which a starting worker listens. Only an abstract address is allowed, since a path makes a file. */
 int broker_socket(struct notification call, int type);
 int broker_bind(struct notification call, pid_t thread, int fd, uint64_t address, unsigned size);

@@ -84,6 +84,9 @@ bool filter_build(struct filter *filter, const struct architecture *architecture
     if (architecture->id == AUDIT_ARCH_X86_64)
         refuse_x32(filter);
     rules_each(policy, emit_rule, filter);
+    skip(filter, BPF_JGE, LAST_KNOWN_CALL + 1, 0, 1);
+    answer(filter, SECCOMP_RET_ERRNO | ENOSYS);
+    emit_rule(filter, &(struct rule){.name = "ioctl", .conditions = {{1, 0xff00, TERMINAL_IOCTLS << 8}}, .error = ENOTTY});
     answer(filter, policy.has_supervisor ? SECCOMP_RET_USER_NOTIF : SECCOMP_RET_ERRNO | EPERM);
     return filter->length <= BPF_MAXINSNS;
 }

@@ -46,9 +46,6 @@ struct policy {
     bool may_exec, may_share_memory, landlock_covers_truncate, landlock_covers_signals;
 };
 
-/* Libraries try these calls and can do without them. They fail with ENOSYS, and without a report. */
-#define PROBED_CALLS " openat2 io_uring_setup pidfd_open pkey_alloc set_mempolicy mbind readahead "
-
 typedef void rule_visitor(void *arg, const struct rule *rule);
 void rules_each(struct policy policy, rule_visitor *visit, void *arg);
 
@@ -60,7 +57,10 @@ struct filter {
     struct sock_filter code[BPF_MAXINSNS];
 };
 
-/* The filter kills a process that makes a call of another architecture. Returns false if it is too long. */
+enum { LAST_KNOWN_CALL = 450, TERMINAL_IOCTLS = 'T' };
+
+/* Where no rule matches, a call that is newer than the table fails with ENOSYS, and an ioctl for terminals with ENOTTY.
+ * The filter kills a process that makes a call of another architecture. Returns false if it is too long. */
 bool filter_build(struct filter *filter, const struct architecture *architecture, struct policy policy);
 
 #endif

@@ -202,21 +202,28 @@ static int walk(struct worker_path path, char *rest, enum lookup_mode mode, stru
     }
 }
 
+void lookup_folder_link(struct worker_path path, char *link, size_t size) {
+    if (path.folder == AT_FDCWD)
+        snprintf(link, size, "/proc/%d/task/%d/cwd", (int)path.worker, (int)path.thread);
+    else
+        snprintf(link, size, "/proc/%d/task/%d/fd/%d", (int)path.worker, (int)path.thread, path.folder);
+}
+
 int lookup_entry(struct worker_path path, enum lookup_mode mode, struct entry *entry) {
-    static char texts[(MAX_LINKS + 1) * PATH_MAX]; /* each link's text fits in front of the path */
+    char texts[(MAX_LINKS + 1) * PATH_MAX]; /* each link's text fits in front of the path */
     char *given = texts + sizeof texts - PATH_MAX, start[PROC_PATH_BYTES] = "/";
     *entry = (struct entry){.folder = -1, .file = -1, .held_flags = O_PATH};
-    int error = lookup_read_path(path.thread, path.address, given);
+    if (mode == LOOKUP_DESCRIPTOR)
+        lookup_folder_link(path, given, PATH_MAX);
+    int error = mode == LOOKUP_DESCRIPTOR ? 0 : lookup_read_path(path.thread, path.address, given);
     if (error)
         return error;
-    if (given[0] != '/' && path.folder == AT_FDCWD)
-        snprintf(start, sizeof start, "/proc/%d/cwd", (int)path.thread);
-    else if (given[0] != '/')
-        snprintf(start, sizeof start, "/proc/%d/fd/%d", (int)path.thread, path.folder);
+    if (given[0] != '/')
+        lookup_folder_link(path, start, sizeof start);
     entry->folder = open(start, LOCATE | O_DIRECTORY);
     if (entry->folder < 0)
         return errno == ENOENT ? EBADF : errno;
-    return walk(path, given, mode, entry);
+    return walk(path, given, mode == LOOKUP_DESCRIPTOR ? LOOKUP_FOLLOW : mode, entry);
 }
 
 void entry_close(struct entry *entry) {

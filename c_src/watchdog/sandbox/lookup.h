@@ -18,8 +18,9 @@ struct worker_path {
     uint64_t address;
 };
 
-/* What happens to the last name of a path. Only LOOKUP_ENTRY leaves "." and ".." as they are. */
-enum lookup_mode { LOOKUP_FOLLOW, LOOKUP_NOFOLLOW, LOOKUP_ENTRY };
+/* What happens to the last name of a path. Only LOOKUP_ENTRY leaves "." and ".." as they are.
+ * LOOKUP_DESCRIPTOR ignores the address, and finds the file that is open as `folder`. */
+enum lookup_mode { LOOKUP_FOLLOW, LOOKUP_NOFOLLOW, LOOKUP_ENTRY, LOOKUP_DESCRIPTOR };
 
 /* Both descriptors have O_PATH. */
 struct entry {
@@ -39,6 +40,8 @@ void entry_close(struct entry *entry);
 ssize_t lookup_read_memory(pid_t thread, uint64_t address, void *bytes, size_t size);
 /* Returns 0 or an errno. */
 int lookup_read_path(pid_t thread, uint64_t address, char path[PATH_MAX]);
+/* Writes the link in /proc that leads to the folder at which a relative path starts. */
+void lookup_folder_link(struct worker_path path, char *link, size_t size);
 mode_t lookup_umask(pid_t thread);
 
 /* Says whose /proc/PID contains this folder. */

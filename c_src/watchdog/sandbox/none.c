@@ -31,6 +31,6 @@ int sandbox_start_fork(const struct sandbox_options *options, pid_t worker, int 
     return sandbox_start(worker, NULL);
 }
 
-void sandbox_answer(bool may_listen) {
-    (void)may_listen;
-}
+void sandbox_note_listening(void) {}
+void sandbox_check_threads(void) {}
+void sandbox_finish(void) {}

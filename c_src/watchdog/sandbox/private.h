@@ -32,6 +32,8 @@ bool path_is_beneath(const char *path, const char *top);
 
 /* Grants the system's libraries, their data, fonts, and the package's files. */
 void system_files_grant(pid_t worker, const struct sandbox_options *options);
+/* Reports a time zone that the worker cannot read. Call it after all grants. */
+void system_files_check_zone(const struct sandbox_options *options);
 bool system_files_is_for_fonts(const char *path);
 
 /* ---- cpu_quota.c ---- */
@@ -57,14 +59,18 @@ struct supervisor {
     int listener;
     enum file_guard guard;
     bool has_run_program;
+    _Atomic bool is_listening; /* the worker has opened its socket for the VM */
 };
 
-void supervisor_answer(struct supervisor *supervisor, bool may_listen);
+/* Starts the threads that answer the listener. Returns 0 or an errno. */
+int supervisor_start(struct supervisor *supervisor);
 
 /* ---- threads.c ---- */
 
 enum { MAX_THREADS = 1024 };
 
+/* Starts a detached thread of the watchdog, which gets no signals. Returns 0 or an errno. */
+int threads_start(void *(*run)(void *), void *argument);
 long threads_count(pid_t worker);
 /* Without a listener, nobody can refuse a thread. Call threads_check whenever this timer is readable. It kills
  * a worker that has too many. Returns -1 with errno on failure. */

@@ -30,13 +30,23 @@ static const char always[] =
     /* descriptors */
     " read readv pread64 preadv preadv2 write writev pwrite64 pwritev pwritev2 lseek close close_range dup dup2 dup3 pipe pipe2 eventfd eventfd2"
     " poll ppoll select pselect6 epoll_create epoll_create1 epoll_ctl epoll_wait epoll_pwait epoll_pwait2"
-    " fsync fdatasync ftruncate fallocate fadvise64 flock getdents getdents64 sendfile copy_file_range"
+    " fsync fdatasync ftruncate fallocate fadvise64 flock getdents getdents64 sendfile copy_file_range splice tee sync_file_range"
     /* The only sockets are Unix stream sockets, which ignore an address in sendto and sendmsg. */
     " accept accept4 recvfrom recvmsg sendto sendmsg shutdown getsockname getpeername getsockopt setsockopt"
     /* information */
     " stat lstat fstat newfstatat statx statfs fstatfs access faccessat faccessat2 readlink readlinkat getcwd chdir fchdir umask"
     " getpid gettid getppid getpgrp getuid geteuid getgid getegid getresuid getresgid getgroups getrlimit getrusage getpriority getcpu getrandom uname"
     " sysinfo sched_getaffinity sched_getparam sched_getscheduler sched_get_priority_min sched_get_priority_max wait4 waitid ";
+
+/* Libraries try these calls and can do without them. They fail as on a kernel that lacks them, and without a report. */
+static const char optional[] =
+    " openat2 io_uring_setup io_setup pidfd_open pkey_alloc set_mempolicy mbind move_pages readahead memfd_create memfd_secret vmsplice mlock2"
+    " inotify_init inotify_init1 name_to_handle_at perf_event_open userfaultfd sched_getattr ";
+
+/* FICLONE, FS_IOC_GETFLAGS and FS_IOC_FIEMAP of linux/fs.h, which clashes with the C library's headers */
+#define CLONE_FILE 0x40049409U
+#define GET_FILE_FLAGS 0x80086601U
+#define MAP_EXTENTS 0xc020660bU
 
 #define ALLOW_IF(call, ...) {.name = call, .conditions = {__VA_ARGS__}}
 #define EQUALS(call, argument, value) ALLOW_IF(call, {argument, UINT32_MAX, (uint32_t)(value)})
@@ -76,8 +86,15 @@ static const struct rule conditional[] = {
     EQUALS("prctl", 0, NAME_A_MAPPING),
     EQUALS("sched_setaffinity", 0, 0),
     EQUALS("kill", 0, 0),
+    EQUALS("getpgid", 0, 0), /* musl needs these two */
+    EQUALS("get_robust_list", 0, 0),
+    EQUALS("getsid", 0, 0),
     UNIX_STREAM("socketpair"),
     ALLOW_IF("prlimit64", {0, UINT64_MAX, 0}, {2, UINT64_MAX, 0}), /* reads the worker's own limits */
+    /* The answers of a file system without these features */
+    FAILS("ioctl", 1, CLONE_FILE, EOPNOTSUPP),
+    FAILS("ioctl", 1, GET_FILE_FLAGS, ENOTTY),
+    FAILS("ioctl", 1, MAP_EXTENTS, EOPNOTSUPP),
     {.name = "clone3", .error = ENOSYS}, /* a filter cannot read its flags; the C library falls back to clone */
 };
 
@@ -94,8 +111,6 @@ static const struct rule unsupervised[] = {
     ALLOW_IF("creat", {1, S_ISUID | S_ISGID, 0}),
     EQUALS("setrlimit", 0, RLIMIT_CORE), /* the hard limit is 0, and raising it needs a capability */
     ALLOW_IF("prlimit64", {0, UINT64_MAX, 0}, {1, UINT32_MAX, RLIMIT_CORE}),
-    FAILS("ioctl", 1, TCGETS, ENOTTY),
-    FAILS("ioctl", 1, TIOCGWINSZ, ENOTTY),
     /* The second stage forbids these, and execve (worker/sandbox/enter.h). */
     UNIX_STREAM("socket"),
     {.name = "bind"},
@@ -119,7 +134,6 @@ static void visit_unsupervised(struct policy policy, rule_visitor *visit, void *
     visit_open("open", 1, visit, arg);
     visit_open("openat", 2, visit, arg);
     visit_names("mkdir mkdirat rmdir unlink unlinkat rename renameat renameat2", 0, visit, arg);
-    visit_names(PROBED_CALLS, ENOSYS, visit, arg);
     visit(arg, &(struct rule)EQUALS("sched_setaffinity", 0, policy.worker));
     if (policy.landlock_covers_signals)
         visit_names("tkill", 0, visit, arg);
@@ -142,6 +156,8 @@ void rules_each(struct policy policy, rule_visitor *visit, void *arg) {
     visit(arg, &(struct rule)EQUALS("kill", 0, -policy.worker));
     visit(arg, &(struct rule)EQUALS("tgkill", 0, policy.worker));
     visit_names(always, 0, visit, arg);
+    visit_names(optional, ENOSYS, visit, arg);
+    visit_names("getxattr lgetxattr fgetxattr listxattr llistxattr flistxattr", EOPNOTSUPP, visit, arg);
     uint16_t stage = policy.has_supervisor ? EINVAL : SANDBOX_FIRST_STAGE;
     visit(arg, &(struct rule)FAILS("prctl", 0, SANDBOX_ASK_STAGE, stage));
     if (!policy.has_supervisor)

@@ -17,8 +17,8 @@
 #include <unistd.h>
 
 #include "watchdog/sandbox/broker.h"
+#include "watchdog/sandbox/denials.h"
 #include "watchdog/sandbox/filter.h"
-#include "watchdog/sandbox/private.h"
 #include "worker/sandbox/enter.h"
 #include "worker/sandbox/messages.h"
 
@@ -171,6 +171,14 @@ static bool lower_limits(void) {
            (!memory_bytes || lower_limit(RLIMIT_AS, "memory", memory_bytes));
 }
 
+/* hermod_ending knows this line. */
+static bool start_answering(void) {
+    int error = supervisor_start(&supervisor);
+    if (error)
+        fprintf(stderr, "hermod: cannot start a thread: %s\n", strerror(error));
+    return !error;
+}
+
 /* `program` is NULL for a fork, which has loaded its libraries. */
 static bool set_up(int channel, const char *program) {
     const struct sandbox_options *options = supervisor.options;
@@ -188,14 +196,16 @@ static bool set_up(int channel, const char *program) {
         return false;
     if (outcome.listener && !outcome.seccomp && !do_without_listener(outcome.listener))
         return false;
-    return lower_limits();
+    if (supervisor.guard != GUARD_NONE)
+        system_files_check_zone(options);
+    return lower_limits() && (supervisor.listener < 0 || start_answering());
 }
 
 static int start_on(int channel, const char *program) {
     if (set_up(channel, program))
         send(channel, "", 1, MSG_NOSIGNAL);
     close(channel);
-    return supervisor.listener >= 0 ? supervisor.listener : thread_timer;
+    return thread_timer;
 }
 
 int sandbox_start(pid_t worker, const char *program) {
@@ -209,9 +219,14 @@ int sandbox_start_fork(const struct sandbox_options *options, pid_t worker, int 
     return start_on(channel, NULL);
 }
 
-void sandbox_answer(bool may_listen) {
-    if (supervisor.listener >= 0)
-        supervisor_answer(&supervisor, may_listen);
-    else
-        threads_check(&supervisor, thread_timer);
+void sandbox_note_listening(void) {
+    supervisor.is_listening = true;
+}
+
+void sandbox_check_threads(void) {
+    threads_check(&supervisor, thread_timer);
+}
+
+void sandbox_finish(void) {
+    denials_finish();
 }

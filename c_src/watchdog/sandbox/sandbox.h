@@ -9,7 +9,8 @@
  *     system_files.c  which of the system's files it may read
  *     threads.c       how many threads it may have
  *     rules.c         which system calls it may make (filter.h)
- *     supervisor.c    answers the other system calls, and reports the denials
+ *     supervisor.c    answers the other system calls
+ *     denials.c       reports what they were denied
  *
  * A process has one sandbox, which lasts until it exits.
  */
@@ -35,19 +36,22 @@ struct sandbox_options {
     char **package_files;     /* patterns of glob(7), which are readable like the system's files */
     char **private_paths;     /* only `read` and `write` may cover these */
     char **temporary_parents; /* where to try to create the temporary folder */
-    void (*report)(enum sandbox_event event, const char *text);
+    void (*report)(enum sandbox_event event, const char *text); /* any thread */
 };
 
 /* Call it before fork. The options must stay valid. Returns false with errno on failure. */
 bool sandbox_prepare(const struct sandbox_options *options);
 /* Call it in the child, before exec. Waits for sandbox_start. Returns false if the program must not run. */
 bool sandbox_enter(void);
-/* Call it in the parent. Returns a descriptor that is readable when sandbox_answer has work. Returns -1 if there is none. */
+/* Call it in the parent. Returns a descriptor that is readable when sandbox_check_threads is due. Returns -1 if there is none. */
 int sandbox_start(pid_t worker, const char *program);
 /* Replaces the three functions above for a worker that runs no new program. Takes `channel`, a blocking socket
  * whose other end the worker passes to sandbox_enter_from (worker/sandbox/enter.h). */
 int sandbox_start_fork(const struct sandbox_options *options, pid_t worker, int channel);
-/* Answers one waiting system call. Set may_listen while the worker has not opened its socket for the VM yet. */
-void sandbox_answer(bool may_listen);
+/* The worker has opened its socket for the VM, and may open no other. */
+void sandbox_note_listening(void);
+void sandbox_check_threads(void);
+/* Call it after the worker's exit, so that its last denials are reported. */
+void sandbox_finish(void);
 
 #endif

@@ -1,17 +1,17 @@
 /*
  * Answers the system calls that the filter does not allow by itself: seccomp_unotify(2).
  *
- * An answer depends only on registers, because another thread can change the worker's memory at any time. A path is read from that memory only for the
- * text of a report. Landlock decides whether the access is allowed, or else the broker does (broker.h).
+ * An answer depends only on registers, because another thread can change the worker's memory at any time. Landlock decides whether an access to a file is
+ * allowed, or else the broker does (broker.h).
+ *
+ * The answers come from a thread of their own. The worker's memory and files can be slow to read, and the main thread has to enforce the limits meanwhile.
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <fnmatch.h>
-#include <libgen.h>
 #include <limits.h>
 #include <linux/seccomp.h>
+#include <poll.h>
 #include <sched.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,30 +23,28 @@
 #include <unistd.h>
 
 #include "watchdog/sandbox/broker.h"
+#include "watchdog/sandbox/denials.h"
 #include "watchdog/sandbox/filter.h"
-#include "watchdog/sandbox/private.h"
+#include "worker/sandbox/enter.h"
 
-enum { SOCKET_TYPE_MASK = 0xf, TERMINAL_IOCTLS = 'T' };
+enum { SOCKET_TYPE_MASK = 0xf };
 
 /* Libraries try these calls and can do without them, so they fail without a report. */
 static const char attempts[] = " fchown sched_setscheduler sched_setparam sched_setattr setpriority madvise ";
-static const char *const probed_files[] = {"/dev/tty", "/proc/self/oom_score_adj", "/proc/sys/vm/overcommit_memory"};
 
 struct call {
     const struct supervisor *supervisor;
     const char *name;
     pid_t thread;
-    const __u64 *arguments;
+    __u64 arguments[6];
     struct notification notification;
 };
 
-static __attribute__((format(printf, 2, 3))) void report(const struct call *call, const char *format, ...) {
-    char text[PATH_MAX + 256];
-    va_list values;
-    va_start(values, format);
-    vsnprintf(text, sizeof text, format, values);
-    va_end(values);
-    call->supervisor->options->report(SANDBOX_DENIAL, text);
+/* Returns whether the worker has got the answer. */
+static bool send_answer(struct notification call, int answer) {
+    struct seccomp_notif_resp response = {.id = call.id, .error = answer > 0 ? -answer : 0};
+    response.flags = answer == PROCEED ? SECCOMP_USER_NOTIF_FLAG_CONTINUE : 0;
+    return answer == ANSWERED || ioctl(call.listener, SECCOMP_IOCTL_NOTIF_SEND, &response) == 0;
 }
 
 /* Each name in `names` has a space before and after it. */
@@ -70,103 +68,24 @@ static struct worker_path path_at(const struct call *call, int folder, unsigned 
     return (struct worker_path){call->supervisor->worker, call->thread, folder, call->arguments[argument]};
 }
 
-/* Reads the path that the worker passed in this argument. Converts it to a path that names the same file in this process. */
-static bool read_path(const struct call *call, int folder, unsigned argument, char path[PATH_MAX]) {
-    static const char self[] = "/proc/self/";
-    char given[PATH_MAX];
-    if (lookup_read_path(call->thread, call->arguments[argument], given) != 0)
-        return false;
-    for (size_t i = 0; i < sizeof probed_files / sizeof *probed_files; i++)
-        if (strcmp(given, probed_files[i]) == 0)
-            return false;
-    int worker = call->supervisor->worker;
-    if (strncmp(given, self, strlen(self)) == 0)
-        return snprintf(path, PATH_MAX, "/proc/%d/%s", worker, given + strlen(self)) < PATH_MAX;
-    if (given[0] == '/')
-        return snprintf(path, PATH_MAX, "%s", given) < PATH_MAX;
-    if (folder == AT_FDCWD)
-        return snprintf(path, PATH_MAX, "/proc/%d/cwd/%s", worker, given) < PATH_MAX;
-    return snprintf(path, PATH_MAX, "/proc/%d/fd/%d/%s", worker, folder, given) < PATH_MAX;
-}
-
-static bool is_cookie_file(const char *real) {
-    return fnmatch("*/releases/COOKIE", real, 0) == 0 || fnmatch("*/.erlang.cookie", real, 0) == 0;
-}
-
-/* The worker's own files are shown as /proc/self/..., so that the reports of all workers are alike. */
-static void report_file(const struct call *call, const char *real, enum file_access access) {
-    char own[32];
-    size_t size = (size_t)snprintf(own, sizeof own, "/proc/%d/", (int)call->supervisor->worker);
-    bool is_own = strncmp(real, own, size) == 0, writes = access == ACCESS_WRITE;
-    if (writes && system_files_is_for_fonts(real)) /* as in check_entry */
-        return;
-    if (is_cookie_file(real)) {
-        report(call, "was denied %s %s; do not allow that, because the cookie lets anybody run code in the VM",
-               writes ? "writing" : "reading", real);
-        return;
-    }
-    report(call, "was denied %s %s%s; the sandbox option %s can allow that, but give one request's file to Hermod.isolate",
-           writes ? "writing" : "reading", is_own ? "/proc/self/" : "",
-           is_own ? real + size : real, writes ? "write" : "read");
-}
-
-/* Returns whether the caller must report a denial. A denial for a replaced file is reported here. */
-static bool lacks_rule(const struct call *call, const char *real, enum file_access access) {
-    const char *replaced;
-    if (!landlock_denies(real, access, &replaced))
-        return false;
-    if (replaced)
-        report(call, "was denied %s, which was replaced after the worker had started; Hermod.restart/1 allows it again", replaced);
-    return !replaced;
-}
-
-/* Creating, renaming and removing need a right on the folder. The report omits the file, since temporary files would make each report a new one. */
-static void check_entry(const struct call *call, char *path) {
-    char folder[PATH_MAX];
-    if (system_files_is_for_fonts(path)) /* fontconfig tries to renew its caches, and works without that */
-        return;
-    if (realpath(dirname(path), folder) && lacks_rule(call, folder, ACCESS_WRITE))
-        report(call, "was denied creating or removing a file in %s; the sandbox option write can allow that", folder);
-}
-
-/* Like realpath, from the worker's point of view. A link such as /etc/mtab leads through /proc/self, which here would mean the watchdog. */
-static bool resolve(const struct call *call, const char *path, char real[PATH_MAX]) {
-    char own[32], found[PATH_MAX];
-    size_t size = (size_t)snprintf(own, sizeof own, "/proc/%d/", (int)getpid());
-    if (!realpath(path, found))
-        return false;
-    if (strncmp(found, own, size) == 0 && strncmp(path, own, size) != 0)
-        return snprintf(real, PATH_MAX, "/proc/%d/%s", (int)call->supervisor->worker, found + size) < PATH_MAX;
-    strcpy(real, found);
-    return true;
-}
-
-static void check_open(const struct call *call, char *path, int flags) {
-    char real[PATH_MAX];
-    enum file_access access = (flags & O_ACCMODE) == O_RDONLY ? ACCESS_READ : ACCESS_WRITE;
-    if (!resolve(call, path, real)) {
-        if (flags & O_CREAT)
-            check_entry(call, path);
-    } else if (lacks_rule(call, real, access)) {
-        report_file(call, real, access);
-    }
-}
-
 /* Landlock before ABI 3 lets O_TRUNC empty a file that is opened without the right to write. No version of Landlock checks the mode of a new file. */
 static int answer_open(const struct call *call, int folder, unsigned argument, int flags, __u64 mode) {
-    char path[PATH_MAX];
+    struct worker_path path = path_at(call, folder, argument);
     int direction = flags & (O_WRONLY | O_RDWR);
     bool creates = flags & O_CREAT || (flags & O_TMPFILE) == O_TMPFILE;
     if (direction == (O_WRONLY | O_RDWR) || (direction == O_RDONLY && flags & O_TRUNC) || (creates && mode & (S_ISUID | S_ISGID))) {
-        report(call, "was denied the system call %s with the flags %#o and the mode %#o; no sandbox option allows that", call->name, (unsigned)flags,
-               creates ? (unsigned)mode : 0);
+        denials_report("was denied the system call %s with the flags %#o and the mode %#o; no sandbox option allows that", call->name, (unsigned)flags,
+                       creates ? (unsigned)mode : 0);
         return EPERM;
     }
     if (flags & O_PATH) /* it gives no more than stat does */
         return PROCEED;
-    int answer = has_broker(call) ? broker_open(call->notification, path_at(call, folder, argument), flags, (mode_t)mode) : PROCEED;
-    if (may_be_denied(call, answer) && read_path(call, folder, argument, path))
-        check_open(call, path, flags);
+    bool writes = direction != O_RDONLY;
+    int answer = has_broker(call) ? broker_open(call->notification, path, flags, (mode_t)mode) : PROCEED;
+    if (may_be_denied(call, answer) && flags & O_CREAT)
+        denials_check(path, writes ? USE_CREATE_TO_WRITE : USE_CREATE_TO_READ);
+    else if (may_be_denied(call, answer))
+        denials_check(path, writes ? USE_WRITE : USE_READ);
     return answer;
 }
 
@@ -184,25 +103,56 @@ static int change_by_broker(const struct call *call, bool has_folders) {
 }
 
 static int answer_change(const struct call *call) {
-    char path[PATH_MAX];
     bool has_folders = is_among(call, " mkdirat unlinkat renameat renameat2 "), renames = is_among(call, " rename renameat renameat2 ");
+    enum file_use first = is_among(call, " mkdir mkdirat ") ? USE_MAKE_FOLDER : USE_REMOVE;
     int answer = has_broker(call) ? change_by_broker(call, has_folders) : PROCEED;
-    for (unsigned i = 0; may_be_denied(call, answer) && i <= renames; i++) {
-        int folder = has_folders ? (int)call->arguments[2 * i] : AT_FDCWD;
-        if (!read_path(call, folder, has_folders ? 2 * i + 1 : i, path))
-            continue;
-        bool exists = access(path, F_OK) == 0;
-        if (i == 1 || exists != is_among(call, " mkdir mkdirat ")) /* otherwise the call would fail even without a sandbox */
-            check_entry(call, path);
-    }
+    for (unsigned i = 0; may_be_denied(call, answer) && i <= renames; i++)
+        denials_check(has_folders ? path_at(call, (int)call->arguments[2 * i], 2 * i + 1) : path_at(call, AT_FDCWD, i), i ? USE_REPLACE : first);
     return answer;
 }
 
-/* fontconfig tries to make its cache writable. */
-static bool changes_mode_of_fonts(const struct call *call) {
+/* ---- modes and times, which Landlock does not check ---- */
+
+static _Atomic int changing; /* the threads of change_attributes */
+
+static struct attribute_change attribute_change_of(const struct call *call) {
+    const __u64 *arguments = call->arguments;
+    if (is_among(call, " chmod "))
+        return (struct attribute_change){.path = path_at(call, AT_FDCWD, 0), .mode = (mode_t)arguments[1]};
+    if (is_among(call, " fchmod "))
+        return (struct attribute_change){.path = path_at(call, (int)arguments[0], 0), .is_descriptor = true, .mode = (mode_t)arguments[1]};
+    if (is_among(call, " fchmodat "))
+        return (struct attribute_change){.path = path_at(call, (int)arguments[0], 1), .mode = (mode_t)arguments[2]};
+    return (struct attribute_change){.path = path_at(call, (int)arguments[0], 1), .is_descriptor = !arguments[1], .sets_times = true,
+                                     .times = arguments[2], .flags = (int)arguments[3]};
+}
+
+/* Takes the call. Capabilities belong to a thread, so the main thread keeps its own. */
+static void *change_attributes(void *copy) {
+    const struct call *call = copy;
+    struct attribute_change change = attribute_change_of(call);
     char path[PATH_MAX];
-    return is_among(call, " chmod fchmodat ") && read_path(call, AT_FDCWD, is_among(call, " fchmodat "), path) &&
-           system_files_is_for_fonts(path);
+    int answer = sandbox_drop_capabilities() == 0 ? broker_change_attributes(call->notification, change) : EPERM;
+    bool is_for_fonts = !change.is_descriptor && lookup_read_path(call->thread, change.path.address, path) == 0 && system_files_is_for_fonts(path);
+    if (answer == EPERM && !is_for_fonts) /* fontconfig tries to make its cache writable */
+        denials_report("was denied the system call %s; a sandbox changes modes and times only inside its write folders, and sets no set-id bit", call->name);
+    send_answer(call->notification, answer);
+    free(copy);
+    changing--;
+    return NULL;
+}
+
+/* Each of these calls gets a thread, so that its lookup delays no other call. */
+static int answer_attributes(const struct call *call) {
+    struct call *copy = changing < MAX_THREADS ? malloc(sizeof *copy) : NULL;
+    changing++;
+    if (copy)
+        *copy = *call;
+    if (copy && threads_start(change_attributes, copy) == 0)
+        return ANSWERED;
+    changing--;
+    free(copy);
+    return ENOMEM;
 }
 
 /* ---- threads ---- */
@@ -210,7 +160,7 @@ static bool changes_mode_of_fonts(const struct call *call) {
 static int answer_new_thread(const struct call *call) {
     if (threads_count(call->supervisor->worker) < MAX_THREADS)
         return PROCEED;
-    report(call, "was denied another thread; a sandbox has at most %d", MAX_THREADS);
+    denials_report("was denied another thread; a sandbox has at most %d", MAX_THREADS);
     return EAGAIN;
 }
 
@@ -253,48 +203,55 @@ static bool sets_core_limit(const struct call *call) {
            (is_among(call, " prlimit64 ") && arguments[0] == 0 && arguments[1] == RLIMIT_CORE && !arguments[3]);
 }
 
-static int answer(const struct call *call, bool may_listen) {
+static int answer(const struct call *call) {
     const __u64 *arguments = call->arguments, thread_flags = CLONE_THREAD | CLONE_FILES;
     if (is_among(call, " openat "))
         return answer_open(call, (int)arguments[0], 1, (int)arguments[2], arguments[3]);
     if (is_among(call, " open "))
         return answer_open(call, AT_FDCWD, 0, (int)arguments[1], arguments[2]);
     if (is_among(call, " creat "))
-        return answer_open(call, AT_FDCWD, 0, O_WRONLY | O_CREAT, arguments[1]);
+        return answer_open(call, AT_FDCWD, 0, O_WRONLY | O_CREAT | O_TRUNC, arguments[1]);
     if (is_among(call, " truncate ") && call->supervisor->guard == GUARD_LANDLOCK && landlock_covers_truncate())
         return answer_open(call, AT_FDCWD, 0, O_WRONLY, 0);
     if (is_among(call, " mkdir mkdirat rmdir unlink unlinkat rename renameat renameat2 "))
         return answer_change(call);
+    if (is_among(call, " chmod fchmod fchmodat utimensat "))
+        return answer_attributes(call);
     if (is_among(call, " clone ") && (arguments[0] & thread_flags) == thread_flags)
         return answer_new_thread(call);
     if ((is_among(call, " tkill sched_setaffinity ") && is_own_thread(call, (pid_t)arguments[0])) ||
         (is_among(call, " execve ") && !call->supervisor->has_run_program) || (is_among(call, " mmap ") && !call->supervisor->options->memory_bytes))
         return PROCEED;
-    if (may_listen && opens_listener(call))
+    if (!call->supervisor->is_listening && opens_listener(call))
         return answer_listener(call);
     if (sets_core_limit(call))
         return SUCCEED;
-    if (is_among(call, " ioctl ") && (uint8_t)(arguments[1] >> 8) == TERMINAL_IOCTLS)
-        return ENOTTY;
-    if (is_among(call, PROBED_CALLS))
-        return ENOSYS;
-    if (!is_among(call, attempts) && !changes_mode_of_fonts(call))
-        report(call, "was denied the system call %s; %s", call->name, rule_against(call));
+    if (!is_among(call, attempts))
+        denials_report("was denied the system call %s; %s", call->name, rule_against(call));
     return EPERM;
 }
 
-void supervisor_answer(struct supervisor *supervisor, bool may_listen) {
+static void answer_next(struct supervisor *supervisor) {
     struct seccomp_notif request = {0};
     if (ioctl(supervisor->listener, SECCOMP_IOCTL_NOTIF_RECV, &request) != 0)
         return; /* a signal has interrupted the call */
-    const char *name = system_call_name(request.data.nr);
-    struct call call = {.supervisor = supervisor, .name = name, .thread = (pid_t)request.pid, .arguments = request.data.args,
+    struct call call = {.supervisor = supervisor, .name = system_call_name(request.data.nr), .thread = (pid_t)request.pid,
                         .notification = {supervisor->listener, request.id}};
-    int error = name ? answer(&call, may_listen) : ENOSYS; /* a call that is newer than our table fails as on an older kernel */
-    if (error == ANSWERED)
-        return;
-    struct seccomp_notif_resp response = {.id = request.id, .error = error > 0 ? -error : 0};
-    response.flags = error == PROCEED ? SECCOMP_USER_NOTIF_FLAG_CONTINUE : 0;
-    if (ioctl(supervisor->listener, SECCOMP_IOCTL_NOTIF_SEND, &response) == 0 && request.data.nr == SYS_execve)
+    memcpy(call.arguments, request.data.args, sizeof call.arguments);
+    if (send_answer(call.notification, call.name ? answer(&call) : ENOSYS) && request.data.nr == SYS_execve)
         supervisor->has_run_program = true;
+}
+
+static void *answer_all(void *argument) {
+    struct supervisor *supervisor = argument;
+    struct pollfd calls = {.fd = supervisor->listener, .events = POLLIN};
+    while (!(calls.revents & POLLHUP))
+        if (poll(&calls, 1, -1) > 0 && calls.revents & POLLIN)
+            answer_next(supervisor);
+    return NULL;
+}
+
+int supervisor_start(struct supervisor *supervisor) {
+    int error = denials_start(supervisor);
+    return error ? error : threads_start(answer_all, supervisor);
 }

@@ -10,6 +10,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -158,6 +159,25 @@ void system_files_grant(pid_t worker, const struct sandbox_options *options) {
     grant_libraries(library_folders);
     if (has_type("/lib", S_IFDIR))
         grant_libraries(unmerged_library_folders);
+}
+
+static const char *variable(const struct sandbox_options *options, const char *start, const char *otherwise) {
+    for (char *const *entry = options->environment; *entry; entry++)
+        if (strncmp(*entry, start, strlen(start)) == 0)
+            return *entry + strlen(start);
+    return otherwise;
+}
+
+/* See tzset(3). The C library silently takes UTC for a zone that it cannot read. */
+void system_files_check_zone(const struct sandbox_options *options) {
+    char path[2 * PATH_MAX], real[PATH_MAX];
+    const char *zone = variable(options, "TZ=", ""), *replaced;
+    zone += *zone == ':';
+    snprintf(path, sizeof path, "%s/%s", *zone == '/' ? "" : variable(options, "TZDIR=", "/usr/share/zoneinfo"), zone);
+    if (!*zone || !realpath(path, real) || !landlock_denies(real, ACCESS_READ, &replaced))
+        return;
+    snprintf(path, sizeof path, "cannot read the time zone %s, so its local time is UTC; the sandbox option read can allow that", real);
+    options->report(SANDBOX_DENIAL, path);
 }
 
 bool system_files_is_for_fonts(const char *path) {

@@ -1,4 +1,5 @@
-/* The limit of a worker's threads. RLIMIT_NPROC can't serve, because it counts all processes of the user. */
+/* The watchdog's threads, and the limit of a worker's. RLIMIT_NPROC can't serve for that, because it counts all processes of the user. */
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -7,7 +8,22 @@
 
 #include "watchdog/sandbox/private.h"
 
-enum { CHECK_NS = 100 * 1000 * 1000 };
+enum { CHECK_NS = 100 * 1000 * 1000, STACK_BYTES = 512 * 1024 };
+
+int threads_start(void *(*run)(void *), void *argument) {
+    pthread_t thread;
+    pthread_attr_t attributes;
+    sigset_t all, before;
+    pthread_attr_init(&attributes);
+    pthread_attr_setstacksize(&attributes, STACK_BYTES);
+    pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    int error = pthread_create(&thread, &attributes, run, argument);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    pthread_attr_destroy(&attributes);
+    return error;
+}
 
 long threads_count(pid_t worker) {
     char path[32];

@@ -5,12 +5,15 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
-enum { KEPT = 100, NOREPLACE = 1, EXCHANGE = 2 };
+enum { KEPT = 100, NOREPLACE = 1, EXCHANGE = 2, MAX_DESCRIPTORS = 1024 };
+
+static const struct timespec some_times[] = {{.tv_sec = 1000000000}, {.tv_sec = 1000000000}};
 
 static int flags_of(const char *letters) {
     static const char known[] = "w+cxtandeNTP";
@@ -22,19 +25,42 @@ static int flags_of(const char *letters) {
     return flags;
 }
 
-/* Takes the descriptor. Returns a number made of its flags, and of the file's mode and size. */
+/* Takes the descriptor. Returns a number made of its flags, and of the file's mode, size and first byte. */
 static int64_t use_file(int fd) {
     struct stat file;
     if (fd < 0 || fstat(fd, &file) != 0)
         return -1;
+    unsigned char first = 0;
+    if (S_ISREG(file.st_mode))
+        (void)!pread(fd, &first, 1, 0);
     int64_t flags = fcntl(fd, F_GETFL) & (O_ACCMODE | O_APPEND | O_NONBLOCK), closes = fcntl(fd, F_GETFD);
     (void)!write(fd, "x", 1);
     close(fd);
-    return (S_ISREG(file.st_mode) ? file.st_size << 33 : 0) | closes << 32 | flags << 16 | file.st_mode;
+    return (S_ISREG(file.st_mode) ? file.st_size << 41 | (int64_t)first << 33 : 0) | closes << 32 | flags << 16 | file.st_mode;
 }
 
 static int keep_file(int fd) {
     return fd < 0 || dup2(fd, KEPT) < 0 ? -1 : close(fd);
+}
+
+/* Takes the descriptor. */
+static int64_t change_open_file(int fd, const char *what, mode_t mode) {
+    int result = fd < 0 ? -1 : strcmp(what, "fchmod") == 0 ? fchmod(fd, mode) : futimens(fd, some_times), error = errno;
+    if (fd >= 0)
+        close(fd);
+    errno = error;
+    return result;
+}
+
+static int64_t open_without_descriptors(const char *path, int flags) {
+    int taken[MAX_DESCRIPTORS], count = 0;
+    while (count < MAX_DESCRIPTORS && (taken[count] = dup(STDERR_FILENO)) >= 0)
+        count++;
+    int result = open(path, flags, 0666), error = errno;
+    while (count > 0)
+        close(taken[--count]);
+    errno = error;
+    return result;
 }
 
 #define CALL(name, action) \
@@ -42,8 +68,21 @@ static int keep_file(int fd) {
     return action
 
 static int64_t call_named(const char *what, const char *path, const char *other) {
+    mode_t mode = (mode_t)strtol(other, NULL, 8);
     CALL("open", use_file(open(path, flags_of(other), 0666)));
     CALL("openat", use_file(openat(KEPT, path, flags_of(other), 0660)));
+#ifdef SYS_open
+    CALL("old_open", use_file((int)syscall(SYS_open, path, flags_of(other), 0666)));
+#else
+    CALL("old_open", use_file(open(path, flags_of(other), 0666)));
+#endif
+    CALL("creat", use_file(creat(path, 0666)));
+    CALL("full", open_without_descriptors(path, flags_of(other)));
+    CALL("chmod", chmod(path, mode));
+    CALL("fchmodat", fchmodat(KEPT, path, mode, 0));
+    CALL("utimensat", utimensat(KEPT, path, some_times, *other ? AT_SYMLINK_NOFOLLOW : 0));
+    if (strcmp(what, "fchmod") == 0 || strcmp(what, "futimens") == 0)
+        return change_open_file(open(path, O_RDONLY), what, mode);
     CALL("keep", keep_file(open(path, flags_of(other), 0600)));
     CALL("chdir", chdir(path));
     CALL("mkdir", mkdir(path, 0777));

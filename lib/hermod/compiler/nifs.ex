@@ -2,6 +2,8 @@ defmodule Hermod.Compiler.Nifs do
   @moduledoc false
   # Applies `nifs:` of the current Mix project to the build directory and to this VM. `:hermod_nif_build` changes the files.
 
+  alias Hermod.Compiler.ConfigFiles
+
   @type entry :: {module_or_application :: atom(), keyword()}
 
   @doc """
@@ -9,9 +11,20 @@ defmodule Hermod.Compiler.Nifs do
   the last compiler, when the project's own modules exist too. Only then is a missing module an error.
   """
   @spec patch([entry()]) :: :ok
-  def patch([]), do: restore()
+  def patch(entries), do: entries |> Enum.reject(&of_other_environment?(elem(&1, 0))) |> patch_present()
 
-  def patch(entries) do
+  # The lock file also has the dependencies of such a dependency. In an umbrella, it has those of siblings too.
+  defp of_other_environment?(name) do
+    absent = Enum.map(Mix.Project.config()[:deps] || [], &elem(&1, 0)) -- Mix.Project.deps_apps()
+
+    name in absent or
+      (absent != [] and is_map_key(Mix.Dep.Lock.read(), name) and name not in Mix.Project.deps_apps() and
+         not File.exists?(Path.join(Mix.Project.build_path(), folder(name))))
+  end
+
+  defp patch_present([]), do: restore()
+
+  defp patch_present(entries) do
     update(entries)
     :hermod_nif_reloads.expect_hook(Mix.Project.build_path())
     run = make_ref()
@@ -106,9 +119,19 @@ defmodule Hermod.Compiler.Nifs do
   defp update_files(entries) do
     project = project()
     {listed, not_found} = :hermod_nif_build.resolve(entries, project)
-    {files, failed} = :hermod_nif_build.update(listed, project)
+
+    {files, failed} =
+      :hermod_nif_build.update(:hermod_nif_fallback.mark(listed, &sandbox?/1, project), project)
+
     Enum.each(files, &unload_if_stale/1)
     not_found ++ failed
+  end
+
+  defp sandbox?(keys) do
+    named? = &:hermod_nif_fallback.names_sandbox/1
+
+    Enum.any?(keys, &named?.(Application.get_env(Mix.Project.config()[:app], &1))) or
+      Enum.any?(ConfigFiles.all(), &ConfigFiles.asks?(&1, keys, named?))
   end
 
   # Compiling a module can load it, and with it the real library. After unloading, the next call loads the current file.

@@ -40,14 +40,14 @@ defmodule Mix.Tasks.Hermod.Nifs do
     for module <- modules do
       place = if Nifs.patched?(app, module), do: "in a worker", else: "in the VM"
       Mix.shell().info("  #{inspect(module)} (#{place})")
-      Enum.each(notes(module), &Mix.shell().info("    " <> &1))
+      Enum.each(notes(app, module), &Mix.shell().info("    " <> &1))
     end
   end
 
-  defp notes(module) do
+  defp notes(app, module) do
     defaults = for {key, value} <- :hermod_packages.defaults(module), do: "default #{key}: #{inspect(value)}"
 
-    defaults ++
-      for text <- :hermod_packages.problems(module, [], Mix.Project.deps_apps()), do: "warning: #{text}"
+    problems = :hermod_nif_build.problems({module, "lib/#{app}", []}, Nifs.project())
+    defaults ++ for text <- problems, do: "warning: #{text}"
   end
 end

@@ -14,7 +14,7 @@
 -spec is_wanted() -> boolean().
 is_wanted() ->
     case code:ensure_loaded(telemetry) of
-        {module, _} -> erlang:function_exported(telemetry, execute, 3);
+        {module, _} -> _ = code:ensure_loaded(telemetry_handler_table), erlang:function_exported(telemetry, execute, 3);
         _ -> false
     end.
 
@@ -42,7 +42,7 @@ is_error_value(_) -> false.
 start(Kind, Name, Function, Arity) ->
     Metadata = #{name => Name, function => Function, arity => Arity, telemetry_span_context => make_ref()},
     Start = erlang:monotonic_time(),
-    telemetry:execute([hermod, Kind, start], #{monotonic_time => Start, system_time => erlang:system_time()}, Metadata),
+    execute([hermod, Kind, start], #{monotonic_time => Start, system_time => erlang:system_time()}, Metadata),
     {Kind, Start, Metadata}.
 
 -spec finish(span(), stop | exception, StartedAt :: integer() | undefined, Measurements :: map(), Metadata :: map()) -> ok.
@@ -50,7 +50,10 @@ finish({Kind, Start, Metadata}, Event, StartedAt, Measurements, More) ->
     Now = erlang:monotonic_time(),
     Queued = case StartedAt of undefined -> 0; _ -> max(0, StartedAt - Start) end,
     Times = Measurements#{monotonic_time => Now, duration => Now - Start, queue_time => Queued},
-    telemetry:execute([hermod, Kind, Event], Times, maps:merge(Metadata, More)),
+    execute([hermod, Kind, Event], Times, maps:merge(Metadata, More)).
+
+execute(Event, Measurements, Metadata) ->
+    _ = is_started() andalso telemetry:execute(Event, Measurements, Metadata),
     ok.
 
 -spec worker_started(hermod:name(), OsPid :: non_neg_integer()) -> ok.
@@ -65,7 +68,7 @@ worker_stopped(Name, OsPid, Reason) ->
 -spec report_memory([#{name := hermod:name(), os_pid := non_neg_integer()}]) -> pid() | undefined.
 report_memory(Workers) ->
     try
-        case erlang:function_exported(telemetry, execute, 3) andalso not is_booting() of
+        case is_started() of
             true -> spawn(fun() -> lists:foreach(fun emit_memory/1, Workers) end);
             false -> undefined
         end
@@ -73,18 +76,19 @@ report_memory(Workers) ->
         error:system_limit -> undefined % the process table is full
     end.
 
-%% A release loads telemetry before it starts it. An event would then make telemetry log a warning.
-is_booting() ->
-    erlang:module_loaded(telemetry_handler_table)
-        andalso whereis(telemetry_handler_table) =:= undefined.
+%% Releases and Mix tasks call libraries before telemetry runs. It would log a warning for each event.
+%% is_wanted/0 has loaded both modules, so this need not ask the code server, which might block.
+is_started() ->
+    whereis(telemetry_handler_table) =/= undefined
+        orelse not erlang:module_loaded(telemetry_handler_table) andalso erlang:function_exported(telemetry, execute, 3).
 
 emit_memory(Worker = #{os_pid := OsPid}) ->
     Bytes = hermod_system:resident_bytes(OsPid),
     Measurements = #{monotonic_time => erlang:monotonic_time(), memory => Bytes},
-    Bytes > 0 andalso telemetry:execute([hermod, program, memory], Measurements, Worker).
+    Bytes > 0 andalso execute([hermod, program, memory], Measurements, Worker).
 
 emit(What, Name, Metadata) ->
-    case erlang:function_exported(telemetry, execute, 3) of % it is loaded if a handler is attached; asking the code server might block
+    case is_started() of
         true -> run_handlers([hermod, program, What], Metadata#{name => Name});
         false -> ok
     end.

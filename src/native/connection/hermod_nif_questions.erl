@@ -51,11 +51,20 @@ answer({inflate, {Size, _}}, _, Questions = #questions{max_inflated = Max}) when
 answer({getenv, <<"TMPDIR">>}, _, Questions = #questions{env = Env}) when is_list(Env) ->
     {own, Questions}; % the watchdog has set it
 answer({getenv, Name}, _, Questions = #questions{env = Env}) when is_list(Env) ->
-    {hd([hermod_system:file_bytes(Value) || {Key, Value} <- Env, Value =/= false, hermod_system:file_bytes(Key) =:= Name] ++ [false]), Questions};
+    Given = [Value || {Key, Value} <- Env, hermod_system:file_bytes(Key) =:= Name],
+    case Given of
+        [false | _] -> {false, Questions};
+        [Value | _] -> {hermod_system:file_bytes(Value), Questions};
+        [] -> {is_regional(Name) andalso try ask(getenv, Name) catch error:_ -> false end, Questions}
+    end;
 answer({What, Argument}, _, Questions) ->
     {try ask(What, Argument) catch error:_ -> false end, Questions};
 answer(_, _, Questions) ->
     {false, Questions}.
+
+%% Every sandbox keeps these variables (c_src/watchdog/options.c).
+is_regional(<<"LC_", _/binary>>) -> true;
+is_regional(Name) -> lists:member(Name, [<<"TZ">>, <<"TZDIR">>, <<"LANG">>]).
 
 %% Handles a message {{hermod_nif_questions, Number}, _, process, _, _}. Returns whether the library still has that monitor.
 -spec went_down(Number :: non_neg_integer(), questions()) -> {boolean(), questions()}.
@@ -74,7 +83,7 @@ ask(now, _) -> unique_timestamp();
 ask(unique_integer, Flags) -> erlang:unique_integer([positive || Flags band 1 =/= 0] ++ [monotonic || Flags band 2 =/= 0]);
 ask(phash2, Term) -> erlang:phash2(Term);
 ask(term_to_binary, Term) -> term_to_binary(Term);
-ask(print, Term) -> iolist_to_binary(hermod_nif_print:print(Term));
+ask(print, Term) -> unicode:characters_to_binary(io_lib:format("~0p", [Term]));
 ask(inflate, {Size, Bytes}) when is_binary(Bytes) -> inflate(Size, Bytes);
 ask(echo, Term) -> Term;
 ask(getenv, Name) -> case os:getenv(hermod_system:os_text(Name)) of false -> false; Value -> hermod_system:file_bytes(Value) end;

@@ -265,6 +265,8 @@ defmodule MyApp.NifsTest do
       assert output =~ "warning: hermod: Pythonx.NIF: a size above 1"
       assert output =~ "Exile.Process.Nif (in a worker)\n    warning: every command fails"
       assert output =~ "    default dependents: [:pythonx]\n    default replay: [:init]\n"
+      assert output =~ "warning: hermod: Pythonx.NIF: the default of replay names init, which this version"
+      assert output =~ "    warning: the default of replay names init"
       refute output =~ "from_query"
 
       write("rebar.config", "{hermod, [{nifs, [#{app}]}]}.")
@@ -476,6 +478,50 @@ defmodule MyApp.NifsTest do
     end)
   end
 
+  test "a patched module that outlives Hermod runs in the VM, unless it had a sandbox" do
+    with_project(fn app ->
+      mix_dependency("vendor/tiny")
+      deps = [deps: [{:tiny, path: "vendor/tiny"}]]
+      alone = "elixir -pa _build/test/lib/tiny/ebin"
+      refused = "{:error, :on_load_failure} = Code.ensure_loaded(Tiny.Nif); Logger.flush()"
+
+      without_hermod = fn script ->
+        write("script.exs", @helpers <> script)
+        sh("unset ERL_FLAGS; #{alone} script.exs")
+      end
+
+      project(app, [:tiny], deps)
+      with_hermod("mix compile")
+
+      assert without_hermod.(":vm = place.(Tiny.Nif, :tiny); Logger.flush()") =~
+               "Its library runs inside the VM"
+
+      configured = "Application.put_env(#{inspect(app)}, :tiny, sandbox: true); "
+      assert without_hermod.(configured <> refused) =~ "its library does not load. Delete _build"
+
+      write("config/prod.exs", "import Config\nconfig #{inspect(app)}, :tiny, sandbox: [optional: true]")
+      with_hermod("mix compile")
+      assert without_hermod.(refused) =~ "Delete _build"
+      run(":worker = place.(Tiny.Nif, :tiny)")
+
+      File.rm!("config/prod.exs")
+      project(app, [tiny: [sandbox: [optional: true]]], deps)
+      with_hermod("mix compile")
+      assert without_hermod.(refused) =~ "Delete _build"
+    end)
+  end
+
+  test "a dependency of another environment may be listed" do
+    with_project(fn app ->
+      mix_dependency("vendor/tiny")
+      deps = [deps: [{:tiny, path: "vendor/tiny", only: :prod}]]
+      project(app, [:tiny], deps)
+      with_hermod("mix compile")
+      project(app, [:tyni], deps)
+      assert with_hermod("! mix compile") =~ "nifs: :tyni is not a module"
+    end)
+  end
+
   test "in an umbrella, a module stays patched while any application lists it" do
     with_project(fn _ ->
       write("mix.exs", mix_file(:all, apps_path: "apps"))
@@ -576,6 +622,9 @@ defmodule MyApp.NifsTest do
       elixir = "elixir -pa _build/default/checkouts/made/ebin"
       rebar3.("[{made, [{timeout, 60000}]}]", "rebar3 compile")
       run(":worker = place.(:made, :made)", elixir)
+      write("config/sys.config.src", "[{shop, [{made, [{sandbox, ${SANDBOX}}]}]}].")
+      rebar3.("[made]", "rebar3 compile")
+      assert sh("#{elixir} -e '{:error, _} = Code.ensure_loaded(:made); Logger.flush()'") =~ "Delete _build"
       assert rebar3.("[mad]", "! rebar3 compile") =~ "these modules load a NIF: made\n"
       run(":vm = place.(:made, :made)", elixir)
     end)

@@ -62,7 +62,9 @@ limit_and_use(Folder, <<>>) ->
     {Limit, number(Folder, "memory.usage_in_bytes", 0)};
 limit_and_use(_, Stat) ->
     Limit = field("hierarchical_memory_limit", Stat, ?UNLIMITED),
-    {Limit, field("total_rss", Stat, 0) + field("total_shmem", Stat, 0)}.
+    %% total_rss would include the pages that an allocator has given back with MADV_FREE.
+    Lists = ["total_inactive_anon", "total_active_anon", "total_unevictable"],
+    {Limit, lists:sum([field(Key, Stat, 0) || Key <- Lists])}.
 
 free_swap(#cgroup{meminfo = none}) ->
     0;

@@ -3,8 +3,8 @@
 %% docs/native/nif-packages.md describes each entry.
 %% It is a module because a booting release needs it before it can read files.
 -module(hermod_packages).
--export([defaults/1, dependent_modules/1, plugins/1, small_calls/1, problems/3, all/0]).
--export([parts/1, wrappers/1, replies_later/1, adapt/3, connection_pool/1]).
+-export([defaults/1, dependent_modules/1, plugins/1, small_calls/1, problems/3, unmatched/3, all/0]).
+-export([parts/1, wrappers/0, wrappers/1, replies_later/1, adapt/3, connection_pool/1]).
 -export_type([fact/0, setting/0]).
 
 %% Each pair is a package that users know, and the package that has its NIF library.
@@ -49,6 +49,9 @@ parts(App) -> [App | proplists:get_all_values(App, ?WRAPPERS)].
 %% Returns the other packages whose names stand for this application's NIF modules.
 -spec wrappers(App :: atom()) -> [atom()].
 wrappers(App) -> [Wrapper || {Wrapper, Part} <- ?WRAPPERS, Part =:= App].
+
+-spec wrappers() -> [{Wrapper :: atom(), Part :: atom()}].
+wrappers() -> ?WRAPPERS.
 
 %% Returns the modules whose processes keep the package's resources.
 -spec dependent_modules(module()) -> [module()].
@@ -105,6 +108,15 @@ problem({one_worker, Reason}, Options, _) ->
     ["a size above 1 crashes its workers, because " ++ Reason || proplists:get_value(size, Options, 1) > 1];
 problem(_, _, _) ->
     [].
+
+%% Returns a text for each default that names a function which the module lacks, unless Options replace that default.
+-spec unmatched(module(), Options :: list(), Beam :: binary()) -> [string()].
+unmatched(Module, Options, Beam) ->
+    Format = "the default of ~s names ~s, which this version of the package lacks. If it was renamed, give ~s yourself",
+    [lists:flatten(io_lib:format(Format, [Key, Name, Key]))
+     || {Key, Names} <- defaults(Module), Key =:= replay orelse Key =:= ignore_stale, not lists:keymember(Key, 1, Options),
+        {ok, {_, [{_, Exports}, {_, Locals}]}} <- [beam_lib:chunks(Beam, [exports, locals])],
+        Name <- Names, not lists:keymember(Name, 1, Exports ++ Locals)].
 
 facts(Module) -> maps:get(Module, all(), []).
 

@@ -88,6 +88,11 @@ static void build_oracle(struct policy policy) {
 
 static void compare(struct seccomp_data call) {
     uint32_t got = decide(&ours, &call), wanted = decide(&oracle, &call);
+    bool has_no_rule = wanted == SCMP_ACT_NOTIFY || wanted == SCMP_ACT_ERRNO(EPERM);
+    if (has_no_rule && (unsigned)call.nr > LAST_KNOWN_CALL)
+        wanted = SCMP_ACT_ERRNO(ENOSYS);
+    else if (has_no_rule && call.nr == ours.architecture->number_of("ioctl") && (uint8_t)(call.args[1] >> 8) == 'T')
+        wanted = SCMP_ACT_ERRNO(ENOTTY);
     if (got != wanted)
         fail_msg("call %d of %#x: %#x instead of %#x", call.nr, call.arch, got, wanted);
 }
@@ -134,6 +139,7 @@ static void compare_architecture(const struct architecture *architecture) {
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         int number = seccomp_syscall_resolve_name_arch(architecture->id, rows[i].name);
         assert_int_equal(architecture->number_of(rows[i].name), number < 0 ? -1 : number);
+        assert_true(number <= LAST_KNOWN_CALL);
     }
     compare_filters(architecture);
 }
