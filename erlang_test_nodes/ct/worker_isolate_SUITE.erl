@@ -265,6 +265,7 @@ dependents_keep_running(Config) ->
     ?assertEqual({ok, Document}, stateful_owner:document()),
     ?assertEqual(ok, value(touch, [Document])),
     %% The process that restarts dependents outlives its pool, and would log into the next case.
+    stateful_owner:stop(),
     stateful:stop(),
     target:wait(fun() -> [] =:= [Pid || Pid <- processes(), {hermod_dependents, _, _} <- [proc_lib:initial_call(Pid)]] end).
 

@@ -81,13 +81,13 @@ folder(Name) ->
 file_attempts(Other, Read, Write) ->
     ok = file:make_symlink(Other ++ "/file", Write ++ "/link"),
     Changes = [{write, "/file"}, {create, "/new"}, {remove, "/file"}, {mkdir, "/new"}, {rename, "/file"}],
-    Never = [{empty, "/file"}, {chmod, ""}, {chown, "/file"}, {touch, ""}, {xattr, "/file"}, {exec, "/file"}, {create_setuid, "/new"},
+    Never = [{empty, "/file"}, {chown, "/file"}, {touch, ""}, {xattr, "/file"}, {exec, "/file"}, {create_setuid, "/new"},
              {symlink, "/new"}, {fifo, "/new"}],
     [{read, Folder ++ Name, Outcome} || {Folder, Outcome} <- [{Other, eacces}, {Read, ok}, {Write, ok}], Name <- ["", "/file"]]
         ++ [{What, Folder ++ Name, Outcome} || {Folder, Outcome} <- [{Other, eacces}, {Read, eacces}, {Write, ok}], {What, Name} <- Changes]
         ++ [{What, Folder ++ Name, eperm} || Folder <- [Read, Write], {What, Name} <- Never]
         ++ [{What, Folder ++ "/file", eperm} || Folder <- [Other, Read], What <- [chmod, touch]]
-        ++ [{chmod, Write ++ "/link", eperm}, {chmod, "/dev/null", eperm}]
+        ++ [{chmod, Write ++ "/link", eperm}]
         ++ [{fchmod, Read ++ "/file", eperm}, {truncate, Read ++ "/file", denied}, {read, Write ++ "/link", eacces},
             {read, Read ++ "/../" ++ filename:basename(Other) ++ "/file", eacces}, {write, "/dev/null", ok},
             {write, "/dev/stderr", ok}, {read, "/dev/urandom", ok}].

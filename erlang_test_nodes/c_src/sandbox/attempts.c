@@ -240,6 +240,8 @@ const char *attempt_here(const char *request) {
         return "enoent";
     case EAGAIN:
         return "eagain";
+    case ENOSYS:
+        return "enosys";
     default:
         return strerror(errno);
     }
