@@ -111,7 +111,8 @@ start({application, App}) ->
     end.
 
 %% DBConnection's pool lends out the state of an idle connection even after that connection's process
-%% has exited. A client that exits with a connection makes the pool forget it.
+%% has exited. A client that exits with a connection makes the pool forget it. After disconnect_all,
+%% the pool also forgets those that are lent out, when they come back.
 %% Call this only while the targets are stopped, or have been asked to stop.
 -spec drop_idle([target()]) -> ok.
 drop_idle(Targets) ->
@@ -125,6 +126,7 @@ drop_idle(Targets) ->
 
 check_out(Pool) ->
     Exit = fun(_) -> exit(self(), kill) end,
+    try 'Elixir.DBConnection':disconnect_all(Pool, 0, []) catch _:_ -> ok end,
     try 'Elixir.DBConnection':run(Pool, Exit, [{queue, false}]) catch _:_ -> ok end.
 
 -spec master(App :: term()) -> pid() | undefined.

@@ -82,7 +82,7 @@ replies_later(Module) -> lists:member(replies_later, facts(Module)).
 adapt('Elixir.Adbc.Nif', adbc_arrow_array_stream_get_pointer, {ok, _}) ->
     {ok, 0};
 adapt('Elixir.Exqlite.Sqlite3NIF', Function, {error, different_workers})
-        when Function =:= prepare; Function =:= execute ->
+        when Function =:= prepare; Function =:= execute; Function =:= columns; Function =:= multi_step ->
     {ok, {error, <<"different_workers: this connection belongs to another worker; "
                    "query it outside Hermod.isolate">>}};
 adapt(_, _, Result) ->
