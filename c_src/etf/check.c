@@ -347,6 +347,33 @@ bool check_each_map(const uint8_t *at, const uint8_t *end, bool (*is_fine)(void 
     return true;
 }
 
+bool check_is_plain(hm_term term) {
+    for (const uint8_t *at = term.bytes, *end = at + term.size; at < end;) {
+        switch (at[0]) {
+        case ETF_NIL: at += 1; break;
+        case ETF_SMALL_INTEGER:
+        case ETF_SMALL_TUPLE: at += 2; break;
+        case ETF_INTEGER:
+        case ETF_LARGE_TUPLE:
+        case ETF_LIST:
+        case ETF_MAP: at += 5; break;
+        case ETF_SMALL_ATOM_UTF8:
+        case ETF_ATOM_UTF8:
+        case ETF_SMALL_ATOM:
+        case ETF_ATOM:
+        case ETF_NEW_FLOAT:
+        case ETF_FLOAT:
+        case ETF_SMALL_BIG:
+        case ETF_LARGE_BIG:
+        case ETF_STRING:
+        case ETF_BINARY:
+        case ETF_BITSTRING: at = view_skip(at); break;
+        default: return false;
+        }
+    }
+    return true;
+}
+
 static bool has_each_key_once(void *arg, hm_term map) {
     hm_term key;
     (void)arg;

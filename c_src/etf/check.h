@@ -25,5 +25,7 @@ bool check_is_sendable(hm_term term);
 bool check_maps(const uint8_t *at, const uint8_t *end);
 /* Is each map in these fine? It is shown with what stands behind it. */
 bool check_each_map(const uint8_t *at, const uint8_t *end, bool (*is_fine)(void *arg, hm_term map), void *arg);
+/* Whether a well-formed term has only numbers, atoms, bitstrings, tuples, lists and maps. */
+bool check_is_plain(hm_term term);
 
 #endif

@@ -11,7 +11,7 @@ all() ->
     case target:kind() of
         hermod -> [only_the_vm_gets_a_socket, requests_of_all_sizes, offsets_keep_the_order,
                    an_abandoned_call_ends_first, a_stop_delivers_the_answer, an_unread_answer_blocks_nothing,
-                   exports_are_taken_back];
+                   exports_are_taken_back, only_plain_results_are_marked];
         beam -> []
     end.
 
@@ -89,6 +89,20 @@ exports_are_taken_back(_) ->
     [ok = gen_tcp:send(Connection, Frame) || Frame <- Frames],
     request(Socket, 6, 4 * length(Frames) + iolist_size(Frames), alive, []),
     ?assertEqual({$R, 6, 0, {0, return, 40}}, answer(Socket)).
+
+only_plain_results_are_marked(_) ->
+    #{socket := Socket} = start("unruly"),
+    Type = fun(Term) ->
+        ok = gen_tcp:send(Socket, [<<4, 0:64>>, call_frame(1, echo, [Term])]),
+        {Mark, 1, 0, {0, return, Term}} = answer(Socket),
+        Mark
+    end,
+    Places = fun(T) -> [T, [1, T], [1 | T], {<<"X">>, T}, #{T => 1}, #{a => 1.5, b => [{T}]}] end,
+    Plain = [1, -1, 1 bsl 3000, 1.5, a, 'λ', [], "text", term_to_binary(self()), <<1:3>>,
+             erlang:make_tuple(300, 88)],
+    Others = [self(), make_ref(), hd(erlang:ports()), fun lists:sum/1, fun() -> Socket end],
+    ?assertEqual([$V], lists:usort(lists:map(Type, lists:flatmap(Places, Plain)))),
+    ?assertEqual([$R], lists:usort(lists:map(Type, lists:flatmap(Places, Others)))).
 
 %% ---- the VM's side
 

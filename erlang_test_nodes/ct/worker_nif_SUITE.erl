@@ -21,7 +21,7 @@ groups() ->
     Shared = [terms_come_back, the_vm_answers, terms_are_printed, the_external_format, an_unused_resource_is_destroyed, a_kept_resource_lives,
               a_thread_sends, monitors, select, select_errors, scheduled_steps, calls_run_at_the_same_time, time_does_not_go_back, many_thread_keys,
               a_new_resource_is_encoded, an_atom_fits_into_an_int, messages_precede_the_result, steps_end_with_their_caller],
-    [{worker, [], Shared ++ [compressed_terms_are_decoded, the_vm_has_not_mapped_it, a_crash_costs_the_handles, the_worker_ends_with_its_pool]},
+    [{worker, [], Shared ++ [only_plain_results_are_marked, compressed_terms_are_decoded, the_vm_has_not_mapped_it, a_crash_costs_the_handles, the_worker_ends_with_its_pool]},
      {vm, [], Shared}].
 
 init_per_suite(Config) ->
@@ -209,6 +209,21 @@ calls_run_at_the_same_time(_) ->
     [?assertEqual(inside, next()) || _ <- lists:seq(1, Limit)],
     ok = probe_nif:open_gate(),
     [receive {Caller, Most} -> ?assertEqual(Limit, Most) after ?PATIENCE -> error(no_result) end || Caller <- Callers].
+
+%% The VM decodes a marked result without a scan.
+only_plain_results_are_marked(_) ->
+    Mark = fun(Term) ->
+        Caller = spawn(fun() -> receive go -> probe_nif:echo(Term) end end),
+        erlang:trace(Caller, true, [call]),
+        Caller ! go,
+        ?EXPECT({trace, Caller, call, {hermod_guard, answer, [{Kind, _}, _, _]}}, Kind)
+    end,
+    erlang:trace_pattern({hermod_guard, answer, 3}, true, []),
+    Places = fun(T) -> [T, [1 | T], {<<"X">>, T}, #{T => 1}, #{a => [{T}]}] end,
+    Marks = fun(Terms) -> lists:usort(lists:map(Mark, lists:flatmap(Places, Terms))) end,
+    ?assertEqual([value], Marks([1 bsl 100, 1.5, a, "text", term_to_binary(self()), <<1:3>>])),
+    ?assertEqual([result], Marks([self(), make_ref(), hd(erlang:ports()), fun lists:sum/1, Places, probe_nif:box(1)])),
+    erlang:trace_pattern({hermod_guard, answer, 3}, false, []).
 
 an_atom_fits_into_an_int(_) -> ?assertEqual(?FUNCTION_NAME, probe_nif:echo_through_int(?FUNCTION_NAME)).
 

@@ -4,9 +4,10 @@
 
 #include "dist/connection/output_private.h"
 #include "dist/worker/call_private.h"
+#include "etf/check.h"
 #include "etf/tags.h"
 
-enum answer_type { ANSWER_RESULT = 'R', ANSWER_REFUSAL = 'N', ANSWER_ITEM = 'I', ANSWER_CALLBACK = 'C' };
+enum answer_type { ANSWER_RESULT = 'R', ANSWER_PLAIN = 'V', ANSWER_REFUSAL = 'N', ANSWER_ITEM = 'I', ANSWER_CALLBACK = 'C' };
 enum { TYPE_AT = 4, ID_AT = 5, AFTER_AT = 13, VERSION_AT = 21, HEAD_BYTES = 22 };
 enum { WRITE_BUDGET = 4 * 1024 * 1024 }; /* of one round of the loop */
 
@@ -85,10 +86,15 @@ bool call_socket_awaits(const struct call_socket *calls, const struct control *c
            worker_is_call(&control->ref) && worker_call_number(&control->ref) == calls->id;
 }
 
+/* A program may link a later library than its VM has, so the VM asks for the mark. */
+static enum answer_type answer_type_of(const struct call_socket *calls, hm_term result) {
+    return (calls->request.flags & CALL_MAY_MARK) && check_is_plain(result) ? ANSWER_PLAIN : ANSWER_RESULT;
+}
+
 int call_socket_end_call(struct call_socket *calls, const struct control *control, hm_term payload,
                          struct block *shared) {
     static const unsigned char LIMIT[] = "\167\014system_limit";
-    int error = control->kind == CONTROL_DOWN ? answer_queue(calls, ANSWER_RESULT, payload, shared)
+    int error = control->kind == CONTROL_DOWN ? answer_queue(calls, answer_type_of(calls, payload), payload, shared)
                                               : answer_queue(calls, ANSWER_REFUSAL, control->result, NULL);
     if (error == HM_ELIMIT)
         error = answer_queue(calls, ANSWER_REFUSAL, (hm_term){LIMIT, sizeof LIMIT - 1}, NULL);

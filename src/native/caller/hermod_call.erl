@@ -37,6 +37,7 @@
 %% The flags of a request
 -define(MAY_POLL, 1).
 -define(MAY_YIELD, 2).
+-define(MAY_MARK, 4).
 
 %% Returns the result, and the time at which the call got its worker, in native units. Raises any exception of the function.
 -spec run(hermod_children:child(), atom(), [term()], timeout() | default) -> {hermod_result:result(), integer() | undefined}.
@@ -170,8 +171,10 @@ perform_if_free(Request, Observer) ->
 %% request with the same function and handles. Changes replace keys of hermod_call_info:call().
 -spec perform_tentatively(request(), Changes :: map(), fun((event()) -> term())) ->
           hermod_result:answer().
-perform_tentatively(Request = #request{call = Call}, Changes, Observer) ->
-    perform(Request#request{call = maps:merge(Call#{is_tentative => true}, Changes)}, Observer).
+perform_tentatively(Request = #request{call = Call}, Changes = #{owner := Owner}, Observer) ->
+    Holder = if node(Owner) =:= node() -> Owner; true -> self() end,
+    Tentative = maps:merge(Call#{is_tentative => true}, Changes),
+    perform(Request#request{owner = Holder, call = Tentative}, Observer).
 
 %% Lets a tentative call leave the queue with `busy', unless it already has its worker.
 -spec stop_waiting(Ticket :: reference()) -> ok.
@@ -457,7 +460,7 @@ send(Body, Loan = #{socket := Socket, route := Route}, Request = #request{call =
         _ -> hermod_claims:count(Claims)
     end,
     MayPoll = Calls =< MaxPollers,
-    Flags = if MayPoll -> ?MAY_POLL; true -> 0 end bor if MayYield -> ?MAY_YIELD; true -> 0 end,
+    Flags = ?MAY_MARK bor if MayPoll -> ?MAY_POLL; true -> 0 end bor if MayYield -> ?MAY_YIELD; true -> 0 end,
     case hermod_exchange:send(Socket, Flags, hermod_route:sent(Route), Body, deadline(Request)) of
         ok when MayPoll -> read(hermod_exchange:poll(Loan), Loan, Request);
         ok -> read(hermod_exchange:poll_among_many(Loan, Request#request.child), Loan, Request);

@@ -6,7 +6,9 @@
 frames_test_() ->
     [{timeout, 300, Test} || Test <- [fun terms_are_never_larger_than_measured/0,
                                       fun mutated_frames_are_judged/0,
-                                      fun new_funs_are_counted/0]].
+                                      fun new_funs_are_counted/0,
+                                      fun no_byte_grows_more_than_32_times/0,
+                                      fun a_mark_lifts_no_limit/0]].
 
 terms_are_never_larger_than_measured() ->
     seed(),
@@ -38,6 +40,41 @@ new_funs_are_counted() ->
     Verdicts = [verdict(Frame, Guard) || Frame <- Frames],
     ?assertEqual(lists:duplicate(50, ok) ++ lists:duplicate(10, refused), Verdicts),
     ?assertEqual(ok, verdict(hd(Frames), Guard)).
+
+%% The smallest form of each tag, in the container that costs most.
+no_byte_grows_more_than_32_times() ->
+    Leaves = [<<?NIL_EXT>>, <<97, 0>>, <<98, 0:32>>, <<70, 0:64>>, <<119, 0>>, <<115, 0>>,
+              <<110, 0, 0>>, <<110, 8, 0, -1:64>>, <<111, 0:32, 0>>, <<109, 0:32>>, <<109, 1:32, 0>>,
+              <<77, 1:32, 1, 0>>, <<107, 0:16>>, <<107, 200:16, 0:1600>>, <<104, 0>>, <<104, 1, 106>>,
+              <<105, 0:32>>, <<108, 1:32, 106, 106>>, <<116, 0:32>>, <<116, 1:32, 106, 106>>],
+    List = fun(Leaf) -> <<108, 100:32, (binary:copy(Leaf, 101))/binary>> end,
+    Map = fun(Leaf) -> <<116, 200:32, << <<97, K, Leaf/binary>> || K <- lists:seq(1, 200) >>/binary>> end,
+    [?assert(8 * erts_debug:flat_size(binary_to_term(<<?VERSION, Bytes/binary>>)) =< 32 * byte_size(Bytes), Leaf)
+     || Leaf <- Leaves, Bytes <- [List(Leaf), Map(Leaf)]].
+
+a_mark_lifts_no_limit() ->
+    Limits = [{max_atoms, 5}, {max_result, 100000}],
+    Answer = fun(Bytes, Guard) ->
+        case hermod_guard:answer({value, 1}, Bytes, Guard) of
+            #{control := {result, 1}, payload := Payload} -> Payload;
+            malformed -> malformed
+        end
+    end,
+    Result = fun(Value) -> term_to_binary({0, return, Value}) end,
+    Deep = fun(Depth) -> lists:foldl(fun(_, Inner) -> {Inner} end, [], lists:seq(1, Depth)) end,
+    Atoms = << <<119, 12, "never seen ", Letter>> || Letter <- "abcdefghij" >>,
+    Boxed = guard(marked_boxed, [{sandbox, true} | Limits]),
+    [begin
+         ?assertEqual({ok, {0, return, Deep(1000)}}, Answer(Result(Deep(1000)), Guard)),
+         ?assertMatch({refused, {max_result, _}, _}, Answer(Result(Deep(20000)), Guard)),
+         ?assertMatch({refused, {max_result, _}, _}, Answer(Result(lists:duplicate(9000, [])), Guard)),
+         ?assertMatch({refused, {max_atoms, 5}, _}, Answer(<<?VERSION, 104, 10, Atoms/binary>>, Guard)),
+         ?assertEqual(malformed, Answer(term_to_binary({0, return, <<0:8000000>>}, [compressed]), Guard)),
+         ?assertEqual(malformed, Answer(<<(Result(1))/binary, 0>>, Guard)),
+         ?assertNotMatch({ok, _}, Answer(<<?VERSION, 104, 1, 105, -1:32>>, Guard))
+     end || Guard <- [guard(marked, Limits), Boxed]],
+    ?assertMatch({refused, fun_in_sandbox, _}, Answer(Result(fun lists:sum/1), Boxed)),
+    ?assertMatch(#{ids := [_]}, hermod_guard:answer({value, 1}, Result(make_ref()), Boxed)).
 
 guard(Name, Options) ->
     {ok, Read} = hermod_options:read([{name, Name}, {load, "none"} | Options]),
