@@ -11,12 +11,12 @@ options(Module, App, Given) ->
 -spec call(module(), App :: atom(), atom(), [term()], [{timeout | name, term()}]) -> term().
 call(Module, App, Function, Arguments, Options) ->
     {Name, Timeout} = read(Module, App, Options),
-    value(hermod:call(Name, Function, Arguments, Timeout)).
+    value(hermod:call(Name, Function, Arguments, Timeout), Name).
 
 -spec stream(module(), App :: atom(), atom(), [term()], [{timeout | name, term()}]) -> hermod:stream().
 stream(Module, App, Function, Arguments, Options) ->
     {Name, Timeout} = read(Module, App, Options),
-    value(hermod:stream(Name, Function, Arguments, Timeout)).
+    value(hermod:stream(Name, Function, Arguments, Timeout), Name).
 
 %% Joins an iolist, which may be nested more deeply than a worker accepts. A wrong value is returned unchanged, so
 %% that the worker reports it. Elixir's generated functions use this too.
@@ -40,6 +40,11 @@ name(Module, App) ->
         _ -> Module
     end.
 
-value({ok, Value}) -> Value;
-value({error, Reason}) ->
-    erlang:error({hermod, Reason}, none, hermod_failure:advice({hermod, Reason})).
+value({ok, Value}, _) ->
+    Value;
+value({error, Reason}, Name) ->
+    Advice = case hermod_children:find(Name) of
+        #{cluster := false} -> hermod_failure:advice({hermod, Reason});
+        _ -> [] % dependents work only on one node
+    end,
+    erlang:error({hermod, Reason}, none, Advice).

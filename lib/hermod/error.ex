@@ -55,8 +55,8 @@ defmodule Hermod.Error do
     end
   end
 
-  defp cause(%{name: name, reason: :stale_handle, node: nil}) when is_atom(name) do
-    if cluster_pools(name),
+  defp cause(%{name: name, reason: :stale_handle, node: node}) do
+    if node || remote?(name) || cluster_pools(name),
       do: "this handle belongs to a worker that has ended, or to a node that was stopped or disconnected",
       else: explain(:stale_handle)
   end
@@ -65,6 +65,8 @@ defmodule Hermod.Error do
     do: explain(:not_started) <> " Is its node connected, and is its size above 0?"
 
   defp cause(%{reason: reason}), do: explain(reason)
+
+  defp remote?(name), do: name != nil and :hermod_cluster_route.address(name) != :local
 
   defp cluster_pools(name) do
     case :hermod_children.find(name) do

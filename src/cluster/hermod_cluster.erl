@@ -142,8 +142,9 @@ find_remote(Address, Name, Given) ->
             end;
         {error, nif} ->
             refuse(Name, "a NIF package runs only on its own node: use erpc or FLAME");
-        {error, version} ->
-            refuse(Name, "the child's node has no Hermod that can take calls from this version");
+        {error, {version, Node}} ->
+            Format = "the node ~tw has no Hermod that can take calls from this version",
+            refuse(Name, lists:flatten(io_lib:format(Format, [Node])));
         {error, _} = Error ->
             Error
     end.

@@ -3,7 +3,7 @@
 %% so the wire form is that of hermod_handles. Exports are counted, because a release and a new
 %% export of the same object may cross.
 -module(hermod_cluster_exports).
--export([new/1, to_wire/2, from_wire/2, release/2, note_closed/2, has_usable/2]).
+-export([new/1, to_wire/2, from_wire/2, release/2, note_closed/2, is_empty/1, has_usable/2]).
 -export_type([exports/0]).
 
 -include("../native/hermod_dist.hrl").
@@ -45,19 +45,25 @@ from_wire(Term, {_, Table}) ->
             Reference
     end, Term).
 
--spec release(hermod_handles:exports(), exports()) -> ok.
+%% Returns the handles that are no longer held.
+-spec release(hermod_handles:exports(), exports()) -> [hermod:handle()].
 release(Released, {_, Table}) ->
-    lists:foreach(fun({Number, Count}) ->
+    lists:flatmap(fun({Number, Count}) ->
         case ets:lookup(Table, Number) of
             [{_, Handle, Total}] when Total > Count ->
-                ets:insert(Table, {Number, Handle, Total - Count});
+                ets:insert(Table, {Number, Handle, Total - Count}),
+                [];
             [{_, Handle, _}] ->
                 ets:delete(Table, Number),
-                ets:delete(Table, Handle);
+                ets:delete(Table, Handle),
+                [Handle];
             [] ->
-                true
+                []
         end
     end, Released).
+
+-spec is_empty(exports()) -> boolean().
+is_empty({_, Table}) -> ets:info(Table, size) =:= 0.
 
 -spec note_closed(reference(), exports()) -> boolean().
 note_closed(Handle, {_, Table}) -> ets:update_element(Table, Handle, {3, closed}).

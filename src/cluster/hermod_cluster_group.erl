@@ -5,7 +5,8 @@
 -module(hermod_cluster_group).
 -behaviour(gen_server).
 
--export([add_to/1, start_link/1, pools/1, is_leaving/1, drain_ms/1, version/0, drained/1]).
+-export([add_to/1, start_link/1, pools/1, queues/1, is_leaving/1, drain_ms/1]).
+-export([version/0, drained/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -record(state, {
@@ -14,9 +15,13 @@
     draining = [] :: [Server :: pid()]
 }).
 
-%% Raise it with any change of the messages between client and server.
+%% Nodes work together only if they have the same version of the messages between client and server.
+%% A further message needs no new version, because unknown messages are ignored. Hermod 0.5 does not
+%% ignore them, so it gets none: a later server has `ignores_unknown' in its description, and a
+%% later client answers with that message.
 -define(VERSION, 1).
 -define(GROUP, {pools, ?VERSION}).
+-define(QUEUES, {queues, ?VERSION}).
 
 -type result() :: {noreply, #state{}} | {noreply, #state{}, hibernate} | {stop, shutdown, #state{}}.
 
@@ -41,12 +46,19 @@ scope(Name) ->
 -spec start_link(hermod_options:options()) -> gen_server:start_ret().
 start_link(Options) -> gen_server:start_link(?MODULE, {self(), Options}, []).
 
-%% Returns the pools that take calls, on all connected nodes. pg lists a lost node for a moment
-%% longer, and a request would connect it again.
+%% Returns the pools that take calls, on all connected nodes.
 -spec pools(hermod_options:options()) -> [pid()].
-pools(#{membership := #{scope := Scope}}) ->
+pools(Options) -> members(?GROUP, Options).
+
+%% Returns the hermod_cluster_queue of each connected node.
+-spec queues(hermod_options:options()) -> [pid()].
+queues(Options) -> members(?QUEUES, Options).
+
+%% pg lists a lost node for a moment longer, and a request would connect it again.
+-spec members(term(), hermod_options:options()) -> [pid()].
+members(Group, #{membership := #{scope := Scope}}) ->
     Nodes = nodes([this, visible]),
-    [Pool || Pool <- pg:get_members(Scope, ?GROUP), lists:member(node(Pool), Nodes)].
+    [Pid || Pid <- pg:get_members(Scope, Group), lists:member(node(Pid), Nodes)].
 
 -spec is_leaving(hermod_options:options()) -> boolean().
 is_leaving(#{membership := #{leaving := Flag}}) -> atomics:get(Flag, 1) =:= 1;
@@ -65,7 +77,11 @@ drained(Member) -> gen_server:cast(Member, {drained, self()}).
 init({Pool, Options = #{size := Size, membership := #{scope := Scope}}}) ->
     hermod_cluster_signatures:publish(Options),
     start_scope(Scope),
+    {ok, Queue} = hermod_cluster_queue:start_link(Pool),
+    {_, Groups} = try pg:monitor_scope(Scope) catch error:undef -> {none, #{}} end, % OTP 25.0
+    ok = pg:join(Scope, ?QUEUES, Queue),
     ok = pg:join(Scope, ?GROUP, [Pool || Size > 0]),
+    maps:foreach(fun(Group, Pids) -> check_version(Group, Pids, Options) end, Groups),
     {ok, #state{pool = Pool, options = Options}, hibernate}.
 
 %% The scope of the previous child with this name may still be exiting.
@@ -90,11 +106,14 @@ handle_info({hermod_pool, restart}, State = #state{options = Options}) ->
 handle_info({hermod_pool, stop}, State = #state{pool = Pool, options = Options}) ->
     #{membership := #{scope := Scope, leaving := Flag}} = Options,
     atomics:put(Flag, 1, 1),
-    _ = pg:leave(Scope, ?GROUP, Pool),
+    spawn(fun() -> catch pg:leave(Scope, ?GROUP, Pool) end), % a frozen node may block the scope
     Servers = hermod_cluster_server:drain_all(Pool),
     lists:foreach(fun(Server) -> monitor(process, Server) end, Servers),
     erlang:send_after(drain_ms(Options), self(), drain_is_over),
     await(Servers, State);
+handle_info({_, join, Group, Pids}, State = #state{options = Options}) ->
+    check_version(Group, Pids, Options),
+    {noreply, State, hibernate};
 handle_info({'DOWN', _, process, Server, _}, State) ->
     handle_cast({drained, Server}, State);
 handle_info(drain_is_over, State = #state{options = #{name := Name}}) ->
@@ -103,6 +122,13 @@ handle_info(drain_is_over, State = #state{options = #{name := Name}}) ->
     await([], State);
 handle_info(_, State) ->
     {noreply, State}.
+
+-spec check_version(Group :: term(), [pid()], hermod_options:options()) -> ok.
+check_version({pools, Version}, [Pool | _], #{name := Name}) when Version =/= ?VERSION ->
+    logger:warning("~ts: the node ~tw has a version of Hermod that cannot take calls from this one",
+                   [hermod_text:label(Name), node(Pool)], #{hermod => Name});
+check_version(_, _, _) ->
+    ok.
 
 -spec await([pid()], #state{}) -> result().
 await([], State) -> {stop, shutdown, State};

@@ -11,7 +11,8 @@
 %% What callers need to know of a child.
 -type description() :: #{
     pool := pid(), name := hermod:name(), module := atom(), size := pos_integer(),
-    timeout := timeout(), max_unread := pos_integer(), replay := list(), ignore_stale := list()
+    timeout := timeout(), max_unread := pos_integer(), replay := list(), ignore_stale := list(),
+    ignores_unknown => true % see hermod_cluster_group
 }.
 
 -record(call, {
@@ -32,6 +33,8 @@
     waits = hermod_cluster_waits:new() :: ets:table(),
     calls = #{} :: #{id() => #call{}},
     runners = #{} :: #{pid() => id()},
+    is_client_tolerant = false :: boolean(), % whether it ignores unknown messages
+    collecting = #{} :: #{Worker :: pos_integer() => hermod_route:route()},
     drain = none :: none | {announced | confirmed, Member :: pid()}
 }).
 
@@ -53,7 +56,7 @@ start(Version, Pool, Client) ->
         Child = #{options := #{size := Size}} when Size > 0 ->
             {ok, Server} = gen_server:start(?MODULE, {Child, Client}, ?OPTIONS),
             Keys = [pool, name, module, timeout, max_unread, replay, ignore_stale],
-            {ok, Server, maps:put(size, Size, maps:with(Keys, Child))};
+            {ok, Server, (maps:with(Keys, Child))#{size => Size, ignores_unknown => true}};
         _ ->
             {error, not_started}
     end.
@@ -109,6 +112,8 @@ handle_info({runner, Id, Message}, State) ->
 handle_info({hermod_stream_watch, Id, Question}, State) ->
     send({watch, Id, Question}, State),
     {noreply, State};
+handle_info({collect_holders, Route}, State = #state{is_client_tolerant = true}) ->
+    {noreply, collect_holders(Route, State)};
 handle_info({'EXIT', Pid, Reason}, State) when is_map_key(Pid, State#state.runners) ->
     check_idle(on_runner_exit(Pid, Reason, State));
 handle_info({'EXIT', _Registry, _}, State) ->
@@ -134,6 +139,19 @@ check_idle(State = #state{drain = {confirmed, Member}, exports = Exports}) ->
 check_idle(State) ->
     {noreply, State}.
 
+%% A worker has grown or drains, and the processes that may have dropped its handles are remote.
+-spec collect_holders(hermod_route:route(), #state{}) -> #state{}.
+collect_holders(Route = #{number := Worker}, State = #state{bindings = Bindings}) ->
+    _ = hermod_cluster_exports:is_empty(State#state.exports) orelse send(collect_holders, State),
+    IsRunning = fun(Other, _) -> hermod_bindings:is_running(Other, Bindings) end,
+    State#state{collecting = (maps:filter(IsRunning, State#state.collecting))#{Worker => Route}}.
+
+%% Otherwise those workers would find the released handles only in their next sweep of all handles.
+-spec release(hermod_handles:exports(), #state{}) -> ok.
+release(Released, #state{exports = Exports, collecting = Collecting}) ->
+    Handles = hermod_cluster_exports:release(Released, Exports),
+    maps:foreach(fun(_, Route) -> hermod_route:tell(Route, {sweep_soon, Handles}) end, Collecting).
+
 %% ---- the client's messages
 
 -spec on_client(term(), #state{}) -> #state{}.
@@ -153,8 +171,9 @@ on_client({call, Id, Message}, State = #state{calls = Calls}) ->
         #{Id := Call} -> State#state{calls = Calls#{Id := on_call(Message, Call, State)}};
         #{} -> State
     end;
-on_client({release, Released}, State = #state{exports = Exports}) ->
-    hermod_cluster_exports:release(Released, Exports),
+on_client({release, Released}, State = #state{collecting = Collecting}) ->
+    release(Released, State),
+    _ = map_size(Collecting) > 0 andalso garbage_collect(),
     State;
 on_client({waits, Waits}, State) ->
     hermod_cluster_waits:store(Waits, State#state.waits),
@@ -163,7 +182,11 @@ on_client(blocked, State = #state{pool = Pool}) ->
     _ = broadcast(blocked, Pool),
     State;
 on_client(idle, State = #state{drain = {_, Member}}) ->
-    State#state{drain = {confirmed, Member}}.
+    State#state{drain = {confirmed, Member}};
+on_client(ignores_unknown, State) ->
+    State#state{is_client_tolerant = true};
+on_client(_Unknown, State) ->
+    State.
 
 -spec refusal(hermod_cluster_call:request(), hermod_children:child() | undefined | false) ->
           none | not_started | incompatible.
@@ -238,6 +261,8 @@ on_call(demand, Call, _) ->
     Call#call{stream = demanded};
 on_call({watch, Answer}, Call = #call{watch = Watch}, _) ->
     hermod_stream_watch:note_answer(Answer, Watch),
+    Call;
+on_call(_Unknown, Call, _) ->
     Call.
 
 %% The pool cancels the call of a killed runner. That may cost the worker, so a runner without

@@ -1,9 +1,13 @@
 /* The library of worker_machines_SUITE. With NEXT_RELEASE, `version' has another signature. */
 #include <fcntl.h>
 #include <hermod/native.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
+
+enum { LARGE_BYTES = 8000000 };
 
 static int objects, setting;
 
@@ -48,6 +52,25 @@ HM_DEF(document, load, (int, pages)) {
     objects++;
     *made = pages;
     return made;
+}
+
+static int *picture_new(void) {
+    int *made = malloc(LARGE_BYTES);
+    if (!made)
+        abort();
+    objects++;
+    return memset(made, 1, LARGE_BYTES);
+}
+
+HM_DEF(document, picture) { return picture_new(); }
+HM_STREAM(pictures) { HM_YIELD(document, picture_new()); }
+
+/* Freezes the reader's VM, so that the items fill the connection. */
+HM_STREAM(large, (int, reader)) {
+    char *item = memset(hm_scratch(2 * (size_t)LARGE_BYTES), 1, 2 * (size_t)LARGE_BYTES);
+    kill(reader, SIGSTOP);
+    for (int i = 0; i < 4 && hm_yield("~b", item, 2 * (size_t)LARGE_BYTES);)
+        i++;
 }
 
 HM_DEF(int, count, (document, pages)) { return *pages; }

@@ -145,8 +145,10 @@ handle_cast({dropped, Id}, State = #state{protocol = Protocol}) ->
     next(send(Protocol:take_back_frame(Id, 0, home(State)), State));
 handle_cast({refused, Function, Excess}, State) ->
     next(command({warn, "the result of ~ts was refused: ~ts", [Function, hermod_text:explain(Excess)]}, State));
-handle_cast(collect_holders, State = #state{holders = Holders}) ->
-    hermod_holders:collect(Holders),
+handle_cast({sweep_soon, _} = Command, State) ->
+    next(command(Command, State));
+handle_cast(collect_holders, State) ->
+    collect_holders(State),
     next(State#state{pile = hermod_pile:new(State#state.route)});
 handle_cast({no_descriptor, Reason}, State) ->
     next(command({warn, "calls wait, because a socket to the worker cannot be opened: ~p", [Reason]}, State));
@@ -209,10 +211,16 @@ answer_awaiting(State = #state{awaiting = Awaiting, route = Route}) ->
 
 check_pile(State = #state{pile = undefined}) ->
     State;
-check_pile(State = #state{pile = Pile, route = Route, holders = Holders}) ->
+check_pile(State = #state{pile = Pile, route = Route}) ->
     {ShouldCollect, Checked} = hermod_pile:check(Route, Pile),
-    _ = ShouldCollect andalso hermod_holders:collect(Holders),
+    _ = ShouldCollect andalso collect_holders(State),
     State#state{pile = Checked}.
+
+%% A hermod_cluster_server stands for the holders of another node.
+collect_holders(#state{context = #{pool := Pool}, route = Route, holders = Holders}) ->
+    Servers = hermod_registry:match({server, Pool, '_'}),
+    lists:foreach(fun(Server) -> Server ! {collect_holders, Route} end, Servers),
+    hermod_holders:collect(Holders).
 
 %% Nothing more from this connection reaches the VM.
 break(Why, State) -> notify({broken, Why}, unusable(State#state{status = broken})).

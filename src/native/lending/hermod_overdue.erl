@@ -19,7 +19,7 @@ stuck_after_ms(#{call := #{timeout := Timeout, deadline := Deadline}, since_us :
 
 %% A suspended caller keeps neither its timeout nor its worker's replacement from happening. Nor
 %% does a callback keep its worker beyond the timeout. Until then a callback may be suspended, as
-%% any process is that writes to a busy port or node.
+%% any process is that writes to a busy port or node. So may a process that serves another node.
 -spec judge_claim(hermod_claims:claim(), hermod_roster:roster(), hermod_call_sockets:sockets(),
                   hermod_claims:claims()) -> keep | {abandon, timeout | caller}.
 judge_claim(Claim = #{key := Key, worker := Number, call := Call}, Roster, Sockets, Claims) ->
@@ -30,7 +30,8 @@ judge_claim(Claim = #{key := Key, worker := Number, call := Call}, Roster, Socke
     IsInCallback = is_in_callback(Claim, Sockets),
     case IsInTheWay andalso process_info(Caller, status) of
         _ when IsLate, IsInCallback -> {abandon, timeout};
-        {status, suspended} when not IsInCallback -> {abandon, caller};
+        {status, suspended} when IsLate, not IsInCallback -> {abandon, caller};
+        {status, suspended} when not IsInCallback, not is_map_key(origin, Call) -> {abandon, caller};
         _ -> keep
     end.
 

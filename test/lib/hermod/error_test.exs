@@ -31,6 +31,13 @@ defmodule Hermod.ErrorTest do
     assert message(:stale_handle) =~ "disconnected"
   end
 
+  test "a stale handle of another node gets no advice that only works on one" do
+    for {name, node} <- [{Ocr, :b@host}, {{Ocr, :b@host}, nil}] do
+      error = %Hermod.Error{name: name, function: :read, arity: 1, reason: :stale_handle, node: node}
+      refute Exception.message(error) =~ "dependents"
+    end
+  end
+
   test "the message names the node on which the call failed" do
     error = %Hermod.Error{name: Ocr, function: :read, arity: 1, reason: :disconnected, node: :b@host}
     assert Exception.message(error) == "Ocr.read/1 on b@host: the connection to the worker was lost"

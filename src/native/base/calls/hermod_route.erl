@@ -38,6 +38,7 @@
   | {dropped, CallId :: pos_integer()}          % the caller of a yielding NIF is gone
   | {refused, Function :: atom(), hermod_guard:excess()}
   | {no_descriptor, Reason :: term()}
+  | {sweep_soon, Handles :: [reference()]}
   | collect_holders.
 
 %% The indexes of the shared array
