@@ -3,7 +3,7 @@
     "{mix,.formatter}.exs",
     "lib/**/*.ex",
     "scripts/*.exs",
-    "test/{bench,hosts,lib,native_app,manual,rustler}/**/*.{ex,exs}"
+    "test/{bench,checks,hosts,lib,native_app,manual,rustler}/**/*.{ex,exs}"
   ],
   subdirectories: Enum.map(Path.wildcard("examples/*/mix.exs"), &Path.dirname/1),
   line_length: 110

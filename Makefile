@@ -696,13 +696,18 @@ check-readme: ## type the README's commands in minimal Debian 12, 13 and unstabl
 
 .PHONY: release-check release-suites release-files
 release-check: export WERROR = 1
-release-check: ## run the checks that only a release needs: portable code, suites on a BEAM target, archives, packages, image, guest, README
+release-check: ## run the checks that only a release needs: the previous release's tests, portable code, suites on a BEAM target, archives, packages, image, guest, README
 	@mix help hex.build >/dev/null 2>&1 </dev/null || { echo 'release-check needs Hex: mix local.hex'; exit 1; }
 	@for set in test-all prebuilt packages containers guest; do scripts/bootstrap $$set || exit; done
 	@$(MAKE) --no-print-directory $(jobs) all examples
 	@$(MAKE) --no-print-directory $(jobs) priv
 	@MAKE='$(MAKE)' test/run check-guest release-files release-suites
+	@$(MAKE) --no-print-directory check-previous
 	@$(MAKE) --no-print-directory check-readme DEBIAN='trixie sid'
+
+.PHONY: check-previous
+check-previous: all priv ## run the previous release's suites and examples with this tree, and nodes of both; PART=cluster, suites or examples for one part
+	@test/previous/run $(PART)
 
 release-files:
 	@$(MAKE) --no-print-directory $(jobs) check-prebuilt BUILT_TARGETS=

@@ -65,7 +65,7 @@ defmodule Hermod.MixProject do
       version: @version,
       elixir: "~> 1.14",
       description:
-        "Native code that can't take the VM down: C and C++ functions and servers, called like any other",
+        "Runs NIF packages and your own C or C++ in supervised OS processes, so they can't crash the VM",
       compilers: [:hermod_program] ++ Mix.compilers(),
       deps: deps(Mix.env()),
       package: package(),

@@ -1,6 +1,22 @@
 defmodule Hermod do
   @moduledoc """
-  Runs C and C++ functions in supervised OS processes, so they can't crash the VM.
+  Runs NIF packages and your own C or C++ in OS processes, called workers, so they can't crash the VM.
+
+  When a worker crashes, the caller gets a `Hermod.Error`, the log names the C function, and the next
+  call gets a new worker. Both uses need Hermod's compiler in `project/0` of `mix.exs`:
+
+      compilers: [:hermod] ++ Mix.compilers()
+
+  ## NIF packages
+
+  List a package there too. Neither the package nor your calls change:
+
+      hermod: [nifs: [:exqlite, {:vix, sandbox: true, timeout: 30_000}]]
+
+  `mix hermod.nifs` lists the NIFs of your dependencies. `isolate/3` gives one request a worker of its own.
+  `info/1` and `restart/1` take a package's name too. See [NIF packages](nifs.md).
+
+  ## Your own C code
 
   Put the C code into your application's `c_src/`:
 
@@ -21,15 +37,10 @@ defmodule Hermod do
         use Hermod, otp_app: :my_app, size: 2
       end
 
-  [Setup](native.md#setup) has the lines for `mix.exs`.
-
-  The C code runs in workers. A worker is an OS process that runs one call at a time. Your module's entry in
-  the supervision tree, "the child", starts the workers, watches them and replaces them. When a worker crashes,
-  the caller gets a `Hermod.Error`, the log names the line of C, and the next call gets a new worker.
+  Each of these workers runs one call at a time. Your module's entry in the supervision tree, "the child",
+  starts the workers, watches them and replaces them.
 
   Start with [Typed functions](typed.md). [Workers](workers.md) says what the VM is protected from.
-
-  ## Generated functions
 
   Each typed function takes an optional keyword list with `:timeout` and `:name` as its last argument, as in
   `vowels(text, timeout: 100)`. If the module defines a function itself, that definition replaces the generated
@@ -39,9 +50,21 @@ defmodule Hermod do
 
   ## Options
 
-  Pass options to `use Hermod`, or to a child without a module of its own:
+  Pass options to a package in `nifs:`, to `use Hermod`, or to a child without a module of its own:
   `{Hermod, name: MyApp.Native, otp_app: :my_app}`. You can also set them in the configuration, as in
-  `config :my_app, MyApp.Native, size: 4`. [Options](native-options.md) lists them all.
+  `config :my_app, MyApp.Native, size: 4` or `config :my_app, :vix, timeout: 5_000`.
+
+    * `:size` - the number of workers. Defaults to `1`. Without it, the worker of a NIF package runs
+      many calls at a time.
+    * `:timeout` - the milliseconds that a call may take, including its wait for a worker. Defaults
+      to `5000`, or to `:infinity` for a NIF package.
+    * `:sandbox` - with `true`, workers have no network, and neither your files nor your environment
+      variables. `[read: paths, write: paths]` allows some files. Defaults to `false`.
+    * `:memory_limit` - the bytes above which a worker is killed. Defaults to `:infinity`.
+    * `:dependents` - the supervised processes that keep handles or resources, and therefore have to
+      restart with the worker. Those of known packages do so by default.
+
+  [Options](native-options.md) lists them all.
 
   The options of `use Hermod` are evaluated at compile time, so `size: System.schedulers_online()` gives the build
   machine's number. Put such values into `config/runtime.exs`, or into the supervisor's `{MyApp.Text, options}`.
@@ -49,11 +72,6 @@ defmodule Hermod do
   An application can have [several libraries](building.md#several-libraries), each with its own module.
 
   With `cluster: true`, calls also run in the workers of [other machines](machines.md).
-
-  ## NIF packages
-
-  `hermod: [nifs: [:vix]]` in `mix.exs` runs an unchanged [NIF package](nifs.md) in workers. `isolate/3`,
-  `info/1` and `restart/1` take its name.
 
   ## Telemetry
 
@@ -66,7 +84,7 @@ defmodule Hermod do
   [Telemetry](telemetry.md) lists their measurements and metadata.
   """
 
-  @typedoc "Why a call returned no value. `t::hermod.reason/0` explains each reason."
+  @typedoc "Why a call returned no value. `Hermod.Error` explains each reason."
   @type reason :: :hermod.reason()
 
   @typedoc "The name or the pid of a child."
@@ -115,8 +133,31 @@ defmodule Hermod do
         upload.path |> Image.thumbnail!(200) |> Image.write!(:memory, suffix: ".jpg")
       end)
 
-  `library` is a NIF package, a NIF module or a child. Raises `Hermod.Error` if `fun` gets no worker.
-  [A worker for one request](isolate.md) has the options.
+  `library` is a package from `nifs:`, a NIF module or a child. Tasks that `fun` starts use the same worker.
+  Handles and resources end with that worker, so return plain data. Those from outside don't work in `fun`.
+
+  ## Options
+
+    * `:read` - files and folders that this worker may read, besides those of the library's `:sandbox`.
+      Each has to exist. Without a sandbox, this option raises `ArgumentError`.
+    * `:write` - like `:read`, for those that it may also change. To create a file, name its folder.
+    * `:timeout` - the milliseconds for all of `fun`, including the wait for its worker. Then the worker is
+      killed, but Elixir code is not interrupted. Defaults to the library's `:timeout`.
+    * `:memory_limit` - the bytes above which the worker is killed. Defaults to the library's limit.
+
+  ## Errors
+
+  If the worker ends early, the library's calls in `fun` raise `Hermod.Error`. Its reason is `:timeout`,
+  `:out_of_memory`, or a crash such as `{:signal, :sigsegv}`.
+
+  If there is no worker, `fun` does not run, and this function raises `Hermod.Error`:
+
+    * `:busy` - no worker was ready in time. The library's option `:max_isolated` says how many run at once.
+    * `{:sandbox, text}` - the sandbox could not be set up, for example because a path is missing.
+    * `:load_failed` - the worker could not load the library.
+    * `:not_started` - `library` is neither listed under `nifs:` nor a running child.
+
+  See [A worker for one request](isolate.md).
   """
   @spec isolate(child(), [:hermod.isolate_option()], (() -> value)) :: value when value: term()
   def isolate(library, options \\ [], fun) when is_list(options) and is_function(fun, 0) do

@@ -51,7 +51,7 @@
   | {size, non_neg_integer()}
   | {cluster, boolean()}
   | {timeout, timeout()}
-  | {setup, [{atom(), term()}]}
+  | {setup, [{atom(), term()}] | #{atom() => term()}}
   | {servers, [atom()]}
   | {grace, Ms :: non_neg_integer()}
   | {max_silence, Ms :: pos_integer()}
@@ -64,7 +64,7 @@
   | {max_processes, non_neg_integer()}
   | {max_lines, PerSecond :: pos_integer()}
   | {max_calls, pos_integer() | infinity}
-  | {sandbox, boolean() | [{read | write, [file:filename_all() | fonts]} | {memory, Bytes :: pos_integer() | infinity} | {optional, boolean()}]}
+  | {sandbox, boolean() | map() | [{read | write, paths()} | {memory, Bytes :: pos_integer() | infinity} | {optional, boolean()}]}
   | {memory_limit, Bytes :: pos_integer() | container | infinity}
   | {replay | ignore_stale, [atom() | {atom(), arity()}]}
   | {after_start, {module(), atom(), [term()]}}
@@ -75,13 +75,16 @@
   | {max_isolated, pos_integer()}
   | {busy_wait, boolean()}
   | {transport, socket | shared_memory}
-  | {env, [{string(), string() | false}]}
-  | {args, [string()]}.
+  | {env, [{text(), text() | false}]}
+  | {args, [text()]}.
 %% An option of a child. <a href="native-options.md">Options</a> gives the meaning and the default of each.
 
+-type text() :: string() | binary().
+
+-type paths() :: text() | [text() | fonts].
+
 -type isolate_option() ::
-    {read, [file:filename_all() | fonts]}
-  | {write, [file:filename_all()]}
+    {read | write, paths()}
   | {timeout, timeout()}
   | {memory_limit, Bytes :: pos_integer() | container | infinity}.
 %% An <a href="native-options.md#options-of-a-block">option</a> of {@link isolate/3}.

@@ -4,6 +4,29 @@ defmodule Hermod.Error do
 
   The field `reason` holds what `Hermod.call/4` would return in `{:error, reason}`.
 
+  With these reasons, the function may have done part of its work:
+
+    * `{:signal, signal}`, `{:exit_status, status}` - the worker crashed, was killed or exited.
+    * `:timeout` - the call did not finish in time, and was cancelled.
+    * `:out_of_memory` - the worker exceeded its `:memory_limit`.
+    * `:forbidden` - the worker sent the VM something that its sandbox forbids.
+    * `:protocol_error` - the worker sent malformed data.
+    * `:disconnected` - the connection to the worker or its node was lost.
+    * `:stopped` - the child stopped before the function returned.
+
+  With these, the function has not run:
+
+    * `:busy` - no worker was free in time. The call is safe to retry.
+    * `:stale_handle` - a handle or a NIF resource belongs to a worker that has ended. Create it again.
+    * `:closed` - a handle was closed.
+    * `:different_workers` - the handles or resources belong to two workers.
+    * `:reentrant` - a callback or a stream's consumer has called its own child, and no worker can become free.
+    * `:restarting` - the worker was lost, and the caller is one of its `:dependents`, which is stopping.
+    * `:load_failed` - a new worker could not load or set up its library. The log says why.
+    * `{:sandbox, text}` - the worker of `Hermod.isolate/3` could not get its sandbox.
+    * `:not_started` - the name is neither a running child nor a listed package, or its node can't be reached.
+    * `:unsupported` - Hermod has no executable for this system.
+
   If the worker ended during the call, `os_pid` is its OS process id. The log's [report](crashes.md) has the
   same number. Otherwise `os_pid` is `nil`.
 

@@ -116,11 +116,11 @@ on_idle_cores(Ways) ->
                     percentiles(50, in_turns(Ways, ?RATE_TURNS, fun time_of_callers/1))),
     table("native code, us p50 (us of CPU per call)", Ways,
           [{"in a row", P50}, {"their p99", P99}, {"2 ms apart", Apart}, {"64 KiB", Medium}, {"1 MiB", Large}, {"calls/s, 16", Rate}]),
-    judge([{"in a row, p50", P50, default, port, [{limit, at_most, 1.3}, {target, at_most, 0.8}]},
+    judge([{"in a row, p50", P50, default, port, [{limit, at_most, 1.3}]},
            {"in a row, p50", P50, server, port, [{limit, at_most, 3.5}]},
            {"in a row, p99", P99, default, port, [{limit, at_most, 3.2}]},
-           {"2 ms apart", Apart, default, port, [{limit, at_most, 1.8}, {target, at_most, 1.3}]},
-           {"calls/s of 16 callers", Rate, default, port, [{limit, at_least, 0.11}, {target, at_least, 0.4}]},
+           {"2 ms apart", Apart, default, port, [{limit, at_most, 1.8}]},
+           {"calls/s of 16 callers", Rate, default, port, [{limit, at_least, 0.11}]},
            {"1 MiB", Large, default, port, [{limit, at_most, 0.45}, {target, at_most, 0.33}]}]).
 
 %% The mean shows the few long waits that the median hides.

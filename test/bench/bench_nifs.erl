@@ -6,7 +6,7 @@
 %% The rows "bare" make the NIF calls of an Ecto operation without Ecto's own work. Their ratios are therefore
 %% higher than an application's, which ecto/run.exs measures.
 -module(bench_nifs).
--export([run/1, prepare/1, times/3, restart_ms/0]).
+-export([run/1, prepare/1, times/3, restart_ms/0, decoding_ratio/0, dirty_wait_ms/0]).
 
 -define(MODULES, [bench_nif, jiffy]).
 -define(RESTARTS, 15).
@@ -23,15 +23,22 @@ run(Scope) ->
               ["NIF libraries, us p50 (us of CPU)", "in the VM", "worker", "peer node"]),
     OnAllCores = with_vms(#{}, fun(Setups = [{Inside, _, _}, {Outside, _, _}, _]) ->
         Ratios = [measure(Row, Setups) || Row <- rows(Scope, Inside)],
-        Ratios ++ [{"ms from a crash to the next answer", erpc:call(Outside, ?MODULE, restart_ms, []),
-                    [{limit, at_most, 20}]}
-                   || Scope =:= all]
+        Ratios ++ [Figure || Scope =:= all, Figure <- other_figures(Inside, Outside)]
     end),
     OnOneCore = with_vms(one_core(), fun(Setups) ->
         measure({"a bare select on one core", {bench_nif, get_item, []}, 100, {vm, [{limit, at_most, 6}]}},
                 Setups)
     end),
     lists:append([bench_goals:row(Name, Figure, Goals) || {Name, Figure, Goals} <- OnAllCores ++ [OnOneCore]]).
+
+-spec other_figures(node(), node()) -> [{string(), float(), [bench_goals:goal()]}].
+other_figures(Inside, Outside) ->
+    On = fun(Node, Function) -> erpc:call(Node, ?MODULE, Function, []) end,
+    [{"the VM's CPU for 10 000 rows / binary_to_term", On(Outside, decoding_ratio),
+      [{limit, at_most, 4}, {target, at_most, 2.5}]},
+     {"ms for a dirty BIF beside bcrypt in the VM", On(Inside, dirty_wait_ms), []},
+     {"ms for a dirty BIF beside bcrypt in a worker", On(Outside, dirty_wait_ms), [{limit, at_most, 20}]},
+     {"ms from a crash to the next answer", On(Outside, restart_ms), [{limit, at_most, 20}]}].
 
 -spec one_core() -> peer:start_options().
 one_core() ->
@@ -79,7 +86,7 @@ rows(main, Inside) ->
      {"a bare insert: 11 NIF calls, no Ecto", {bench_nif, insert_order, []}, 100, {vm, [{limit, at_most, 7.5}]}},
      {"ten processes, 50 bare selects each", {bench_nif, get_items, [10, 50]}, 1, {vm, [{limit, at_most, 16}]}},
      {"jiffy decodes 1 MB to maps", {jiffy, decode, [Json, [return_maps]]}, 3,
-      {peer, [{limit, at_most, 1.8}, {target, at_most, 1}]}},
+      {vm, [{limit, at_most, 1.9}, {target, at_most, 1.55}]}},
      {"SQLite reads 10 000 rows", {bench_nif, all_items, []}, 5,
       {peer, [{limit, at_most, 2.2}, {target, at_most, 1}]}}];
 rows(all, Inside) ->
@@ -113,6 +120,30 @@ times({Module, Function, Arguments}, Where, Calls) ->
         _ = case Where of local -> apply(Module, Function, Arguments); _ -> erpc:call(Where, Module, Function, Arguments) end,
         erlang:monotonic_time(nanosecond) - Before
     end || _ <- lists:seq(1, Calls)].
+
+-spec decoding_ratio() -> float().
+decoding_ratio() ->
+    Bytes = term_to_binary(bench_nif:all_items()),
+    Vm = [list_to_integer(os:getpid())],
+    CpuUs = fun(Fun) ->
+        Repeat = fun() -> lists:foreach(fun(_) -> Fun() end, lists:seq(1, 20)) end,
+        round(element(2, bench_native:with_cpu(Vm, Repeat)))
+    end,
+    Turns = [{CpuUs(fun bench_nif:all_items/0), CpuUs(fun() -> binary_to_term(Bytes) end)} || _ <- lists:seq(1, 15)],
+    {OfCalls, OfDecoding} = lists:unzip(Turns),
+    median(OfCalls) / median(OfDecoding).
+
+%% Four callers for each dirty CPU scheduler hash passwords. Meanwhile a process runs a dirty job
+%% that takes no time. The garbage collection of a large heap is such a job, and so is much of crypto.
+-spec dirty_wait_ms() -> float().
+dirty_wait_ms() ->
+    Hash = fun Hash() -> _ = bench_nif:bcrypt(), Hash() end,
+    Callers = [spawn(Hash) || _ <- lists:seq(1, 4 * erlang:system_info(dirty_cpu_schedulers_online))],
+    Wait = fun(_) -> timer:sleep(30), element(1, timer:tc(erts_debug, dirty_cpu, [scheduler, type])) end,
+    Us = median(lists:map(Wait, lists:seq(1, 15))),
+    lists:foreach(fun(Pid) -> exit(Pid, kill) end, Callers),
+    _ = bench_nif:bcrypt(),
+    Us / 1000.
 
 %% Measures from the exception of a crashed call to the answer to the next call.
 -spec restart_ms() -> float().

@@ -10,6 +10,7 @@
 -define(WORK_MS, 10).
 -define(TIMEOUT_MS, 500).
 -define(SECONDS, 4).
+-define(BURST, 4000).
 -define(LOADS, [1, 1.3, 2, 5, 10]).
 
 -spec run() -> [bench_goals:miss()].
@@ -21,7 +22,18 @@ run() ->
     io:format("  ~6ts ~12ts ~8ts ~14ts ~9ts ~9ts ~18ts~n", ["load", "answered, %", "busy/s", "busy, ms p50", "timeouts", "replaced", "ports answered, %"]),
     Missed = lists:append([row(Load, Capacity, Call) || Load <- ?LOADS]),
     gen_server:stop(Pool),
-    Missed.
+    Missed ++ burst().
+
+%% Eight workers need about 1.2 s for these calls of 2 ms, and the timeout is 5 s.
+burst() ->
+    {ok, Pool} = hermod:start_link([{name, bench_overload}, {load, os:getenv("HOME") ++ "/bench_native.so"}, {size, 8}]),
+    Round = fun(_) ->
+        Callers = [spawn_monitor(fun() -> exit(hermod:call(bench_overload, nap, [2], 5000)) end) || _ <- lists:seq(1, ?BURST)],
+        length([x || _ <- Callers, {error, _} <- [receive {'DOWN', _, _, _, Result} -> Result end]])
+    end,
+    Refused = lists:max(lists:map(Round, [1, 2, 3])),
+    gen_server:stop(Pool),
+    bench_goals:row("calls refused, of a burst of 4000 that fits its timeout", Refused, [{limit, at_most, 0}]).
 
 row(Load, Capacity, Call) ->
     Before = os_pids(),
