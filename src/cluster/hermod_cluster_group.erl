@@ -106,7 +106,8 @@ handle_info({hermod_pool, restart}, State = #state{options = Options}) ->
 handle_info({hermod_pool, stop}, State = #state{pool = Pool, options = Options}) ->
     #{membership := #{scope := Scope, leaving := Flag}} = Options,
     atomics:put(Flag, 1, 1),
-    spawn(fun() -> catch pg:leave(Scope, ?GROUP, Pool) end), % a frozen node may block the scope
+    %% A frozen node may block the scope.
+    spawn(fun() -> try pg:leave(Scope, ?GROUP, Pool) catch exit:_ -> ok end end),
     Servers = hermod_cluster_server:drain_all(Pool),
     lists:foreach(fun(Server) -> monitor(process, Server) end, Servers),
     erlang:send_after(drain_ms(Options), self(), drain_is_over),

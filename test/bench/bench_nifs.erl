@@ -34,7 +34,11 @@ run(Scope) ->
 -spec other_figures(node(), node()) -> [{string(), float(), [bench_goals:goal()]}].
 other_figures(Inside, Outside) ->
     On = fun(Node, Function) -> erpc:call(Node, ?MODULE, Function, []) end,
-    [{"the VM's CPU for 10 000 rows / binary_to_term", On(Outside, decoding_ratio),
+    %% A scheduler that spins while the worker computes would count as the result's cost.
+    {Peer, Calm, _} = start(workers, #{args => ["+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none"]}),
+    Decoding = On(Calm, decoding_ratio),
+    peer:stop(Peer),
+    [{"the VM's CPU for 10 000 rows / binary_to_term", Decoding,
       [{limit, at_most, 4}, {target, at_most, 2.5}]},
      {"ms for a dirty BIF beside bcrypt in the VM", On(Inside, dirty_wait_ms), []},
      {"ms for a dirty BIF beside bcrypt in a worker", On(Outside, dirty_wait_ms), [{limit, at_most, 20}]},
@@ -59,7 +63,7 @@ with_vms(Options, Fun) ->
 -spec start(place(), peer:start_options()) -> {pid(), node(), OsPids :: [integer()]}.
 start(Place, Options) ->
     Arguments = ["-hidden", "-pa", os:getenv("HOME") | string:lexemes(os:getenv("BENCH_CARRIER"), " ")],
-    {ok, Peer, Node} = peer:start_link(Options#{name => peer:random_name(), args => Arguments}),
+    {ok, Peer, Node} = peer:start_link(Options#{name => peer:random_name(), args => maps:get(args, Options, []) ++ Arguments}),
     {Peer, Node, erpc:call(Node, ?MODULE, prepare, [Place])}.
 
 %% Returns the OS pids of the VM and its workers.
