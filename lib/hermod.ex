@@ -1,9 +1,10 @@
 defmodule Hermod do
   @moduledoc """
-  Runs NIF packages and your own C or C++ in OS processes, called workers, so they can't crash the VM.
+  Runs NIF packages and your own C or C++ in supervised OS processes, so they can't crash the VM.
 
-  When a worker crashes, the caller gets a `Hermod.Error`, the log names the C function, and the next
-  call gets a new worker. Both uses need Hermod's compiler in `project/0` of `mix.exs`:
+  These processes are called workers. When a worker crashes, the caller gets a `Hermod.Error`, the log
+  names the C function, and the next call gets a new worker. Both uses need Hermod's compiler in
+  `project/0` of `mix.exs`:
 
       compilers: [:hermod] ++ Mix.compilers()
 
@@ -77,9 +78,9 @@ defmodule Hermod do
 
   If your application depends on `:telemetry`, Hermod emits these events:
 
-    * `[:hermod, :call, :start | :stop | :exception]` for each call
-    * `[:hermod, :stream, :start | :stop | :exception]` for each stream
-    * `[:hermod, :program, :start | :stop | :memory]` for each worker
+    * `[:hermod, :call, event]` for each call, with `:start`, `:stop` or `:exception`
+    * `[:hermod, :stream, event]` for each stream, with the same events
+    * `[:hermod, :program, event]` for each worker, with `:start`, `:stop` or `:memory`
 
   [Telemetry](telemetry.md) lists their measurements and metadata.
   """
