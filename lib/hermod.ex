@@ -198,7 +198,8 @@ defmodule Hermod do
   end
 
   @doc """
-  Returns the number of waiting calls, and a map for each worker under the key `:programs`.
+  Describes a child or a NIF package. Returns the number of waiting calls, and a map for each worker under `:programs`.
+  Replaced workers that still finish their work are under `:draining`, and those of `isolate/3` under `:isolated`.
   `:memory` is the worker's resident memory in bytes, and `:handles` counts its handles.
   A sandboxed worker also has [`:sandbox`](sandbox.md#systems): `:landlock`, `:watchdog` or `:partial`.
   With `cluster: true`, it lists the workers of [all nodes](machines.md#inspecting-and-restarting).

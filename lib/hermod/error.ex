@@ -74,7 +74,7 @@ defmodule Hermod.Error do
           "A serving node needs a child of this name, with cluster: true and a size above 0"
 
       _ ->
-        explain(:busy) <> ". A node also takes no calls if it is frozen, or has another signature"
+        explain(:busy) <> ". Hermod.info/1 shows which nodes serve, and the log names any that don't fit"
     end
   end
 
@@ -85,7 +85,7 @@ defmodule Hermod.Error do
   end
 
   defp cause(%{name: {name, node}, reason: :not_started}) when name != :global and node != node(),
-    do: explain(:not_started) <> " Is its node connected, and is its size above 0?"
+    do: "#{node} is not connected, or has no running child of this name with a size above 0"
 
   defp cause(%{reason: reason}), do: explain(reason)
 

@@ -323,7 +323,8 @@ explain({unknown, Key}) ->
 explain({not_for_nifs, Key}) ->
     io_lib:format("~tp is not an option of a NIF library; the options are ~ts", [Key, nif_option_names()]);
 explain({wrong, name, undefined}) -> "the option name is missing";
-explain({wrong, size, 0}) -> ["size cannot be 0: it must be ", allowed(size), ", except in a child with cluster: true"];
+explain({wrong, size, Size}) when is_integer(Size) ->
+    io_lib:format("size cannot be ~b: it must be ~ts, or 0 in a child with cluster: true", [Size, allowed(size)]);
 explain({cluster, What}) -> ["a child with cluster: true cannot have ", What];
 explain({wrong, Key, Value}) -> io_lib:format("~ts cannot be ~ts: it must be ~ts", [Key, show(Value), allowed(Key)]);
 explain({no_options, Given}) -> io_lib:format("not a list of options: ~tp", [Given]);
