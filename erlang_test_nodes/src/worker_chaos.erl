@@ -260,7 +260,7 @@ frame(Sink) ->
 %% Bytes for a call socket. The id is that of no call, so no caller may get the value `forged'.
 answer() ->
     Term = pick([term_to_binary({0, return, forged}), term_to_binary(system_limit), payload()]),
-    Body = <<(pick("RRNIY?")), (?FOR_EVER + rand:uniform(1000)):64, (pick([0, 0, ?FOR_EVER])):64, Term/binary>>,
+    Body = <<(pick("RVNIY?")), (?FOR_EVER + rand:uniform(1000)):64, (pick([0, 0, ?FOR_EVER])):64, Term/binary>>,
     Frame = <<(byte_size(Body)):32, Body/binary>>,
     pick([Frame, Frame, mutate(Frame), binary:part(Frame, 0, rand:uniform(byte_size(Frame))),
           <<0:32>>, <<-1:32, Body/binary>>, rand:bytes(rand:uniform(40))]).

@@ -6,14 +6,14 @@
 -module(hermod_registry).
 -behaviour(gen_server).
 
--export([add/2, find/1, match/1, counters/0, detach/0]).
+-export([add/2, find/1, match/1, detach/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
-
--define(COUNTERS, 1024).
 
 %% Links the calling process to the registry. Returns false if a live process has this key.
 -spec add(Key :: term(), Value :: term()) -> boolean().
-add(Key, Value) -> call({add, Key, Value}).
+add(Key, Value) ->
+    _ = gen_server:start({local, ?MODULE}, ?MODULE, [], []),
+    gen_server:call(?MODULE, {add, Key, Value}, infinity).
 
 -spec find(Key :: term()) -> term() | undefined.
 find(Key) ->
@@ -23,34 +23,21 @@ find(Key) ->
 match(Pattern) ->
     try ets:select(?MODULE, [{{Pattern, '$1', '_'}, [], ['$1']}]) catch error:badarg -> [] end.
 
-%% Returns the array in which hermod_marker counts. All pools have to get the same one.
--spec counters() -> atomics:atomics_ref().
-counters() -> call(counters).
-
 %% Keeps the calling process from ending with the application that happened to start it.
 -spec detach() -> true.
 detach() -> group_leader(whereis(init), self()).
-
--spec call(term()) -> term().
-call(Request) ->
-    _ = gen_server:start({local, ?MODULE}, ?MODULE, [], []),
-    gen_server:call(?MODULE, Request, infinity).
 
 -spec init([]) -> {ok, ets:table()}.
 init([]) ->
     process_flag(trap_exit, true),
     detach(),
-    Table = ets:new(?MODULE, [named_table, {read_concurrency, true}]),
-    ets:insert(Table, {counters, atomics:new(?COUNTERS, []), self()}),
-    {ok, Table}.
+    {ok, ets:new(?MODULE, [named_table, {read_concurrency, true}])}.
 
 -spec handle_call(term(), gen_server:from(), ets:table()) -> {reply, term(), ets:table()}.
 handle_call({add, Key, Value}, {Pid, _}, Table) ->
     Owners = [Owner || {_, _, Owner} <- ets:lookup(Table, Key), is_process_alive(Owner)],
     link(Pid),
-    {reply, Owners =:= [] andalso ets:insert(Table, {Key, Value, Pid}), Table};
-handle_call(counters, _, Table) ->
-    {reply, find(counters), Table}.
+    {reply, Owners =:= [] andalso ets:insert(Table, {Key, Value, Pid}), Table}.
 
 -spec handle_cast(term(), ets:table()) -> {noreply, ets:table()}.
 handle_cast(_, Table) -> {noreply, Table}.

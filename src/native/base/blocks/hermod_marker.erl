@@ -13,12 +13,32 @@
 -type outcome() :: ended | failed.
 
 -define(FAILED_MS, 60000).
+-define(COUNTERS, 1024).
 
 -spec scope(hermod:name() | undefined) -> scope().
 scope(Name) ->
-    Counters = hermod_registry:counters(),
     Child = hermod_children:number(Name),
-    {Child, Counters, 1 + Child rem map_get(size, atomics:info(Counters))}.
+    {Child, counters(), 1 + Child rem ?COUNTERS}.
+
+%% All pools have to get the same array. A registered name is the lock for creating it.
+-spec counters() -> atomics:atomics_ref().
+counters() ->
+    case persistent_term:get(?MODULE, undefined) of
+        undefined ->
+            {_, Monitor} = spawn_monitor(fun create_counters/0),
+            receive {'DOWN', Monitor, _, _, _} -> counters() end;
+        Counters ->
+            Counters
+    end.
+
+-spec create_counters() -> ok.
+create_counters() ->
+    try register(?MODULE, self()) andalso persistent_term:get(?MODULE, undefined) of
+        undefined -> persistent_term:put(?MODULE, atomics:new(?COUNTERS, []));
+        _ -> ok
+    catch
+        error:badarg -> ok
+    end.
 
 %% Children may share a counter, so only `false' is certain.
 -spec any_alive(scope()) -> boolean().
