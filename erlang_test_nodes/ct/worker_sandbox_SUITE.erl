@@ -218,12 +218,13 @@ the_log_names_each_denial_once(_) ->
     ok = file:write_file(Other ++ "/two\nlines", ""),
     start([{write, [Write]}]),
     [attempt(What, Target) || {What, Target} <- [{create, Write ++ "/new"}, {read, Other ++ "/none"}, {read, Other ++ "/file"}, {read, Other ++ "/file"},
-                                                 {create, Other ++ "/new"}, {remove, Other ++ "/file"}, {read, Other ++ "/two\nlines"},
-                                                 {unix_socket, ""}, {exec, Other ++ "/file"}, {chown, Other ++ "/file"}]],
+                                                 {create, Other ++ "/new"}, {remove, Other ++ "/file"}, {read, Other ++ "/two\nlines"}]],
+    OfFiles = logged_until("x0alines"), % another thread reports files, so a system call could overtake them
+    [attempt(What, Target) || {What, Target} <- [{unix_socket, ""}, {exec, Other ++ "/file"}, {chown, Other ++ "/file"}]],
     Expected = ["reading /.*/file; the sandbox option read can allow that", "creating or removing a file in /.*other[^/]*; the sandbox option write",
                 "reading /.*/two\\\\+x0alines;", "the system call socket; a sandbox has no network",
                 "the system call execve; a sandbox starts no programs", "the system call f?chown(at)?; no sandbox option allows that"],
-    Denials = [Text || Text <- logged_until("call f?chown"), re:run(Text, "was denied") =/= nomatch],
+    Denials = [Text || Text <- OfFiles ++ logged_until("call f?chown"), re:run(Text, "was denied") =/= nomatch],
     ?assertEqual(length(Expected), length(Denials), Denials),
     [?assertMatch({match, _}, re:run(Text, ["was denied ", Pattern]), Text) || {Pattern, Text} <- lists:zip(Expected, Denials)].
 
