@@ -153,6 +153,7 @@ a_crash_while_the_supervisor_is_busy(_) ->
     Supervisor = start_keepers([keeper_a, keeper_b]),
     crash(),
     expect_started([keeper_a, keeper_b]),
+    await_recovery(),
     ok = supervisor:terminate_child(Supervisor, keeper_b),
     keep_calling([keeper_a], fun stateful:os_pid/1),
     Test = self(),
@@ -167,6 +168,12 @@ a_crash_while_the_supervisor_is_busy(_) ->
     crash(),
     expect_started([keeper_a]),
     ?assertMatch({ok, _}, supervisor:restart_child(Supervisor, keeper_b)).
+
+%% When the new worker is ready, Hermod repeats the starts, in case one of them has failed.
+await_recovery() ->
+    {links, Links} = process_info(hermod_children:where(stateful:name()), links),
+    [Pid] = [Pid || Pid <- Links, is_pid(Pid), {hermod_dependents, _, _} <- [proc_lib:initial_call(Pid)]],
+    [begin sys:get_state(Pid), stateful:info() end || _ <- [stops, starts]].
 
 failed_starts_do_not_fail_init(_) ->
     SetUp = at_calls([2, 3], fun() -> {error, not_yet} end),
@@ -336,6 +343,7 @@ a_stopped_child_stays_stopped(_) ->
     Supervisor = start_keepers([keeper_a, keeper_b]),
     crash(),
     expect_started([keeper_a, keeper_b]),
+    await_recovery(),
     ok = supervisor:terminate_child(Supervisor, keeper_a),
     crash(),
     expect_started([keeper_b]),
