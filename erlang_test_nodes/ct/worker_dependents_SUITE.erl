@@ -14,7 +14,7 @@ cases() ->
     [named_dependents_in_calls, modules_in_replay_calls, modules_in_streams,
      a_stream_or_a_replay_call_makes_a_user,
      a_crash_while_dependents_start, a_crash_while_dependents_stop,
-     a_crash_while_the_supervisor_is_busy,
+     a_crash_right_after_a_recovery, a_crash_while_the_supervisor_is_busy,
      the_specification_may_name_the_module, bystanders_keep_running, a_stopped_child_stays_stopped,
      a_missing_module_is_an_error, failed_starts_do_not_fail_init,
      a_stale_handle_means_that_the_worker_has_exited, a_stale_handle_names_the_option,
@@ -128,15 +128,37 @@ a_stream_or_a_replay_call_makes_a_user(_) ->
 
 a_crash_while_dependents_start(_) ->
     ok = stateful:start(nif, [?BY_MODULE]),
-    Crash = at_calls([2], fun() ->
+    Crash = at_calls([2, 3, 4], fun() ->
         keep_calling([keeper_a], fun stateful:os_pid/1),
         value(quit, [3])
     end),
     supervise([keeper(keeper_a), keeper(keeper_b, fun() -> Crash(), value(open, []) end)]),
     expect_started([keeper_a, keeper_b]),
     crash(),
-    ?EXPECT({started, keeper_a, _}),
-    expect_started([keeper_a, keeper_b]).
+    [?EXPECT({started, keeper_a, _}) || _ <- [2, 3, 4]],
+    expect_started_once([keeper_a, keeper_b]).
+
+%% The dependent runs again, but Hermod has not yet checked that its start has succeeded.
+a_crash_right_after_a_recovery(_) ->
+    Path = stateful:new_path(),
+    SetUp = at_calls([2], fun() -> value(wait, [Path]) end),
+    ok = stateful:start(typed, [?BY_MODULE, {after_start, {erlang, apply, [SetUp, []]}}]),
+    start_keepers([keeper_a]),
+    crash(),
+    Restarter = restarter(),
+    ok = sys:suspend(Restarter),
+    target:wait(fun() -> file:delete(Path) =:= ok end),
+    expect_started([keeper_a]),
+    Monitor = monitor(process, keeper_a),
+    crash(),
+    ok = sys:resume(Restarter),
+    ?EXPECT({'DOWN', Monitor, _, _, {hermod, worker_lost}}),
+    expect_started_once([keeper_a]).
+
+expect_started_once(Names) ->
+    expect_started(Names),
+    await_recovery(),
+    receive {started, Name, _} -> ct:fail({started_again, Name}) after 0 -> ok end.
 
 a_crash_while_dependents_stop(_) ->
     ok = stateful:start(nif, [{dependents, [keeper_a, keeper_b]}]),
@@ -170,10 +192,12 @@ a_crash_while_the_supervisor_is_busy(_) ->
     ?assertMatch({ok, _}, supervisor:restart_child(Supervisor, keeper_b)).
 
 %% When the new worker is ready, Hermod repeats the starts, in case one of them has failed.
-await_recovery() ->
+await_recovery() -> [begin sys:get_state(restarter()), stateful:info() end || _ <- [stops, starts]].
+
+restarter() ->
     {links, Links} = process_info(hermod_children:where(stateful:name()), links),
     [Pid] = [Pid || Pid <- Links, is_pid(Pid), {hermod_dependents, _, _} <- [proc_lib:initial_call(Pid)]],
-    [begin sys:get_state(Pid), stateful:info() end || _ <- [stops, starts]].
+    Pid.
 
 failed_starts_do_not_fail_init(_) ->
     SetUp = at_calls([2, 3], fun() -> {error, not_yet} end),

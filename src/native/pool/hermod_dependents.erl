@@ -83,7 +83,7 @@ handle_info({in_order, Request, Starts, _}, State) when Request > State#state.re
         _ -> {noreply, stop_each([Targets], Starts, Taken)}
     end;
 handle_info({lost, _, _, _} = Lost, State) ->
-    {noreply, lose(Lost, State)};
+    {noreply, lose(Lost, [], State)};
 handle_info({timeout, Timer, Delay}, State = #state{retry = Timer}) ->
     {noreply, start_stopped(min(2 * Delay, ?MAX_RETRY_MS), State)};
 handle_info(check, State) ->
@@ -199,21 +199,23 @@ take(Request, Callers, State = #state{stopped = Stopped}) ->
 targets(Entries) -> [Target || {_, Target} <- Entries].
 
 %% A sibling stops as its supervisor would stop it. A connection has no callers of its own.
-lose({lost, Request, Starts, Callers}, State = #state{context = #{loss := Loss}}) ->
-    {Running, Taken = #state{taken = Entries}} = take_lost(Request, Callers, State),
-    hermod_loss:add(lists:append(maps:values(Running)), Loss),
+%% Restarted lists the entries that have already been stopped and started for this loss.
+lose({lost, Request, Starts, Callers}, Restarted, State = #state{context = #{loss := Loss}}) ->
+    {Running, Taken} = take_lost(Request, Callers, Restarted, State),
+    Entries = Taken#state.taken -- Restarted,
+    hermod_loss:add(lists:append(maps:values(maps:with(targets(Entries), Running))), Loss),
     Crashing = [Pid || {Name, Target} <- Entries, not is_sibling(Name), not is_connection(Target),
                        Pid <- maps:get(Target, Running, []), is_pid(Pid)],
-    stop_taken(Crashing, Starts, Taken),
+    stop_entries(Entries, Crashing, Starts, Taken),
     report(stopped, Taken),
     Taken.
 
 %% Like take/3. A supervisor that is starting a slow child delays the search, and the dependents
 %% would crash meanwhile. So another process then stops those that earlier searches have found.
-take_lost(Request, Callers, State = #state{context = #{loss := Loss}}) ->
+take_lost(Request, Callers, Restarted, State = #state{context = #{loss := Loss}}) ->
     Known = unique(State#state.taken ++ State#state.found),
     Self = self(),
-    Backup = spawn_link(fun() -> Self ! {self(), stop_unless_searched(Known, Loss)} end),
+    Backup = spawn_link(fun() -> Self ! {self(), stop_unless_searched(Known -- Restarted, Loss)} end),
     {Running, Searched = #state{taken = Taken}} = take(Request, Callers, State),
     Backup ! searched,
     All = receive
@@ -238,9 +240,9 @@ in_order_of(Known, Entries) ->
 
 unique(Entries) -> lists:uniq(fun({_, Target}) -> Target end, Entries).
 
-stop_taken(Crashing, Starts, State = #state{taken = Taken}) ->
-    Requests = hermod_dependent:request_stops(targets(Taken), Crashing, starts(Starts, State)),
-    hermod_dependent:drop_idle(targets(Taken)),
+stop_entries(Entries, Crashing, Starts, State) ->
+    Requests = hermod_dependent:request_stops(targets(Entries), Crashing, starts(Starts, State)),
+    hermod_dependent:drop_idle(targets(Entries)),
     report(asked, State),
     lists:foreach(fun hermod_dependent:await_stop/1, Requests).
 
@@ -303,17 +305,28 @@ start_first([Entry = {Name, Target} | Rest], Failed, Delay, State) ->
             start_each(Rest, Failed, Delay, State)
     end.
 
-%% Stops or starts dependents. If the worker is lost meanwhile, one of them may wait at the gate,
-%% and block its supervisor. So the known dependents are then stopped before any search.
+%% Stops or starts dependents, unless a loss interrupts that.
 step(Action, State = #state{taken = Taken}) ->
     {_, Monitor} = spawn_monitor(erlang, apply, [fun run_step/1, [Action]]),
     receive
-        {'DOWN', Monitor, _, _, Result} ->
-            Result;
-        {lost, Request, Starts, _} = Lost ->
-            stop_taken([], Starts, State#state{request = Request}),
-            receive {'DOWN', Monitor, _, _, _} -> ok end,
-            {lost, lose(Lost, State#state{stopped = Taken})}
+        {'DOWN', Monitor, _, _, Result} -> Result;
+        {lost, _, _, _} = Lost -> {lost, lose_after(Monitor, Lost, State#state{stopped = Taken})}
+    end.
+
+%% A dependent that waits at the gate blocks its supervisor, and with it the step and any search.
+%% So if the step does not end soon, the known dependents are stopped first.
+lose_after(Step, {lost, Request, Starts, _} = Lost, State = #state{taken = Taken}) ->
+    receive
+        {'DOWN', Step, _, _, _} -> lose(Lost, [], State)
+    after ?SEARCH_MS ->
+        stop_entries(Taken, [], Starts, State#state{request = Request}),
+        receive {'DOWN', Step, _, _, _} -> ok end,
+        Restarted = [Entry || starts(Starts, State) =/= later, Entry <- Taken],
+        {_, Starting} = spawn_monitor(hermod_dependent, running, [targets(Restarted)]),
+        receive
+            {'DOWN', Starting, _, _, _} -> lose(Lost, Restarted, State);
+            {lost, _, _, _} = Again -> lose_after(Starting, Again, State)
+        end
     end.
 
 -spec run_step(fun(() -> ok | {error, term()})) -> no_return().
