@@ -35,11 +35,17 @@ HM_DEF(int, version) { return 1; }
 #endif
 
 /* Appends a line to the journal, which shows where and how often a call has started. */
-HM_DEF(atom, work, (int, id), (int, ms)) {
+static void journal_append(int id) {
     const char *path = getenv("JOURNAL");
     int journal = path ? open(path, O_WRONLY | O_APPEND | O_CREAT, 0600) : -1;
     dprintf(journal, "{%d, '%s'}.\n", id, getenv("MACHINE"));
     close(journal);
+}
+
+HM_STREAM(work_in_stream, (int, id)) { journal_append(id); }
+
+HM_DEF(atom, work, (int, id), (int, ms)) {
+    journal_append(id);
     for (; ms > 0 && hm_work_is_wanted(); ms -= 10)
         usleep(10000);
     return getenv("MACHINE");
