@@ -72,7 +72,7 @@ defmodule Hermod.MixProject do
       test_paths: ["test/lib"],
       name: "Hermod",
       docs: &docs/0,
-      aliases: [docs: ["compile --no-prune-code-paths", &prepare_docs/1, "docs"]]
+      aliases: [docs: ["compile --no-prune-code-paths", &prepare_docs/1, "docs", &finish_docs/1]]
     ]
   end
 
@@ -80,7 +80,9 @@ defmodule Hermod.MixProject do
 
   # Mix asks for Hex as soon as a list names a Hex package, whatever its `only:` says. An ExDoc in ERL_LIBS needs no Hex.
   defp deps(:docs) do
-    if Code.ensure_loaded?(ExDoc), do: [], else: [{:ex_doc, "~> 0.40", only: :docs, runtime: false}]
+    for {app, version} <- [ex_doc: "~> 0.40", makeup_c: ">= 0.1.1"],
+        not Code.ensure_loaded?(ExDoc),
+        do: {app, version, only: :docs, runtime: false}
   end
 
   defp deps(_env), do: []
@@ -99,9 +101,13 @@ defmodule Hermod.MixProject do
 
   defp prepare_docs(_args) do
     Code.eval_file("packaging/reference/erlang_docs.exs")
+    Code.eval_file("packaging/reference/erlang_page.exs")
     Code.eval_file("packaging/reference/pages.exs")
+    {:ok, _} = Application.ensure_all_started(:makeup_c)
     if Mix.shell().cmd("doxygen packaging/reference/Doxyfile") != 0, do: Mix.raise("Doxygen failed")
   end
+
+  defp finish_docs(_args), do: apply(Hermod.Reference.ErlangPage, :relink, ["doc"])
 
   # packaging/reference/pages.exs gives the pages these names. A page in no group appears under "More".
   @guides [
@@ -126,6 +132,7 @@ defmodule Hermod.MixProject do
     [
       main: "readme",
       formatters: ["html"],
+      retriever: Hermod.Reference.ErlangPage,
       extras: grouped ++ others,
       groups_for_extras: groups ++ [More: others],
       groups_for_modules: ["Elixir": ~r/^Hermod/, Erlang: [:hermod, :hermod_rerun]],

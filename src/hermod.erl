@@ -16,7 +16,7 @@
 -export([stream/3, stream/4, next/1, close_stream/1, close/1, close/2, info/1, restart/1, reload/1]).
 -export([callback/1, source/1, format_error/2]).
 -export_type([name/0, dependent/0, child/0, handle/0, stream/0, source/1, step/1, option/0, isolate_option/0, reason/0, info/0,
-              worker_info/0, sandbox_kind/0]).
+              worker_info/0, sandbox_kind/0, text/0, paths/0]).
 
 -define(RESTART_MS, 250).
 -define(IS_TIMEOUT(T), (T =:= default orelse T =:= infinity orelse (is_integer(T) andalso T >= 0))).

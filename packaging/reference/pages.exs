@@ -52,6 +52,8 @@ for page <- pages do
   # The pattern also matches code, so that text in code that looks like a link stays unchanged.
   text =
     Regex.replace(~r/```.*?```|`[^`]*`|\[((?:`[^`]*`|[^\[\]`])*)\]\(([^)\s]+)\)/s, File.read!(page), fn
+      # Makeup has no lexer for C++.
+      "```cpp" <> code, _, "" -> "```c" <> code
       code, _, "" -> code
       _, text, target -> relink.(page, text, target)
     end)
