@@ -10,7 +10,7 @@ all() ->
 
 own(hermod) ->
     [keys_are_negotiated_anew, keys_are_updated, the_other_side_is_told_what_is_wrong, changed_certificates_are_read_again, junk_ends_its_own_connection, tools_speak_it_too, options_that_make_no_sense,
-     nodes_share_a_certificate, server_and_client_certificates];
+     nodes_share_a_certificate, server_and_client_certificates, a_client_closes_at_once];
 own(beam) -> [].
 
 init_per_suite(C) ->
@@ -300,3 +300,14 @@ options_that_make_no_sense(C) ->
          {["--tls-cert", Node, "--tls-ca", Node, "--tls-client-key", Node], "needs --tls-client-cert"},
          {["--tls-cert", Node, "--tls-ca", Node, "--tls-client-cert", Node, "--tls-client-key", file(C, "foreign")], "no private key"},
          {["--tls-verify", "some"], "all, dialled, none|all\\|dialled\\|none"}]].
+
+%% After the handshake, a BEAM waits for its net_kernel before it takes messages from the connection.
+a_client_closes_at_once(C) ->
+    Peer = client_SUITE:start_peer(tls(C, beam, "node", "ours")),
+    Delay = fun(_, Event, _) -> element(1, Event) =:= in andalso timer:sleep(100) end,
+    ok = ?ON(Peer, sys:install(net_kernel, {Delay, none})),
+    Client = client_SUITE:open(Peer, #{}, [{"HERMOD_TLS_CERT", file(C, "node")}, {"HERMOD_TLS_CA", file(C, "ours")}]),
+    {ok, none} = client_SUITE:ask(Client, {send_term, echo, last}),
+    client_SUITE:close(Client),
+    ?assertEqual([last], client_SUITE:await_kept(Peer, 1)),
+    target:stop(Peer).

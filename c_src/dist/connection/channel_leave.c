@@ -53,18 +53,36 @@ void channel_warn_of_unread(const struct channel *channel) {
 
 /* ---- leaving ---- */
 
+/* OTP's TLS process buffers its input until the BEAM has set the connection up, and drops that buffer at a close. A BEAM that sends anything is past
+ * that point. So a silent one gets a monitor of a name that nobody can register, which it answers with noproc. */
+static void leave_ask_if_set_up(struct channel *channel) {
+    const struct dist *dist = channel->dist;
+    if (!channel->beam || !channel->transport.tls || channel->stats.frames_in || channel->is_leaving)
+        return;
+    struct control monitor = {.kind = CONTROL_MONITOR, .name = bytes_of("undefined", sizeof "undefined" - 1),
+                              .from = {.node = dist->self, .creation = dist->creation},
+                              .ref = {.node = dist->self, .creation = dist->creation, .words = 3}};
+    channel->awaits_set_up = true;
+    channel_send(channel, &monitor, (hm_term){0}, NULL); /* after a failure, the wait ends at its deadline */
+}
+
 static bool discard_input(struct channel *channel) {
     char bytes[16 * 1024];
     ssize_t n = recv(channel->transport.fd, bytes, sizeof bytes, MSG_DONTWAIT);
-    if (n == 0)
+    if (n > 0)
+        channel->awaits_set_up = false;
+    else if (n == 0 && !channel->awaits_set_up)
         channel_note_peers_close(channel);
     return n > 0 || (n < 0 && (errno == EAGAIN || errno == EINTR));
 }
 
 /* Returns false when there is nothing more to wait for. */
 static bool leave_step(struct channel *channel, struct pollfd *watch) {
+    bool was_waiting = channel->awaits_set_up;
     if ((watch->revents & ~POLLOUT) && !discard_input(channel))
         return false;
+    if (was_waiting && !channel->awaits_set_up)
+        watch->events |= POLLOUT;
     if (!(watch->revents & POLLOUT))
         return true;
     size_t written;
@@ -73,7 +91,8 @@ static bool leave_step(struct channel *channel, struct pollfd *watch) {
     if (result == OUTPUT_FAILED || result == OUTPUT_MEMORY || channel->transport.write_waits)
         return false;
     if (!output_pending(&channel->output)) {
-        channel->transport.ops->finish(&channel->transport);
+        if (!channel->awaits_set_up)
+            channel->transport.ops->finish(&channel->transport);
         watch->events = POLLIN;
     }
     return true;
@@ -92,6 +111,7 @@ void channels_take_leave_by(struct channel *const channels[], size_t count, stru
         bool is_awaited = (channels[i]->beam || !channel_is_confirmed(channels[i])) && channels[i]->transport.ops->finish;
         watches[i] = (struct pollfd){.fd = is_awaited ? channels[i]->transport.fd : -1, .events = POLLIN | POLLOUT};
         left += is_awaited;
+        leave_ask_if_set_up(channels[i]);
         channels[i]->is_leaving = !channels[i]->dist->is_worker;
     }
     for (int64_t ms = mono_ms_between(mono_now(), end); left && ms > 0; ms = mono_ms_between(mono_now(), end)) {

@@ -96,6 +96,7 @@ struct channel {
     bool has_events;
     bool is_leaving; /* the node stops: output that channel_close cannot write is worth a warning */
     bool is_unread;  /* the node stops, and has given up waiting for the peer to read */
+    bool awaits_set_up; /* the node stops, and closes only after the peer's first message */
     uint64_t marks, confirmed_marks;
     struct call_socket *calls; /* of a worker, or NULL */
 
