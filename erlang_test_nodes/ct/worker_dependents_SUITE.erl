@@ -19,6 +19,7 @@ cases() ->
      a_missing_module_is_an_error, failed_starts_do_not_fail_init,
      a_stale_handle_means_that_the_worker_has_exited, a_stale_handle_names_the_option,
      a_lasting_failure_reaches_the_caller, a_late_worker_costs_no_restart,
+     dependents_start_after_the_set_up, dependents_start_after_the_servers,
      a_suspended_supervisor_stays_suspended, a_failed_start_holds_back_only_later_entries,
      an_included_application_is_named, a_reload_waits_for_suspended_dependents,
      an_upgrade_that_suspends_first, an_upgrade_that_loads_first,
@@ -142,7 +143,7 @@ a_crash_while_dependents_start(_) ->
 a_crash_right_after_a_recovery(_) ->
     Path = stateful:new_path(),
     SetUp = at_calls([2], fun() -> value(wait, [Path]) end),
-    ok = stateful:start(typed, [?BY_MODULE, {after_start, {erlang, apply, [SetUp, []]}}]),
+    start_as_package([{after_start, {erlang, apply, [SetUp, []]}}]),
     start_keepers([keeper_a]),
     crash(),
     Restarter = restarter(),
@@ -241,7 +242,7 @@ a_lasting_failure_reaches_the_caller(_) ->
 a_late_worker_costs_no_restart(_) ->
     Path = stateful:new_path(),
     SetUp = at_calls([2], fun() -> value(wait, [Path]) end),
-    ok = stateful:start(typed, [?BY_MODULE, {after_start, {erlang, apply, [SetUp, []]}}]),
+    start_as_package([{after_start, {erlang, apply, [SetUp, []]}}]),
     Open = fun() -> gen_server:cast(self(), fun(_) -> {ok, _} = hermod:call(stateful, open, [], 500) end) end,
     supervise([keeper(keeper_a, Open)]),
     ?EXPECT({started, keeper_a, _}),
@@ -251,6 +252,25 @@ a_late_worker_costs_no_restart(_) ->
     target:wait(fun() -> whereis(keeper_a) =:= undefined andalso filelib:is_file(Path) end),
     ok = file:delete(Path),
     ?EXPECT({started, keeper_a, _}).
+
+%% This dependent takes its handle from the set-up, so none of its calls waits for the next worker.
+dependents_start_after_the_set_up(_) ->
+    Models = ets:new(models, [public]),
+    SetUp = fun() -> ets:insert(Models, {model, value(open, [])}) end,
+    ok = stateful:start(typed, [{dependents, [keeper_a]}, {after_start, {erlang, apply, [SetUp, []]}}]),
+    supervise([keeper(keeper_a, fun() -> ets:lookup_element(Models, model, 2) end)]),
+    expect_started([keeper_a]),
+    [begin End(), expect_started([keeper_a]) end || End <- [fun crash/0, fun stateful:restart/0]].
+
+%% A cast to a C server would be lost while its name is not registered.
+dependents_start_after_the_servers(_) ->
+    unruly:start([{servers, [unruly_server]}, {dependents, [keeper_a]}]),
+    supervise([keeper(keeper_a, fun() -> whereis(unruly_server) end)]),
+    ?EXPECT({started, keeper_a, _}),
+    #{programs := [#{os_pid := OsPid}]} = hermod:info(unruly),
+    os:cmd("kill -9 " ++ integer_to_list(OsPid)),
+    ?assertEqual(1, gen_server:call(?EXPECT({started, keeper_a, Server}, Server), count, ?PATIENCE)),
+    unruly:stop().
 
 a_suspended_supervisor_stays_suspended(_) ->
     ok = stateful:start(typed, [?BY_MODULE]),

@@ -248,11 +248,14 @@ stop_entries(Entries, Crashing, Starts, State) ->
 
 %% Only one supervisor can keep the order by itself, and only within one entry may a start follow a
 %% failed one. A connection has to stay stopped while its pool forgets it.
-starts(Starts, State = #state{taken = Taken}) ->
+%% A listed dependent may use the result of after_start or a C server, and no call would wait for those.
+starts(Starts, State = #state{taken = Taken, context = #{options := Options}}) ->
+    #{after_start := Hook, servers := Servers} = Options,
     Groups = [{list_entry(Name, State), element(1, Target), element(2, Target), is_connection(Target)}
               || {Name, Target} <- Taken],
     case lists:usort(Groups) of
-        [{_, child, _, false}] -> Starts;
+        [{defaults, child, _, false}] -> Starts;
+        [{_, child, _, false}] when Hook =:= undefined, Servers =:= [] -> Starts;
         _ -> later
     end.
 
