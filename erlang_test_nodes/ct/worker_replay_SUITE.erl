@@ -12,7 +12,8 @@ groups() ->
             a_running_block_keeps_its_settings, a_call_that_raises_is_forgotten,
             a_call_that_crashes_is_forgotten, blocks_get_past_a_call_that_crashes],
     [{nif, Both ++ [a_new_pool_has_the_same_state, a_call_that_hangs_is_forgotten,
-                    a_repeated_call_sees_its_caller, a_fork_sees_the_caller]},
+                    a_repeated_call_sees_its_caller, a_fork_sees_the_caller,
+                    a_setting_outlives_its_caller]},
      {typed, Both ++ [the_oldest_repeats_are_dropped, one_kill_costs_no_setting,
                       a_call_is_tried_again_without_the_old_worker, a_restart_forgets_a_call]}].
 
@@ -46,6 +47,15 @@ pool() -> hermod_children:where(stateful:name()).
 a_repeated_call_sees_its_caller(_) -> check_caller([]).
 
 a_fork_sees_the_caller(_) -> check_caller([{fork, true}]).
+
+a_setting_outlives_its_caller(_) ->
+    ok = stateful:start(nif, [{replay, [set_and_confirm]}]),
+    {_, Monitor} = spawn_monitor(fun() -> ok = value(set_and_confirm, [9]) end),
+    ?EXPECT({'DOWN', Monitor, _, _, normal}),
+    Settings = stateful:settings(),
+    ?assert(lists:member(9, Settings)),
+    crash(),
+    ?assertEqual(Settings, stateful:settings()).
 
 check_caller(Options) ->
     ok = stateful:start(nif, [{replay, [listen]} | Options]),

@@ -6,15 +6,20 @@
 
 -type step() :: {replay, hermod_setup:call()} | {after_start, {module(), atom(), [term()]}}.
 
-%% The library sees the recorded caller, if there is one.
+%% The library sees the recorded caller, if there is one. In the VM a caller is always alive, so
+%% a call that raises for one that has exited is tried again without it.
 -spec run(Pool :: pid(), step(), RecordedCaller :: [pid()]) -> ok.
-run(Pool, {replay, {Function, Arguments}}, Recorded) ->
+run(Pool, Step = {replay, {Function, Arguments}}, Recorded) ->
     Child = hermod_children:find(Pool),
     try hermod_call:run(Child#{recorded_caller => hd(Recorded ++ [self()])}, Function, Arguments, infinity) of
         {{ok, _}, _} -> ok;
         {{error, Reason}, _} -> exit({?MODULE, failed, describe(Reason)})
     catch
-        _:Reason -> exit({?MODULE, raised, text("~0tp", [Reason])})
+        _:Reason ->
+            case [Pid || Pid <- Recorded, node(Pid) =:= node(), not is_process_alive(Pid)] of
+                [] -> exit({?MODULE, raised, text("~0tp", [Reason])});
+                _ -> run(Pool, Step, [])
+            end
     end;
 run(_, {after_start, Hook = {Module, Function, Arguments}}, _) ->
     try apply(Module, Function, Arguments) of
