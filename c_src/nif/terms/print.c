@@ -21,6 +21,12 @@ static bool is_in_name(unsigned c) {
     return is_lower(c) || (c >= 'A' && c <= 'Z') || (c >= 0xc0 && c <= 0xde && c != 0xd7) || (c >= '0' && c <= '9') || c == '_';
 }
 
+/* For a few bytes, fputs takes several times as long. */
+static void print_punctuation(FILE *out, const char *text) {
+    while (*text)
+        putc_unlocked(*text++, out);
+}
+
 /* Puts a backslash before the characters in `special`. */
 static void print_character(FILE *out, unsigned c, const char *special) {
     static const char controls[] = "\n\f\t\r\b\v", letters[] = "nftrbv";
@@ -50,7 +56,7 @@ static void print_atom(FILE *out, ERL_NIF_TERM atom) {
     bool is_plain = size > 0 && is_lower(latin1_at(name));
     for (size_t i = 0; is_plain && i < size; i++)
         is_plain = is_continuation(name[i]) || is_in_name(latin1_at(name + i));
-    fputs(is_plain ? "" : "'", out);
+    print_punctuation(out, is_plain ? "" : "'");
     for (size_t i = 0; i < size; i++) {
         unsigned c = is_continuation(name[i]) ? 0x100 : latin1_at(name + i);
         if (is_control(c) && !(c && strchr(special, (int)c))) {
@@ -60,7 +66,7 @@ static void print_atom(FILE *out, ERL_NIF_TERM atom) {
             print_character(out, name[i], special);
         }
     }
-    fputs(is_plain ? "" : "'", out);
+    print_punctuation(out, is_plain ? "" : "'");
 }
 
 static void print_big(FILE *out, const struct big *big) {
@@ -76,7 +82,7 @@ static void print_big(FILE *out, const struct big *big) {
         if (carry)
             groups[count++] = (uint32_t)carry;
     }
-    fputs(big->is_negative ? "-" : "", out);
+    print_punctuation(out, big->is_negative ? "-" : "");
     for (size_t group = count; group > 0; group--)
         fprintf(out, "%0*" PRIu32, group == count ? 1 : 9, groups[group - 1]);
     free(groups);
@@ -86,7 +92,7 @@ static void print_bitstring(FILE *out, const struct bitstring *bits) {
     bool is_text = bits->size > 0 && !bits->unused_bits;
     for (size_t i = 0; is_text && i < bits->size; i++)
         is_text = bits->bytes[i] >= ' ' && bits->bytes[i] <= '~';
-    fputs(is_text ? "<<\"" : "<<", out);
+    print_punctuation(out, is_text ? "<<\"" : "<<");
     for (size_t i = 0; i < bits->size; i++) {
         if (is_text)
             print_character(out, bits->bytes[i], "\"");
@@ -95,7 +101,7 @@ static void print_bitstring(FILE *out, const struct bitstring *bits) {
         else
             fprintf(out, "%s%d", i ? "," : "", bits->bytes[i]);
     }
-    fputs(is_text ? "\">>" : ">>", out);
+    print_punctuation(out, is_text ? "\">>" : ">>");
 }
 
 static bool is_string(ERL_NIF_TERM list) {
@@ -125,11 +131,11 @@ static void print_start(FILE *out, ERL_NIF_TERM term, struct steps *open, term_p
     } else if (tag_of(term) == TAG_ATOM) {
         print_atom(out, term);
     } else if (term == TERM_NIL) {
-        fputs("[]", out);
+        print_punctuation(out, "[]");
     } else if (tag_of(term) == TAG_CELL && is_string(term)) {
         print_string(out, term);
     } else if (tag_of(term) == TAG_CELL || kind == BOX_TUPLE || kind == BOX_MAP) {
-        fputs(kind == BOX_MAP ? "#{" : kind == BOX_TUPLE ? "{" : "[", out);
+        print_punctuation(out, kind == BOX_MAP ? "#{" : kind == BOX_TUPLE ? "{" : "[");
         steps_push(open, (struct step){.term = term, .other = kind});
     } else if (kind == BOX_FLOAT) {
         fprintf(out, "%e", ((const struct real *)term)->value);
@@ -172,7 +178,7 @@ void term_print(FILE *out, ERL_NIF_TERM term, term_printer *print_other) {
         if (part == TERM_NONE) {
             putc_unlocked(steps_pop(&open).other == BOX_NONE ? ']' : '}', out);
         } else {
-            fputs(separator, out);
+            print_punctuation(out, separator);
             print_start(out, part, &open, print_other);
         }
     }
