@@ -62,6 +62,7 @@ keys(Module, Packages) -> [Module | Packages ++ lists:flatmap(fun hermod_package
 
 %% Returns the expression that a patched module evaluates if Hermod is not in the code path. It gives `worker', `vm' or
 %% an error of erlang:load_nif/2. When Mix compiles a dependency, Hermod is in the build directory but not yet in the path.
+%% If a build tool has put App into the path without Hermod, App no longer depends on Hermod, and that directory is a leftover.
 -spec without_hermod(module(), App :: atom(), Options :: list()) -> erl_parse:abstract_expr().
 without_hermod(Module, App, Options) ->
     Label = unicode:characters_to_list(hermod_text:label(Module)),
@@ -72,7 +73,8 @@ without_hermod(Module, App, Options) ->
               {"Warning", Cause ++ "Its library runs inside the VM." ++ Remedy},
               {"Refusal", Cause ++ "It has a sandbox, so its library does not load." ++ Remedy}],
     Source = "begin " ++ lists:append([io_lib:format("~s = ~w, ", [Name, Value]) || {Name, Value} <- Values]) ++
-        "is_list(code:which(Module)) andalso"
+        "IsLeftover = lists:any(fun erlang:module_loaded/1, ['Elixir.Mix.Project', rebar3]) andalso is_list(code:lib_dir(App)),"
+        "is_list(code:which(Module)) andalso not IsLeftover andalso"
         "    code:add_pathz(filename:join(filename:dirname(code:which(Module)), \"../../hermod/ebin\")),"
         "Packages = [Package || {ok, Package} <- [application:get_application(Module)]]"
         "    ++ [list_to_atom(hd(string:split(filename:basename(filename:dirname(filename:dirname(File))), \"-\")))"

@@ -511,6 +511,26 @@ defmodule MyApp.NifsTest do
     end)
   end
 
+  test "after a revert, Mix does not use the Hermod that is left in _build" do
+    with_project(fn app ->
+      mix_dependency("vendor/tiny")
+      deps = [deps: [{:tiny, path: "vendor/tiny"}]]
+      project(app, [:tiny], deps)
+      with_hermod("mix compile")
+      File.ln_s!(Application.app_dir(:hermod), "_build/test/lib/hermod")
+      write("mix.exs", mix_file(app, [app: app] ++ deps))
+
+      # Mix 1.14 puts every folder of _build into the code path.
+      write(
+        "script.exs",
+        @helpers <> ":code.del_path(:hermod); :vm = place.(Tiny.Nif, :tiny); Logger.flush()"
+      )
+
+      assert sh("unset ERL_FLAGS MIX_DEPS_PATH; mix run --no-start script.exs") =~
+               "Its library runs inside the VM"
+    end)
+  end
+
   test "a dependency of another environment may be listed" do
     with_project(fn app ->
       mix_dependency("vendor/tiny")
