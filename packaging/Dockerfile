@@ -6,7 +6,7 @@ FROM docker.io/library/debian:bookworm-slim AS build
 ARG PACKAGES=
 RUN apt-get update && apt-get install -y --no-install-recommends make $PACKAGES
 WORKDIR /src
-COPY scripts/bootstrap scripts/
+COPY scripts/bootstrap scripts/check-beam scripts/
 RUN scripts/bootstrap run
 COPY . .
 RUN make -j"$(nproc)" build/gcc/hermod && packaging/image/fill /image && install -d /home/hermod
