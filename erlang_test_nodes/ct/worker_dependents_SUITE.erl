@@ -14,7 +14,8 @@ cases() ->
     [named_dependents_in_calls, modules_in_replay_calls, modules_in_streams,
      a_stream_or_a_replay_call_makes_a_user,
      a_crash_while_dependents_start, a_crash_while_dependents_stop,
-     a_crash_right_after_a_recovery, a_crash_while_the_supervisor_is_busy,
+     a_crash_right_after_a_recovery, waiting_losses_cost_one_restart,
+     a_crash_while_the_supervisor_is_busy,
      the_specification_may_name_the_module, bystanders_keep_running, a_stopped_child_stays_stopped,
      a_missing_module_is_an_error, failed_starts_do_not_fail_init,
      a_stale_handle_means_that_the_worker_has_exited, a_stale_handle_names_the_option,
@@ -154,6 +155,15 @@ a_crash_right_after_a_recovery(_) ->
     crash(),
     ok = sys:resume(Restarter),
     ?EXPECT({'DOWN', Monitor, _, _, {hermod, worker_lost}}),
+    expect_started_once([keeper_a]).
+
+%% With a restart for each, Hermod would never catch up with a low max_calls.
+waiting_losses_cost_one_restart(_) ->
+    ok = stateful:start(typed, [{dependents, [keeper_a]}]),
+    start_keepers([keeper_a]),
+    ok = sys:suspend(restarter()),
+    [crash() || _ <- [1, 2]],
+    ok = sys:resume(restarter()),
     expect_started_once([keeper_a]).
 
 expect_started_once(Names) ->

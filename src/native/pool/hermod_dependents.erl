@@ -83,7 +83,7 @@ handle_info({in_order, Request, Starts, _}, State) when Request > State#state.re
         _ -> {noreply, stop_each([Targets], Starts, Taken)}
     end;
 handle_info({lost, _, _, _} = Lost, State) ->
-    {noreply, lose(Lost, [], State)};
+    {noreply, lose(latest(Lost), [], State)};
 handle_info({timeout, Timer, Delay}, State = #state{retry = Timer}) ->
     {noreply, start_stopped(min(2 * Delay, ?MAX_RETRY_MS), State)};
 handle_info(check, State) ->
@@ -197,6 +197,14 @@ take(Request, Callers, State = #state{stopped = Stopped}) ->
                           retry = undefined}}.
 
 targets(Entries) -> [Target || {_, Target} <- Entries].
+
+%% One restart covers all losses so far, and the pool opens its gate only for the latest.
+latest({lost, _, _, Earlier} = Lost) ->
+    receive
+        {lost, Request, Starts, Callers} -> latest({lost, Request, Starts, Earlier ++ Callers})
+    after 0 ->
+        Lost
+    end.
 
 %% A sibling stops as its supervisor would stop it. A connection has no callers of its own.
 %% Restarted lists the entries that have already been stopped and started for this loss.
@@ -318,10 +326,11 @@ step(Action, State = #state{taken = Taken}) ->
 
 %% A dependent that waits at the gate blocks its supervisor, and with it the step and any search.
 %% So if the step does not end soon, the known dependents are stopped first.
-lose_after(Step, {lost, Request, Starts, _} = Lost, State = #state{taken = Taken}) ->
+lose_after(Step, First, State = #state{taken = Taken}) ->
     receive
-        {'DOWN', Step, _, _, _} -> lose(Lost, [], State)
+        {'DOWN', Step, _, _, _} -> lose(latest(First), [], State)
     after ?SEARCH_MS ->
+        {lost, Request, Starts, _} = Lost = latest(First),
         stop_entries(Taken, [], Starts, State#state{request = Request}),
         receive {'DOWN', Step, _, _, _} -> ok end,
         Restarted = [Entry || starts(Starts, State) =/= later, Entry <- Taken],
