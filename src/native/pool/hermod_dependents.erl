@@ -83,7 +83,7 @@ handle_info({in_order, Request, Starts, _}, State) when Request > State#state.re
         _ -> {noreply, stop_each([Targets], Starts, Taken)}
     end;
 handle_info({lost, _, _, _} = Lost, State) ->
-    {noreply, lose(latest(Lost), [], State)};
+    {noreply, lose(take_latest_loss(Lost), [], State)};
 handle_info({timeout, Timer, Delay}, State = #state{retry = Timer}) ->
     {noreply, start_stopped(min(2 * Delay, ?MAX_RETRY_MS), State)};
 handle_info(check, State) ->
@@ -199,9 +199,10 @@ take(Request, Callers, State = #state{stopped = Stopped}) ->
 targets(Entries) -> [Target || {_, Target} <- Entries].
 
 %% One restart covers all losses so far, and the pool opens its gate only for the latest.
-latest({lost, _, _, Earlier} = Lost) ->
+take_latest_loss({lost, _, _, Earlier} = Lost) ->
     receive
-        {lost, Request, Starts, Callers} -> latest({lost, Request, Starts, Earlier ++ Callers})
+        {lost, Request, Starts, Callers} ->
+            take_latest_loss({lost, Request, Starts, Earlier ++ Callers})
     after 0 ->
         Lost
     end.
@@ -321,23 +322,24 @@ step(Action, State = #state{taken = Taken}) ->
     {_, Monitor} = spawn_monitor(erlang, apply, [fun run_step/1, [Action]]),
     receive
         {'DOWN', Monitor, _, _, Result} -> Result;
-        {lost, _, _, _} = Lost -> {lost, lose_after(Monitor, Lost, State#state{stopped = Taken})}
+        {lost, _, _, _} = Lost -> {lost, lose_after_step(Monitor, Lost, State#state{stopped = Taken})}
     end.
 
 %% A dependent that waits at the gate blocks its supervisor, and with it the step and any search.
 %% So if the step does not end soon, the known dependents are stopped first.
-lose_after(Step, First, State = #state{taken = Taken}) ->
+lose_after_step(Step, First, State = #state{taken = Taken}) ->
     receive
-        {'DOWN', Step, _, _, _} -> lose(latest(First), [], State)
+        {'DOWN', Step, _, _, _} -> lose(take_latest_loss(First), [], State)
     after ?SEARCH_MS ->
-        {lost, Request, Starts, _} = Lost = latest(First),
+        {lost, Request, Starts, _} = Lost = take_latest_loss(First),
         stop_entries(Taken, [], Starts, State#state{request = Request}),
         receive {'DOWN', Step, _, _, _} -> ok end,
         Restarted = [Entry || starts(Starts, State) =/= later, Entry <- Taken],
+        %% The supervisor answers this only after the queued starts, which may crash the worker again.
         {_, Starting} = spawn_monitor(hermod_dependent, running, [targets(Restarted)]),
         receive
             {'DOWN', Starting, _, _, _} -> lose(Lost, Restarted, State);
-            {lost, _, _, _} = Again -> lose_after(Starting, Again, State)
+            {lost, _, _, _} = Again -> lose_after_step(Starting, Again, State)
         end
     end.
 
