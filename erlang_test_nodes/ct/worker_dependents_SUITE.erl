@@ -15,7 +15,7 @@ cases() ->
      a_stream_or_a_replay_call_makes_a_user,
      a_crash_while_dependents_start, a_crash_while_dependents_stop,
      a_crash_right_after_a_recovery, waiting_losses_cost_one_restart,
-     a_crash_while_the_supervisor_is_busy,
+     a_restart_right_after_a_recovery, a_crash_while_the_supervisor_is_busy,
      the_specification_may_name_the_module, bystanders_keep_running, a_stopped_child_stays_stopped,
      a_missing_module_is_an_error, failed_starts_do_not_fail_init,
      a_stale_handle_means_that_the_worker_has_exited, a_stale_handle_names_the_option,
@@ -164,6 +164,26 @@ waiting_losses_cost_one_restart(_) ->
     ok = sys:suspend(restarter()),
     [crash() || _ <- [1, 2]],
     ok = sys:resume(restarter()),
+    expect_started_once([keeper_a]).
+
+%% The dependent has a new handle before the pool learns that its predecessor has stopped.
+a_restart_right_after_a_recovery(_) ->
+    ok = stateful:start(typed, [{dependents, [keeper_a]}]),
+    start_keepers([keeper_a]),
+    Test = self(),
+    gen_server:cast(keeper_a, fun(_) -> process_flag(trap_exit, true) end),
+    keep_calling([keeper_a], fun(_) ->
+        receive {'EXIT', _, shutdown} -> Test ! stopping end,
+        receive stop -> exit(shutdown) end
+    end),
+    crash(),
+    ?EXPECT(stopping),
+    Restarter = restarter(),
+    true = erlang:suspend_process(Restarter),
+    keeper_a ! stop,
+    expect_started([keeper_a]),
+    stateful:restart(),
+    true = erlang:resume_process(Restarter),
     expect_started_once([keeper_a]).
 
 expect_started_once(Names) ->

@@ -31,6 +31,7 @@
     request :: hermod_dependents:request() | undefined,
     has_worker = false :: boolean(), % whether a worker has taken over from the last one that left
     is_early = false :: boolean(),   % whether they may have started ahead of that worker
+    are_stale = false :: boolean(),  % whether a worker that they may use has retired during `lost'
     barrier :: pid() | undefined,    % holds their starts back until the old worker has left
     gate = hermod_gate:new() :: hermod_gate:gate(),
     deferred = [] :: [deferred()]    % the newest first
@@ -52,13 +53,10 @@ has_deferred(#dependents{deferred = Deferred}) -> Deferred =/= [].
           {deferred, dependents()} | now.
 defer({retire, Id} = Effect, Slot, Dependents = #dependents{status = running, barrier = undefined},
       Workers) ->
-    case has_live_handles(Id, Workers) andalso may_have_state(Id, Workers) of
+    case may_have_state(Id, Workers) of
         true ->
-            Barrier = hermod_dependent:barrier(),
-            Request = hermod_dependents:stop(pid(Dependents), in_order, {behind, Barrier}, []),
-            {deferred, Dependents#dependents{status = stopping, request = Request, is_early = true,
-                                             has_worker = false, barrier = Barrier,
-                                             deferred = [{Effect, Slot}]}};
+            Stopping = stop_in_order(Dependents),
+            {deferred, Stopping#dependents{has_worker = false, deferred = [{Effect, Slot}]}};
         false ->
             now
     end;
@@ -69,11 +67,16 @@ defer({Change, _} = Effect, Slot, Dependents = #dependents{status = stopping}, _
 defer(_, _, _, _) ->
     now.
 
+stop_in_order(Dependents) ->
+    Barrier = hermod_dependent:barrier(),
+    Request = hermod_dependents:stop(pid(Dependents), in_order, {behind, Barrier}, []),
+    Dependents#dependents{status = stopping, request = Request, is_early = true, barrier = Barrier}.
+
 %% A package's own dependents keep nothing but handles.
 may_have_state(Id, Workers) ->
     #{dependents := Listed} = hermod_pool_workers:options(Workers),
     #{handles := Handles} = hermod_pool_workers:describe(Id, Workers),
-    Listed =/= [] orelse Handles > 0.
+    has_live_handles(Id, Workers) andalso (Listed =/= [] orelse Handles > 0).
 
 %% Returns the effects that are now due, the oldest first.
 -spec handle(event(), dependents(), workers()) -> {[deferred()], dependents()}.
@@ -98,7 +101,7 @@ update({predecessor, Pool, Callers}, Dependents, Workers) -> % its workers may s
     monitor(process, Pool, [{tag, predecessor_exited}]),
     lose({behind, Pool}, Callers, Dependents#dependents{has_worker = false}, Workers);
 update({retiring, Id}, Dependents, Workers) ->
-    leave(Id, slot(Id, Workers), Dependents, Workers);
+    leave(Id, slot(Id, Workers), note_stale(Id, Dependents, Workers), Workers);
 update(no_successor, Dependents, Workers) ->
     case serving(Workers) of
         [] -> Dependents;
@@ -127,6 +130,17 @@ prepare_gate({{Reason, any}, _}, Dependents = #dependents{is_early = true}, Work
 prepare_gate(_, Dependents, _) ->
     Dependents.
 
+%% After a loss, the dependents can run again before the pool learns that they have stopped.
+%% A retiring worker can't wait for that news, so they restart once more when it arrives.
+note_stale(Id, Dependents = #dependents{status = lost, is_early = true, barrier = undefined},
+           Workers) ->
+    case may_have_state(Id, Workers) of
+        true -> close_gate(dependents, Dependents#dependents{are_stale = true});
+        false -> Dependents
+    end;
+note_stale(_, Dependents, _) ->
+    Dependents.
+
 %% The worker's handles become stale.
 leave(Id, Slot, Dependents = #dependents{has_worker = HasWorker}, Workers) ->
     HasSuccessor = lists:member(Slot, [slot(Other, Workers) || Other <- serving(Workers) -- [Id]]),
@@ -142,9 +156,12 @@ lose(Starts, Callers, Dependents = #dependents{pid = Pid}, Workers) ->
     hermod_loss:add(Pids ++ [{application, Name} || Name <- Listed], Loss),
     Request = hermod_dependents:stop(Pid, lost, Starts, Callers),
     self() ! {hermod_dependents, resume}, % by then the pool has forgotten a worker that has exited
-    Lost = Dependents#dependents{status = lost, request = Request, is_early = Starts =/= later},
+    Lost = Dependents#dependents{status = lost, request = Request, is_early = Starts =/= later,
+                                 are_stale = false},
     close_gate(dependents, Lost).
 
+stopped(Dependents = #dependents{are_stale = true}, _) ->
+    {[], stop_in_order(Dependents#dependents{are_stale = false})};
 stopped(Dependents, Workers) ->
     hermod_loss:clear(map_get(loss, hermod_pool_workers:context(Workers))),
     take_deferred(start(open_gate(dependents, Dependents#dependents{status = running})), Workers).
@@ -155,7 +172,8 @@ take_deferred(Dependents = #dependents{deferred = Deferred}, Workers) ->
 
 %% Lets the queued starts run. Call it when no worker is about to leave.
 -spec release(dependents()) -> dependents().
-release(Dependents = #dependents{barrier = Barrier, deferred = []}) when is_pid(Barrier) ->
+release(Dependents = #dependents{status = Status, barrier = Barrier, deferred = []})
+        when is_pid(Barrier), Status =/= stopping ->
     exit(Barrier, shutdown),
     Dependents#dependents{barrier = undefined};
 release(Dependents) ->
