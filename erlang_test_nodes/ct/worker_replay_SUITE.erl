@@ -13,7 +13,8 @@ groups() ->
             a_call_that_crashes_is_forgotten, blocks_get_past_a_call_that_crashes],
     [{nif, Both ++ [a_new_pool_has_the_same_state, a_call_that_hangs_is_forgotten,
                     a_repeated_call_sees_its_caller, a_fork_sees_the_caller,
-                    a_setting_outlives_its_caller]},
+                    a_setter_that_raises_outlives_its_caller,
+                    a_setter_that_returns_an_error_outlives_its_caller]},
      {typed, Both ++ [the_oldest_repeats_are_dropped, one_kill_costs_no_setting,
                       a_call_is_tried_again_without_the_old_worker, a_restart_forgets_a_call]}].
 
@@ -48,9 +49,15 @@ a_repeated_call_sees_its_caller(_) -> check_caller([]).
 
 a_fork_sees_the_caller(_) -> check_caller([{fork, true}]).
 
-a_setting_outlives_its_caller(_) ->
+a_setter_that_raises_outlives_its_caller(_) -> check_exited_caller(raise).
+
+a_setter_that_returns_an_error_outlives_its_caller(_) ->
+    lists:foreach(fun check_exited_caller/1, [error, {error, noproc}, false]).
+
+check_exited_caller(Failure) ->
+    stateful:stop(),
     ok = stateful:start(nif, [{replay, [set_and_confirm]}]),
-    {_, Monitor} = spawn_monitor(fun() -> ok = value(set_and_confirm, [9]) end),
+    {_, Monitor} = spawn_monitor(fun() -> ok = value(set_and_confirm, [9, Failure]) end),
     ?EXPECT({'DOWN', Monitor, _, _, normal}),
     Settings = stateful:settings(),
     ?assert(lists:member(9, Settings)),

@@ -1,7 +1,7 @@
 %% The module of c_src/stateful/as_nif.c. c_src/stateful/stateful.h says what the functions do.
 -module(stateful_nif).
 -export([load/1, set/1, wait/1, leak/1, leak_and_wait/2, journal/1, quit/1, touch/1, open/0, state/1]).
--export([crash/0, access/1, relay/1, documents/0, listen/0, listener/0, set_and_confirm/1]).
+-export([crash/0, access/1, relay/1, documents/0, listen/0, listener/0, set_and_confirm/2]).
 
 -spec load(file:filename()) -> ok | {error, {atom(), string()}}.
 load(Path) -> erlang:load_nif(Path, 0).
@@ -9,9 +9,9 @@ load(Path) -> erlang:load_nif(Path, 0).
 -spec set(integer()) -> ok.
 set(_) -> erlang:nif_error(not_loaded).
 
-%% Raises badarg if it can't send `confirmed' to its caller.
--spec set_and_confirm(integer()) -> ok.
-set_and_confirm(_) -> erlang:nif_error(not_loaded).
+%% If it can't send `confirmed' to its caller, it returns Failure, or raises badarg for `raise'.
+-spec set_and_confirm(integer(), Failure) -> ok | Failure.
+set_and_confirm(_, _) -> erlang:nif_error(not_loaded).
 
 -spec wait(Path :: binary()) -> ok.
 wait(_) -> erlang:nif_error(not_loaded).

@@ -84,7 +84,7 @@ NIF(state) {
 NIF(set_and_confirm) {
     ErlNifPid caller;
     if (!enif_send(env, enif_self(env, &caller), NULL, enif_make_atom(env, "confirmed")))
-        return enif_make_badarg(env);
+        return enif_is_identical(argv[1], enif_make_atom(env, "raise")) ? enif_make_badarg(env) : argv[1];
     return nif_set(env, argc, argv);
 }
 
@@ -140,7 +140,7 @@ static ErlNifFunc functions[] = {
     {"relay", 1, nif_relay, 0},
     {"documents", 0, nif_documents, 0},
     {"touch", 1, nif_touch, 0},
-    {"set_and_confirm", 1, nif_set_and_confirm, 0},
+    {"set_and_confirm", 2, nif_set_and_confirm, 0},
     {"listen", 0, nif_listen, 0},
     {"listener", 0, nif_listener, 0},
     {"open", 0, nif_open, 0},

@@ -7,18 +7,23 @@
 -type step() :: {replay, hermod_setup:call()} | {after_start, {module(), atom(), [term()]}}.
 
 %% The library sees the recorded caller, if there is one. In the VM a caller is always alive, so
-%% a call that raises for one that has exited is tried again without it.
+%% a call that fails for one that has exited is tried again without it.
 -spec run(Pool :: pid(), step(), RecordedCaller :: [pid()]) -> ok.
 run(Pool, Step = {replay, {Function, Arguments}}, Recorded) ->
     Child = hermod_children:find(Pool),
     try hermod_call:run(Child#{recorded_caller => hd(Recorded ++ [self()])}, Function, Arguments, infinity) of
-        {{ok, _}, _} -> ok;
-        {{error, Reason}, _} -> exit({?MODULE, failed, describe(Reason)})
+        {{ok, Value}, _} ->
+            case is_failure(Value) andalso has_exited(Recorded) of
+                true -> run(Pool, Step, []);
+                false -> ok
+            end;
+        {{error, Reason}, _} ->
+            exit({?MODULE, failed, describe(Reason)})
     catch
         _:Reason ->
-            case [Pid || Pid <- Recorded, node(Pid) =:= node(), not is_process_alive(Pid)] of
-                [] -> exit({?MODULE, raised, text("~0tp", [Reason])});
-                _ -> run(Pool, Step, [])
+            case has_exited(Recorded) of
+                true -> run(Pool, Step, []);
+                false -> exit({?MODULE, raised, text("~0tp", [Reason])})
             end
     end;
 run(_, {after_start, Hook = {Module, Function, Arguments}}, _) ->
@@ -28,6 +33,12 @@ run(_, {after_start, Hook = {Module, Function, Arguments}}, _) ->
     catch
         _:Reason:Stack -> fail(Hook, [describe(Reason), place(Stack)])
     end.
+
+is_failure({error, _}) -> true;
+is_failure(Value) -> Value =:= error orelse Value =:= false.
+
+has_exited([Pid]) -> node(Pid) =:= node() andalso not is_process_alive(Pid);
+has_exited([]) -> false.
 
 -spec outcome(ExitReason :: term()) -> ok | timeout | {raised | failed, unicode:chardata()}.
 outcome(normal) -> ok;
