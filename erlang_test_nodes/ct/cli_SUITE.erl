@@ -17,7 +17,7 @@ all() -> [{group, tools}] ++ case target:kind() of hermod -> [{group, start}]; b
 groups() ->
     [{tools, [], [ping, ping_fails, call_erlang, call_elixir, call_json, call_large, call_names, call_noproc, call_timeout,
                   call_exit, call_no_connection, wrong_cookie, usage, cast, send, names, names_without_epmd, cookie_from_environment,
-                  cookie_from_file, long_names, tools_are_hidden, many_at_once, short_of_time, help, stray_word]},
+                  cookie_from_file, long_names, tools_are_hidden, many_at_once, help, stray_word]},
      %% hermod only
      {start, [], [ready_line, terminal_hints, cookie_is_made, open_cookie_is_refused, bad_names, name_in_use, no_epmd_to_use,
                   starts_epmd, fixed_port, port_range_and_address, without_epmd, any_port_without_epmd, restarted_at_once, config_file, signals, hangup, terminal_closed, idle_options, load_fails, without_service,
@@ -54,7 +54,7 @@ ping(C) ->
     {?FINE, Out, ""} = hermod(["ping", node_of(C)]),
     says(Out, "^pong from " ++ node_of(C)),
     {?FINE, Json, ""} = hermod(["ping", "--json", node_of(C)]),
-    says(Json, "^\\{.*\"node\":\"" ++ node_of(C) ++ "\".*\"answer\":\"pong\".*\\}\n$"),
+    says(Json, "^\\{.*\"node\":\"" ++ node_of(C) ++ "\".*\"answer\":\"pong\".*\"ms\":[0-9.]+.*\\}\n$"),
     %% NODE without @ is on this machine
     [Name, _] = string:split(node_of(C), "@"),
     {?FINE, _, ""} = hermod(["ping", Name]),
@@ -223,18 +223,6 @@ many_at_once(C) ->
                 Me ! {done, self()}
             end) || I <- lists:seq(1, 20)],
     [?EXPECT({done, P}) || P <- Pids].
-
-%% A ping takes milliseconds, including the connection. The best of several counts, since the machine is shared.
-short_of_time(C) ->
-    Times = [begin
-                 {?FINE, Json, ""} = hermod(["ping", "--json", node_of(C)]),
-                 {match, [Ms]} = re:run(Json, "\"ms\":([0-9.]+)", [{capture, all_but_first, list}]),
-                 list_to_float(Ms)
-             end || _ <- lists:seq(1, 20)],
-    ct:pal("ping: best ~p ms", [lists:min(Times)]),
-    %% TLS needs a handshake on both sides, and OpenSSL must be loaded.
-    Most = case os:getenv("TEST_TLS") of false -> 10; _ -> 100 end,
-    ?assert(lists:min(Times) < Most, Times).
 
 help(_) ->
     [begin

@@ -104,7 +104,8 @@ figure(flood, Hermod, Beam) ->
          [{rate, "casts/s", [{limit, at_least, 6}]}, {cpu_us, "us CPU per cast, receiver", []}]);
 figure(start, Hermod, Beam) ->
     rows("a node that has just been started", fun(T) -> start(T =:= Hermod) end, Hermod, Beam,
-         [{ms, "ms from exec to pong", [{limit, at_most, 0.05}]}, {idle_kb, "KB resident, idle", {own, [{limit, at_most, 5120}]}}]);
+         [{ms, "ms from exec to pong", [{limit, at_most, 0.05}]}, {idle_kb, "KB resident, idle", {own, [{limit, at_most, 5120}]}}])
+        ++ alone("hermod ping of a BEAM", fun() -> ping_command(Beam) end, [{ms, "ms to connect and get the answer", [{limit, at_most, 10}]}]);
 figure(memory, Hermod, Beam) ->
     rows(1, "100 000 idle servers", fun(T) -> memory(T =:= Hermod) end, Hermod, Beam,
          [{kb, "KB resident with them", []}, {bytes, "bytes each", {own, [{limit, at_most, 600}]}}]);
@@ -316,6 +317,11 @@ start(IsHermod) ->
     Idle = resident_kb(Pid),
     stop_node(Node, Port, Pid),
     #{ms => Us / 1000, idle_kb => Idle}.
+
+ping_command({Node, _}) ->
+    Json = os:cmd("\"$BENCH_PROGRAM\" ping --json " ++ atom_to_list(Node)),
+    {match, [Ms]} = re:run(Json, "\"ms\":([0-9.]+)", [{capture, all_but_first, list}]),
+    #{ms => list_to_float(Ms)}.
 
 memory(IsHermod) ->
     {_, Node, Port, Pid} = start_node(IsHermod),
