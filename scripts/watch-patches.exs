@@ -1,18 +1,22 @@
-# Reports listed NIF modules that `mix deps.compile` has replaced, if Hermod's compiler does not run afterwards.
+# Reports listed NIF modules that would run in the VM, because Hermod's compiler is missing, or does not run after `mix deps.compile`.
 # mix.exs evaluates this file whenever Mix loads Hermod as a dependency. It writes no file.
 #
 # It loads no module of Hermod before a check, because Mix may be about to compile them.
 {build, ebin} = {Mix.Project.build_path(), Mix.Project.compile_path()}
 command = List.first(System.argv())
 
-check = fn action ->
+call = fn module, function, arguments ->
   try do
-    if File.exists?(Path.join(build, ".hermod-nifs")) and Code.append_path(ebin) == true,
-      do: Hermod.Compiler.Unpatched.check(build, action)
+    if Code.append_path(ebin) == true, do: apply(module, function, arguments)
   rescue
     # Hermod's build is missing, or is from another version of Hermod or OTP.
     UndefinedFunctionError -> :ok
   end
+end
+
+check = fn action ->
+  if File.exists?(Path.join(build, ".hermod-nifs")),
+    do: call.(Hermod.Compiler.Unpatched, :check, [build, action])
 end
 
 # ---- at the start of the command
@@ -30,9 +34,17 @@ if command == "release" and ~c"--no-compile" in :init.get_plain_arguments() and 
 # Mix starts deps.partition to compile dependencies in parallel, and compiles the project afterwards.
 System.at_exit(fn status ->
   cond do
-    status != 0 or command == "deps.partition" -> :ok
-    Enum.all?([Mix.Release, :systools_make], &:erlang.module_loaded/1) -> check.(:fail_at_exit)
-    :erlang.module_loaded(Mix.Tasks.Deps.Compile) -> check.(:warn)
-    true -> :ok
+    status != 0 or command == "deps.partition" ->
+      :ok
+
+    Enum.all?([Mix.Release, :systools_make], &:erlang.module_loaded/1) ->
+      check.(:fail_at_exit)
+      call.(Hermod.Compiler.Missing, :check_at_exit, [:release])
+
+    true ->
+      if :erlang.module_loaded(Mix.Tasks.Deps.Compile), do: check.(:warn)
+
+      if :erlang.module_loaded(Mix.Tasks.Compile),
+        do: call.(Hermod.Compiler.Missing, :check_at_exit, [:compile])
   end
 end)

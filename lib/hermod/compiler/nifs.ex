@@ -80,26 +80,7 @@ defmodule Hermod.Compiler.Nifs do
   @spec warn_without_compiler() :: :ok
   def warn_without_compiler do
     if Mix.Project.get(), do: Hermod.Compiler.Unmoved.warn()
-    config = Mix.Project.config()
-
-    cond do
-      not Keyword.keyword?(config[:hermod]) or List.wrap(config[:hermod][:nifs]) == [] ->
-        :ok
-
-      Mix.Project.umbrella?(config) ->
-        :logger.warning(
-          "hermod: nifs: has no effect in the root of an umbrella; " <>
-            "move it to the mix.exs of an application that depends on the package"
-        )
-
-      :hermod not in List.wrap(config[:compilers]) ->
-        :logger.warning(
-          "hermod: nifs: has no effect, because mix.exs lacks compilers: [:hermod] ++ Mix.compilers()"
-        )
-
-      true ->
-        :ok
-    end
+    Hermod.Compiler.Missing.warn()
   end
 
   @doc "Returns the modules that load a NIF, by application."
@@ -166,9 +147,9 @@ defmodule Hermod.Compiler.Nifs do
     lines = for {name, problem} <- problems, do: "hermod: in mix.exs: nifs: #{inspect(name)} #{problem}\n"
 
     Mix.raise(
-      case Enum.flat_map(candidates(), &elem(&1, 1)) do
+      case for({app, modules} <- candidates(), module <- modules, do: "#{inspect(module)} (#{inspect(app)})") do
         [] -> "#{lines}No module of this project or its dependencies loads a NIF"
-        modules -> "#{lines}These modules load a NIF: #{Enum.map_join(modules, ", ", &inspect/1)}"
+        names -> "#{lines}These modules load a NIF: #{Enum.join(names, ", ")}"
       end
     )
   end

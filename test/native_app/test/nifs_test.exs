@@ -574,10 +574,11 @@ defmodule MyApp.NifsTest do
       assert output =~ "nifs: :crypto is part of Erlang/OTP"
       assert output =~ "nifs: :zlib is part of Erlang/OTP"
       assert output =~ "nifs: :#{app} has no module that loads a NIF"
-      assert output =~ "These modules load a NIF: Tiny.Nif\n"
+      assert output =~ "These modules load a NIF: Tiny.Nif (:tiny)\n"
     end)
 
     for {options, message} <- [
+          {[nifs: [{:tiny, sandbx: true}]], ~r/sandbx is not an option.*did you mean sandbox\?/},
           {[nifs: ["Tiny"]], ~r/nifs: expected a module/},
           {[nifs: [:tiny, size: 2]], ~r/a pair like {:vix, timeout: 5000}, got {:size, 2}/},
           {[nifs: [tiny: [size: 0]]], ~r/nifs: :tiny: size cannot/},

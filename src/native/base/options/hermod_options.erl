@@ -26,6 +26,7 @@
 %% A test of a value, and the words that complete "it must be".
 -type check() :: {fun((term()) -> boolean()), unicode:chardata()}.
 
+-define(SANDBOX_ADVICE, "add sandbox: true to the library's entry under nifs:, or to its child").
 -define(TYPING_ERRORS, 3).
 -define(MIN_BYTES, 1024).       % the smallest max_result and max_unread: the answers to the VM's own requests have to fit
 -define(MAX_MS, 16#ffffffff).   % the longest time of a timer
@@ -153,13 +154,13 @@ warn_of_config(Given) ->
 -spec misspelt(App :: term(), Key :: term()) -> [unicode:chardata()].
 misspelt(App, Key) ->
     [io_lib:format("the configuration has the key ~tp, which is ignored; did you mean ~ts?", [Name, Nearest])
-     || {Name, _} <- config(App, Key), {Distance, Nearest} <- [nearest(Name)], Distance > 0, Distance < ?TYPING_ERRORS,
+     || {Name, _} <- config(App, Key), {Distance, Nearest} <- [nearest(Name, keys())], Distance > 0, Distance < ?TYPING_ERRORS,
         Nearest =/= "library"].
 
 %% Returns the keys of the configuration that resemble no option.
 -spec foreign_keys(App :: term(), Key :: term()) -> [term()].
 foreign_keys(App, Key) ->
-    [Name || {Name, _} <- config(App, Key), element(1, nearest(Name)) >= ?TYPING_ERRORS].
+    [Name || {Name, _} <- config(App, Key), element(1, nearest(Name, keys())) >= ?TYPING_ERRORS].
 
 -spec is_nif_option(term()) -> boolean().
 is_nif_option(Key) -> lists:member(Key, nif_keys()).
@@ -315,13 +316,16 @@ explain({Unknown, Key}) when (Unknown =:= unknown orelse Unknown =:= not_for_nif
     io_lib:format("~ts is an option of the sandbox: sandbox: [~ts: ...]", [Key, Key]);
 explain({unknown, Key}) ->
     Given = io_lib:format("~tp", [Key]),
-    {Distance, Nearest} = nearest(Key),
-    case Distance =< ?TYPING_ERRORS of
-        true -> ["unknown option ", Given, ", did you mean ", Nearest, "?"];
-        false -> ["unknown option ", Given, "; the options are ", lists:join(", ", known())]
+    case suggest(Key, keys()) of
+        none -> ["unknown option ", Given, "; the options are ", names(keys())];
+        Nearest -> ["unknown option ", Given, ", did you mean ", Nearest, "?"]
     end;
 explain({not_for_nifs, Key}) ->
-    io_lib:format("~tp is not an option of a NIF library; the options are ~ts", [Key, nif_option_names()]);
+    Advice = case {is_option(Key), suggest(Key, nif_keys())} of
+        {false, Nearest} when Nearest =/= none -> ["did you mean ", Nearest, "?"];
+        _ -> ["the options are ", nif_option_names()]
+    end,
+    io_lib:format("~tp is not an option of a NIF library; ~ts", [Key, Advice]);
 explain({wrong, name, undefined}) -> "the option name is missing";
 explain({wrong, size, Size}) when is_integer(Size) ->
     io_lib:format("size cannot be ~b: it must be ~ts, or 0 in a child with cluster: true", [Size, allowed(size)]);
@@ -330,10 +334,12 @@ explain({wrong, Key, Value}) -> io_lib:format("~ts cannot be ~ts: it must be ~ts
 explain({no_options, Given}) -> io_lib:format("not a list of options: ~tp", [Given]);
 explain(nothing_to_load) -> "otp_app is missing: name the application whose c_src/ was compiled, or give a file in the option load";
 explain(servers_and_fork) -> "a child with servers cannot have fork: true, because its servers would start in the template";
+explain({not_for_blocks, sandbox}) ->
+    ["sandbox is not an option of isolate; ", ?SANDBOX_ADVICE];
 explain({not_for_blocks, Option}) ->
     io_lib:format("~tp is not an option of isolate; the options are read, write, timeout and memory_limit", [Option]);
 explain({needs_sandbox, Key}) ->
-    io_lib:format("~ts adds paths to the sandbox, but the library has none; give it the option sandbox: true", [Key]);
+    io_lib:format("~ts adds paths to the sandbox, but the library has none; ~ts", [Key, ?SANDBOX_ADVICE]);
 explain(servers_and_size) -> "with servers, size has to be 1: a name belongs to one process";
 explain(servers_and_sandbox) -> "a child with servers cannot have a sandbox, which allows a worker no names and no processes";
 explain(servers_and_max_calls) -> "a child with servers cannot have max_calls, which would reset their state";
@@ -355,11 +361,15 @@ show(Value) ->
         false -> io_lib:format("~tp", [Value])
     end.
 
-known() -> [atom_to_list(Key) || Key <- keys()].
+suggest(Key, Keys) ->
+    case nearest(Key, Keys) of
+        {Distance, Nearest} when Distance =< ?TYPING_ERRORS -> Nearest;
+        _ -> none
+    end.
 
-nearest(Key) ->
+nearest(Key, Keys) ->
     Given = lists:flatten(io_lib:format("~tp", [Key])),
-    lists:min([{distance(Given, Known, ?TYPING_ERRORS), Known} || Known <- known()]).
+    lists:min([{distance(Given, Name, ?TYPING_ERRORS), Name} || Name <- lists:map(fun atom_to_list/1, Keys)]).
 
 %% Returns the edit distance: how many letters have to be changed, inserted or deleted. The search stops at Max + 1.
 distance(_, _, Max) when Max < 0 -> 0;
