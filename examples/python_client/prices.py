@@ -6,7 +6,7 @@ import ctypes
 import json
 import sys
 import time
-from ctypes import POINTER, byref, c_char, c_char_p, c_int, c_int64, c_size_t, c_uint32, c_void_p
+from ctypes import POINTER, byref, c_char, c_char_p, c_double, c_int, c_int64, c_size_t, c_uint32, c_void_p
 from typing import Any
 
 HM_ENOCONNECTION, HM_ETIMEOUT = -9, -11
@@ -50,6 +50,8 @@ SIGNATURES: dict[str, list[Any]] = {
     "hm_put_atom": [None, c_void_p, c_char_p],
     "hm_put_binary": [None, c_void_p, c_char_p, c_size_t],
     "hm_put_int64": [None, c_void_p, c_int64],
+    "hm_put_double": [None, c_void_p, c_double],
+    "hm_put_map": [None, c_void_p, c_uint32],
     "hm_put_pid": [None, c_void_p, Pid],
     "hm_put_tuple": [None, c_void_p, c_uint32],
     "hm_put_list": [None, c_void_p, c_uint32],
@@ -69,10 +71,16 @@ def check(code: int) -> None:
 
 
 def put(build: int, value: object) -> None:
-    if isinstance(value, Atom):
+    if value is None or isinstance(value, bool):  # a bool is an int too
+        put(build, Atom({None: "nil", True: "true", False: "false"}[value]))
+    elif isinstance(value, Atom):
         hermod.hm_put_atom(build, value.encode())
     elif isinstance(value, str):
-        hermod.hm_put_binary(build, value.encode(), len(value.encode()))
+        put(build, value.encode())
+    elif isinstance(value, bytes):
+        hermod.hm_put_binary(build, value, len(value))
+    elif isinstance(value, float):
+        hermod.hm_put_double(build, value)
     elif isinstance(value, int) and value.bit_length() < 64:
         hermod.hm_put_int64(build, value)
     elif isinstance(value, Pid):
@@ -83,6 +91,11 @@ def put(build: int, value: object) -> None:
             put(build, element)
         if isinstance(value, list):
             hermod.hm_put_nil(build)
+    elif isinstance(value, dict):
+        hermod.hm_put_map(build, len(value))
+        for key, element in value.items():
+            put(build, key)
+            put(build, element)
     else:
         raise TypeError(f"cannot send {value!r}")
 

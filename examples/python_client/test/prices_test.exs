@@ -19,6 +19,22 @@ defmodule PricesTest do
     assert_subscribed(python, start_shop(name), 325)
   end
 
+  test "Python's values arrive as Elixir's" do
+    name = "values#{System.pid()}"
+    start_shop(to_charlist(name))
+
+    script = """
+    from prices import Atom, Client
+    values = [True, False, None, 1, 2.5, "tea", b"\\0\\xff", [], (), {Atom("a"): [{"b": 0}]}]
+    print(Client("#{name}").rpc("Elixir.Kernel", "inspect", values))
+    """
+
+    values = [true, false, nil, 1, 2.5, "tea", <<0, 255>>, [], {}, %{a: [%{"b" => 0}]}]
+
+    assert System.cmd("python3", ["-B", "-c", script], stderr_to_stdout: true) ==
+             {"#{inspect(values)}\n", 0}
+  end
+
   defp assert_subscribed(python, shop, cents) do
     lines = Stream.repeatedly(fn -> next_line(python) end)
     assert Enum.find(lines, &(not String.starts_with?(&1, "down: "))) == "subscribed"
