@@ -8,6 +8,8 @@ defmodule Hermod do
 
       compilers: [:hermod] ++ Mix.compilers()
 
+  The pages that this module links to are in Hermod's folder `docs/native`.
+
   ## NIF packages
 
   List a package there too. Neither the package nor your calls change:
@@ -137,6 +139,9 @@ defmodule Hermod do
   `library` is a package from `nifs:`, a NIF module or a child. Tasks that `fun` starts use the same worker.
   Handles and resources end with that worker, so return plain data. Those from outside don't work in `fun`.
 
+  The example needs a library with a sandbox: `nifs: [{:vix, sandbox: true}]` in `mix.exs`. The sandbox
+  confines the library's native code, and not the Elixir code in `fun`.
+
   ## Options
 
     * `:read` - files and folders that this worker may read, besides those of the library's `:sandbox`.
@@ -203,6 +208,7 @@ defmodule Hermod do
   `:memory` is the worker's resident memory in bytes, and `:handles` counts its handles.
   A sandboxed worker also has [`:sandbox`](sandbox.md#systems): `:landlock`, `:watchdog` or `:partial`.
   With `cluster: true`, it lists the workers of [all nodes](machines.md#inspecting-and-restarting).
+  It exits with `:noproc` if `name` is neither a running child nor a package that `mix hermod.nifs` shows in a worker.
 
       iex> Hermod.info(MyApp.Text)
       %{waiting: 0, draining: [], isolated: [],

@@ -45,7 +45,9 @@ defmodule Hermod.Error do
 
   @impl true
   def message(%{name: name, arity: nil, reason: :not_started}),
-    do: "Hermod.isolate: #{inspect(name)} is neither a running child nor listed under nifs: in mix.exs"
+    do:
+      "Hermod.isolate: #{inspect(name)} is neither a running child nor listed under nifs: in mix.exs; " <>
+        "that list also needs the compiler :hermod"
 
   def message(%{name: name, arity: nil, reason: :busy}),
     do:

@@ -68,7 +68,7 @@ static void on_port(void *arg, int error, uint16_t port) {
     else if (error == HM_ETIMEOUT)
         channel_down(channel, DOWN_SETUP_TIMEOUT, detail);
     else if (error == HM_ENOENT)
-        channel_down(channel, DOWN_NO_NODE, "epmd on that host does not know the node: is it running?");
+        channel_down(channel, DOWN_NO_NODE, "epmd on that host does not know the name. Is the node running? `epmd -names` lists the nodes there");
     else if (error == HM_ENOMEM)
         channel_down(channel, DOWN_MEMORY, "out of memory");
     else

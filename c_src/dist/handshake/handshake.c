@@ -452,7 +452,7 @@ void handshake_closed(struct handshake *h) {
     switch (h->state) {
     case HS_ACK:
         /* Whoever does not like our digest closes without a word (dist_util: "Invalid challenge reply"). */
-        fail_cookie(h, "has another cookie for us, so it closed the connection");
+        fail_cookie(h, "that node closed the connection, because its cookie differs from ours");
         break;
     case HS_REPLY:
         /* A hidden node is mostly a tool, which says itself what is wrong, or has heard all it wanted: `hermod names HOST'. */
