@@ -106,6 +106,15 @@ static void put_nick(hm_build *build, enum nick_kind kind, const char *text, siz
     }
 }
 
+/* UTF-8 needs at most two bytes for each byte of the term. Without memory for that, the term counts as a text. */
+static bool is_text_of_any_size(hm_term term) {
+    size_t capacity = 2 * term.size + 1, size;
+    char *text = malloc(capacity);
+    bool is_text = !text || hm_get_text(term, text, capacity, &size);
+    free(text);
+    return is_text;
+}
+
 /* The text of a message, clean; it borrows from the term or from chat->text. HM_ELIMIT: too long.
  * HM_EBADTERM: no text. */
 static int read_text(struct chat *chat, hm_term term, const char **text, size_t *size) {
@@ -115,7 +124,7 @@ static int read_text(struct chat *chat, hm_term term, const char **text, size_t 
     else if (hm_get_text(term, chat->text, chat->max_message + 1, size))
         *text = chat->text;
     else
-        return HM_EBADTERM;
+        return is_text_of_any_size(term) ? HM_ELIMIT : HM_EBADTERM;
     if (*size > chat->max_message)
         return HM_ELIMIT;
     if (!hm_is_clean(*text, *size)) {
