@@ -183,8 +183,7 @@ int hm_node_new(struct event_base *base, const struct hm_options *given, hm_node
     if (!node)
         return explain(why, capacity, HM_ENOMEM, "%s", hm_strerror(HM_ENOMEM));
     node->base = base;
-    node->log = (struct log){(enum log_level)options->log_level, options->log ? write_log : NULL, node,
-                             &node->log_limits, &node->log_levels};
+    node->log = (struct log){(enum log_level)options->log_level, options->log ? write_log : NULL, node, NULL, &node->log_levels};
     log_levels_init(&node->log_levels, (enum log_level)options->log_level);
     node->log_line = options->log;
     node->log_arg = options->log_arg;
@@ -227,6 +226,7 @@ int hm_node_new(struct event_base *base, const struct hm_options *given, hm_node
         hm_node_free(node);
         return error;
     }
+    log_limits_init(&node->log_limits, &node->log, node->alarms);
     if ((error = pick_creation(node)) != HM_OK)
         goto fail;
     set_dist(node, options);
@@ -348,6 +348,7 @@ void hm_node_stop(hm_node *node) {
     peers_free(node);
     dist_close_strangers(&node->dist);
     last_messages_deliver(node, unsent, deadline);
+    log_limits_report(&node->log_limits);
 }
 
 static void end_names_queries(struct hm_node *node) {
@@ -379,6 +380,7 @@ void hm_node_free(hm_node *node) {
     dist_fini(&node->dist);
     tls_free(node->dist.tls);
     post_close(node);
+    log_limits_fini(&node->log);
     alarms_free(node->alarms);
     process_table_free(node);
     hm_build_free(node->spare_build);

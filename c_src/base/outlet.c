@@ -104,18 +104,21 @@ static bool outlet_take_back(const struct outlet *outlet, off_t size) {
     return gone;
 }
 
+bool outlet_finish_line(struct outlet *outlet) {
+    if (!outlet->rest_size)
+        return true;
+    ssize_t done = outlet_write(outlet, outlet->rest, outlet->rest_size);
+    if (done < 0)
+        return false;
+    outlet->rest_size -= (size_t)done;
+    memmove(outlet->rest, outlet->rest + done, outlet->rest_size);
+    errno = EAGAIN;
+    return !outlet->rest_size;
+}
+
 bool outlet_line(struct outlet *outlet, const char *line, size_t size) {
-    if (outlet->rest_size) {
-        ssize_t done = outlet_write(outlet, outlet->rest, outlet->rest_size);
-        if (done < 0)
-            return false;
-        outlet->rest_size -= (size_t)done;
-        memmove(outlet->rest, outlet->rest + done, outlet->rest_size);
-        if (outlet->rest_size) {
-            errno = EAGAIN;
-            return false;
-        }
-    }
+    if (!outlet_finish_line(outlet))
+        return false;
     ssize_t done = outlet_write(outlet, line, size);
     if (done <= 0 || ((size_t)done < size && outlet_take_back(outlet, done)))
         return false;

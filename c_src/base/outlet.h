@@ -35,6 +35,8 @@ ssize_t outlet_write(struct outlet *outlet, const char *text, size_t size);
  * at most OUTLET_LINE_BYTES.
  */
 bool outlet_line(struct outlet *outlet, const char *line, size_t size);
+/* Writes the rest of a partly written line. Returns false with errno if some of it remains. */
+bool outlet_finish_line(struct outlet *outlet);
 void outlet_close(struct outlet *outlet); /* accepts a zeroed outlet */
 
 #endif

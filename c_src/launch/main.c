@@ -10,7 +10,7 @@
 
 #include <hermod/log.h>
 
-#include "base/outlet.h"
+#include "base/log_output.h"
 #include "launch/apply.h"
 #include "launch/finder.h"
 #include "launch/idle_options.h"
@@ -27,22 +27,19 @@ struct program {
     struct finder *finder;
     struct event *signals[SIGNALS];
     struct parent *parent; /* --with-parent */
-    struct outlet log;
+    struct log_output log;
     enum main_status status;
 };
 
-/* A slow log reader must not block the node, so a line that would block is dropped. */
-static void write_log(void *arg, enum hm_log_level level, const char *id, const char *text) {
+static size_t format_log_line(void *arg, char *line, size_t capacity, enum hm_log_level level, const char *id, const char *text) {
     static const char *const levels[] = {"error", "warn", "info", "debug"};
-    char line[2048];
-    struct program *program = arg;
-    int size = snprintf(line, sizeof line, "%-5s %s  %s\n", levels[level], id, text);
-    if (size >= (int)sizeof line) {
-        size = sizeof line - 1;
+    (void)arg;
+    int size = snprintf(line, capacity, "%-5s %s  %s\n", levels[level], id, text);
+    if (size >= (int)capacity) {
+        size = (int)capacity - 1;
         line[size - 1] = '\n';
     }
-    if (size > 0)
-        (void)outlet_line(&program->log, line, (size_t)size);
+    return size > 0 ? (size_t)size : 0;
 }
 
 static void on_finder_log(void *arg, enum hm_log_level level, const char *id, const char *text) {
@@ -108,11 +105,11 @@ static int create_node(struct program *program, char *why, size_t capacity) {
     options.name = settings->name ? settings->name : settings->sname ? settings->sname : program->given.own_name;
     options.long_names = settings->name != NULL;
     options.cookie = program->given.cookie;
-    options.log = write_log;
-    options.log_arg = program;
+    options.log = log_output_write;
+    options.log_arg = &program->log;
     options.keep_memory = MIB;
     program->base = event_base_new();
-    if (!program->base)
+    if (!program->base || !log_output_open(&program->log, program->base))
         return complain(HM_ESYSTEM, why, capacity, "cannot create an event loop");
     int error = hm_node_new(program->base, &options, &program->node, why, capacity);
     if (!error)
@@ -150,14 +147,14 @@ static void run_node(struct program *program, hm_load_function *start) {
     finder_close(program->finder);
     hm_node_free(program->node);
     forget_signals(program);
+    log_output_close(&program->log);
     if (program->base)
         event_base_free(program->base);
-    outlet_close(&program->log);
     parent_close(program->parent);
 }
 
 int hm_main(int argc, char **argv, hm_load_function *start) {
-    struct program program = {.log = {.fd = STDERR_FILENO}};
+    struct program program = {.log = {.outlet.fd = STDERR_FILENO, .format = format_log_line}};
     outlet_ignore_signals();
     program.status = invocation_read(&program.given, argc, argv);
     if (program.status == MAIN_FINE && !program.given.settings.help)

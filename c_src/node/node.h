@@ -13,6 +13,7 @@
 
 #include "base/alarms.h"
 #include "base/log_levels.h"
+#include "base/log_limits.h"
 #include "base/metrics.h"
 #include "base/slab.h"
 #include "base/turn.h"

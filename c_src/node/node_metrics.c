@@ -118,7 +118,7 @@ static uint64_t number_of(struct hm_node *node, size_t metric) {
     case POOL_JOBS:
         return pool.taken;
     case LOG_LEFT_OUT:
-        return node->log_limits.left_out;
+        return node->log_limits.dropped;
     default:
         return 0;
     }

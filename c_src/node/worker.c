@@ -11,6 +11,7 @@ static _Thread_local struct {
 
 void worker_begin(struct hm_node *node, struct worker_orders *orders) {
     node->dist.is_worker = true;
+    node->log_limits.info_burst = LOG_PER_SECOND; /* a larger burst would use up the max_lines that all ids share */
     node->orders = orders;
 }
 

@@ -7,6 +7,7 @@ all() ->
     case target:kind() of
         beam -> [];
         hermod -> [logs_nick_and_text, text_stays_text, flood_is_limited, is_supervised,
+                   burst_is_shown_whole, dropped_lines_are_reported, stop_reports_dropped_lines,
                    can_be_left_out, loaded_code_has_the_name, loaded_code_takes_the_name_later]
     end.
 
@@ -52,6 +53,48 @@ flood_is_limited(C) ->
         Lines("similar lines were dropped") =/= []
     end),
     ?assert(length(Lines("chat.message")) < 2500).
+
+-spec say_all([tuple()], [string()]) -> map().
+say_all(C, Texts) ->
+    ?ON(given:peer(C), begin
+        [gen_server:cast(handler(C), {message, <<"jane">>, Text}) || Text <- Texts],
+        sys:get_state(handler(C), ?PATIENCE)
+    end).
+
+-spec captures([tuple()], string()) -> [string()].
+captures(C, Pattern) ->
+    [Text || Line <- target:lines(daemon(C)),
+             {match, [Text]} <- [re:run(Line, Pattern, [{capture, all_but_first, list}])]].
+
+%% Waits until the shown and the reported lines add up.
+-spec await_total([tuple()], pos_integer()) -> term().
+await_total(C, Total) ->
+    target:wait(fun() ->
+        Reports = captures(C, "log.limit .* chat.message \\((\\d+) similar"),
+        Dropped = lists:sum([list_to_integer(Count) || Count <- Reports]),
+        Dropped > 0 andalso Dropped + length(captures(C, "jane: (hi)")) =:= Total
+    end).
+
+%% The lines are several times what a pipe holds.
+-spec burst_is_shown_whole([tuple()]) -> term().
+burst_is_shown_whole(C) ->
+    Numbers = [integer_to_list(N) || N <- lists:seq(1, 1000)],
+    say_all(C, [Number ++ lists:duplicate(300, $x) || Number <- Numbers]),
+    target:await_line(daemon(C), "jane: 1000x"),
+    ?assertEqual(Numbers, captures(C, "jane: (\\d+)x{300}$")).
+
+-spec dropped_lines_are_reported([tuple()]) -> term().
+dropped_lines_are_reported(C) ->
+    say_all(C, lists:duplicate(5000, "hi")),
+    await_total(C, 5000).
+
+%% The first burst uses up the allowance, so the stop does not depend on the reader's speed.
+-spec stop_reports_dropped_lines([tuple()]) -> term().
+stop_reports_dropped_lines(C) ->
+    dropped_lines_are_reported(C),
+    say_all(C, lists:duplicate(5000, "hi")),
+    ?assertEqual(0, target:shutdown(daemon(C))),
+    await_total(C, 10000).
 
 is_supervised(C) ->
     ?ON(given:peer(C), begin

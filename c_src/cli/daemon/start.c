@@ -474,6 +474,9 @@ static int run_daemon(struct daemon *daemon) {
     daemon->base = loop_new();
     if (!daemon->base || !watch_signals(daemon))
         return give_up(EXIT_FAILED, "cannot make an event loop: %s", strerror(errno));
+    /* A worker's log has no queue, because each fork would repeat it. */
+    if (!settings->watched && !log_output_open(&daemon->setup.log.output, daemon->base))
+        return give_up(EXIT_FAILED, "%s", hm_strerror(HM_ENOMEM));
     if (getpid() == 1 && !settings->load.count) /* loaded code may wait for children of its own */
         daemon->orphans = orphans_reap(daemon->base);
     find_manager(daemon);
@@ -530,6 +533,7 @@ static int run(const struct settings *settings, int count, char **arguments) {
     metrics_http_free(daemon.http);
     channels_setup_free(daemon.channels);
     service_setup_free(&daemon.services);
+    log_output_close(&daemon.setup.log.output);
     loop_free(daemon.base);
     return code;
 }

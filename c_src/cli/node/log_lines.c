@@ -1,6 +1,5 @@
 #include "cli/node/log_lines.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -117,30 +116,14 @@ size_t log_lines_format(const struct log_lines *log, char *line, size_t capacity
     return log->json ? format_json(log, line, capacity, level, id, text) : format_text(line, capacity, level, id, text);
 }
 
-static bool write_line(struct log_lines *log, const char *line, size_t size) {
-    log->out.fd = log->fd;
-    bool written = outlet_line(&log->out, line, size);
-    if (!written)
-        log->cause = errno;
-    return written;
+static size_t format_line(void *log, char *line, size_t capacity, enum hm_log_level level, const char *id, const char *text) {
+    return log_lines_format(log, line, capacity, level, id, text);
 }
 
 void log_lines_write(void *arg, enum hm_log_level level, const char *id, const char *text) {
     struct log_lines *log = arg;
-    char line[OUTLET_LINE_BYTES];
-
-    if (log->dropped) {
-        char missing[160];
-        bool unread = log->cause == EAGAIN || log->cause == EWOULDBLOCK;
-        snprintf(missing, sizeof missing, "%lu lines are missing here: %s", log->dropped, unread ? "nobody read them in time" : strerror(log->cause));
-        size_t size = log_lines_format(log, line, sizeof line, HM_LOG_WARN, "log.dropped", missing);
-        if (!write_line(log, line, size)) {
-            log->dropped++;
-            return;
-        }
-        log->dropped = 0;
-    }
-    size_t size = log_lines_format(log, line, sizeof line, level, id, text);
-    if (!write_line(log, line, size))
-        log->dropped++;
+    log->output.outlet.fd = log->fd;
+    log->output.format = format_line;
+    log->output.arg = log;
+    log_output_write(&log->output, level, id, text);
 }

@@ -7,25 +7,21 @@
  * The time is that of the clock on the wall in text, and UTC in JSON (RFC 3339). Whatever is in a message, the object is valid JSON and UTF-8: bytes
  * that are none become U+FFFD, and a message that is too long for one line is cut and ends in "...".
  *
- * A reader that stalls must not stall the node: a line that a full pipe or a stopped terminal would not take
- * at once is dropped and counted, and the next line that gets through says how many are missing, and why. Each line is
- * whole (base/outlet.h). A closed standard error is silently put up with.
+ * base/log_output writes the lines.
  */
 #ifndef HM_CLI_NODE_LOG_LINES_H
 #define HM_CLI_NODE_LOG_LINES_H
 
 #include <hermod/hermod.h>
 
-#include "base/outlet.h"
+#include "base/log_output.h"
 
 struct log_lines {
     int fd;
     bool json;
     bool journal; /* systemd's reads this: it has a time of its own, and wants a priority before each line (sd-daemon(3)) */
     const char *node; /* its name, when it has one; the object has no "node" before. Lent */
-    unsigned long dropped;
-    int cause; /* why the last one was; an errno */
-    struct outlet out;
+    struct log_output output;
 };
 
 /* For hm_options.log; log_arg is a struct log_lines. */

@@ -35,8 +35,12 @@ static void on_libevent(int severity, const char *text) {
                               : severity == EVENT_LOG_MSG  ? HM_LOG_INFO
                                                            : HM_LOG_DEBUG;
     const struct node_setup *setup = libevent_speaks_to;
-    if (setup->options.log && level <= setup->options.log_level)
-        setup->options.log(setup->options.log_arg, level, "node.libevent", text);
+    if (!setup->options.log || level > setup->options.log_level)
+        return;
+    /* This line bypasses the log's queue: any thread can get here, and must not call libevent. */
+    struct log_lines direct = {.fd = setup->log.fd, .json = setup->log.json, .journal = setup->log.journal, .node = setup->log.node};
+    setup->options.log(setup->options.log == log_lines_write ? &direct : setup->options.log_arg, level, "node.libevent", text);
+    outlet_close(&direct.output.outlet);
 }
 
 void node_setup_init(struct node_setup *setup, const struct settings *settings) {
@@ -56,7 +60,8 @@ int node_setup_node(struct node_setup *setup, struct event_base *base, hm_node *
     int error = hm_node_new(base, &setup->options, node, why, capacity);
     if (error)
         return error;
-    setup->log.node = hm_node_name_of(*node);
+    snprintf(setup->log_name, sizeof setup->log_name, "%s", hm_node_name_of(*node));
+    setup->log.node = setup->log_name;
     return apply_log_levels(*node, setup->settings, setup->settings->load.count != 0, why, capacity);
 }
 

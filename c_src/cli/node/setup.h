@@ -20,6 +20,7 @@ struct node_setup {
     char name[NODE_NAME_BYTES];
     char epmd_start[16];
     struct log_lines log;
+    char log_name[NODE_NAME_BYTES]; /* a copy, because the log outlives the node */
 };
 
 /* Everything but cookie and name. */

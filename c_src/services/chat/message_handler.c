@@ -13,7 +13,7 @@
 
 #include <hermod/text.h>
 
-/* Nick and text fit into one log line, together with the log's count of dropped lines. */
+/* Nick and text fit into one log line. */
 enum { SHOWN_NICK_BYTES = 128, SHOWN_TEXT_BYTES = 800 };
 
 struct handler {

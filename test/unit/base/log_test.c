@@ -8,7 +8,6 @@
 #include <stdio.h>
 
 #include "base/log_levels.h"
-#include "support/between.h"
 
 struct lines {
     int count;
@@ -47,25 +46,6 @@ static void bytes_of_strangers_are_escaped_and_cut(void **state) {
     memset(big, 1, sizeof big);
     cut = log_escape(bytes_of(big, sizeof big));
     assert_true(strlen(cut.text) < sizeof cut.text);
-}
-
-static void one_id_cannot_flood_and_others_are_not_held_back(void **state) {
-    (void)state;
-    struct lines lines = {0};
-    struct log_limits limits = {0};
-    struct log log = {.level = LOG_INFO, .write = keep, .arg = &lines, .limits = &limits};
-    for (int i = 0; i < 100000; i++)
-        log_info(&log, "flood", "%d", i);
-    /* The loop may cross the end of a second or two. */
-    assert_between(lines.count, LOG_PER_SECOND, 50 * LOG_PER_SECOND);
-    int before = lines.count;
-    log_info(&log, "other", "x");
-    assert_int_equal(lines.count, before + 1);
-    for (size_t i = 0; i < LOG_LIMIT_PLACES; i++)
-        limits.places[i].second--; /* the next second */
-    log_info(&log, "flood", "again");
-    assert_non_null(strstr(lines.text, "again ("));
-    assert_non_null(strstr(lines.text, "similar lines were dropped)"));
 }
 
 /* ---- levels of modules ---- */
@@ -166,7 +146,6 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_wanted_levels_are_written),
         cmocka_unit_test(bytes_of_strangers_are_escaped_and_cut),
-        cmocka_unit_test(one_id_cannot_flood_and_others_are_not_held_back),
         cmocka_unit_test(modules_have_levels_of_their_own),
         cmocka_unit_test(debug_is_free_when_it_is_off),
         cmocka_unit_test(modules_are_words),

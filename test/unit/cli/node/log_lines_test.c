@@ -123,11 +123,11 @@ static void lines_nobody_reads_are_counted(void **state) {
     struct log_lines log = {.fd = ends[1], .json = true};
     for (int i = 0; i < 1000; i++)
         log_lines_write(&log, HM_LOG_INFO, "x.y", "a message of some length, so that a pipe is full before the end of this loop is reached: 128 KiB");
-    assert_true(log.dropped > 0);
+    assert_true(log.output.dropped > 0);
     static char all[1 << 20];
     ssize_t size = read(ends[0], all, sizeof all - 1);
     assert_true(size > 0 && all[size - 1] == '\n'); /* no half line */
-    unsigned long dropped = log.dropped;
+    unsigned long dropped = log.output.dropped;
     log_lines_write(&log, HM_LOG_INFO, "x.y", "again");
     size = read(ends[0], all, sizeof all - 1);
     all[size] = '\0';
@@ -154,10 +154,10 @@ static void lines_are_whole_after_a_full_disk(void **state) {
     for (int i = 0; i < 20; i++)
         log_lines_write(&log, HM_LOG_INFO, "x.y", "a message that is in nobody's way");
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
-    assert_true(log.dropped > 0 && log.dropped < 20);
+    assert_true(log.output.dropped > 0 && log.output.dropped < 20);
     ssize_t size = pread(log.fd, all, sizeof all - 1, 0);
     assert_true(size > 0 && all[size - 1] == '\n'); /* also if no other line ever follows */
-    unsigned long dropped = log.dropped;
+    unsigned long dropped = log.output.dropped;
     log_lines_write(&log, HM_LOG_INFO, "x.y", "again");
     size = pread(log.fd, all, sizeof all - 1, 0);
     assert_true(size > 1000);
