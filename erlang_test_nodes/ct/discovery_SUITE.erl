@@ -617,7 +617,7 @@ cpu_ms(#{ospid := Pid}) ->
 %% The log has at most 50 attempts per second, and says how many more there were.
 dials(T) ->
     lists:sum([case re:run(L, "\\((\\d+) similar lines were dropped\\)", [{capture, all_but_first, list}]) of
-                   {match, [N]} -> 1 + list_to_integer(N);
+                   {match, [N]} -> list_to_integer(N);
                    nomatch -> 1
                end || L <- target:lines(T), re:run(L, "peer.dial_failed") =/= nomatch]).
 
