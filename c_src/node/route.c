@@ -74,16 +74,26 @@ int route_send(struct hm_node *node, hm_pid from, hm_address to, hm_term message
     return send_one(node, from, to, message, shared, false);
 }
 
-static int send_one_of_many(struct peer *peer, hm_process *sender, const struct control *control, hm_term message, struct block *shared) {
+/* Sends to the first pid, and to *further of the pids that follow it. */
+static int send_some_of_many(struct peer *peer, hm_process *sender, const struct control *first, const struct channel_broadcast *broadcast,
+                             const hm_pid to[], size_t count, size_t *further) {
     struct channel *channel = peer_channel(peer);
-    if (sender && channel && channel_hold_back(channel, sender->pid, message.size))
+    if (sender && channel && channel_hold_back(channel, sender->pid, broadcast->payload.size))
         sender->is_held_back = true;
-    return peers_send(peer, control, message, shared);
+    size_t stored = peers_broadcast(peer, first, broadcast, to, count);
+    if (stored) {
+        *further = stored - 1;
+        return HM_OK;
+    }
+    int error = peers_send(peer, first, broadcast->payload, broadcast->shared);
+    *further = error ? 0 : peers_repeat(peer, first, to + 1, count - 1, broadcast->payload);
+    return error;
 }
 
 int route_send_many(struct hm_node *node, hm_pid from, const hm_pid to[], size_t count, hm_term message,
                     struct block *shared) {
     struct control control = {.kind = CONTROL_SEND, .from = from};
+    struct channel_broadcast broadcast = {++node->dist.broadcasts, count, from, message, shared};
     struct peer *peer = NULL;
     hm_process *sender = process_lookup(node, from);
     int result = HM_OK;
@@ -105,9 +115,9 @@ int route_send_many(struct hm_node *node, hm_pid from, const hm_pid to[], size_t
             if (!peer || peer_name(peer) != to[i].node)
                 peer = peers_get(node, gateway_for_pids(node, to[i].node));
             control.to = to[i];
-            error = peer ? send_one_of_many(peer, sender, &control, message, shared) : HM_ENOMEM;
-            if (error == HM_OK && !node->trace)
-                i += peers_repeat(peer, &control, to + i + 1, count - i - 1, message);
+            size_t further = 0;
+            error = peer ? send_some_of_many(peer, sender, &control, &broadcast, to + i, node->trace ? 1 : count - i, &further) : HM_ENOMEM;
+            i += further;
             if (error == HM_ENOCONNECTION || error == HM_EFLAGS)
                 error = HM_OK;
         }

@@ -10,6 +10,7 @@
 all() -> [around_fragment_sizes, fragments_interleaved, big_echo, big_in, big_out, small_calls_meanwhile, other_peer_meanwhile,
           big_from_two_peers, many_small, large_in_a_row] ++ [idle_memory || target:kind() =:= hermod, gives_memory_back()] ++
          [Case || target:kind() =:= hermod, Case <- [calls_beside_a_stream, a_call_passes_publications, last_words_reach_who_sends]] ++
+         [a_burst_to_many_arrives_whole || target:kind() =:= hermod] ++
          [Case || target:kind() =:= hermod, os:getenv("TEST_TLS", "") =:= "",
                   Case <- [who_gets_much_reads_more_at_once, a_chosen_buffer_stays, the_buffer_suits_the_messages, a_buffer_chosen_later_stays,
                            no_socket_is_changed_unasked]].
@@ -195,6 +196,40 @@ a_call_passes_publications(_) ->
     ?assert(Passed > ?STREAM div 10),
     [target:stop(X) || X <- [T, P]],
     ok.
+
+%% hm_pg_send calls hm_send_many. The copies of the small messages alone exceed --output-max.
+%% The peer is frozen during the burst, so the result does not depend on its speed.
+-spec a_burst_to_many_arrives_whole([tuple()]) -> ok.
+a_burst_to_many_arrives_whole(_) ->
+    Limits = ["--output-low", "64K", "--output-high", "1M", "--output-max", "2M"],
+    Target = #{node := Node} = target:start(#{args => Limits}),
+    [Caller, Peer] = [target:start_peer() || _ <- [1, 2]],
+    Sizes = lists:append(lists:duplicate(50, [10, 900, 1100])) ++ [300000, 10],
+    Burst = lists:enumerate([pattern(Size) || Size <- Sizes]),
+    Readers = ?ON(Peer, begin
+        {ok, _} = pg:start(burst),
+        ok = given:call(Node, {pg, burst, start}),
+        Pids = [spawn(fun() -> read_burst(Burst) end) || _ <- lists:seq(1, 200)],
+        ok = pg:join(burst, readers, Pids),
+        target:wait(fun() -> given:call(Node, {pg, burst, {members, readers}}) =/= [] end),
+        Pids
+    end),
+    Sender = ?ON(Caller, given:child(Node)),
+    target:sigstop(Peer),
+    ?ON(Caller, begin
+        [ok = given:call(Sender, {pg, burst, {send, readers, Message}}) || Message <- Burst],
+        gen_server:stop(Sender)
+    end),
+    target:sigcont(Peer),
+    ?ON(Peer, [begin Pid ! {report, self()}, ?EXPECT({complete, Pid}) end || Pid <- Readers]),
+    lists:foreach(fun target:stop/1, [Target, Caller, Peer]).
+
+-spec read_burst([{pos_integer(), binary()}]) -> term().
+read_burst([]) ->
+    receive {report, To} -> To ! {complete, self()} end;
+read_burst([Expected | Rest]) ->
+    receive {_, <<_/binary>>} = Message -> Expected = Message end,
+    read_burst(Rest).
 
 -spec who_gets_much_reads_more_at_once([tuple()]) -> ok.
 who_gets_much_reads_more_at_once(_) ->

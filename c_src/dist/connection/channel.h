@@ -142,6 +142,7 @@ struct dist {
     uint32_t max_fragments;       /* unfinished sequences of one peer, 4096; a further one is left out */
     uint32_t max_depth;           /* nesting of terms, 1024 */
     size_t output_high, output_low; /* 8 MiB, 1 MiB */
+    uint64_t broadcasts;          /* the number of the last struct channel_broadcast */
     size_t output_max;            /* memory that may wait for a peer that does not read, 1 GiB; 0: any */
 
     struct keep keep;             /* of malloc's memory */
@@ -225,6 +226,18 @@ int channel_send(struct channel *channel, const struct control *control, hm_term
 /* The CONTROL_SEND that was just queued, for the first few of these pids, as far as they are of that node: much cheaper than one by one. For how many;
  * 0 also when the payload is too large for that, or without memory. */
 size_t channel_repeat(struct channel *channel, const struct control *sent, const hm_pid to[], size_t count, hm_term payload);
+
+/* One message to many pids, which may be of several nodes. */
+struct channel_broadcast {
+    uint64_t number;
+    size_t receivers; /* on all nodes */
+    hm_pid from;
+    hm_term payload;
+    struct block *shared;
+};
+/* Stores the message once for the leading pids that are the peer's, and copies it as the peer reads. Returns their number. It is 0 unless the sender is held
+ * back or has a large message queued, and also without memory. The caller then uses channel_send. */
+size_t channel_broadcast(struct channel *channel, const struct channel_broadcast *broadcast, const hm_pid to[], size_t count);
 
 /* The buffer that suits what we send, for a BEAM (dist/flow/read_size.h). */
 int channel_read_size(const struct channel *channel);

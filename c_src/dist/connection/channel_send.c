@@ -11,6 +11,7 @@ enum {
     SCRATCH_KEPT = 4096,
     REPEAT_BYTES = 4000, /* are reserved at once: so much of a chunk may stay empty */
     FRONT_BYTES = 64,    /* of a frame before its payload, about */
+    STORE_BYTES = 512,   /* copies that take less are cheaper than a stored broadcast */
 };
 
 static bool same_pid(hm_pid a, hm_pid b) {
@@ -128,6 +129,14 @@ static void note_queued(struct channel *channel, size_t size, size_t count) {
         worker_wait_for_vm(channel);
 }
 
+static inline void tell_pacer(struct channel *channel, hm_pid sender, size_t size, size_t count) {
+    bool small = size > 0 && size <= FRAME_PIECE;
+    if (channel->unread && (!small || channel->pacer.bulk_size))
+        pacer_queued(&channel->pacer, sender, size, bytes_ahead(channel));
+    for (size_t i = 0; channel->pacer.is_pacing && small && i < count; i++)
+        pacer_spend(&channel->pacer, size);
+}
+
 int channel_send(struct channel *channel, const struct control *control, hm_term payload,
                  struct block *shared) {
     if (channel->state != CHANNEL_UP)
@@ -135,10 +144,7 @@ int channel_send(struct channel *channel, const struct control *control, hm_term
     if (channel->calls && call_socket_awaits(channel->calls, control))
         return call_socket_end_call(channel->calls, control, payload, shared);
     bool small = payload.size > 0 && payload.size <= FRAME_PIECE; /* and never fragmented */
-    if (channel->unread && (!small || channel->pacer.bulk_size))
-        pacer_queued(&channel->pacer, control->from, payload.size, bytes_ahead(channel));
-    if (channel->pacer.is_pacing && small)
-        pacer_spend(&channel->pacer, payload.size);
+    tell_pacer(channel, control->from, payload.size, 1);
     size_t hot = small ? control_hot_size(control, channel->flags) : 0;
     int error = hot ? put_hot(channel, control, hot, payload, shared) : put_cold(channel, control, payload, shared);
     if (!error)
@@ -171,6 +177,31 @@ size_t channel_repeat(struct channel *channel, const struct control *sent, const
     channel->output.fanned_out += done * frame;
     note_queued(channel, payload.size, done);
     return done;
+}
+
+/* A worker stores none: it waits for its VM between the copies. */
+static bool should_store(struct channel *channel, const struct channel_broadcast *broadcast) {
+    size_t size = broadcast->payload.size;
+    if (!output_has_bulk(&channel->output) || channel->state != CHANNEL_UP || channel->dist->is_worker || (size > FRAME_PIECE && !channel->header_mode))
+        return false;
+    return broadcast->receivers > 1 && broadcast->receivers * (FRONT_BYTES + size) >= STORE_BYTES && output_is_in_bulk(&channel->output, broadcast->from);
+}
+
+size_t channel_broadcast(struct channel *channel, const struct channel_broadcast *broadcast, const hm_pid to[], size_t count) {
+    if (!should_store(channel, broadcast) || to[0].node != channel->peer)
+        return 0;
+    size_t leading = 1;
+    while (leading < count && to[leading].node == channel->peer)
+        leading++;
+    struct control control = {.kind = CONTROL_SEND, .from = broadcast->from, .to = to[0]};
+    uint8_t tuple[3 * HM_ATOM_BYTES]; /* two node names, and some numbers */
+    assert(control_hot_size(&control, channel->flags) <= sizeof tuple);
+    struct outgoing message = {broadcast->from, bytes_of(tuple, put_control(channel, &control, tuple)), broadcast->payload, broadcast->shared};
+    if (!output_broadcast(&channel->output, &message, broadcast->number, to, leading))
+        return 0;
+    tell_pacer(channel, broadcast->from, broadcast->payload.size, leading);
+    note_queued(channel, broadcast->payload.size, leading);
+    return leading;
 }
 
 bool channel_hold_back(struct channel *channel, hm_pid sender, size_t size) {

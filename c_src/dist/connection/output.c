@@ -44,6 +44,8 @@ static void drop_reference(struct output *output, struct chunk *chunk) {
 }
 
 void output_free_chunk(struct output *output, struct chunk *chunk) {
+    if (chunk->template)
+        frame_template_fini(output, chunk->template);
     while (chunk->first)
         drop_reference(output, chunk);
     output->held -= chunk->capacity;
@@ -82,10 +84,22 @@ struct chunk *output_new_chunk(struct output *output, size_t capacity) {
     return chunk;
 }
 
+/* Often only one small message stands between two templates. So chunks start small after a template, and then double. */
+static size_t next_wire_capacity(const struct chunk *last, size_t size) {
+    size_t capacity = CHUNK_USUAL;
+    if (!last)
+        capacity = size <= CHUNK_FIRST ? CHUNK_FIRST : CHUNK_USUAL;
+    else if (last->template)
+        capacity = 0;
+    else if (last->capacity != CHUNK_FIRST && last->capacity < CHUNK_USUAL / 2)
+        capacity = 2 * last->capacity;
+    return capacity > size ? capacity : size;
+}
+
 uint8_t *output_reserve(struct output *output, size_t size) {
     struct chunk *last = TAILQ_LAST(&output->wire, chunk_queue);
     if (!last || !chunk_has_room(last, size)) {
-        last = output_new_chunk(output, !last && size <= CHUNK_FIRST ? CHUNK_FIRST : size <= CHUNK_USUAL ? CHUNK_USUAL : size);
+        last = output_new_chunk(output, next_wire_capacity(last, size));
         if (!last)
             return NULL;
         TAILQ_INSERT_TAIL(&output->wire, last, link);
@@ -110,17 +124,20 @@ void output_commit(struct output *output, size_t size) {
     count_in(output, size);
 }
 
-static void refer_to_piece(struct output *output, struct block *block, struct bytes part, size_t held) {
-    struct chunk *last = output->open;
-    size_t pad = -(uintptr_t)last->end % alignof(struct reference);
-    struct reference *reference = (void *)(last->end + pad);
-    *reference = (struct reference){NULL, block_hold(block), part, last->end, held};
-    if (last->first)
-        last->last->next = reference;
+void chunk_refer(struct chunk *chunk, struct block *block, struct bytes part, size_t held) {
+    size_t pad = -(uintptr_t)chunk->end % alignof(struct reference);
+    struct reference *reference = (void *)(chunk->end + pad);
+    *reference = (struct reference){NULL, block_hold(block), part, chunk->end, held};
+    if (chunk->first)
+        chunk->last->next = reference;
     else
-        last->first = reference;
-    last->last = reference;
-    last->end = (uint8_t *)(reference + 1);
+        chunk->first = reference;
+    chunk->last = reference;
+    chunk->end = (uint8_t *)(reference + 1);
+}
+
+static void refer_to_piece(struct output *output, struct block *block, struct bytes part, size_t held) {
+    chunk_refer(output->open, block, part, held);
     count_in(output, part.size);
     output->held += held;
 }
@@ -157,7 +174,7 @@ void output_refer(struct output *output, struct block *block, struct bytes part)
 /* ---- messages ---- */
 
 /* Head, control tuple and the version byte before a payload: what comes before the payload's bytes. */
-static size_t put_front(uint8_t *out, bool header_mode, struct bytes control, size_t payload_size) {
+size_t output_put_front(uint8_t *out, bool header_mode, struct bytes control, size_t payload_size) {
     bool version = !header_mode && payload_size > 0;
     size_t size = frame_whole_head(out, header_mode, control.size + version + payload_size);
     memcpy(out + size, control.at, control.size);
@@ -175,7 +192,7 @@ static int put_whole(struct output *output, const struct outgoing *message) {
     uint8_t *at = output_reserve_for(output, message->sender, front + (refers ? output_reference_size(message->shared, from, payload.size) : payload.size));
     if (!at)
         return HM_ENOMEM;
-    size_t used = put_front(at, output->header_mode, message->control, payload.size);
+    size_t used = output_put_front(at, output->header_mode, message->control, payload.size);
     if (!refers && payload.size) {
         memcpy(at + used, payload.at, payload.size);
         used += payload.size;
@@ -224,7 +241,7 @@ static void drop_written(struct output *output, size_t written) {
     if (output->wire_bytes == 0)
         output->fanned_out = 0;
     struct chunk *chunk;
-    while ((chunk = TAILQ_FIRST(&output->wire))) {
+    while ((chunk = TAILQ_FIRST(&output->wire)) && !chunk->template) {
         written = take_from(output, chunk, written);
         if (chunk->first || chunk->at < chunk->end)
             return;
@@ -233,11 +250,26 @@ static void drop_written(struct output *output, size_t written) {
     }
 }
 
-/* The next of what there is to write, in order; adds up how much that is. */
-static int gather(const struct output *output, struct iovec parts[PARTS_MAX], size_t *size) {
-    const struct chunk *chunk;
+/* Puts the next copies in front of a template, and frees it after its last copy. Returns their chunk, or NULL without memory. */
+static struct chunk *insert_copies(struct output *output, struct chunk *chunk) {
+    struct chunk *copies = frame_template_copy(output, chunk);
+    if (!copies)
+        return NULL;
+    TAILQ_INSERT_BEFORE(chunk, copies, link);
+    if (chunk->run_bytes == 0) {
+        TAILQ_REMOVE(&output->wire, chunk, link);
+        output_free_chunk(output, chunk);
+    }
+    return copies;
+}
+
+/* The next of what there is to write, in order; adds up how much that is. 0: no memory for copies. */
+static int gather(struct output *output, struct iovec parts[PARTS_MAX], size_t *size) {
+    struct chunk *chunk;
     int count = 0;
     TAILQ_FOREACH(chunk, &output->wire, link) {
+        if (chunk->template && (*size >= WIRE_LOW || !(chunk = insert_copies(output, chunk))))
+            return count;
         uint8_t *at = chunk->at;
         const struct reference *reference = chunk->first;
         for (;; at = (uint8_t *)(reference + 1), reference = reference->next) {
@@ -279,6 +311,8 @@ enum output_result output_write(struct output *output, struct transport *transpo
         struct iovec parts[PARTS_MAX];
         size_t size = 0;
         int count = gather(output, parts, &size);
+        if (count == 0)
+            return OUTPUT_MEMORY;
         ssize_t n = transport->ops->write(transport, parts, count);
         if (n < 0) {
             if (errno == EINTR)

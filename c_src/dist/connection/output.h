@@ -7,6 +7,9 @@
  * nearly empty, each sender in turn gives one fragment, or one run of small messages. So a small message waits for at most WIRE_LOW bytes of bulk and a
  * frame, and messages of one sender keep their order: while it has something in the bulk lane, all its others queue there, too.
  *
+ * The bulk lane stores a broadcast once, with its receivers. The copies are made as the peer reads, also after output_let_go has moved the broadcast to the
+ * wire lane. output_pending counts every copy, and `held` counts what is stored.
+ *
  * Chunks instead of one growing buffer: towards a slow peer that would be moved again and again.
  * Owned by one channel, calls nobody back.
  */
@@ -21,6 +24,7 @@
 #include <hermod/term.h>
 
 struct chunk;
+struct pid_list;
 struct sender;
 
 TAILQ_HEAD(chunk_queue, chunk);
@@ -34,6 +38,7 @@ struct output {
     struct sender *open_for;  /* and in whose queue; NULL: in the wire lane */
     struct sender_queue bulk;
     struct sender *senders; /* the same by pid */
+    struct pid_list *newest_list; /* of dist/connection/receivers, or NULL */
     size_t wire_bytes, bulk_bytes;
     size_t passed;     /* bytes that went to the wire lane since the bulk lane gave something */
     size_t fanned_out; /* bytes of messages to many, since the wire lane was empty */
@@ -96,6 +101,10 @@ void output_refer(struct output *output, struct block *block, struct bytes part)
 /* Queues a message in frames as header_mode asks for; payloads over FRAME_PIECE in fragments of `piece', or whole ones behind small messages, when that is on.
  * Nothing is queued when it fails: HM_ENOMEM. */
 int output_message(struct output *output, const struct outgoing *message);
+/* Stores a message once for these pids of one node. Its sender must be in the bulk lane, and its control tuple must end with a pid of that node.
+ * Further calls with the same `broadcast` number add receivers. If allocation fails, returns false and queues nothing. */
+bool output_broadcast(struct output *output, const struct outgoing *message, uint64_t broadcast, const hm_pid to[], size_t count);
+bool output_is_in_bulk(struct output *output, hm_pid from);
 
 enum output_result {
     OUTPUT_EMPTY,   /* all of it was written */
@@ -103,7 +112,7 @@ enum output_result {
     OUTPUT_BLOCKED, /* the peer takes no more now */
     OUTPUT_BUDGET,  /* there is more, but others want their turn */
     OUTPUT_FAILED,  /* the connection broke: errno */
-    OUTPUT_MEMORY,  /* a fragment cannot be prepared, so that the sequence can't go on */
+    OUTPUT_MEMORY,  /* a fragment or a copy cannot be prepared, so that the sequence can't go on */
 };
 /* Writes at most about `budget` bytes. *written: how many were. */
 enum output_result output_write(struct output *output, struct transport *transport, size_t budget,

@@ -17,12 +17,14 @@ enum {
     BURST_BYTES = 384 * 1024, /* more than a sender queues if it obeys hm_has_room (ROOM_BYTES) */
 };
 
-/* A message in fragments (block), or a run of frames that are ready and wait for their sender. */
+/* A message in fragments (block), or a run of frames that wait for their sender. A run is ready, or a template. */
 struct bulk {
     STAILQ_ENTRY(bulk) link;
     struct chunk *run;
     struct block *block;
     size_t from, left; /* the unsent part of the payload, in the block */
+    size_t payload_size;
+    struct receivers further; /* they get the message in fragments after its present receiver */
     uint64_t sequence, fragments_left;
     bool started;
     size_t held;
@@ -37,6 +39,8 @@ struct sender {
     hm_pid pid;
     const struct block *last; /* the block that it queued last */
     struct chunk *run;        /* at the end of the queue, or NULL */
+    struct bulk *open;        /* a broadcast at the end of the queue, or NULL */
+    uint64_t broadcast;       /* the number of `open` */
     STAILQ_HEAD(, bulk) queue;
 };
 
@@ -79,10 +83,21 @@ static void free_sender(struct output *output, struct sender *sender) {
     free(sender);
 }
 
+bool output_is_in_bulk(struct output *output, hm_pid from) {
+    return find_sender(output, from) != NULL;
+}
+
+static void append_bulk(struct sender *sender, struct bulk *bulk) {
+    sender->run = NULL;
+    sender->open = NULL;
+    STAILQ_INSERT_TAIL(&sender->queue, bulk, link);
+}
+
 static void free_bulk(struct output *output, struct bulk *bulk) {
     if (bulk->run)
         output_free_chunk(output, bulk->run);
     output->held -= bulk->held;
+    receivers_fini(output, &bulk->further);
     block_release(bulk->block);
     free(bulk);
 }
@@ -110,7 +125,7 @@ static bool add_run(struct output *output, struct sender *sender, size_t size) {
         free(bulk);
         return false;
     }
-    STAILQ_INSERT_TAIL(&sender->queue, bulk, link);
+    append_bulk(sender, bulk);
     sender->run = bulk->run;
     return true;
 }
@@ -127,16 +142,20 @@ uint8_t *output_reserve_in_turn(struct output *output, hm_pid from, size_t size)
     return sender->run->end;
 }
 
+static size_t append_to_wire(struct output *output, struct chunk *run) {
+    TAILQ_INSERT_TAIL(&output->wire, run, link);
+    output->bulk_bytes -= run->run_bytes;
+    output->wire_bytes += run->run_bytes;
+    return run->run_bytes;
+}
+
 /* Moves the first run of the sender's queue. Returns how many bytes it represents. */
 static size_t move_run(struct output *output, struct sender *sender) {
     struct bulk *bulk = STAILQ_FIRST(&sender->queue);
     struct chunk *run = bulk->run;
     STAILQ_REMOVE_HEAD(&sender->queue, link);
     free(bulk);
-    TAILQ_INSERT_TAIL(&output->wire, run, link);
-    output->bulk_bytes -= run->run_bytes;
-    output->wire_bytes += run->run_bytes;
-    return run->run_bytes;
+    return append_to_wire(output, run);
 }
 
 bool output_hold_back(struct output *output, hm_pid from, size_t size) {
@@ -165,7 +184,7 @@ static struct bulk *new_fragmented(struct output *output, const struct outgoing 
         block_release(block);
         return NULL;
     }
-    *bulk = (struct bulk){.block = block, .left = payload.size, .size = message->control.size};
+    *bulk = (struct bulk){.block = block, .left = payload.size, .payload_size = payload.size, .size = message->control.size};
     if (message->shared)
         bulk->from = (size_t)(payload.at - block->at);
     bulk->sequence = output->next_sequence++;
@@ -184,8 +203,7 @@ int output_bulk_add(struct output *output, const struct outgoing *message) {
         return HM_ENOMEM;
     }
     bulk->held = bulk->size + output_bulk_newly_held(sender, bulk->block);
-    sender->run = NULL;
-    STAILQ_INSERT_TAIL(&sender->queue, bulk, link);
+    append_bulk(sender, bulk);
     output->held += bulk->held;
     output->bulk_bytes += bulk->size + bulk->left;
     return HM_OK;
@@ -194,6 +212,14 @@ int output_bulk_add(struct output *output, const struct outgoing *message) {
 static void take_from_allowance(struct output *output, size_t size) {
     if (output->allowance != SIZE_MAX)
         output->allowance -= size < output->allowance ? size : output->allowance;
+}
+
+static void restart_for_next_receiver(struct output *output, struct bulk *bulk) {
+    receivers_take(&bulk->further, bulk->own + bulk->size);
+    bulk->from -= bulk->payload_size - bulk->left;
+    bulk->left = bulk->payload_size;
+    bulk->sequence = output->next_sequence++;
+    bulk->started = false;
 }
 
 /* Moves one fragment of the sender's first message. If allocation fails, returns false and moves nothing. */
@@ -225,11 +251,86 @@ static bool move_fragment(struct output *output, struct sender *sender) {
     bulk->from += piece;
     bulk->left -= piece;
     bulk->fragments_left--;
-    if (bulk->left == 0) {
+    if (bulk->left == 0 && receivers_left(&bulk->further)) {
+        restart_for_next_receiver(output, bulk);
+    } else if (bulk->left == 0) {
         STAILQ_REMOVE_HEAD(&sender->queue, link);
         free_bulk(output, bulk);
     }
     return true;
+}
+
+/* ---- broadcasts ---- */
+
+static struct bulk *new_broadcast(struct output *output, const struct outgoing *message) {
+    if (message->payload.size > FRAME_PIECE)
+        return new_fragmented(output, message);
+    struct bulk *bulk = calloc(1, sizeof *bulk);
+    if (bulk && (bulk->run = frame_template_new(output, message)))
+        return bulk;
+    free(bulk);
+    return NULL;
+}
+
+static bool add_receivers(struct output *output, struct bulk *bulk, const hm_pid to[], size_t count) {
+    struct chunk *run = bulk->run;
+    if (!receivers_add(output, run ? &run->template->receivers : &bulk->further, to, count))
+        return false;
+    size_t bytes = count * (run ? frame_template_bytes(run->template) : bulk->size + bulk->payload_size);
+    output->bulk_bytes += bytes;
+    if (run) {
+        run->run_bytes += bytes;
+        output->fanned_out += bytes;
+    }
+    return true;
+}
+
+bool output_broadcast(struct output *output, const struct outgoing *message, uint64_t broadcast, const hm_pid to[], size_t count) {
+    struct sender *sender = find_sender(output, message->sender);
+    if (sender->open && sender->broadcast == broadcast)
+        return add_receivers(output, sender->open, to, count);
+    struct bulk *bulk = new_broadcast(output, message);
+    if (!bulk)
+        return false;
+    if (!add_receivers(output, bulk, to, count)) {
+        free_bulk(output, bulk);
+        return false;
+    }
+    if (bulk->run) {
+        struct frame_template *template = bulk->run->template;
+        template->held = sizeof *bulk + sizeof *bulk->run + (template->block ? output_bulk_newly_held(sender, template->block) : 0);
+        output->held += template->held;
+    } else {
+        restart_for_next_receiver(output, bulk);
+        bulk->held = bulk->size + output_bulk_newly_held(sender, bulk->block);
+        output->held += bulk->held;
+    }
+    append_bulk(sender, bulk);
+    sender->open = bulk;
+    sender->broadcast = broadcast;
+    return true;
+}
+
+static bool is_template(const struct bulk *bulk) {
+    return bulk && bulk->run && bulk->run->template;
+}
+
+/* Moves about a run of copies, from the templates at the front of the sender's queue. Returns false if it could allocate none. */
+static bool move_copies(struct output *output, struct sender *sender) {
+    size_t moved = 0;
+    while (moved < RUN_BYTES / 2 && is_template(STAILQ_FIRST(&sender->queue))) {
+        struct bulk *bulk = STAILQ_FIRST(&sender->queue);
+        struct chunk *copies = frame_template_copy(output, bulk->run);
+        if (!copies)
+            break;
+        moved += append_to_wire(output, copies);
+        if (bulk->run->run_bytes == 0) {
+            STAILQ_REMOVE_HEAD(&sender->queue, link);
+            free_bulk(output, bulk);
+        }
+    }
+    take_from_allowance(output, moved);
+    return moved > 0;
 }
 
 /* ---- all queues ---- */
@@ -237,9 +338,9 @@ static bool move_fragment(struct output *output, struct sender *sender) {
 bool output_bulk_give(struct output *output) {
     struct sender *sender = TAILQ_FIRST(&output->bulk);
     const struct bulk *bulk = STAILQ_FIRST(&sender->queue); /* NULL if the held-back sender's message could not be allocated */
-    if (bulk && bulk->run)
+    if (bulk && bulk->run && !is_template(bulk))
         take_from_allowance(output, move_run(output, sender));
-    else if (bulk && !move_fragment(output, sender))
+    else if (bulk && !(is_template(bulk) ? move_copies(output, sender) : move_fragment(output, sender)))
         return false;
     output->passed = 0;
     if (STAILQ_EMPTY(&sender->queue)) {
