@@ -43,7 +43,8 @@ struct service_config {
     uint32_t pubsub_max_subscriptions;
     uint32_t pubsub_max_topic;         /* bytes of a topic */
     uint32_t pubsub_kept;              /* messages kept for a slow subscriber that asked for it */
-    size_t pubsub_kept_memory;         /* for all of them together */
+    size_t pubsub_kept_memory;         /* delivery_limits.memory_bytes, for each service that has subscribers */
+    size_t output_high, output_max;    /* as in the node's options */
     const struct bus *buses;    /* bus.h */
     size_t bus_count;
     struct phoenix *phoenixes;  /* phoenix.h */

@@ -1,5 +1,5 @@
 /*
- * cli/daemon/drain: lets running calls finish before the daemon stops.
+ * cli/daemon/drain: lets running calls finish, and the services send their queues to subscribers, before the daemon stops.
  *
  * It waits for wanted jobs of the thread pool, and for callers whose answer a function or a server has put off. The node keeps serving meanwhile, because
  * those calls may need it. Calls that begin meanwhile are not waited for, so a busy node does not always use up the time.

@@ -230,6 +230,10 @@ static void put_troubles(hm_term metrics) {
     double dropped = metrics_sum(metrics, "hermod_pubsub_dropped_total", NULL, NULL);
     if (dropped > 0)
         put_trouble(&trouble, dropped, "messages that slow subscribers missed", "");
+    double queued = metrics_sum(metrics, "hermod_pubsub_queued_messages", NULL, NULL);
+    if (queued > 0)
+        printf("\nqueued for subscribers now: %s messages, in %s of memory\n", human_count(queued).text,
+               human_bytes(metrics_sum(metrics, "hermod_pubsub_queued_bytes", NULL, NULL)).text);
     if (metrics.size && metrics_number(metrics, "hermod_epmd_registered") == 0 && metrics_number(metrics, "hermod_epmd_attempts_total") > 0)
         printf("\nnot registered with epmd now: new connections by name fail\n");
 }

@@ -313,7 +313,7 @@ const struct option option_table[] = {
      .help = "How many messages are kept for a slow subscriber with the policy drop_oldest, 1 MiB at most."},
     {"pubsub-kept-memory", "BYTES", KIND_BYTES, GROUP_SERVICES, IN_DAEMON, FIELD(pubsub_kept_memory), .fallback = "256M",
      .min = MIB, .max = 1024 * GIB,
-     .help = "Total memory for the messages that are kept for slow subscribers."},
+     .help = "Memory for the messages that wait for subscribers, in pubsub and in each Phoenix.PubSub and presence."},
 
     /* ---- chat ---- */
     {"server", "NODE", KIND_TEXT, GROUP_CHAT, IN_CHAT, FIELD(server),

@@ -23,6 +23,7 @@ struct tracker {
     struct tracker_periods periods;
     uint32_t max_presences; /* of each shard; 0: the default */
     bool for_browsers;      /* who tracks what they can't be told (hm_is_json) is told so */
+    struct delivery_limits limits; /* set by tracker_start */
 };
 
 /* "MyAppWeb.Presence[,pubsub=MyApp.PubSub][,shards=N][,broadcast_period=MS][,max_silent_periods=N][,down_period=MS]

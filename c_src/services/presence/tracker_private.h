@@ -56,6 +56,7 @@ struct tracker_process {
     const struct tracker *tracker;
     struct tracker_own_shard *shards;
     struct tracked_process *tracked;
+    struct delivery *delivery;
     struct dispatch *dispatch;
     hm_build *out, *diff, *named, *pid, *meta, *adapter;
     hm_ref own;    /* in messages to itself */
@@ -129,11 +130,11 @@ void tracker_untrack_all(struct tracker_process *server, hm_pid pid);
 /* ---- tracker_answers.c ---- */
 
 /* {ok, List} when it is `watched' from now on, else the list. */
-enum hm_verdict tracker_answer_list(struct tracker_process *server, const hm_from *from, hm_term topic, bool watched);
-enum hm_verdict tracker_answer_presences(struct tracker_process *server, const hm_from *from, hm_term topic);
-enum hm_verdict tracker_answer_by_key(struct tracker_process *server, const hm_from *from, hm_term topic, hm_term key);
-enum hm_verdict tracker_answer_glance(struct tracker_process *server, const hm_from *from, uint64_t most);
-enum hm_verdict tracker_answer_replicas(struct tracker_process *server, const hm_from *from);
+enum hm_verdict tracker_answer_list(struct tracker_process *server, const struct delivery_call *call, hm_term topic, bool watched);
+enum hm_verdict tracker_answer_presences(struct tracker_process *server, const struct delivery_call *call, hm_term topic);
+enum hm_verdict tracker_answer_by_key(struct tracker_process *server, const struct delivery_call *call, hm_term topic, hm_term key);
+enum hm_verdict tracker_answer_glance(struct tracker_process *server, const struct delivery_call *call, uint64_t most);
+enum hm_verdict tracker_answer_replicas(struct tracker_process *server, const struct delivery_call *call);
 /* Presences of replicas that are up. */
 uint64_t tracker_count_shown(const struct tracker_process *server);
 /* For sys:get_state. */

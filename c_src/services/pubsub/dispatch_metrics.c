@@ -10,6 +10,8 @@ enum {
     DROPPED,
     KEPT,
     DISCONNECTED,
+    QUEUED_MESSAGES,
+    QUEUED_BYTES,
     METRICS,
 };
 
@@ -25,11 +27,14 @@ static const struct hm_metric TABLE[METRICS] = {
     [DROPPED] = METRIC("dropped_total", HM_COUNTER, "Messages that slow subscribers missed"),
     [KEPT] = METRIC("kept_total", HM_COUNTER, "Messages kept for slow subscribers"),
     [DISCONNECTED] = METRIC("disconnected_total", HM_COUNTER, "Nodes disconnected because a subscriber there was slow"),
+    [QUEUED_MESSAGES] = METRIC("queued_messages", HM_GAUGE, "Messages that are queued for subscribers, counted once for each subscriber"),
+    [QUEUED_BYTES] = METRIC("queued_bytes", HM_GAUGE, "Memory of the messages that are queued for subscribers"),
 };
 
 static void collect(void *arg, size_t metric, hm_metrics_out *out) {
     const struct dispatch_metrics *metrics = arg;
     const struct dispatch_counters counters = dispatch_counters(metrics->dispatch);
+    const struct delivery_counters delivery = delivery_counters(dispatch_delivery(metrics->dispatch));
     struct hm_text service = hm_text_of(metrics->name);
     struct topics_size size;
     topics_size(dispatch_topics(metrics->dispatch), &size);
@@ -40,9 +45,11 @@ static void collect(void *arg, size_t metric, hm_metrics_out *out) {
         [SUBSCRIBERS] = size.subscribers,
         [PUBLISHED] = counters.published,
         [DELIVERED] = counters.delivered,
-        [DROPPED] = counters.dropped,
-        [KEPT] = counters.kept,
-        [DISCONNECTED] = counters.disconnected,
+        [DROPPED] = delivery.dropped,
+        [KEPT] = delivery.kept,
+        [DISCONNECTED] = delivery.disconnected,
+        [QUEUED_MESSAGES] = delivery.queued_messages,
+        [QUEUED_BYTES] = delivery.queued_bytes,
     };
     hm_metric_put(out, &service, values[metric]);
 }

@@ -21,7 +21,7 @@
 
 #include <hermod/server.h>
 
-#include "services/pubsub/topics.h"
+#include "services/pubsub/dispatch.h"
 
 struct pubsub_peers;
 
@@ -32,8 +32,8 @@ struct pubsub_peers_events {
     void (*on_missed)(void *arg, hm_term topic, uint64_t count);
 };
 
-/* own: the topics of this node. Borrows own, events, arg. NULL without memory. */
-struct pubsub_peers *pubsub_peers_new(hm_process *self, struct topics *own, const struct pubsub_peers_events *events,
+/* own: the subscribers of this node, whose delivery the peers share. Borrows own, events, arg. NULL without memory. */
+struct pubsub_peers *pubsub_peers_new(hm_process *self, struct dispatch *own, const struct pubsub_peers_events *events,
                                       void *arg);
 void pubsub_peers_free(struct pubsub_peers *peers); /* NULL is allowed */
 

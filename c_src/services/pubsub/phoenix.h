@@ -12,12 +12,15 @@
 
 #include <hermod/server.h>
 
+#include "services/delivery/delivery.h"
+
 enum { PHOENIX_POOL_MAX = 128, PHOENIX_NAME_BYTES = 224 };
 
 struct phoenix {
     char name[PHOENIX_NAME_BYTES]; /* Elixir.MyApp.PubSub */
     unsigned pool_size;            /* workers wanted at least */
     unsigned workers;              /* that run; as long as the node */
+    struct delivery_limits limits; /* set by phoenix_start */
     struct phoenix_worker {
         const struct phoenix *phoenix;
         char group[PHOENIX_NAME_BYTES + 32]; /* Elixir.MyApp.PubSub.Adapter_2: the group, and the name that it registers */

@@ -79,6 +79,8 @@ uint32_t topics_position(struct topics *topics, const struct topic_match *match,
 
 struct subscriber *topics_member(const struct topics *topics, const struct topic_match *match, uint32_t position);
 uint32_t topics_options(const struct topics *topics, const struct topic_match *match, uint32_t position);
+/* 0 if the process has no subscription to exactly this topic or pattern. */
+uint32_t topics_options_of(struct topics *topics, hm_term topic, hm_pid pid);
 
 struct subscriber *topics_subscriber(struct topics *topics, hm_pid pid); /* NULL: it has no subscription */
 /* Those of exactly this topic or pattern. */

@@ -73,6 +73,16 @@ uint32_t topics_options(const struct topics *topics, const struct topic_match *m
     return subscription_at(topics, match->numbers[position])->options;
 }
 
+uint32_t topics_options_of(struct topics *topics, hm_term term, hm_pid pid) {
+    uint32_t hash = fold(hm_term_hash(term)), subscriber = topics_find_subscriber(topics, pid);
+    for (int form = 0; form < TOPIC_FORMS; form++) {
+        uint32_t number = topics_find_pair(topics, topics_find(topics, hash, term, form), subscriber);
+        if (number)
+            return subscription_at(topics, number)->options;
+    }
+    return 0;
+}
+
 /* ---- queries ---- */
 
 struct subscriber *topics_subscriber(struct topics *topics, hm_pid pid) {

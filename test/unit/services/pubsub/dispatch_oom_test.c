@@ -19,6 +19,7 @@ struct listener {
 static hm_node *hub, *leaf;
 static struct listener here[HERE], there;
 static hm_process *owner;
+static struct delivery *delivery;
 static struct dispatch *dispatch;
 
 static enum hm_verdict on_info(hm_process *self, hm_term message) {
@@ -61,7 +62,7 @@ static hm_build *text(const char *words) {
 
 static void subscribe(const char *topic, hm_pid pid) {
     hm_build *build = text(topic);
-    assert_int_equal(dispatch_subscribe(dispatch, hm_build_term(build), pid, TOPIC_PLAIN, DISPATCH_DROP_NEWEST), 0);
+    assert_int_equal(dispatch_subscribe(dispatch, hm_build_term(build), pid, TOPIC_PLAIN, DISPATCH_DROP_NEWEST | DISPATCH_CHOSEN), 0);
     hm_build_free(build);
 }
 
@@ -91,7 +92,8 @@ static void wait_until_heard(unsigned by_each, unsigned by_there) {
 }
 
 static int setup(void **state) {
-    static const struct dispatch_limits limits = {.topics = {10000, 10000}, .slow.kept = 10, .slow.kept_bytes = 1000, .slow.kept_memory = 1000000};
+    static const struct dispatch_limits limits = {.topics = {10000, 10000}};
+    static const struct delivery_limits delivery_limits = {10, 1000, 1000000, 512 * 1024};
     static const struct dispatch_events events = {0};
     bool connected = false;
     struct hm_options options = HM_OPTIONS_INIT;
@@ -103,7 +105,8 @@ static int setup(void **state) {
     hub = star_node("hub@127.0.0.1", NULL, options);
     leaf = star_node("leaf@127.0.0.1", hub, options);
     assert_int_equal(hm_server_start(hub, &owner_class, NULL, NULL, NULL), 0);
-    assert_non_null(dispatch = dispatch_new(owner, &limits, &events, NULL));
+    assert_non_null(delivery = delivery_new(owner, &delivery_limits));
+    assert_non_null(dispatch = dispatch_new(owner, delivery, &limits, &events, NULL));
     for (unsigned i = 0; i < HERE; i++)
         assert_int_equal(hm_server_start(hub, &listener_class, NULL, &here[i], NULL), 0);
     assert_int_equal(hm_server_start(leaf, &listener_class, NULL, &there, NULL), 0);
@@ -115,6 +118,7 @@ static int setup(void **state) {
 static int teardown(void **state) {
     (void)state;
     dispatch_free(dispatch);
+    delivery_free(delivery);
     hm_node_free(leaf);
     hm_node_free(hub);
     event_base_free(star_base);
@@ -151,7 +155,7 @@ static void others_pay_nothing_for_a_slow_node(void **state) {
     while (!there.dropped)
         event_base_loop(star_base, EVLOOP_ONCE);
     assert_int_equal(there.dropped, 1);
-    assert_int_equal(dispatch_counters(dispatch).dropped, 1);
+    assert_int_equal(delivery_counters(delivery).dropped, 1);
     publish("all", SMALL, HERE + 1);
     wait_until_heard(4, 4);
 }
@@ -164,12 +168,12 @@ static void a_slow_node_is_disconnected_once(void **state) {
     const hm_pid remote[] = {pid_at_hub(there.process), pid_at_hub(second.process)};
     hm_build *topic = text("all");
     for (unsigned i = 0; i < 2; i++)
-        assert_int_equal(dispatch_subscribe(dispatch, hm_build_term(topic), remote[i], TOPIC_PLAIN, DISPATCH_DISCONNECT), 0);
+        assert_int_equal(dispatch_subscribe(dispatch, hm_build_term(topic), remote[i], TOPIC_PLAIN, DISPATCH_DISCONNECT | DISPATCH_CHOSEN), 0);
     hm_build_free(topic);
     publish("all", LARGE, 2);
     assert_true(hm_is_busy(hub, remote->node));
     publish("all", SMALL, 2);
-    assert_int_equal(dispatch_counters(dispatch).disconnected, 1);
+    assert_int_equal(delivery_counters(delivery).disconnected, 1);
     while (topics_subscriber(dispatch_topics(dispatch), remote[0]) || topics_subscriber(dispatch_topics(dispatch), remote[1]))
         event_base_loop(star_base, EVLOOP_ONCE);
 }
