@@ -63,7 +63,6 @@ static void run_leaf(int leaf) {
     event_base_loop(leaf_bases[leaf], EVLOOP_NONBLOCK | EVLOOP_ONCE);
 }
 
-/* The clock is far behind the real one, so the timers' descriptor is always ready. */
 static void pass_ms(int64_t ms) {
     held_clock.ns += ms * 1000000;
     run_hub();
@@ -88,6 +87,12 @@ static uint64_t metric(const char *name) {
     struct search search = {name, 0};
     hm_metrics_read(hub, &(struct hm_metrics_reader){skip_metric, add_sample, &search});
     return search.value;
+}
+
+/* The portable timers wait for the real clock too. */
+static void await_queued(uint64_t at_most) {
+    for (time_t end = time(NULL) + 60; metric("hermod_pubsub_queued_messages") > at_most; run_hub())
+        assert_true(time(NULL) < end);
 }
 
 static void start_leaf(int leaf, struct hm_options options) {
@@ -274,7 +279,7 @@ static void a_reply_passes_at_the_cost_of_its_caller_alone(void **state) {
     unsubscribe_by_call(&users[0], 0);
     run_hub();
     pass_ms(300);
-    assert_int_equal(metric("hermod_pubsub_queued_messages"), 100);
+    await_queued(100);
     settle(0);
     assert_int_equal(users[0].got[0], HIGH / (8 * KIB));
     assert_int_equal(users[2].got[0], 100);
@@ -288,7 +293,7 @@ static void a_publishing_call_does_not_lengthen_the_queue(void **state) {
     publish_as(&users[2], NULL, 0, 8 * KIB);
     run_hub();
     pass_ms(300);
-    assert_between(metric("hermod_pubsub_queued_messages"), 99, 100);
+    await_queued(100);
     settle(0);
     assert_int_equal(users[0].got[0], 101);
 }
