@@ -80,13 +80,13 @@ static int send_some_of_many(struct peer *peer, hm_process *sender, const struct
     struct channel *channel = peer_channel(peer);
     if (sender && channel && channel_hold_back(channel, sender->pid, broadcast->payload.size))
         sender->is_held_back = true;
-    size_t stored = peers_broadcast(peer, first, broadcast, to, count);
+    size_t stored = broadcast->receivers > 1 ? peers_broadcast(peer, first, broadcast, to, count) : 0;
     if (stored) {
         *further = stored - 1;
         return HM_OK;
     }
     int error = peers_send(peer, first, broadcast->payload, broadcast->shared);
-    *further = error ? 0 : peers_repeat(peer, first, to + 1, count - 1, broadcast->payload);
+    *further = error || count == 1 ? 0 : peers_repeat(peer, first, to + 1, count - 1, broadcast->payload);
     return error;
 }
 

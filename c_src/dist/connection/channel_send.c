@@ -184,7 +184,7 @@ static bool should_store(struct channel *channel, const struct channel_broadcast
     size_t size = broadcast->payload.size;
     if (!output_has_bulk(&channel->output) || channel->state != CHANNEL_UP || channel->dist->is_worker || (size > FRAME_PIECE && !channel->header_mode))
         return false;
-    return broadcast->receivers > 1 && broadcast->receivers * (FRONT_BYTES + size) >= STORE_BYTES && output_is_in_bulk(&channel->output, broadcast->from);
+    return broadcast->receivers * (FRONT_BYTES + size) >= STORE_BYTES && output_is_in_bulk(&channel->output, broadcast->from);
 }
 
 size_t channel_broadcast(struct channel *channel, const struct channel_broadcast *broadcast, const hm_pid to[], size_t count) {

@@ -19,6 +19,8 @@ enum {
     AHEAD_PARTS = 5,
 };
 
+static const char OVERLOAD[] = "for over two seconds, more was published than it reads";
+
 /* ---- life ---- */
 
 struct delivery_limits delivery_limits_of(const struct service_config *config) {
@@ -135,6 +137,7 @@ static void delivery_check_overload(struct target *target, int64_t now_ms) {
         target->allowed_bytes = queue->copy_bytes + queue->copy_bytes / 4;
     if (queue->copy_bytes <= target->allowed_bytes)
         return;
+    target_log_slow(target, OVERLOAD);
     for (struct reader *reader = target->readers; reader; reader = reader->hh.next)
         queue_take_for(reader, QUEUE_ALL, reader->keeps_newest ? UINT64_MAX : 0, reader_keep);
     replies_send_all(target); /* from now on, publications cannot wait for them */
@@ -153,6 +156,7 @@ static void delivery_check_memory(struct delivery *delivery, int64_t now_ms) {
         for (struct target *target = worst; target; target = target->hh.next)
             if (delivery_burden(target, now_ms) > delivery_burden(worst, now_ms))
                 worst = target;
+        target_log_slow(worst, "a higher --pubsub-kept-memory takes larger bursts");
         queue_lose_oldest(worst);
     }
 }
@@ -160,14 +164,14 @@ static void delivery_check_memory(struct delivery *delivery, int64_t now_ms) {
 /* ---- publications ---- */
 
 bool delivery_begin(struct delivery *delivery) {
-    bool is_any_behind = false;
+    delivery->is_any_behind = false;
     for (struct target *target = delivery->targets; target; target = target->hh.next) {
         target->is_behind = target_has_work(target) || target_is_busy(target);
         if (!target->is_behind)
             continue;
-        if (!is_any_behind)
+        if (!delivery->is_any_behind)
             delivery->published_ms = delivery_now_ms();
-        is_any_behind = true;
+        delivery->is_any_behind = true;
         /* The message that resumes the target may stand behind many publications. */
         target_send_queue(target, delivery->published_ms);
         target_wait(target);
@@ -175,7 +179,7 @@ bool delivery_begin(struct delivery *delivery) {
         target->flushes_left = TARGET_FLUSHES;
         target->published_bytes = 0;
     }
-    return is_any_behind;
+    return delivery->is_any_behind;
 }
 
 static void delivery_disconnect(const struct target *target) {
@@ -189,7 +193,6 @@ static void delivery_disconnect(const struct target *target) {
 }
 
 static void delivery_apply_policy(struct reader *reader, enum delivery_policy policy, const struct delivery_message *message) {
-    reader_log_slow_node(reader);
     if (policy == DELIVERY_DISCONNECT && reader->target->is_busy)
         delivery_disconnect(reader->target);
     else if (policy == DELIVERY_DROP_OLDEST)
@@ -222,6 +225,7 @@ bool delivery_defer(struct recipient *recipient, hm_pid pid, enum delivery_polic
     }
     if (!recipient->policies)
         target->overloaded_until_ms = now_ms + RECOVERY_MS;
+    target_log_slow(target, recipient->policies ? "they have a policy; a higher --output-high takes larger bursts" : OVERLOAD);
     delivery_apply_policy(reader, policy, message);
     return true;
 }
@@ -253,6 +257,10 @@ void delivery_note_failure(struct delivery *delivery, uint32_t count) {
 
 /* ---- replies ---- */
 
+bool delivery_may_delay(const struct delivery *delivery) {
+    return delivery->is_any_behind;
+}
+
 enum hm_verdict delivery_reply_term(struct delivery *delivery, const struct delivery_call *call, hm_term term) {
     struct target *target = target_find(delivery, hm_from_pid(call->from).node);
     if (!target || !target_has_work(target))
@@ -263,7 +271,7 @@ enum hm_verdict delivery_reply_term(struct delivery *delivery, const struct deli
     return HM_CONTINUE;
 }
 
-enum hm_verdict delivery_reply(struct delivery *delivery, const struct delivery_call *call, const char *pattern, ...) {
+enum hm_verdict delivery_reply_format(struct delivery *delivery, const struct delivery_call *call, const char *pattern, ...) {
     va_list arguments;
     hm_build_reset(delivery->reply);
     va_start(arguments, pattern);

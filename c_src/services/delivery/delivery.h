@@ -104,7 +104,12 @@ struct delivery_call {
 };
 
 /* Like hm_reply and hm_reply_term, but in order with the queue. */
-enum hm_verdict delivery_reply(struct delivery *delivery, const struct delivery_call *call, const char *pattern, ...);
+#define delivery_reply(self, delivery, call, ...) \
+    (delivery_may_delay(delivery) ? delivery_reply_format(delivery, call, __VA_ARGS__) : hm_reply(self, (call)->from, __VA_ARGS__))
 enum hm_verdict delivery_reply_term(struct delivery *delivery, const struct delivery_call *call, hm_term term);
+
+/* For the macro, which saves a copy of the reply while no node is behind. */
+bool delivery_may_delay(const struct delivery *delivery);
+enum hm_verdict delivery_reply_format(struct delivery *delivery, const struct delivery_call *call, const char *pattern, ...);
 
 #endif

@@ -364,8 +364,10 @@ void queue_add(struct target *target, const struct delivery_message *message, in
     if (entry)
         queue_extend_runs(queue, entry);
     for (struct reader *reader = queue->picked; reader; reader = reader->next_picked) {
-        if (reader->is_picked && !(entry && run_begin(reader, entry)))
+        if (reader->is_picked && !(entry && run_begin(reader, entry))) {
+            target_log_slow(target, "a message is larger than --pubsub-kept-memory, or memory ran out");
             reader_lose(reader, message);
+        }
         reader->is_picked = false;
     }
     queue->picked = NULL;

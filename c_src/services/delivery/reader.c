@@ -77,17 +77,8 @@ static void reader_update_lagging(struct reader *reader) {
 
 /* ---- losses ---- */
 
-void reader_log_slow_node(const struct reader *reader) {
-    struct target *target = reader->target;
-    if (!target->is_logged)
-        hm_log(target->delivery->self, HM_LOG_WARN, "pubsub.slow", "node=%s does not read fast enough: subscribers there miss messages",
-               hm_node_name_text(target->node));
-    target->is_logged = true;
-}
-
 void reader_note_losses(struct reader *reader, uint64_t count) {
     reader->target->delivery->counters.dropped += count;
-    reader_log_slow_node(reader);
     reader_update_lagging(reader);
 }
 

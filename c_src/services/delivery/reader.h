@@ -15,8 +15,6 @@ void reader_release(struct reader *reader); /* NULL is allowed */
 /* Frees the released readers for which nothing waits any more. */
 void readers_collect(struct target *target);
 
-/* Logs pubsub.slow, once until the node has caught up. */
-void reader_log_slow_node(const struct reader *reader);
 /* Counts dropped messages that the caller has added to the reader's losses. */
 void reader_note_losses(struct reader *reader, uint64_t count);
 void reader_lose(struct reader *reader, const struct delivery_message *message);

@@ -10,6 +10,8 @@ enum {
     PASS_MS = 300 - REPLIES_TICK_MS,
     /* The messages of a crowd of callers are sent ahead only as fast as the node reads. After this time a reply goes without them. */
     CROWD_MS = 1000 - REPLIES_TICK_MS,
+    CROWD_REPLIES = 8,
+    CROWD_PARTS = 16,
     CROWD_REPORT_BYTES = 256,
     REPLY_READERS = 2,
 };
@@ -47,12 +49,15 @@ static uint64_t ahead_send_each(struct reader *reader, size_t (*send)(struct rea
 /* Afterwards no message from before the reply waits for this reader. Reports of very many topics may. */
 static uint64_t ahead_send_for(struct reader *reader, uint64_t barrier, uint64_t bytes) {
     uint64_t report_bytes = bytes ? bytes / 4 : CROWD_REPORT_BYTES, sent = 0;
+    const uint64_t *dropped = &reader->target->delivery->counters.dropped, dropped_before = *dropped;
     if (bytes) {
         sent += ahead_send_each(reader, reader_send_loss, report_bytes);
         sent += ahead_send_each(reader, reader_send_kept, UINT64_MAX);
     }
     reader_lose_backlog(reader);
     sent += queue_take_for(reader, barrier, bytes, ahead_send_message);
+    if (*dropped > dropped_before)
+        target_log_slow(reader->target, "they made calls during a burst, and the replies could not wait");
     return sent + ahead_send_each(reader, reader_send_loss, report_bytes);
 }
 
@@ -71,12 +76,12 @@ static uint64_t ahead_send_for_publisher(struct target *target, const struct rep
     return sent;
 }
 
-/* Returns how much may go before the next reply. */
+/* Returns how much may go before the next reply. A crowd adds little to a full connection, because its last reply waits behind all of it. */
 static uint64_t ahead_allowance(struct target *target) {
     size_t limit = target->delivery->limits.ahead_bytes;
     if (!target_is_busy(target))
-        target->ahead_bytes = 0;
-    return target->ahead_bytes < limit ? limit : 0;
+        target->ahead_bytes = target->ahead_replies = 0;
+    return target->ahead_bytes <= (target->ahead_replies < CROWD_REPLIES ? limit : limit / CROWD_PARTS) ? limit : 0;
 }
 
 static bool reply_needs_allowance(const struct target *target, const struct reply *reply) {
@@ -86,6 +91,7 @@ static bool reply_needs_allowance(const struct target *target, const struct repl
 
 static void reply_send_ahead(struct target *target, const struct reply *reply) {
     uint64_t bytes = ahead_allowance(target);
+    target->ahead_replies += reply_needs_allowance(target, reply);
     target->ahead_bytes += ahead_send_for_publisher(target, reply, bytes);
     for (int i = 0; i < REPLY_READERS; i++)
         if (reply_follows(reply, reply->readers[i]))

@@ -69,6 +69,7 @@ struct target {
     STAILQ_HEAD(, reply) replies;
     size_t reply_bytes;
     uint64_t ahead_bytes;     /* sent before replies since the node became busy */
+    unsigned ahead_replies;   /* the number of those replies */
     uint64_t published_bytes; /* the copies that were queued for the latest publication */
 
     /* For the current publication. */
@@ -92,6 +93,7 @@ struct delivery {
     hm_build *reply, *tick;
     hm_ref tick_ref;
     bool is_ticking;
+    bool is_any_behind; /* at the latest publication. If not, nothing waits now either */
 };
 
 static inline int64_t delivery_now_ms(void) {
@@ -102,6 +104,14 @@ static inline int64_t delivery_now_ms(void) {
 
 static inline bool target_is_busy(const struct target *target) {
     return hm_is_busy(hm_node_of(target->delivery->self), target->node);
+}
+
+/* Logs once, until the node has caught up. */
+static inline void target_log_slow(struct target *target, const char *cause) {
+    if (!target->is_logged)
+        hm_log(target->delivery->self, HM_LOG_WARN, "pubsub.slow", "node=%s does not read fast enough: subscribers there miss messages (%s)",
+               hm_node_name_text(target->node), cause);
+    target->is_logged = true;
 }
 
 #endif
