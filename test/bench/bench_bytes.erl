@@ -128,8 +128,9 @@ send(messages_out, Node, Bytes, Count) ->
     ok = gen_server:call({bench, Node}, {publish, Count, Bytes}, ?PATIENCE),
     receive {heard, Pid} -> ok after ?PATIENCE -> exit(lost) end;
 send(messages_in, Node, Bytes, Count) ->
+    ok = gen_server:call({bench, Node}, reset, ?PATIENCE),
     _ = [gen_server:cast({bench, Node}, Bytes) || _ <- lists:seq(1, Count)],
-    _ = gen_server:call({bench, Node}, count, ?PATIENCE),
+    Count = gen_server:call({bench, Node}, count, ?PATIENCE),
     ok;
 send(Way, Node, Bytes, Count) ->
     Each = Count div ?CALLERS,

@@ -27,6 +27,7 @@
 -define(NODES, 10).
 -define(ROOM, <<"bench:room">>).
 -define(BROADCASTS, 100).
+-define(USERS_OPTIONS, " --connect-all false --user-list-max-users 200000").
 -define(PATIENCE, 120000).
 
 main() ->
@@ -136,6 +137,14 @@ figure(pubsub, _, _) ->
                           || {Size, Times} <- [{16, 10}, {4096, 5}, {65536, 2}]]),
     [stop_node(Node, Port, Pid) || {_, Node, Port, Pid} <- Servers],
     Remote ++ Local;
+figure(bursts, _, _) ->
+    lists:append([rows(io_lib:format("a whole burst of ~b messages of ~b bytes to ~b subscribers, beside a GenServer", [Times, Size, Count]),
+                       fun(IsHermod) -> burst(IsHermod, Count, Size, Times) end, true, false,
+                       [{ms, "ms until all have arrived", []},
+                        {cpu_ms, "ms CPU", [{limit, at_most, Limit}, {target, at_most, Target}]},
+                        {peak_mb, "MB resident at the peak", {own, [{limit, at_most, 30}, {target, at_most, 20}]}}])
+                  || {Count, Times, Size, Limit, Target} <-
+                         [{1000, 100, 1000, 0.3, 0.15}, {1000, 1000, 100, 0.2, 0.1}, {200, 10, 65536, 2.2, 0.15}]]);
 figure(cluster, _, _) ->
     lists:append([cluster(Count) || Count <- [1, ?NODES]]);
 figure(topics, _, _) ->
@@ -146,6 +155,7 @@ figure(nodes, _, _) ->
     alone("a million subscribers on 10 nodes of this machine", fun nodes/0,
           [{subscribe_s, "s until all are subscribed", [{limit, at_most, 6.5}]}, {deliver_ms, "ms from publish to the last", [{limit, at_most, 150}]}]);
 figure(users, _, _) ->
+    name_options(users, ?USERS_OPTIONS),
     Rows = [{bytes, "bytes on the wire", []}, {sent_us, "us CPU, sender", []}, {heard_us, "us CPU, receiver", []}],
     lists:append([rows(io_lib:format("a change among ~b users; ~ts", [N, Text]),
                        fun(IsHermod) -> users(IsHermod, way(IsHermod, Way), N) end, true, false, Rows)
@@ -170,6 +180,7 @@ figure(overload, _, _) ->
     bench_overload:run();
 figure(browsers, _, _) ->
     N = list_to_integer(os:getenv("BENCH_BROWSERS")),
+    name_options(browsers, browsers_options("PORT", N)),
     Memory = rows(io_lib:format("~b browsers", [N]), fun(IsHermod) -> stop_browsers(browsers(IsHermod, N)) end, true, false,
                   [{idle, "KB resident for each that is connected", []}, {joined, "and has joined a topic", []},
                    {join_ms, "ms until all who ask at once have joined", []}, {cpu_us, "us CPU per join", []}]),
@@ -373,6 +384,17 @@ publish_to({Node, Pid}, On, Count, Size, Times) ->
     Alone = publish_with(Node, On, Count, Size, Times, fun(Publish) -> measure(Pid, Count * Times, Publish) end),
     maps:merge(publish_with(Node, On, Count, Size, Times, fun(Publish) -> bench_bytes:calls_beside(Publish, Node) end), Alone).
 
+%% Each burst gets a new node, so that the peak memory is its own.
+-spec burst(boolean(), pos_integer(), pos_integer(), pos_integer()) -> #{atom() => number()}.
+burst(IsHermod, Count, Size, Times) ->
+    {_, Node, Port, Pid} = start_node(IsHermod),
+    await(fun() -> is_pid(erpc:call(Node, erlang, whereis, [bench_pubsub])) end),
+    timer:sleep(500), % the node joins the cluster meanwhile
+    #{rate := Rate, cpu_us := Us} = publish_with(Node, [node()], Count, Size, Times, fun(Publish) -> measure(Pid, 1, Publish) end),
+    PeakKb = status_kb(Pid, "VmHWM"),
+    stop_node(Node, Port, Pid),
+    #{ms => 1000 / Rate, cpu_ms => Us / 1000, peak_mb => PeakKb / 1024}.
+
 -spec publish_with(node(), [node()], pos_integer(), pos_integer(), pos_integer(), fun((fun(() -> map())) -> map())) -> map().
 publish_with(Node, On, Count, Size, Times, How) ->
     Payload = binary:copy(<<"x">>, Size),
@@ -383,12 +405,20 @@ publish_with(Node, On, Count, Size, Times, How) ->
     await(fun() -> Count =:= gen_server:call({To, Node}, {subscriber_count, Topic}, ?PATIENCE) end),
     Publish = fun() ->
         [gen_server:cast({To, Node}, {publish, Topic, Payload}) || _ <- lists:seq(1, Times)],
-        #{owners => [receive {heard, N, Owner} -> Owner after ?PATIENCE -> exit({lost, N}) end || N <- On]}
+        #{owners => [await_listeners(N) || N <- On]}
     end,
     #{owners := Owners} = Result = How(Publish),
     [Owner ! stop || Owner <- Owners],
     await(fun() -> 0 =:= gen_server:call({To, Node}, {subscriber_count, Topic}, ?PATIENCE) end),
     Result.
+
+-spec await_listeners(node()) -> Owner :: pid().
+await_listeners(Node) ->
+    receive
+        {heard, Node, Owner} -> Owner;
+        {pubsub_dropped, _, _} = Report -> exit({lost, Report})
+    after ?PATIENCE -> exit({lost, Node})
+    end.
 
 %% Starts Count local processes that each receive Times messages of this size. Their owner reports to Us when all are done. They exit when it does.
 listeners(Count, Size, Times, Us) ->
@@ -396,14 +426,18 @@ listeners(Count, Size, Times, Us) ->
     Owner = spawn(fun() ->
         Owner = self(),
         Self ! {Owner, [spawn_link(fun() -> listen(Owner, Size, Times) end) || _ <- lists:seq(1, Count)]},
-        [receive heard -> ok end || _ <- lists:seq(1, Count)],
+        [receive heard -> ok; {pubsub_dropped, _, _} = Report -> Us ! Report end || _ <- lists:seq(1, Count)],
         Us ! {heard, node(), Owner},
         receive stop -> exit(stopped) end
     end),
     receive {Owner, Pids} -> Pids end.
 
 listen(Owner, _, 0) -> Owner ! heard, receive stop -> ok end;
-listen(Owner, Size, Times) -> receive M when byte_size(M) =:= Size -> listen(Owner, Size, Times - 1) end.
+listen(Owner, Size, Times) ->
+    receive
+        M when byte_size(M) =:= Size -> listen(Owner, Size, Times - 1);
+        {pubsub_dropped, _, _} = Report -> Owner ! Report
+    end.
 
 service(Node) ->
     case rpc:call(Node, erlang, whereis, [pubsub]) of undefined -> bench_pubsub; _ -> pubsub end.
@@ -512,7 +546,7 @@ nodes() ->
 
 %% Makes one change at a time, so that changes are not batched. This node is the only peer. It first receives changes, and then sends them.
 users(IsHermod, Way, N) ->
-    {_, Node, Port, Pid} = start_node(IsHermod, case IsHermod of true -> " --connect-all false --user-list-max-users 200000"; false -> " -connect_all false" end),
+    {_, Node, Port, Pid} = start_node(IsHermod, case IsHermod of true -> ?USERS_OPTIONS; false -> " -connect_all false" end),
     [ok = rpc:call(Node, bench_users, start, []) || not IsHermod],
     Users = [user(I) || I <- lists:seq(1, N)],
     Us = self(),
@@ -606,8 +640,8 @@ heard_lists(Node, Pid, Users) ->
 %% Starts a separate node, and all browsers (browsers.c).
 browsers(IsHermod, N) ->
     Free = free_port(),
-    Options = io_lib:format(" --phoenix-pubsub Bench.PubSub --channels ~b --channel 'bench:*' --channels-connections ~b --channels-timeout 3600", [Free, N]),
-    {_, Node, _, Pid} = Started = start_node(IsHermod, case IsHermod of true -> lists:flatten(Options); false -> "" end),
+    Options = browsers_options(integer_to_list(Free), N),
+    {_, Node, _, Pid} = Started = start_node(IsHermod, case IsHermod of true -> Options; false -> "" end),
     Listens = case IsHermod of true -> Free; false -> rpc:call(Node, bench_browsers, start, []) end,
     Before = resident_kb(Pid),
     Client = open_port({spawn_executable, os:getenv("HOME") ++ "/browsers"}, [{args, [integer_to_list(Listens), integer_to_list(N)]}, {line, 100}, exit_status]),
@@ -616,6 +650,10 @@ browsers(IsHermod, N) ->
     Join = fun() -> port_command(Client, "join\n"), "joined" = line_of(Client) end,
     Result = measure(Pid, N, fun() -> #{join_ms => elapsed_ms(Join)} end),
     {Started, Client, Result#{idle => (Idle - Before) / N, joined => (resident_kb(Pid) - Before) / N}}.
+
+-spec browsers_options(string(), pos_integer()) -> string().
+browsers_options(Port, N) ->
+    lists:concat([" --phoenix-pubsub Bench.PubSub --channels ", Port, " --channel 'bench:*' --channels-connections ", N, " --channels-timeout 3600"]).
 
 %% Returns the figures that were measured when the browsers joined.
 -spec stop_browsers({tuple(), port(), Figures}) -> Figures.
@@ -747,12 +785,18 @@ cpu_ns(Pid) ->
                    {error, _} -> 0
                end || F <- Files]).
 
-resident_kb(Pid) ->
+resident_kb(Pid) -> status_kb(Pid, "VmRSS").
+
+-spec status_kb(string(), string()) -> non_neg_integer().
+status_kb(Pid, Field) ->
     {ok, Text} = file:read_file("/proc/" ++ Pid ++ "/status"),
-    {match, [Kb]} = re:run(Text, "VmRSS:\\s*([0-9]+) kB", [{capture, all_but_first, list}]),
+    {match, [Kb]} = re:run(Text, Field ++ ":\\s*([0-9]+) kB", [{capture, all_but_first, list}]),
     list_to_integer(Kb).
 
 %% ---- reporting ----
+
+-spec name_options(atom(), string()) -> ok.
+name_options(Subject, Options) -> io:format("~nIn the rows on ~ts, Hermod runs with~ts~n", [Subject, Options]).
 
 rows(Title, Fun, Hermod, Beam, Rows) ->
     rows(list_to_integer(os:getenv("BENCH_ROUNDS")), Title, Fun, Hermod, Beam, Rows).
