@@ -40,7 +40,7 @@ encode(Term, Home) ->
 
 -spec encode_at_home(term(), home()) -> [binary()].
 encode_at_home(Term, Home) ->
-    Encoded = erlang:term_to_iovec(Term),
+    Encoded = hermod_terms:encode(Term),
     case is_current(Home) of
         true -> Encoded;
         false -> encode(Term, Home)
@@ -51,9 +51,9 @@ encode_away(Term, Home) ->
     case has_names(Term) of
         true ->
             Translated = hermod_terms:map_ids(fun(Id) -> id_to_worker(Id, Home) end, Term),
-            erlang:term_to_iovec(Translated);
+            hermod_terms:encode(Translated);
         false ->
-            erlang:term_to_iovec(Term)
+            hermod_terms:encode(Term)
     end.
 
 %% Encodes a pid, without the version byte. The cost is the same under any name.

@@ -1,7 +1,7 @@
 %% @private
-%% Finds and replaces pids and references in tuples, lists and maps of any depth.
+%% Finds and replaces pids and references in tuples, lists and maps of any depth. Encodes terms for a worker.
 -module(hermod_terms).
--export([any_pid/2, has_ids/1, ids/1, mapfold_pids/3, mapfold_references/3]).
+-export([encode/1, any_pid/2, has_ids/1, ids/1, mapfold_pids/3, mapfold_references/3]).
 -export([any_id/2, map_ids/2]).
 -dialyzer(no_improper_lists).
 
@@ -114,3 +114,8 @@ mapfold_list(What, Fun, Acc, [Head | Tail], Done) ->
 mapfold_list(What, Fun, Acc, Tail, Done) ->
     {Tail1, Acc1} = mapfold(What, Fun, Acc, Tail),
     {lists:reverse(Done, Tail1), Acc1}.
+
+%% OTP 25 would write atoms in Latin-1, which a worker has to convert for each comparison.
+-spec encode(term()) -> [binary()].
+encode(Term) ->
+    erlang:term_to_iovec(Term, [{minor_version, 2}]).
