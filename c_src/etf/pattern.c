@@ -22,6 +22,10 @@ void pattern_fail(struct pattern *pattern, const char *expected) {
     pattern->at = "";
 }
 
+void pattern_fail_character(struct pattern *pattern, char expected) {
+    pattern_fail(pattern, (char[]){expected, 0});
+}
+
 void pattern_begin(struct pattern *pattern, const char *text, va_list *arguments) {
     *pattern = (struct pattern){.arguments = arguments};
     if (text && text[0] == HM_TYPED[0]) {
@@ -38,20 +42,6 @@ bool pattern_end(struct pattern *pattern) {
             pattern_fail(pattern, "the end");
     }
     return !pattern->failed;
-}
-
-bool pattern_more(struct pattern *pattern, char closing) {
-    if (pattern_next_is(pattern, ','))
-        return true;
-    pattern_expect(pattern, closing);
-    return false;
-}
-
-struct bytes pattern_bare_atom(struct pattern *pattern) {
-    const char *start = pattern->at;
-    while (pattern_is_atom_character(*pattern->at))
-        pattern->at++;
-    return bytes_of(start, (size_t)(pattern->at - start));
 }
 
 static char unescape(char c) {
@@ -184,6 +174,25 @@ uint32_t pattern_count(struct pattern *pattern) {
     }
 }
 
+struct bytes pattern_key(struct pattern *pattern) {
+    char room[PATTERN_TEXT_MAX];
+    struct bytes text;
+    pattern_skip_space(pattern);
+    char c = *pattern->at;
+    if (c >= 'a' && c <= 'z')
+        return pattern_bare_atom(pattern);
+    if (c == '\'' || c == '"' || c == '<') {
+        text = c == '<' ? pattern_binary(pattern, room) : pattern_quoted(pattern, room);
+        return text.at == (const uint8_t *)room ? (struct bytes){0} : text;
+    }
+    bool is_wrong = true;
+    if (c == '-' || pattern_is_digit(c))
+        pattern_integer(pattern, &is_wrong, &text);
+    if (is_wrong)
+        pattern_fail(pattern, "a literal atom, string or integer as the key");
+    return (struct bytes){0};
+}
+
 /* ---- check ---- */
 
 /* Reads it as the other two do, without a term and without arguments. */
@@ -191,7 +200,7 @@ static void check_term(struct pattern *pattern, bool match);
 
 static void check_directive(struct pattern *pattern) {
     char mark = *pattern->at;
-    if (mark && strchr("abcfiprstu", mark))
+    if (mark && strchr("abBcfiprstu", mark))
         pattern->at++;
     else
         pattern_fail(pattern, PATTERN_MARKS);
@@ -201,10 +210,12 @@ static void check_elements(struct pattern *pattern, char closing, bool is_map, b
     if (pattern_next_is(pattern, closing))
         return;
     do {
-        check_term(pattern, match);
+        if (is_map && match)
+            pattern_key(pattern);
+        else
+            check_term(pattern, match);
         if (is_map) {
-            pattern_expect(pattern, '=');
-            pattern_expect(pattern, '>');
+            pattern_expect_pair(pattern, match ? ":=" : "=>");
             check_term(pattern, match);
         }
         if (closing == ']' && pattern_next_is(pattern, '|')) {
@@ -237,7 +248,7 @@ static void check_term(struct pattern *pattern, bool match) {
         check_elements(pattern, '}', false, match);
     } else if (c == '[') {
         check_elements(pattern, ']', false, match);
-    } else if (c == '#' && !match) {
+    } else if (c == '#') {
         pattern->at++;
         pattern_expect(pattern, '{');
         check_elements(pattern, '}', true, match);
@@ -252,6 +263,10 @@ static void check_term(struct pattern *pattern, bool match) {
     } else if (c != '_' || !match) {
         pattern_fail(pattern, "a term");
     }
+}
+
+void pattern_skip_term(struct pattern *pattern) {
+    check_term(pattern, true);
 }
 
 HM_API int hm_pattern_check(const char *text, bool match, char *why, size_t capacity) {

@@ -37,13 +37,16 @@ void pattern_begin(struct pattern *pattern, const char *text, va_list *arguments
 bool pattern_end(struct pattern *pattern);
 
 enum { PATTERN_TEXT_MAX = 1020 }; /* quoted atoms and texts, in bytes */
-#define PATTERN_MARKS "one of a b c f i p r s t u"
+#define PATTERN_MARKS "one of a b B c f i p r s t u"
 
 __attribute__((cold)) void pattern_fail(struct pattern *pattern, const char *expected);
 
 static inline void pattern_skip_space(struct pattern *pattern) {
-    while (*pattern->at == ' ' || *pattern->at == '\n' || *pattern->at == '\t')
-        pattern->at++;
+    static const bool is_space[256] = {[' '] = true, ['\n'] = true, ['\t'] = true};
+    const char *at = pattern->at;
+    while (is_space[(uint8_t)*at])
+        at++;
+    pattern->at = at;
 }
 
 /* Whether the next word is this character, which is then consumed. */
@@ -55,10 +58,17 @@ static inline bool pattern_next_is(struct pattern *pattern, char c) {
     return true;
 }
 
+__attribute__((cold)) void pattern_fail_character(struct pattern *pattern, char expected);
+
 static inline void pattern_expect(struct pattern *pattern, char c) {
-    char expected[] = {c, 0};
     if (!pattern_next_is(pattern, c))
-        pattern_fail(pattern, expected);
+        pattern_fail_character(pattern, c);
+}
+
+/* => or := */
+static inline void pattern_expect_pair(struct pattern *pattern, const char *pair) {
+    if (!pattern_next_is(pattern, pair[0]) || !pattern_next_is(pattern, pair[1]))
+        pattern_fail(pattern, pair);
 }
 
 static inline bool pattern_is_digit(char c) {
@@ -66,14 +76,27 @@ static inline bool pattern_is_digit(char c) {
 }
 
 static inline bool pattern_is_atom_character(char c) {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || pattern_is_digit(c) || c == '_' || c == '@';
+    __extension__ static const bool is_allowed[256] = {['a' ... 'z'] = true, ['A' ... 'Z'] = true, ['0' ... '9'] = true, ['_'] = true, ['@'] = true};
+    return is_allowed[(uint8_t)c];
 }
 
 /* After an element: true at a comma, false at the closing bracket. */
-bool pattern_more(struct pattern *pattern, char closing);
+static inline bool pattern_more(struct pattern *pattern, char closing) {
+    if (pattern_next_is(pattern, ','))
+        return true;
+    pattern_expect(pattern, closing);
+    return false;
+}
 
 /* An atom without quotes, at a small letter. */
-struct bytes pattern_bare_atom(struct pattern *pattern);
+static inline struct bytes pattern_bare_atom(struct pattern *pattern) {
+    const char *start = pattern->at, *end = start;
+    while (pattern_is_atom_character(*end))
+        end++;
+    pattern->at = end;
+    return bytes_of(start, (size_t)(end - start));
+}
+
 /* 'text' or "text" with the escapes \n \r \t \e \0 \s \\ \' \"; in place when it has none, else in `room`. */
 struct bytes pattern_quoted(struct pattern *pattern, char room[PATTERN_TEXT_MAX]);
 /* <<"text">> or <<>>, at its first character; as pattern_quoted. */
@@ -83,6 +106,11 @@ int64_t pattern_integer(struct pattern *pattern, bool *is_float, struct bytes *t
 
 /* How many elements stand between here and `closing`, separated by commas; nothing is consumed. */
 uint32_t pattern_count(struct pattern *pattern);
+
+/* Reads the key of a map in a match. Returns its text, whose `at` is NULL for an integer and for a text with escapes. */
+struct bytes pattern_key(struct pattern *pattern);
+/* Reads one term of a match, and takes no arguments. */
+void pattern_skip_term(struct pattern *pattern);
 
 /* ---- arguments ---- */
 

@@ -16,6 +16,23 @@
 
 /* The first byte after the term that starts at `at`. Iterative. */
 const uint8_t *view_skip(const uint8_t *at);
+
+/* The first byte after one of the leaves that most terms consist of, or NULL for any other term. */
+static inline const uint8_t *view_skip_leaf(const uint8_t *at) {
+    static const uint8_t sizes[256] = {[ETF_NIL] = 1, [ETF_SMALL_INTEGER] = 2, [ETF_INTEGER] = 5, [ETF_NEW_FLOAT] = 9};
+    if (at[0] == ETF_SMALL_ATOM_UTF8)
+        return at + 2 + at[1];
+    if (at[0] == ETF_BINARY)
+        return at + 5 + get_be32(at + 1);
+    return sizes[at[0]] ? at + sizes[at[0]] : NULL;
+}
+
+/* view_skip for inner loops: such a leaf needs no call. */
+static inline const uint8_t *view_next(const uint8_t *at) {
+    const uint8_t *next = view_skip_leaf(at);
+    return next ? next : view_skip(at);
+}
+
 enum hm_type view_type(const uint8_t *at);
 
 static inline bool view_is_atom_tag(uint8_t tag) {

@@ -9,8 +9,7 @@
 #include <hermod/server.h>
 
 static bool get_name(hm_term socket, struct hm_text *name) {
-    hm_term params, value;
-    return hm_map_get_atom(socket, "params", &params) && hm_map_get_text(params, "name", &value) && hm_match(value, "~b", name) && name->size > 0;
+    return hm_match(socket, "#{params := #{\"name\" := ~b}}", name) && name->size > 0;
 }
 
 /* Everybody in the topic hears the event. */
@@ -28,8 +27,7 @@ static enum hm_verdict on_call(hm_process *self, hm_term request, const hm_from 
         return HM_UNKNOWN;
     if (event.size != 7 || memcmp(event.at, "new_msg", 7) != 0 || !hm_map_get_text(payload, "text", &text))
         return hm_reply(self, from, "{reply, {error, #{reason => \"say new_msg with a text\"}}}");
-    if (hm_map_get_atom(socket, "channel_pid", &pid) && hm_get_pid(hm_node_of(self), pid, &channel) && hm_map_get_atom(socket, "topic", &topic) &&
-        get_name(socket, &name))
+    if (hm_match(socket, "#{channel_pid := ~p, topic := ~t}", &pid, &topic) && hm_get_pid(hm_node_of(self), pid, &channel) && get_name(socket, &name))
         tell_all(self, channel, topic, "new_msg", name, text);
     return hm_reply(self, from, "{reply, ok}");
 }

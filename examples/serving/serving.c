@@ -143,16 +143,15 @@ static enum hm_verdict on_computed(hm_process *self, void *batch) {
 
 /* Reads f32[rows][inputs] or f32[inputs], in the format of Nx.BinaryBackend. */
 static bool read_tensor(struct request *request, hm_term tensor) {
-    hm_term type, shape, data, state;
+    hm_term shape;
     uint64_t inputs;
-    const void *bytes;
-    size_t size, row = request->serving->inputs * sizeof(float);
+    struct hm_text data;
+    size_t row = request->serving->inputs * sizeof(float);
     request->rows = 1;
-    bool is_ours = hm_map_get_atom(tensor, "type", &type) && hm_match(type, "{f, 32}") && hm_map_get_atom(tensor, "shape", &shape) &&
+    bool is_ours = hm_match(tensor, "#{type := {f, 32}, shape := ~t, data := #{state := ~b}}", &shape, &data) &&
                    (hm_match(shape, "{~u}", &inputs) || hm_match(shape, "{~u, ~u}", &request->rows, &inputs)) && inputs == request->serving->inputs &&
-                   hm_map_get_atom(tensor, "data", &data) && hm_map_get_atom(data, "state", &state) && hm_get_binary(state, &bytes, &size) &&
-                   size % row == 0 && size / row == request->rows;
-    request->from = is_ours ? bytes : NULL;
+                   data.size % row == 0 && data.size / row == request->rows;
+    request->from = is_ours ? (const void *)data.at : NULL;
     return is_ours;
 }
 

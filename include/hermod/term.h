@@ -150,6 +150,9 @@ HM_API bool hm_list_next(struct hm_list *list, hm_term *element);
 HM_API bool hm_list_end(const struct hm_list *list, hm_term *tail);
 /* Number of elements (the tail of an improper list is not counted), or -1 for other terms. */
 HM_API long hm_list_length(hm_term term);
+/* The value of the first {Key, Value} in a list, as with Keyword.get. Other elements are skipped. If there is none, or the term is no list, it returns
+ * false and leaves *value as it is. Borrows from the list. */
+HM_API bool hm_keyword_get(hm_term term, const char *key, hm_term *value);
 
 struct hm_map {
     hm_term rest;
@@ -187,12 +190,14 @@ HM_API void hm_term_free(hm_term copy); /* of size 0: nothing */
  *     if (hm_match(request, "{say, ~b, ~t}", &nick, &message)) ...
  *
  * Atoms, numbers, "text" (a binary in patterns: <<"text">> may be written too), tuples, lists with [A | B],
- * and the marks of hm_put_format:
+ * maps #{key := V}, and the marks of hm_put_format:
  *     _   anything                          ~t  anything            hm_term *
  *     ~a  an atom      struct hm_text *     ~b  ~s  a binary        struct hm_text *
  *     ~i  an integer   int64_t *            ~u  an integer >= 0     uint64_t *
  *     ~f  a number     double *             ~c  a charlist          struct hm_text *
  *     ~p  a pid        hm_term *            ~r  a reference         hm_term *      (see hm_get_pid, hm_get_ref)
+ *     ~B  a boolean    bool *
+ * A map may have other keys too, in any order. The keys of a pattern are literal atoms, strings or integers.
  * In C11 and C++11 ~i and ~u take a pointer to any integer, which must have room for the number, and ~f also one to float. Of charlists ~c takes
  * those in ASCII; for others there is hm_get_text.
  * A tail B matches what stands behind the last element: [], or the tail of an improper list such as
@@ -245,7 +250,7 @@ HM_API void hm_put_binary_lent(hm_build *build, const void *bytes, size_t size, 
 HM_API void hm_put_text(hm_build *build, const char *text);     /* a binary, as Elixir's strings. NULL, here and for the other texts: the atom nil */
 HM_API void hm_put_charlist(hm_build *build, const char *text); /* UTF-8 in, a list of code points out */
 HM_API void hm_put_tuple(hm_build *build, uint32_t arity);      /* arity terms follow */
-HM_API void hm_put_nil(hm_build *build);
+HM_API void hm_put_nil(hm_build *build);                        /* [], and not Elixir's nil, which is an atom */
 /* length terms follow and then the tail, as a rule hm_put_nil. length 0 writes nothing: only the nil
  * follows. */
 HM_API void hm_put_list(hm_build *build, uint32_t length);
@@ -265,7 +270,7 @@ HM_API void hm_put_list_end(hm_build *build, size_t begin, uint32_t length);
  * Atoms, integers, floats, "text" (a binary), <<"text">>, tuples, lists, maps #{k => v}, and:
  *     ~a  const char * (atom)      ~s  const char * (binary)          ~b  const void *, size_t (binary)
  *     ~c  const char * (charlist)  ~i  int64_t     ~u  uint64_t       ~f  double
- *     ~t  hm_term                  ~p  hm_pid      ~r  const hm_ref *
+ *     ~t  hm_term                  ~p  hm_pid      ~r  const hm_ref *  ~B  bool
  * In C11 and C++11 ~i, ~u and ~f take any number, and ~a, ~s, ~c and ~b also a struct hm_text. A text that is NULL is the atom nil. A pattern
  * that is wrong makes the builder fail (HM_EINVAL), and ends the server as one of hm_match does.
  */

@@ -39,7 +39,7 @@
              float: 'd', double: 'd', long double: 'D', hm_term: 't', hm_pid: 'q', struct hm_text: 'x', \
              signed char *: 'b', unsigned char *: 'B', short *: 'h', unsigned short *: 'H', int *: 'w', unsigned *: 'W', \
              long *: HM_BY_SIZE(long, 'w', 'g'), unsigned long *: HM_BY_SIZE(long, 'W', 'G'), long long *: 'g', unsigned long long *: 'G', \
-             float *: 'n', double *: 'e', struct hm_text *: 'y', hm_term *: 'z', default: __builtin_classify_type(x) == 1 ? 'l' : 'p')
+             _Bool *: 'o', float *: 'n', double *: 'e', struct hm_text *: 'y', hm_term *: 'z', default: __builtin_classify_type(x) == 1 ? 'l' : 'p')
 
 /* ---- is there an (hm_term){...} among these arguments? ---- */
 
@@ -230,6 +230,7 @@ template <> struct letter<long *> : is<sizeof(long) == 8 ? 'g' : 'w'> {};
 template <> struct letter<unsigned long *> : is<sizeof(long) == 8 ? 'G' : 'W'> {};
 template <> struct letter<long long *> : is<'g'> {};
 template <> struct letter<unsigned long long *> : is<'G'> {};
+template <> struct letter<bool *> : is<'o'> {};
 template <> struct letter<float *> : is<'n'> {};
 template <> struct letter<double *> : is<'e'> {};
 template <> struct letter<hm_text *> : is<'y'> {};

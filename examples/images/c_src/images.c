@@ -89,8 +89,8 @@ static enum hm_outcome info(struct hm_function_call *call) {
         hm_put_format(call->result, "{error, ~s}", error);
         return HM_VALUE;
     }
-    hm_put_format(call->result, "{ok, #{width => ~u, height => ~u, color => ~a, progressive => ~a}}", (uint64_t)info.width, (uint64_t)info.height,
-                  info.color, info.is_progressive ? "true" : "false");
+    hm_put_format(call->result, "{ok, #{width => ~u, height => ~u, color => ~a, progressive => ~B}}", (uint64_t)info.width, (uint64_t)info.height,
+                  info.color, info.is_progressive);
     return HM_VALUE;
 }
 

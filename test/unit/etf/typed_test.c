@@ -165,7 +165,7 @@ static void patterns_can_be_checked(void **state) {
     assert_int_equal(hm_pattern_check("{ok, [~i, 'a b' | ~t], <<\"x\">>, 1.5e3, _}", true, NULL, 0), HM_OK);
     assert_int_equal(hm_pattern_check("#{a => [], \"b\" => {~s}, ~a => -5}", false, NULL, 0), HM_OK);
     assert_int_equal(hm_pattern_check("_", false, NULL, 0), HM_EINVAL);
-    assert_int_equal(hm_pattern_check("#{}", true, NULL, 0), HM_EINVAL);
+    assert_int_equal(hm_pattern_check("#{a => 1}", true, NULL, 0), HM_EINVAL);
     assert_int_equal(hm_pattern_check(NULL, true, NULL, 0), HM_EINVAL);
 }
 
