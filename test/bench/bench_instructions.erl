@@ -29,5 +29,6 @@ since_last_dump(OsPid) ->
 take_total(File) ->
     {ok, Dump} = file:read_file(File),
     ok = file:delete(File),
+    ok = file:write_file(os:getenv("BENCH_PROFILE", "/dev/null"), Dump),
     {match, [Total]} = re:run(Dump, "^totals: ([0-9]+)", [multiline, {capture, all_but_first, binary}]),
     binary_to_integer(Total).

@@ -166,6 +166,8 @@ figure(workers, _, {Beam, _}) ->
     bench_native:run(main, Beam) ++ bench_nifs:run(main);
 figure(client, _, {Beam, _}) ->
     bench_client:run(Beam);
+figure(ei, _, _) ->
+    bench_ei:run();
 figure(typed, _, _) ->
     bench_typed:run();
 figure(blocks, _, _) ->

@@ -1,0 +1,159 @@
+%% The rows of the benchmark `ei': the work, the right answers, and the goals as multiples of ei.
+-module(bench_ei_rows).
+-export([rows/1]).
+-export_type([row/0, address/0]).
+
+-define(PATIENCE_MS, 120000).
+-define(CALLERS, 64).
+-define(RECEIVERS, 1000).
+
+%% A server's name, or a client's port.
+-type address() :: {atom(), node()} | port().
+%% Does a number of operations, and fails on a wrong answer.
+-type work() :: fun((address(), pos_integer()) -> term()).
+%% `time' is a target, and `instructions' is a limit.
+-type goals() :: #{time => number(), instructions => number()}.
+-type row() :: {Name :: atom(), OperationsInTurn :: pos_integer(), work(), goals()}.
+
+-spec rows(server | client) -> [row()].
+rows(server) ->
+    message_rows() ++ term_rows();
+rows(client) ->
+    persistent_term:put(bench_structs, users()),
+    [{client_structs, 10, fun fetch/2, #{time => 1.2, instructions => 1.2}}].
+
+-spec message_rows() -> [row()].
+message_rows() ->
+    Megabyte = binary:copy(<<0>>, 1 bsl 20),
+    Call = ask(ignore, [], ok),
+    [{casts_in, 10000, fun casts/2, #{time => 0.75, instructions => 1.6}},
+     {messages_out, 10000, fun stream/2, #{time => 0.75, instructions => 1.8}},
+     {fan_out, 20 * ?RECEIVERS, fun fan_out/2, #{time => 0.75, instructions => 0.4}},
+     {call, 500, Call, #{instructions => 3}},
+     {call_no_monitor, 500, fun unmonitored_calls/2, #{}},
+     {callers, 30 * ?CALLERS, concurrently(Call), #{}},
+     {callers_no_monitor, 30 * ?CALLERS, concurrently(fun unmonitored_calls/2), #{}},
+     {megabyte_in, 30, ask(ignore, Megabyte, ok), #{}},
+     {megabyte_out, 30, ask(megabyte, [], Megabyte), #{}}].
+
+-spec term_rows() -> [row()].
+term_rows() ->
+    Users = users(),
+    Sum = lists:sum([weight(Value) || User <- Users, Value <- maps:values(User)]),
+    Nested = (user(0))#{values => Users},
+    TextKeys = [with_text_keys(User) || User <- Users],
+    Integers = lists:seq(1, 100000),
+    Floats = [float(N) || N <- Integers],
+    Tuples = [{row, N, 0.5} || N <- lists:seq(1, 10000)],
+    TupleSum = lists:sum([Integer + Float || {row, Integer, Float} <- Tuples]),
+    Row = fun(Name, Argument, Answer, Goals) -> {Name, 10, ask(Name, Argument, Answer), Goals} end,
+    [{receive_structs, 10, ask(ignore, Users, ok), #{}},
+     Row(read_structs, Users, Sum, #{time => 2, instructions => 2.3}),
+     Row(match_structs, Users, Sum, #{time => 2, instructions => 2.3}),
+     Row(read_nested, Nested, Sum, #{time => 2, instructions => 2.3}),
+     Row(read_text_keys, TextKeys, Sum, #{time => 2, instructions => 3.4}),
+     Row(read_integers, Integers, lists:sum(Floats), #{instructions => 2.0}),
+     Row(read_floats, Floats, lists:sum(Floats), #{instructions => 2.6}),
+     Row(match_tuples, Tuples, TupleSum, #{instructions => 3.9}),
+     Row(put_structs, length(Users), Users, #{time => 1.2, instructions => 1.0}),
+     Row(format_structs, length(Users), Users, #{time => 1.2, instructions => 1.8}),
+     Row(format_tuples, length(Tuples), Tuples, #{instructions => 0.7}),
+     Row(put_floats, length(Floats), Floats, #{instructions => 1.3})].
+
+%% ---- the data ----
+
+-spec users() -> [map()].
+users() -> [user(N) || N <- lists:seq(1, 1000)].
+
+%% The struct of ei/user.h.
+-spec user(non_neg_integer()) -> map().
+user(Number) ->
+    Text = <<"twelve bytes">>,
+    Integer = 1000 + Number,
+    #{'__struct__' => 'Elixir.Shop.User', active => true, admin => true, age => Integer,
+      balance => 0.5, city => Text, company_id => Integer, country => Text, email => Text,
+      id => Integer, inserted_at => Integer, latitude => 0.5, locale => Text, logins => Integer,
+      longitude => 0.5, name => Text, phone => Text, score => 0.5, street => Text,
+      updated_at => Integer}.
+
+-spec with_text_keys(map()) -> map().
+with_text_keys(Map) ->
+    maps:from_list([{atom_to_binary(Key), Value} || {Key, Value} <- maps:to_list(Map)]).
+
+%% What a field adds to the sum that a server returns.
+-spec weight(atom() | binary() | number()) -> number().
+weight(true) -> 1;
+weight(Atom) when is_atom(Atom) -> 0;
+weight(Text) when is_binary(Text) -> byte_size(Text);
+weight(Number) -> Number.
+
+%% ---- the work ----
+
+-spec call(address(), {atom(), term()}) -> term().
+call(Server, Request) -> gen_server:call(Server, Request, ?PATIENCE_MS).
+
+-spec ask(atom(), term(), term()) -> work().
+ask(Name, Argument, Answer) ->
+    fun(Server, Count) ->
+        repeat(Count, fun() -> call(Server, {Name, Argument}) =:= Answer orelse exit(wrong_answer) end)
+    end.
+
+%% A BEAM never sends a monitor to ei, so only these calls put the same bytes on both connections.
+-spec unmonitored_calls(address(), pos_integer()) -> ok.
+unmonitored_calls(Server, Count) ->
+    repeat(Count, fun() ->
+        Tag = make_ref(),
+        Server ! {'$gen_call', {self(), Tag}, {ignore, []}},
+        receive {Tag, ok} -> ok after ?PATIENCE_MS -> exit(no_answer) end
+    end).
+
+-spec concurrently(work()) -> work().
+concurrently(Work) ->
+    fun(Server, Count) -> join(start(?CALLERS, fun() -> Work(Server, Count div ?CALLERS) end)) end.
+
+-spec casts(address(), pos_integer()) -> pos_integer().
+casts(Server, Count) ->
+    Before = call(Server, {casts, []}),
+    repeat(Count, fun() -> gen_server:cast(Server, {add, 1}) end),
+    Count = call(Server, {casts, []}) - Before.
+
+-spec stream(address(), pos_integer()) -> ok.
+stream(Server, Count) ->
+    ok = call(Server, {stream, Count}),
+    receive_data(Count).
+
+-spec fan_out(address(), pos_integer()) -> ok.
+fan_out(Server, Count) ->
+    Each = Count div ?RECEIVERS,
+    Receivers = start(?RECEIVERS, fun() -> receive_data(Each) end),
+    ok = call(Server, {fan_out, {Each, [Pid || {Pid, _} <- Receivers]}}),
+    join(Receivers).
+
+-spec receive_data(pos_integer()) -> ok.
+receive_data(Count) ->
+    repeat(Count, fun() -> receive {data, <<_:100/binary>>} -> ok after ?PATIENCE_MS -> exit(lost) end end).
+
+%% Borrows the client's port, because only a port's owner gets its output.
+-spec fetch(address(), pos_integer()) -> true.
+fetch(Port, Count) ->
+    {connected, Owner} = erlang:port_info(Port, connected),
+    Structs = integer_to_list(Count * length(persistent_term:get(bench_structs))),
+    port_connect(Port, self()),
+    port_command(Port, [integer_to_list(Count), $\n]),
+    {data, {eol, Structs}} = receive {Port, Event} -> Event after ?PATIENCE_MS -> no_answer end,
+    port_connect(Port, Owner),
+    unlink(Port).
+
+-spec start(pos_integer(), fun(() -> term())) -> [{pid(), reference()}].
+start(Count, Fun) -> [spawn_monitor(Fun) || _ <- lists:seq(1, Count)].
+
+-spec join([{pid(), reference()}]) -> ok.
+join(Processes) ->
+    repeat(length(Processes), fun() -> receive {'DOWN', _, _, _, Reason} -> normal = Reason end end).
+
+-spec repeat(non_neg_integer(), fun(() -> term())) -> ok.
+repeat(0, _) ->
+    ok;
+repeat(Count, Fun) ->
+    Fun(),
+    repeat(Count - 1, Fun).
