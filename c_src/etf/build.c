@@ -9,6 +9,7 @@
 #include "base/utf8.h"
 #include "etf/check.h"
 #include "etf/ids.h"
+#include "etf/keys.h"
 #include "etf/tags.h"
 
 enum {
@@ -54,7 +55,7 @@ static bool has_key_twice(const hm_build *build) {
         return false;
     if (build->loans.count && loans_are_in_keys(build) && !join(build))
         return false; /* and there is an error of another kind */
-    if (!check_maps(build->out.at, build->out.at + build->out.size))
+    if (keys_find_duplicate((hm_term){build->out.at, build->out.size}).size)
         return true;
     ((hm_build *)(uintptr_t)build)->checked = build->out.size; /* which is all that asking changes */
     return false;

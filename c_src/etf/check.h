@@ -6,8 +6,7 @@
  * number of terms) they are safe. Accepts the tags of erl_ext_dist that can come over distribution without
  * atom cache; refuses COMPRESSED (80), ATOM_CACHE_REF (82), LOCAL_EXT (121) and everything unknown, atoms
  * over 255 characters or with invalid UTF-8, references over 5 words. RECORD_EXT (67, OTP 29) is walked.
- * Keys of a map that are the same term are refused, too: a BEAM drops the connection over them, with all that runs over it. Memory is used only for maps
- * with many keys, and they are compared without it when there is none. Any thread.
+ * A map with a duplicate key is refused too (etf/keys). Any thread.
  */
 #ifndef HM_ETF_CHECK_H
 #define HM_ETF_CHECK_H
@@ -21,8 +20,6 @@ int check_term(struct bytes range, const struct hm_check_limits *limits, size_t 
 /* Whether a term from the program is exactly one well-formed term. It may be nested to any depth, and the check takes 16 KiB of stack. */
 bool check_is_sendable(hm_term term);
 #define CHECK_ADVICE "hm_term_check makes a term of the bytes of term_to_binary"
-/* The last part of it alone, for well-formed terms: does each map in these have a key once? */
-bool check_maps(const uint8_t *at, const uint8_t *end);
 /* Is each map in these fine? It is shown with what stands behind it. */
 bool check_each_map(const uint8_t *at, const uint8_t *end, bool (*is_fine)(void *arg, hm_term map), void *arg);
 /* Whether a well-formed term has only numbers, atoms, bitstrings, tuples, lists and maps. */

@@ -11,6 +11,7 @@
  */
 #include <stdlib.h>
 
+#include "etf/cells.h"
 #include "etf/number.h"
 #include "etf/view.h"
 
@@ -136,35 +137,19 @@ static int rank(const uint8_t *at) {
     return ranks[view_type(at)];
 }
 
-/* The rank of what follows when one list has ended and the other has not. */
-static int end_rank(const struct hm_list *list) {
-    hm_term tail;
-    return hm_list_end(list, &tail) ? 9 : rank(tail.bytes);
-}
-
 static int compare_lists(const uint8_t **a, const uint8_t **b, bool exact) {
-    const uint8_t *a_end = view_skip(*a), *b_end = view_skip(*b);
-    struct hm_list x, y;
-    hm_term i, j;
-    hm_list_begin((hm_term){*a, (size_t)(a_end - *a)}, &x);
-    hm_list_begin((hm_term){*b, (size_t)(b_end - *b)}, &y);
-    *a = a_end;
-    *b = b_end;
-    while (x.left && y.left) {
-        hm_list_next(&x, &i);
-        hm_list_next(&y, &j);
-        int order = compare_at(i.bytes, j.bytes, exact);
+    int list_rank = rank(*a);
+    struct cells x = {.at = a}, y = {.at = b};
+    for (;;) {
+        const uint8_t **i = cells_next(&x), **j = cells_next(&y);
+        if (!i && !j)
+            return compare(cells_tail(&x), cells_tail(&y), exact);
+        if (!i || !j)
+            return i ? list_rank - rank(*cells_tail(&y)) : rank(*cells_tail(&x)) - list_rank;
+        int order = compare(i, j, exact);
         if (order)
             return order;
     }
-    if (x.left)
-        return 10 - end_rank(&y);
-    if (y.left)
-        return end_rank(&x) - 10;
-    bool x_proper = hm_list_end(&x, &i), y_proper = hm_list_end(&y, &j);
-    if (x_proper || y_proper)
-        return end_rank(&x) - end_rank(&y);
-    return compare_at(i.bytes, j.bytes, exact);
 }
 
 static int compare_keys(const void *a, const void *b) {
@@ -181,7 +166,7 @@ struct keys {
 
 static void keys_init(struct keys *keys, const uint8_t *map) {
     *keys = (struct keys){.pairs = map + 5, .count = get_be32(map + 1)};
-    keys->sorted = malloc((keys->count ? keys->count : 1) * sizeof *keys->sorted);
+    keys->sorted = calloc(keys->count ? keys->count : 1, sizeof *keys->sorted);
     if (!keys->sorted)
         return;
     const uint8_t *at = keys->pairs;

@@ -1,8 +1,14 @@
-#include "etf/equal.h"
-
+/*
+ * Equality and hashing of checked terms: hm_term_equal and hm_term_hash of <hermod/term.h>.
+ *
+ * Recursive, as deep as the terms, which check limits. Large maps get a temporary index. Without memory for it, the answer is the same
+ * but takes longer. Any thread.
+ */
 #include <stdlib.h>
 
+#include "etf/cells.h"
 #include "etf/number.h"
+#include "etf/secret_hash.h"
 #include "etf/view.h"
 
 enum { INDEX_FROM = 32 }; /* maps of more keys are looked up through a sorted index */
@@ -52,14 +58,20 @@ static int compare_entries(const void *a, const void *b) {
     return (x->key > y->key) - (x->key < y->key);
 }
 
+/* A browser can choose texts that collide in `hash` alone. */
+static uint64_t hash_key(const uint8_t **at) {
+    uint64_t head = secret_hash_head(secret_hash_seed(), *at);
+    return head ^ hash(at);
+}
+
 /* The keys sorted by their hashes, malloc'ed; NULL without memory. */
 static struct entry *index_keys(const uint8_t *pairs, uint32_t count) {
-    struct entry *index = malloc(count * sizeof *index);
+    struct entry *index = calloc(count, sizeof *index);
     if (!index)
         return NULL;
     for (uint32_t i = 0; i < count; i++) {
         index[i].key = pairs;
-        index[i].hash = hash(&pairs);
+        index[i].hash = hash_key(&pairs);
         pairs = view_skip(pairs);
     }
     qsort(index, count, sizeof *index, compare_entries);
@@ -85,7 +97,7 @@ static const uint8_t *find_value(const uint8_t *pairs, uint32_t count, const str
         return NULL;
     }
     const uint8_t *end = key;
-    uint64_t wanted = hash(&end);
+    uint64_t wanted = hash_key(&end);
     size_t low = 0, high = count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
@@ -129,29 +141,6 @@ static bool equal_maps(const uint8_t **a, const uint8_t **b, uint32_t count) {
     return same;
 }
 
-bool equal_find_duplicate_key(hm_term map, hm_term *key) {
-    long size = hm_map_size(map);
-    if (size < 2)
-        return false;
-    const uint8_t *pairs = map.bytes + 5, *found = NULL;
-    uint32_t count = (uint32_t)size;
-    struct entry *index = count > INDEX_FROM ? index_keys(pairs, count) : NULL;
-    for (uint32_t i = 0; index && i < count && !found; i++)
-        for (uint32_t j = i + 1; j < count && index[j].hash == index[i].hash && !found; j++)
-            if (equal_at(index[i].key, index[j].key))
-                found = index[j].key;
-    for (; !index && count && !found; count--) {
-        const uint8_t *next = view_skip(view_skip(pairs));
-        if (find_value(next, count - 1, NULL, pairs, NULL))
-            found = pairs;
-        pairs = next;
-    }
-    free(index);
-    if (found)
-        *key = (hm_term){found, (size_t)(view_skip(found) - found)};
-    return found != NULL;
-}
-
 /* ---- equal ---- */
 
 static bool equal_many(const uint8_t **a, const uint8_t **b, uint64_t count) {
@@ -163,27 +152,14 @@ static bool equal_many(const uint8_t **a, const uint8_t **b, uint64_t count) {
 
 /* Lists whose pieces differ, STRING_EXT against LIST_EXT. */
 static bool equal_list_elements(const uint8_t **a, const uint8_t **b) {
-    const uint8_t *a_end = view_skip(*a), *b_end = view_skip(*b);
-    struct hm_list x, y;
-    hm_term i, j;
-    hm_list_begin((hm_term){*a, (size_t)(a_end - *a)}, &x);
-    hm_list_begin((hm_term){*b, (size_t)(b_end - *b)}, &y);
-    while (hm_list_next(&x, &i)) {
-        const uint8_t *p = i.bytes, *q;
-        if (!hm_list_next(&y, &j))
-            return false;
-        q = j.bytes;
-        if (!equal(&p, &q))
+    struct cells x = {.at = a}, y = {.at = b};
+    for (;;) {
+        const uint8_t **i = cells_next(&x), **j = cells_next(&y);
+        if (!i || !j)
+            return !i && !j && equal(cells_tail(&x), cells_tail(&y));
+        if (!equal(i, j))
             return false;
     }
-    if (y.left)
-        return false;
-    bool proper = hm_list_end(&x, &i);
-    if (proper != hm_list_end(&y, &j) || (!proper && !equal_at(i.bytes, j.bytes)))
-        return false;
-    *a = a_end;
-    *b = b_end;
-    return true;
 }
 
 /* Module, index, uniques and what it closes over; as the BEAM compares funs. The creating pid is no part of
@@ -308,20 +284,14 @@ static uint64_t mix_many(uint64_t h, const uint8_t **at, uint64_t count) {
 }
 
 static uint64_t hash_list(const uint8_t **at) {
-    struct hm_list list;
-    hm_term element;
+    struct cells cells = {.at = at};
     uint64_t h = HM_TYPE_LIST;
-    const uint8_t *end = view_skip(*at);
-    hm_list_begin((hm_term){*at, (size_t)(end - *at)}, &list);
-    while (hm_list_next(&list, &element)) {
-        const uint8_t *p = element.bytes;
-        h = mix(h, hash(&p));
-    }
-    if (!hm_list_end(&list, &element)) {
-        const uint8_t *p = element.bytes;
-        h = mix(h, hash(&p));
-    }
-    *at = end;
+    for (const uint8_t **element; (element = cells_next(&cells));)
+        h = mix(h, hash(element));
+    const uint8_t **tail = cells_tail(&cells);
+    if (**tail != ETF_NIL)
+        return mix(h, hash(tail));
+    ++*tail;
     return h;
 }
 

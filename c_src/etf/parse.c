@@ -5,7 +5,7 @@
 
 #include "base/utf8.h"
 #include "etf/build.h"
-#include "etf/equal.h"
+#include "etf/keys.h"
 #include "etf/json.h"
 #include "etf/tags.h"
 #include "etf/words.h"
@@ -191,12 +191,16 @@ static bool parse_list(struct parser *p) {
     return true;
 }
 
+static hm_term find_duplicate_key(struct parser *p, struct build_mark mark) {
+    return build_sticky_error(p->build) ? (hm_term){NULL, 0} : keys_find_duplicate(build_since(p->build, mark));
+}
+
 /* A key that stands twice: the shells take the last; here it is a mistake, and the BEAM would drop the
  * connection. */
 static bool refuse_duplicates(struct parser *p, struct build_mark mark) {
-    hm_term key;
+    hm_term key = find_duplicate_key(p, mark);
     char *text;
-    if (build_sticky_error(p->build) || !equal_find_duplicate_key(build_since(p->build, mark), &key))
+    if (!key.size)
         return true;
     if (hm_term_print(key, p->elixir ? HM_SYNTAX_ELIXIR : HM_SYNTAX_ERLANG, 60, &text) != HM_OK)
         return parse_fail_memory(p);
@@ -232,7 +236,7 @@ static bool parse_map(struct parser *p, const char *structure) {
             return false;
     }
     build_map_end(p->build, begin, size);
-    return refuse_duplicates(p, mark);
+    return !p->checks_each_map || refuse_duplicates(p, mark);
 }
 
 static bool parse_elixir_map(struct parser *p) {
@@ -446,7 +450,15 @@ static bool parse_term(struct parser *p) {
 static int parse_text_as(struct parser *p, const char *text, bool elixir, hm_build *build) {
     struct build_mark mark = build_mark(build);
     *p = (struct parser){.text = text, .at = text, .elixir = elixir, .build = build};
-    if (parse_term(p)) {
+    bool parsed = parse_term(p);
+    if (parsed && find_duplicate_key(p, mark).size) {
+        /* A second, slower pass finds the position for the error message. */
+        build_rollback(build, mark);
+        p->at = text;
+        p->checks_each_map = true;
+        parsed = parse_term(p);
+    }
+    if (parsed) {
         parse_skip_space(p);
         if (!elixir && *p->at == '.') /* as in a shell */
             p->at++;

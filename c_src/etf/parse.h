@@ -15,6 +15,7 @@
 struct parser {
     const char *text, *at; /* valid UTF-8, terminated */
     bool elixir;
+    bool checks_each_map; /* for duplicate keys */
     unsigned depth;
     hm_build *build;
     int error;

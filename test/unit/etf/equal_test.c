@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "etf/build.h"
-#include "etf/equal.h"
+#include "etf/keys.h"
 
 static void expect(hm_term a, hm_term b, bool equal) {
     assert_int_equal(hm_term_equal(a, b), equal);
@@ -117,7 +117,6 @@ static void finds_keys_that_stand_twice(void **state) {
     for (int count = 2; count < 80; count += 11) {
         /* -1: none does; else the last key says the number of that one again */
         for (int again = -1; again < count - 1; again += 3) {
-            hm_term key = {0};
             int64_t number;
             hm_build *build = hm_build_new();
             hm_put_map(build, (uint32_t)count);
@@ -126,7 +125,8 @@ static void finds_keys_that_stand_twice(void **state) {
                 hm_put_nil(build);
             }
             hm_term map = build_since(build, (struct build_mark){0}), checked;
-            assert_int_equal(equal_find_duplicate_key(map, &key), again >= 0);
+            hm_term key = keys_find_duplicate(map);
+            assert_int_equal(key.size > 0, again >= 0);
             /* It neither comes in nor goes out. */
             assert_int_equal(hm_build_error(build), again >= 0 ? HM_EINVAL : HM_OK);
             assert_int_equal(hm_build_term(build).size, again >= 0 ? 0 : map.size);

@@ -1,0 +1,91 @@
+#include "etf/secret_hash.h"
+
+#include <pthread.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+
+static uint64_t secret;
+
+static void secret_choose(void) {
+    if (getentropy(&secret, sizeof secret) != 0)
+        secret = secret_hash_fold((uint64_t)mono_now().ns ^ (uintptr_t)&secret, 0x9E3779B97F4A7C15u);
+    secret |= (uint64_t)1 << 63 | 1; /* a small or even factor would lose bits */
+}
+
+uint64_t secret_hash_seed(void) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, secret_choose);
+    return secret;
+}
+
+static uint64_t hash_memory(uint64_t seed, enum hm_type type, const void *at, size_t size) {
+    return secret_hash_bytes(seed, type, at, size);
+}
+
+static uint64_t hash_atom(uint64_t seed, const uint8_t *at) {
+    char room[2 * 255];
+    struct bytes text = view_atom_utf8(at, room);
+    return hash_memory(seed, HM_TYPE_ATOM, text.at, text.size);
+}
+
+static uint64_t hash_integer(uint64_t seed, const uint8_t *at) {
+    struct integer integer;
+    view_integer(at, &integer);
+    return secret_hash_mix(seed, hash_memory(seed, HM_TYPE_INTEGER, integer.digits, integer.size), integer.negative);
+}
+
+static uint64_t hash_bits(uint64_t seed, enum hm_type type, const uint8_t *at) {
+    struct bytes bytes;
+    unsigned last_bits;
+    view_bits(at, &bytes, &last_bits);
+    if (type == HM_TYPE_BINARY)
+        return hash_memory(seed, type, bytes.at, bytes.size);
+    return secret_hash_mix(seed, hash_memory(seed, type, bytes.at, bytes.size - 1), (256u | bytes.at[bytes.size - 1]) >> (8 - last_bits));
+}
+
+static uint64_t hash_id(uint64_t seed, enum hm_type type, const uint8_t *at) {
+    struct id id;
+    view_id(at, &id);
+    uint64_t hash = secret_hash_mix(seed, hash_memory(seed, type, id.words, id.count * sizeof id.words[0]), id.creation);
+    return secret_hash_mix(seed, hash, hash_atom(seed, id.node));
+}
+
+static uint64_t hash_fun(uint64_t seed, const uint8_t *at) {
+    struct fun fun;
+    view_fun(at, &fun);
+    uint64_t hash = secret_hash_mix(seed, hash_atom(seed, fun.module), fun.arity);
+    if (fun.external)
+        return secret_hash_mix(seed, hash, hash_atom(seed, fun.function));
+    hash = secret_hash_mix(seed, hash, (uint64_t)fun.index << 32 | fun.free_count);
+    hash = secret_hash_mix(seed, hash, hash_memory(seed, HM_TYPE_FUN, fun.unique, 16));
+    hash = secret_hash_mix(seed, hash, hash_integer(seed, fun.old_index));
+    return secret_hash_mix(seed, hash, hash_integer(seed, fun.old_unique));
+}
+
+uint64_t secret_hash_head(uint64_t seed, const uint8_t *at) {
+    enum hm_type type = view_type(at);
+    switch (type) {
+    case HM_TYPE_ATOM: return hash_atom(seed, at);
+    case HM_TYPE_INTEGER: return hash_integer(seed, at);
+    case HM_TYPE_BINARY:
+    case HM_TYPE_BITSTRING: return hash_bits(seed, type, at);
+    case HM_TYPE_PID:
+    case HM_TYPE_PORT:
+    case HM_TYPE_REFERENCE: return hash_id(seed, type, at);
+    case HM_TYPE_FUN: return hash_fun(seed, at);
+    case HM_TYPE_FLOAT: {
+        double value = 0;
+        view_float(at, &value);
+        return hash_memory(seed, type, &value, sizeof value);
+    }
+    case HM_TYPE_TUPLE: {
+        long arity = view_tuple(at, &at);
+        return hash_memory(seed, type, &arity, sizeof arity);
+    }
+    case HM_TYPE_MAP: return hash_memory(seed, type, at + 1, 4);    /* the size */
+    case HM_TYPE_RECORD: return hash_memory(seed, type, at + 1, 5); /* the size and the flags */
+    default: return hash_memory(seed, type, at, 0);
+    }
+}
