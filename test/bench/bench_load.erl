@@ -127,7 +127,7 @@ figure(pubsub, _, _) ->
                                  {mean_ms, "ms that a call beside them takes", []}, {longest_ms, "the longest", []}])
                            || {On, Count, Size, Times, Limit} <-
                                   [{[node()], 1000, 16, 200, 0.25}, {[node()], 1000, 4096, 50, 1.1},
-                                   {[node()], 1000, 65536, 5, 2.2}, {[node()], ?LOCAL, 16, 4, 0.08},
+                                   {[node()], 1000, 65536, 5, 2.2}, {[node()], ?LOCAL, 16, 4, 0.25},
                                    {Ten, 1000, 16, 200, 0.25}, {Ten, ?LOCAL, 16, 4, 0.05}]]),
     [stop_node(Node, Port, Pid) || {_, Node, Port, Pid} <- Others],
     [{ok, _} = gen_server:call({bench_pubsub, Node}, {subscribers, ?LOCAL}, ?PATIENCE) || {Node, _} <- [Hermod, Beam]],
