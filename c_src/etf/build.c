@@ -149,8 +149,9 @@ hm_term build_since(const hm_build *build, struct build_mark mark) {
 /* ---- ei encodes ---- */
 
 /* Room for at most `size` bytes, for ei_encode_* with an index of 0; then `wrote` with that index. */
-static char *reserve(hm_build *build, size_t size) {
-    return (char *)writer_reserve(&build->out, size);
+static inline char *reserve(hm_build *build, size_t size) {
+    struct writer *out = &build->out;
+    return (char *)(size < out->capacity - out->size && !out->error ? out->at + out->size : writer_reserve(out, size));
 }
 
 static void wrote(hm_build *build, int error, const int *size, int64_t children) {
@@ -329,7 +330,7 @@ void build_put_checked(hm_build *build, hm_term term) {
         hm_put_term(build, term);
 }
 
-HM_API void hm_put_atom_n(hm_build *build, const char *text, size_t size) {
+static __attribute__((noinline)) void build_unicode_atom(hm_build *build, const char *text, size_t size) {
     size_t characters;
     if (!text || size >= HM_ATOM_BYTES || !utf8_valid((const uint8_t *)text, size, &characters) ||
         characters > ETF_ATOM_CHARACTERS) {
@@ -340,6 +341,21 @@ HM_API void hm_put_atom_n(hm_build *build, const char *text, size_t size) {
     if (!room)
         return;
     build->out.size += atom_encode(bytes_of(text, size), room);
+    build->missing--;
+}
+
+/* Nearly all atoms are ASCII, which is checked while it is copied. */
+HM_API void hm_put_atom_n(hm_build *build, const char *text, size_t size) {
+    uint8_t *room = text && size <= ETF_ATOM_CHARACTERS ? (uint8_t *)reserve(build, 2 + size) : NULL, bits = 0;
+    for (size_t i = 0; room && i < size; i++)
+        bits |= room[2 + i] = (uint8_t)text[i];
+    if (!room || bits > INT8_MAX) {
+        build_unicode_atom(build, text, size);
+        return;
+    }
+    room[0] = ETF_SMALL_ATOM_UTF8;
+    room[1] = (uint8_t)size;
+    build->out.size += 2 + size;
     build->missing--;
 }
 

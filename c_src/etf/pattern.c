@@ -60,7 +60,10 @@ struct bytes pattern_quoted(struct pattern *pattern, char room[PATTERN_TEXT_MAX]
     char quote = *pattern->at;
     const char *start = ++pattern->at;
     bool escaped = false;
-    for (; *pattern->at != quote; pattern->at++) {
+    const char *plain_end = start;
+    while (*plain_end != quote && *plain_end != '\\' && *plain_end)
+        plain_end++;
+    for (pattern->at = plain_end; *pattern->at != quote; pattern->at++) {
         if (!*pattern->at) {
             pattern_fail(pattern, "a closing quote");
             return bytes_of("", 0);
