@@ -55,18 +55,17 @@ static double match_struct(hm_term user) {
     bool active, admin;
     int64_t age, company_id, id, inserted_at, logins, updated_at;
     double balance, latitude, longitude, score;
-    const void *bytes;
-    size_t city, country, email, locale, name, phone, street;
+    struct hm_text city, country, email, locale, name, phone, street;
     bool is_user = hm_match(user,
-        "#{'__struct__' := '" USER_MODULE "', active := ~B, admin := ~B, age := ~i, balance := ~f, city := ~b, company_id := ~i, "
-        "country := ~b, email := ~b, id := ~i, inserted_at := ~i, latitude := ~f, locale := ~b, logins := ~i, longitude := ~f, "
-        "name := ~b, phone := ~b, score := ~f, street := ~b, updated_at := ~i}",
-        &active, &admin, &age, &balance, &bytes, &city, &company_id,
-        &bytes, &country, &bytes, &email, &id, &inserted_at, &latitude, &bytes, &locale, &logins, &longitude,
-        &bytes, &name, &bytes, &phone, &score, &bytes, &street, &updated_at);
+        "#{'__struct__' := '" USER_MODULE "', active := ~B, admin := ~B, age := ~i, balance := ~f, city := ~s, company_id := ~i, "
+        "country := ~s, email := ~s, id := ~i, inserted_at := ~i, latitude := ~f, locale := ~s, logins := ~i, longitude := ~f, "
+        "name := ~s, phone := ~s, score := ~f, street := ~s, updated_at := ~i}",
+        &active, &admin, &age, &balance, &city, &company_id,
+        &country, &email, &id, &inserted_at, &latitude, &locale, &logins, &longitude,
+        &name, &phone, &score, &street, &updated_at);
     REQUIRE(is_user);
     return (double)(active + admin + age + company_id + id + inserted_at + logins + updated_at) + balance + latitude + longitude + score +
-           (double)(city + country + email + locale + name + phone + street);
+           (double)(city.size + country.size + email.size + locale.size + name.size + phone.size + street.size);
 }
 
 static double match_tuple(hm_term row) {
