@@ -15,9 +15,23 @@
 #include "etf/number.h"
 #include "etf/view.h"
 
-static int compare(const uint8_t **a, const uint8_t **b, bool exact);
+/*
+ * A map with its keys in order, in a search tree that branches on the bits of the map's address. A map inside a key is compared many times.
+ * To sort it each time would take time exponential in the depth.
+ */
+struct sorted_map {
+    const uint8_t *at;
+    struct sorted_map *branches[2];
+    struct sorted_key {
+        const uint8_t *at;
+        struct sorted_map **tree; /* qsort passes no context */
+    } keys[];
+};
 
-static int compare_at(const uint8_t *a, const uint8_t *b, bool exact) {
+/* Inside a key, numbers compare exactly, and `exact` is the tree of the maps sorted so far. Elsewhere it is NULL. */
+static int compare(const uint8_t **a, const uint8_t **b, struct sorted_map **exact);
+
+static int compare_at(const uint8_t *a, const uint8_t *b, struct sorted_map **exact) {
     return compare(&a, &b, exact);
 }
 
@@ -96,7 +110,7 @@ static int compare_bits(const uint8_t *a, const uint8_t *b) {
     return order ? order : compare_u64(x_bits, y_bits);
 }
 
-static int compare_funs(const uint8_t *a, const uint8_t *b, bool exact) {
+static int compare_funs(const uint8_t *a, const uint8_t *b, struct sorted_map **exact) {
     struct fun x, y;
     view_fun(a, &x);
     view_fun(b, &y);
@@ -107,8 +121,8 @@ static int compare_funs(const uint8_t *a, const uint8_t *b, bool exact) {
         order = order ? order : compare_atoms(x.function, y.function);
         return order ? order : compare_u64(x.arity, y.arity);
     }
-    order = order ? order : compare_at(x.old_index, y.old_index, true);
-    order = order ? order : compare_at(x.old_unique, y.old_unique, true);
+    order = order ? order : compare_at(x.old_index, y.old_index, exact);
+    order = order ? order : compare_at(x.old_unique, y.old_unique, exact);
     order = order ? order : compare_u64(x.index, y.index);
     order = order ? order : memcmp(x.unique, y.unique, 16);
     order = order ? order : compare_u64(x.arity, y.arity);
@@ -120,7 +134,7 @@ static int compare_funs(const uint8_t *a, const uint8_t *b, bool exact) {
 
 /* ---- containers ---- */
 
-static int compare_many(const uint8_t **a, const uint8_t **b, uint64_t count, bool exact) {
+static int compare_many(const uint8_t **a, const uint8_t **b, uint64_t count, struct sorted_map **exact) {
     int order = 0;
     while (count-- && order == 0)
         order = compare(a, b, exact);
@@ -137,7 +151,7 @@ static int rank(const uint8_t *at) {
     return ranks[view_type(at)];
 }
 
-static int compare_lists(const uint8_t **a, const uint8_t **b, bool exact) {
+static int compare_lists(const uint8_t **a, const uint8_t **b, struct sorted_map **exact) {
     int list_rank = rank(*a);
     struct cells x = {.at = a}, y = {.at = b};
     for (;;) {
@@ -153,37 +167,57 @@ static int compare_lists(const uint8_t **a, const uint8_t **b, bool exact) {
 }
 
 static int compare_keys(const void *a, const void *b) {
-    return compare_at(*(const uint8_t *const *)a, *(const uint8_t *const *)b, true);
+    const struct sorted_key *x = a, *y = b;
+    return compare_at(x->at, y->at, x->tree);
+}
+
+/* Finds the map in the tree, or adds it. Returns NULL if there is no memory. */
+static const struct sorted_map *sorted_map_get(struct sorted_map **tree, const uint8_t *at) {
+    struct sorted_map **link = tree;
+    for (uintptr_t bits = (uintptr_t)at; *link; link = &(*link)->branches[bits & 1], bits >>= 1)
+        if ((*link)->at == at)
+            return *link;
+    size_t count = get_be32(at + 1);
+    struct sorted_map *map = count < SIZE_MAX / 2 / sizeof *map->keys ? malloc(sizeof *map + count * sizeof *map->keys) : NULL;
+    if (!map)
+        return NULL;
+    *map = (struct sorted_map){.at = at};
+    *link = map;
+    for (size_t i = 0; i < count; i++) {
+        at = i ? view_next(view_next(at)) : at + 5;
+        map->keys[i] = (struct sorted_key){at, tree};
+    }
+    qsort(map->keys, count, sizeof *map->keys, compare_keys);
+    return map;
+}
+
+static void sorted_maps_free(struct sorted_map *tree) {
+    if (!tree)
+        return;
+    sorted_maps_free(tree->branches[0]);
+    sorted_maps_free(tree->branches[1]);
+    free(tree);
 }
 
 /* The keys of a map in order, one after the other. */
 struct keys {
     const uint8_t *pairs;
     uint32_t count, used;
-    const uint8_t **sorted; /* NULL without memory: then each is searched for */
+    const struct sorted_map *sorted; /* NULL without memory: then each is searched for */
     const uint8_t *last;
 };
 
-static void keys_init(struct keys *keys, const uint8_t *map) {
-    *keys = (struct keys){.pairs = map + 5, .count = get_be32(map + 1)};
-    keys->sorted = calloc(keys->count ? keys->count : 1, sizeof *keys->sorted);
-    if (!keys->sorted)
-        return;
-    const uint8_t *at = keys->pairs;
-    for (uint32_t i = 0; i < keys->count; i++) {
-        keys->sorted[i] = at;
-        at = view_skip(view_skip(at));
-    }
-    qsort(keys->sorted, keys->count, sizeof *keys->sorted, compare_keys);
+static void keys_init(struct keys *keys, const uint8_t *map, struct sorted_map **tree) {
+    *keys = (struct keys){.pairs = map + 5, .count = get_be32(map + 1), .sorted = sorted_map_get(tree, map)};
 }
 
-static const uint8_t *keys_next(struct keys *keys) {
+static const uint8_t *keys_next(struct keys *keys, struct sorted_map **tree) {
     if (keys->sorted)
-        return keys->sorted[keys->used++];
+        return keys->sorted->keys[keys->used++].at;
     const uint8_t *at = keys->pairs, *least = NULL;
     for (uint32_t i = 0; i < keys->count; i++) {
-        if ((!keys->last || compare_at(at, keys->last, true) > 0) &&
-            (!least || compare_at(at, least, true) < 0))
+        if ((!keys->last || compare_at(at, keys->last, tree) > 0) &&
+            (!least || compare_at(at, least, tree) < 0))
             least = at;
         at = view_skip(view_skip(at));
     }
@@ -197,29 +231,33 @@ static void keys_rewind(struct keys *keys) {
 }
 
 /* Size, then all keys, then the values in the order of the keys. */
-static int compare_maps(const uint8_t **a, const uint8_t **b, bool exact) {
+static int compare_maps(const uint8_t **a, const uint8_t **b, struct sorted_map **exact) {
     uint32_t count = get_be32(*a + 1);
     int order = compare_u64(count, get_be32(*b + 1));
     if (order)
         return order;
+    struct sorted_map *own = NULL, **tree = exact ? exact : &own;
     struct keys x, y;
-    keys_init(&x, *a);
-    keys_init(&y, *b);
+    keys_init(&x, *a, tree);
+    keys_init(&y, *b, tree);
     for (uint32_t i = 0; i < count && order == 0; i++)
-        order = compare_at(keys_next(&x), keys_next(&y), true);
+        order = compare_at(keys_next(&x, tree), keys_next(&y, tree), tree);
     keys_rewind(&x);
     keys_rewind(&y);
-    for (uint32_t i = 0; i < count && order == 0; i++)
-        order = compare_at(view_skip(keys_next(&x)), view_skip(keys_next(&y)), exact);
-    free(x.sorted);
-    free(y.sorted);
-    *a = view_skip(*a);
-    *b = view_skip(*b);
+    *a = x.pairs;
+    *b = y.pairs;
+    for (uint32_t i = 0; i < count && order == 0; i++) {
+        const uint8_t *p = view_next(keys_next(&x, tree)), *q = view_next(keys_next(&y, tree));
+        order = compare(&p, &q, exact);
+        *a = p > *a ? p : *a; /* a map ends with its last value */
+        *b = q > *b ? q : *b;
+    }
+    sorted_maps_free(own);
     return order;
 }
 
 /* Moves both behind their terms when these are equal (order 0). */
-static int compare(const uint8_t **a, const uint8_t **b, bool exact) {
+static int compare(const uint8_t **a, const uint8_t **b, struct sorted_map **exact) {
     const uint8_t *p = *a, *q = *b;
     int order = rank(p) - rank(q);
     if (order)
@@ -244,7 +282,7 @@ static int compare(const uint8_t **a, const uint8_t **b, bool exact) {
     *b = view_skip(q);
     switch (type) {
     case HM_TYPE_INTEGER:
-    case HM_TYPE_FLOAT: return compare_numbers(p, q, exact);
+    case HM_TYPE_FLOAT: return compare_numbers(p, q, exact != NULL);
     case HM_TYPE_ATOM: return compare_atoms(p, q);
     case HM_TYPE_PID:
     case HM_TYPE_PORT:
@@ -259,6 +297,6 @@ static int compare(const uint8_t **a, const uint8_t **b, bool exact) {
 HM_API int hm_term_compare(hm_term a, hm_term b) {
     if (!a.size || !b.size)
         return compare_u64(a.size, b.size);
-    int order = compare_at(a.bytes, b.bytes, false);
+    int order = compare_at(a.bytes, b.bytes, NULL);
     return (order > 0) - (order < 0);
 }

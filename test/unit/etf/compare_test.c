@@ -71,8 +71,29 @@ static void numbers_are_equal_by_value(void **state) {
     drop(key_float);
 }
 
+/* This would never end if each comparison of two keys sorted their keys again. */
+static void sorts_maps_in_keys_once(void **state) {
+    enum { DEPTH = 100 };
+    hm_build *builds[2];
+    for (int64_t k = 0; k < 2; k++) {
+        builds[k] = hm_build_new();
+        for (int i = 0; i < DEPTH; i++)
+            hm_put_map(builds[k], 2);
+        hm_put_int64(builds[k], k);
+        for (int i = 0; i < DEPTH; i++) {
+            hm_put_nil(builds[k]);
+            hm_put_format(builds[k], "#{#{[1] => 1, [2] => 1} => 1, [3] => 1}");
+            hm_put_nil(builds[k]);
+        }
+    }
+    assert_int_equal(hm_term_compare(hm_build_term(builds[0]), hm_build_term(builds[1])), -1);
+    hm_build_free(builds[0]);
+    hm_build_free(builds[1]);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(sorts_maps_in_keys_once),
         cmocka_unit_test(orders),
         cmocka_unit_test(numbers_are_equal_by_value),
     };
