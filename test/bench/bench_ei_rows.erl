@@ -20,7 +20,7 @@ rows(server) ->
     message_rows() ++ term_rows();
 rows(client) ->
     persistent_term:put(bench_structs, users()),
-    [{client_structs, 10, fun fetch/2, #{time => 1.2, instructions => 1.2}}].
+    [{client_structs, 10, fun fetch/2, #{time => 1.2, instructions => 0.8}}].
 
 -spec message_rows() -> [row()].
 message_rows() ->
@@ -28,7 +28,7 @@ message_rows() ->
     Call = ask(ignore, [], ok),
     [{casts_in, 10000, fun casts/2, #{time => 0.75, instructions => 1.6}},
      {messages_out, 10000, fun stream/2, #{time => 0.75, instructions => 1.8}},
-     {fan_out, 20 * ?RECEIVERS, fun fan_out/2, #{time => 0.75, instructions => 0.4}},
+     {fan_out, 20 * ?RECEIVERS, fun fan_out/2, #{time => 0.75, instructions => 0.45}},
      {call, 500, Call, #{instructions => 3}},
      {call_no_monitor, 500, fun unmonitored_calls/2, #{}},
      {callers, 30 * ?CALLERS, concurrently(Call), #{}},
@@ -53,7 +53,7 @@ term_rows() ->
      Row(read_nested, Nested, Sum, #{time => 2, instructions => 2.3}),
      Row(read_text_keys, TextKeys, Sum, #{time => 2, instructions => 3.4}),
      Row(read_integers, Integers, lists:sum(Floats), #{instructions => 2.0}),
-     Row(read_floats, Floats, lists:sum(Floats), #{instructions => 2.6}),
+     Row(read_floats, Floats, lists:sum(Floats), #{instructions => 2.8}),
      Row(match_tuples, Tuples, TupleSum, #{instructions => 3.9}),
      Row(put_structs, length(Users), Users, #{time => 1.2, instructions => 1.0}),
      Row(format_structs, length(Users), Users, #{time => 1.2, instructions => 1.8}),

@@ -29,6 +29,8 @@ since_last_dump(OsPid) ->
 take_total(File) ->
     {ok, Dump} = file:read_file(File),
     ok = file:delete(File),
-    ok = file:write_file(os:getenv("BENCH_PROFILE", "/dev/null"), Dump),
+    %% callgrind_annotate takes the cost of a call that began before the dump for the caller's own.
+    Profile = binary:replace(Dump, <<"\ncalls=0 ">>, <<"\ncalls=1 ">>, [global]),
+    ok = file:write_file(os:getenv("BENCH_PROFILE", "/dev/null"), Profile),
     {match, [Total]} = re:run(Dump, "^totals: ([0-9]+)", [multiline, {capture, all_but_first, binary}]),
     binary_to_integer(Total).
