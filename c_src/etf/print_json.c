@@ -143,69 +143,82 @@ static void print_whole(struct printer *p, hm_term term, bool is_key) {
     print_string(p, quote);
 }
 
-/* Nothing is printed when it is none of those that are text. */
-static bool print_struct(struct printer *p, hm_term term, bool is_key) {
+/* Replaces the output from `start' on, and its error, with the struct's text or refusal. Returns false if the struct is to be shown as a map. */
+static bool print_struct(struct printer *p, hm_term term, hm_term name, bool is_key, size_t start) {
     struct writer text;
-    hm_term name;
-    if (!hm_map_get_atom(term, "__struct__", &name))
-        return false;
     writer_init(&text, SIZE_MAX / 2);
-    int error = struct_text_write(term, name, is_key, &text);
-    if (!error)
-        print_text(p, bytes_of(text.at, text.size));
-    else if (error == HM_ENOMEM)
+    int error = p->out.error == HM_ENOMEM ? HM_ENOMEM : struct_text_write(term, name, is_key, &text);
+    bool replaces = !error || error == HM_ENOMEM || p->exact;
+    if (replaces) {
+        p->out.size = start;
         p->out.error = error;
+        print_text(p, bytes_of(text.at, text.size));
+    }
     writer_fini(&text);
-    return !error || refuse(p, error);
+    return replaces;
 }
 
 /* ---- containers ---- */
 
-static void print_array(struct printer *p, hm_term term) {
-    struct hm_list list;
-    hm_term element, tail;
+/* These functions return the end of the term, even if the output is full. Finding each element's end beforehand would cost size times depth. */
+static const uint8_t *print_value(struct printer *p, const uint8_t *at);
+
+static hm_term term_at(const uint8_t *at) {
+    return (hm_term){at, (size_t)(view_skip(at) - at)};
+}
+
+static const uint8_t *print_element(struct printer *p, const uint8_t *at, bool *first) {
+    if (!*first)
+        print_string(p, ",");
+    *first = false;
+    return print_value(p, at);
+}
+
+static const uint8_t *print_array(struct printer *p, const uint8_t *at) {
     bool first = true;
     size_t start = p->out.size;
     print_string(p, "[");
-    hm_list_begin(term, &list);
-    for (; !print_is_full(p) && hm_list_next(&list, &element); first = false) {
-        print_string(p, first ? "" : ",");
-        print_json(p, element);
+    while (*at == ETF_LIST) { /* a list may come in pieces */
+        uint32_t left = get_be32(at + 1);
+        for (at += 5; left; left--)
+            at = print_element(p, at, &first);
     }
+    for (size_t i = 0; *at == ETF_STRING && i < get_be16(at + 1) && !print_is_full(p); i++)
+        print_element(p, (const uint8_t[]){ETF_SMALL_INTEGER, at[3 + i]}, &first);
     print_string(p, "]");
-    if (print_is_full(p) || hm_list_end(&list, &tail) || refuse(p, HM_EBADTERM))
-        return;
+    if (print_is_full(p) || *at == ETF_NIL || *at == ETF_STRING || refuse(p, HM_EBADTERM))
+        return view_skip(at);
     /* found at its end; what was printed moves aside for the name */
     static const char name[] = "{\"list\":";
     print_string(p, name);
     if (print_is_full(p))
-        return;
-    uint8_t *at = p->out.at + start;
-    memmove(at + sizeof name - 1, at, p->out.size - start - (sizeof name - 1));
-    memcpy(at, name, sizeof name - 1);
+        return view_skip(at);
+    uint8_t *array = p->out.at + start;
+    memmove(array + sizeof name - 1, array, p->out.size - start - (sizeof name - 1));
+    memcpy(array, name, sizeof name - 1);
     print_string(p, ",\"tail\":");
-    print_json(p, tail);
+    at = print_value(p, at);
     print_string(p, "}");
+    return at;
 }
 
-static void print_tuple(struct printer *p, hm_term term) {
-    const uint8_t *at;
-    long arity = view_tuple(term.bytes, &at);
+static const uint8_t *print_tuple(struct printer *p, const uint8_t *at) {
+    bool first = true;
     if (refuse(p, HM_EBADTERM))
-        return;
+        return view_skip(at);
     print_string(p, "[");
-    for (long i = 0; i < arity && !print_is_full(p); i++) {
-        const uint8_t *next = view_skip(at);
-        print_string(p, i ? "," : "");
-        print_json(p, (hm_term){at, (size_t)(next - at)});
-        at = next;
-    }
+    for (long left = view_tuple(at, &at); left > 0; left--)
+        at = print_element(p, at, &first);
     print_string(p, "]");
+    return at;
 }
 
 static void print_key(struct printer *p, hm_term key) {
     enum hm_type type = view_type(key.bytes);
     struct bytes text;
+    hm_term name;
+    if (print_is_full(p))
+        return;
     if (type == HM_TYPE_ATOM) {
         print_atom(p, key, true);
     } else if (is_json_text(p, key, &text)) {
@@ -216,26 +229,35 @@ static void print_key(struct printer *p, hm_term key) {
         print_string(p, "\"");
         print_float(p, key.bytes);
         print_string(p, "\"");
-    } else if (type != HM_TYPE_MAP || !print_struct(p, key, true)) {
+    } else if (!hm_map_get_atom(key, "__struct__", &name) || !print_struct(p, key, name, true, p->out.size)) {
         print_foreign(p, key);
     }
 }
 
-static void print_object(struct printer *p, hm_term term) {
-    struct hm_map map;
-    hm_term key, value;
-    bool first = true;
-    if (print_struct(p, term, false))
-        return;
+/* Any key may be __struct__, so a map is printed as an object until it turns out to be a struct. */
+static const uint8_t *print_object(struct printer *p, const uint8_t *map) {
+    const uint8_t *at = map + 5;
+    size_t start = p->out.size;
+    hm_term name = {0};
     print_string(p, "{");
-    hm_map_begin(term, &map);
-    for (; !print_is_full(p) && hm_map_next(&map, &key, &value); first = false) {
-        print_string(p, first ? "" : ",");
+    for (uint32_t i = 0, count = get_be32(map + 1); i < count; i++) {
+        hm_term key = term_at(at);
+        at += key.size;
+        if (hm_is_atom(key, "__struct__"))
+            name = term_at(at);
+        if (name.size && p->exact) {
+            at = view_skip(at);
+            continue;
+        }
+        print_string(p, i ? "," : "");
         print_key(p, key);
         print_string(p, ":");
-        print_json(p, value);
+        at = print_value(p, at);
     }
     print_string(p, "}");
+    if (name.size)
+        print_struct(p, (hm_term){map, (size_t)(at - map)}, name, false, start);
+    return at;
 }
 
 static bool is_too_deep(struct printer *p, enum hm_type type) {
@@ -244,27 +266,42 @@ static bool is_too_deep(struct printer *p, enum hm_type type) {
     return p->depth == HM_DEPTH_MAX + 1;
 }
 
-void print_json(struct printer *p, hm_term term) {
-    enum hm_type type = view_type(term.bytes);
-    if (print_is_full(p))
-        return;
-    if (is_too_deep(p, type)) {
-        print_string(p, "\"...\"");
-        return;
-    }
-    p->depth++;
+static const uint8_t *print_leaf(struct printer *p, hm_term term, enum hm_type type) {
     switch (type) {
     case HM_TYPE_ATOM: print_atom(p, term, false); break;
     case HM_TYPE_INTEGER: print_whole(p, term, false); break;
-    case HM_TYPE_FLOAT: print_float(p, term.bytes); break;
-    case HM_TYPE_TUPLE: print_tuple(p, term); break;
-    case HM_TYPE_LIST: print_array(p, term); break;
+    case HM_TYPE_FLOAT:
+        if (!p->silent)
+            print_float(p, term.bytes);
+        break;
     case HM_TYPE_NIL: print_string(p, "[]"); break;
     case HM_TYPE_BINARY: print_binary(p, term); break;
-    case HM_TYPE_MAP: print_object(p, term); break;
     default: print_foreign(p, term); break;
     }
+    return term.bytes + term.size;
+}
+
+static const uint8_t *print_value(struct printer *p, const uint8_t *at) {
+    if (print_is_full(p))
+        return view_skip(at);
+    enum hm_type type = view_type(at);
+    if (is_too_deep(p, type)) {
+        print_string(p, "\"...\"");
+        return view_skip(at);
+    }
+    p->depth++;
+    switch (type) {
+    case HM_TYPE_TUPLE: at = print_tuple(p, at); break;
+    case HM_TYPE_LIST: at = print_array(p, at); break;
+    case HM_TYPE_MAP: at = print_object(p, at); break;
+    default: at = print_leaf(p, term_at(at), type); break;
+    }
     p->depth--;
+    return at;
+}
+
+void print_json(struct printer *p, hm_term term) {
+    print_value(p, term.bytes);
 }
 
 /* ---- for programs ---- */
