@@ -20,7 +20,7 @@ static void ask(struct bytes input) {
     static const struct upgrade_rules RULES = {ORIGINS, 2};
     static struct upgrade upgrade;
     char answer[UPGRADE_ANSWER_BYTES];
-    if (!upgrade_read(input, &RULES, &upgrade)) {
+    if (!upgrade_read(input, 0, &RULES, &upgrade)) {
         assert(input.size < UPGRADE_HEAD_BYTES);
         return;
     }

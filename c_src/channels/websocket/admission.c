@@ -215,9 +215,13 @@ static bool read_request(struct client *client, struct upgrade *upgrade) {
     size_t size = evbuffer_get_length(input);
     size = size < UPGRADE_HEAD_BYTES ? size : UPGRADE_HEAD_BYTES;
     const uint8_t *head = evbuffer_pullup(input, (ev_ssize_t)size);
-    if (head)
-        return upgrade_read(bytes_of(head, size), &client->server->rules, upgrade);
-    client_drop(client);
+    if (!head) {
+        client_drop(client);
+        return false;
+    }
+    if (upgrade_read(bytes_of(head, size), client->searched_bytes, &client->server->rules, upgrade))
+        return true;
+    client->searched_bytes = (uint32_t)size;
     return false;
 }
 

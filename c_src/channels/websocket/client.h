@@ -36,6 +36,7 @@ struct client {
     void *browser;
     struct mono since; /* when it entered its state; when open, the last sign of life */
     enum client_state state;
+    uint32_t searched_bytes; /* of its request: the head does not end within them */
     bool unsent; /* it is in the server's unsent list */
     char address[INET6_ADDRSTRLEN]; /* "": not known yet */
 };

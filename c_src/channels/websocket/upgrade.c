@@ -296,10 +296,11 @@ static struct hm_text decode_token(struct hm_text coded, char token[UPGRADE_TOKE
     return (struct hm_text){token, size};
 }
 
-bool upgrade_read(struct bytes input, const struct upgrade_rules *rules, struct upgrade *upgrade) {
+bool upgrade_read(struct bytes input, size_t searched_bytes, const struct upgrade_rules *rules, struct upgrade *upgrade) {
     static const char END[] = "\r\n\r\n";
     size_t size = input.size < UPGRADE_HEAD_BYTES ? input.size : UPGRADE_HEAD_BYTES;
-    const uint8_t *end = size ? memmem(input.at, size, END, sizeof END - 1) : NULL;
+    size_t from = searched_bytes > strlen(END) ? searched_bytes - strlen(END) : 0; /* END may have begun there */
+    const uint8_t *end = size ? memmem(input.at + from, size - from, END, sizeof END - 1) : NULL;
     *upgrade = (struct upgrade){.size = size};
     if (size && (input.at[0] < 'A' || input.at[0] > 'Z')) {
         upgrade_refuse(upgrade, 400, "This is not an HTTP request. This server has no TLS certificate, so use ws:// and not wss://.");

@@ -38,8 +38,9 @@ struct upgrade {
 
 /* Whether a browser could be on a page of this origin. example.com is none, nor is https://example.com/. */
 bool upgrade_is_origin(const char *text);
-/* false: the head of the request is not complete yet; else upgrade says what becomes of it. */
-bool upgrade_read(struct bytes input, const struct upgrade_rules *rules, struct upgrade *upgrade);
+/* false: the head of the request is not complete yet; else upgrade says what becomes of it.
+ * searched_bytes is the size of the input when the last call returned false, or 0. */
+bool upgrade_read(struct bytes input, size_t searched_bytes, const struct upgrade_rules *rules, struct upgrade *upgrade);
 /* Removes the slashes at the end of *path, and then the /websocket that phoenix.js adds. false: there is no /websocket. */
 bool upgrade_strip_transport(struct hm_text *path);
 /* Takes the next line from *headers: its name and value as they came. false: there is none. */

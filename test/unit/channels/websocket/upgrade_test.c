@@ -16,7 +16,7 @@ static const struct upgrade_rules NONE = {NULL, 0};
 static struct upgrade upgrade;
 
 static int read_text(const char *text, const struct upgrade_rules *rules) {
-    return upgrade_read(bytes_of(text, strlen(text)), rules, &upgrade) ? upgrade.status : 0;
+    return upgrade_read(bytes_of(text, strlen(text)), 0, rules, &upgrade) ? upgrade.status : 0;
 }
 
 static const char *answer(void) {
@@ -53,13 +53,16 @@ static void a_browser_is_let_in(void **state) {
         "\x81\x80";
     const size_t head = sizeof REQUEST - 3;
     (void)state;
-    assert_true(upgrade_read(bytes_of(REQUEST, head + 2), &NONE, &upgrade));
+    assert_true(upgrade_read(bytes_of(REQUEST, head + 2), 0, &NONE, &upgrade));
     assert_int_equal(upgrade.status, 101);
     assert_int_equal(upgrade.size, head);
     assert_int_equal(upgrade.query.size, strlen("token=a%20b&vsn=2.0.0"));
     assert_memory_equal(upgrade.query.at, "token=a%20b&vsn=2.0.0", upgrade.query.size);
-    for (size_t size = 0; size < head; size++)
-        assert_false(upgrade_read(bytes_of(REQUEST, size), &NONE, &upgrade));
+    for (size_t size = 0; size < head; size++) {
+        assert_false(upgrade_read(bytes_of(REQUEST, size), 0, &NONE, &upgrade));
+        assert_true(upgrade_read(bytes_of(REQUEST, head + 2), size, &NONE, &upgrade));
+        assert_int_equal(upgrade.size, head);
+    }
 }
 
 static void expect_token(const char *protocols, const char *token) {
@@ -151,12 +154,12 @@ static void what_is_too_large_is_refused(void **state) {
     (void)state;
     memset(request, 'a', sizeof request);
     memcpy(request, GET "A: ", strlen(GET "A: "));
-    assert_false(upgrade_read(bytes_of(request, UPGRADE_HEAD_BYTES - 1), &NONE, &upgrade));
-    assert_true(upgrade_read(bytes_of(request, UPGRADE_HEAD_BYTES), &NONE, &upgrade));
+    assert_false(upgrade_read(bytes_of(request, UPGRADE_HEAD_BYTES - 1), 0, &NONE, &upgrade));
+    assert_true(upgrade_read(bytes_of(request, UPGRADE_HEAD_BYTES), 0, &NONE, &upgrade));
     assert_int_equal(upgrade.status, 431);
     assert_non_null(strstr(answer(), "32 KiB"));
     memcpy(request + UPGRADE_HEAD_BYTES - 4, "\r\n\r\n", 4);
-    assert_true(upgrade_read(bytes_of(request, UPGRADE_HEAD_BYTES), &NONE, &upgrade));
+    assert_true(upgrade_read(bytes_of(request, UPGRADE_HEAD_BYTES), 0, &NONE, &upgrade));
     assert_int_equal(upgrade.status, 426);
 }
 
