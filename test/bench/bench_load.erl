@@ -8,6 +8,8 @@
 -export([main/0, listeners/4]).
 %% for bench_bytes and bench_native
 -export([rows/5, measure/3, percentile/2, target/1, while_busy/1, cpu_ns/1]).
+%% for bench_scaling
+-export([free_port/0, start_command/1, stop_node/3]).
 -import(bench_goals, [number/1]).
 
 -define(CASTS, 400000).
@@ -180,6 +182,8 @@ figure(machines, _, _) ->
     bench_machines:run();
 figure(overload, _, _) ->
     bench_overload:run();
+figure(scaling, _, _) ->
+    bench_scaling:run();
 figure(browsers, _, _) ->
     N = list_to_integer(os:getenv("BENCH_BROWSERS")),
     name_options(browsers, browsers_options("PORT", N)),
@@ -717,13 +721,17 @@ await_members(Look) ->
 start_node(IsHermod) -> start_node(IsHermod, "").
 
 start_node(IsHermod, Arguments) ->
+    Command = os:getenv(case IsHermod of true -> "BENCH_START_HERMOD"; false -> "BENCH_START_BEAM" end),
+    start_command(Command ++ Arguments).
+
+-spec start_command(string()) -> {Us :: integer(), node(), port(), OsPid :: string()}.
+start_command(Command) ->
     Name = "b" ++ integer_to_list(erlang:unique_integer([positive])) ++ os:getpid(),
     [_, Host] = string:lexemes(atom_to_list(node()), "@"),
     Node = list_to_atom(Name ++ "@" ++ Host),
-    Command = os:getenv(case IsHermod of true -> "BENCH_START_HERMOD"; false -> "BENCH_START_BEAM" end),
     Began = erlang:monotonic_time(),
     Port = open_port({spawn_executable, "/bin/sh"},
-                     [{args, ["-c", "exec " ++ Command ++ Arguments]}, {env, [{"NODE", Name}]},
+                     [{args, ["-c", "exec " ++ Command]}, {env, [{"NODE", Name}]},
                       stderr_to_stdout, exit_status]),
     pong = ping(Node, 20000),
     Us = erlang:convert_time_unit(erlang:monotonic_time() - Began, native, microsecond),
