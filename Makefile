@@ -143,6 +143,8 @@ flags_gcc := -O2 -g $(HARDEN)
 flags_clang := -O2 -g $(HARDEN)
 flags_asan := -O1 -g $(SANITIZE)
 flags_fuzz := -O1 -g -fsanitize=fuzzer-no-link $(SANITIZE)
+flags_coverage := -O0 --coverage
+ldflags_coverage := --coverage
 ldflags_asan := $(SANITIZE)
 ldflags_fuzz := $(SANITIZE)
 
@@ -551,6 +553,13 @@ asan: ## run the tests with AddressSanitizer, LeakSanitizer and UndefinedBehavio
 
 portable: ## run unit tests and suites with the portable implementations (PORTABLE=1), on Linux
 	@$(side_by_side) PORTABLE=1 beam unit
+
+# The report is written after a failed test too.
+.PHONY: coverage
+coverage: ## show the lines and branches of c_src that the unit tests miss; T=node selects tests, S=process adds a suite
+	@mkdir -p build/coverage && find build/coverage -name '*.gcda' -delete
+	@$(MAKE) --no-print-directory --keep-going VARIANT=coverage CC=gcc BEAM_PEER=hermod -o check unit $(if $(S),beam); \
+		status=$$?; scripts/coverage-report build/coverage && exit $$status
 
 # clang's warnings don't depend on the optimizer.
 clang: ## build everything with clang, with warnings as errors
