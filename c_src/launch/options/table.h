@@ -2,7 +2,7 @@
  * launch/options/table: the one table of options, and the values they were given.
  *
  * A row of the table feeds the argument parser, the environment, the configuration file, --help, the man page
- * and the completion script, so an option is added in one place: a row, and a field of struct settings. A
+ * and the completion script. "Adding an option" in ARCHITECTURE.md has the steps for a new one. A
  * value is taken from the first that has one: command line, environment, configuration file, the default in
  * the row. Nothing here prints, exits or reads the environment by itself. Sentences for the user go into
  * `why`.
