@@ -10,12 +10,14 @@ enum {
     UNPROCESSED_MAX = 256,   /* unprocessed messages of one browser before backpressure starts */
     HEARTBEAT_MAX = 200, /* bytes */
     COMPLAIN_MS = 1000,
+    PROBE_MS = 500, /* how long a browser waits for a node to connect, if it has another route */
 };
 
 static void free_seat(struct seat *seat) {
     seat_link_leave(seat);
     HASH_DEL(seat->all->seats.by_id, seat);
     free((void *)(uintptr_t)seat->request.bytes);
+    free(seat->routes);
     free(seat);
 }
 
@@ -37,30 +39,24 @@ static void complain(struct seat *seat, int error, hm_term answer) {
 }
 
 static enum hm_verdict on_decision(hm_process *self, void *arg, int error, hm_term answer);
+static enum hm_verdict on_probe(hm_process *self, void *arg, int error, hm_term answer);
 
 static hm_address asked(const struct seat *seat) {
     const struct channels_options *options = &seat->all->options;
-    return channel_route_address(&options->socket_routes[(seat->first + seat->tried - 1) % options->socket_count], seat->all->node);
-}
-
-/* A socket's path may extend the route's path, as in `websocket: [path: "/:org/ws"]'. The application checks the rest. */
-static bool is_for_route(const struct seat *seat, const struct channel_route *route) {
-    if (!route->size)
-        return true;
-    if (route->size > seat->path_size || memcmp(route->topic, seat->path, route->size) != 0)
-        return false;
-    return route->size == seat->path_size || (!seat->exact && seat->path[route->size] == '/');
+    return channel_route_address(&options->socket_routes[seat->routes[seat->tried - 1]], seat->all->node);
 }
 
 /* Tries the next server that could own this socket. Returns an error when none is left. */
 static int ask(struct seat *seat) {
     const struct channels_options *options = &seat->all->options;
     int error = HM_ENOENT;
-    while (error && seat->tried < options->socket_count) {
-        const struct channel_route *route = &options->socket_routes[(seat->first + seat->tried++) % options->socket_count];
-        if (!is_for_route(seat, route))
-            continue;
-        error = hm_call(seat->all->self, asked(seat), seat->request, (int64_t)options->sockets.timeout_ms, on_decision, seat);
+    while (error && seat->tried < seat->route_count) {
+        size_t route = seat->routes[seat->tried++];
+        bool has_choice = seat->tried < seat->route_count && seat->probes < seat->route_count;
+        if (has_choice && !seat_route_connect(seat->all, route))
+            error = hm_callf(seat->all->self, asked(seat), PROBE_MS, on_probe, seat, "probe");
+        else
+            error = hm_call(seat->all->self, asked(seat), seat->request, (int64_t)options->sockets.timeout_ms, on_decision, seat);
         seat->missed = seat->missed || error;
     }
     seat->asking = !error;
@@ -108,6 +104,21 @@ static enum hm_verdict on_decision(hm_process *self, void *arg, int error, hm_te
     return HM_CONTINUE;
 }
 
+/* A probe waits for a node to connect. Unlike a connect request, it starts no session if it arrives late. A slow node becomes the browser's last choice. */
+static enum hm_verdict on_probe(hm_process *self, void *arg, int error, hm_term answer) {
+    struct seat *seat = arg;
+    seat->probes++;
+    seat->all->seats.routes[seat->routes[seat->tried - 1]].known = true;
+    if (seat->socket && !is_unavailable(error)) {
+        seat->tried--;
+        if (error)
+            seat_routes_rotate(seat->routes + seat->tried, seat->route_count - seat->tried);
+        if (ask(seat) == 0)
+            return HM_CONTINUE;
+    }
+    return on_decision(self, seat, HM_ENOCONNECTION, answer);
+}
+
 /* ---- the browser's connection details ---- */
 
 static void put_headers(hm_build *build, struct hm_text headers) {
@@ -151,13 +162,14 @@ int seat_open(struct channels *all, struct websocket *socket, const struct webso
     *seat = (struct seat){.visitor = {.has_seat = true}, .id = ++all->seats.last_id, .all = all, .socket = socket, .path_size = path.size};
     memcpy(seat->path, path.at, path.size);
     seat->exact = is_usual && all->options.route_count;
-    seat->first = all->seats.turn++ % all->options.socket_count;
     HASH_ADD(hh, all->seats.by_id, id, sizeof seat->id, seat);
     if (seat->lost) {
         free(seat);
         return HM_ENOMEM;
     }
-    int error = describe(seat, request);
+    int error = seat_routes_choose(seat);
+    if (!error)
+        error = describe(seat, request);
     if (!error)
         error = ask(seat);
     if (error)
@@ -223,4 +235,6 @@ void seats_end(struct channels *all) {
             websocket_admit(socket, HM_ENOPROC);
     }
     seat_links_end(all);
+    free(all->seats.routes);
+    all->seats.routes = NULL;
 }

@@ -7,6 +7,7 @@
  *
  *     to its server        call {connect, #{id, path, query, headers, address, port, secure}}: {ok, Link, Session}; refused; unmounted
  *                          cast {late, Channels, Id}: the call has timed out, and the browser is told to try again
+ *                          call probe: any answer shows that its node is connected
  *     to the session       {browser, Kind, Data}, {browser, closed}
  *     from the link, to the process `channels'
  *                          {socket_push, Id, Kind, Data}, {socket_close, Id, Code}
@@ -19,6 +20,7 @@
  * Kind is text, binary, ping or pong. An Id is a 64-bit number. Ids, Add, Drop and Spare are binaries of such numbers, big-endian.
  *
  *     seat.c        a browser: the application accepts or refuses it, receives its frames, and learns when it closes
+ *     seat_routes.c the order in which a browser tries the application's nodes
  *     seat_link.c   messages from the application, and the sets of browsers to which its broadcasts go
  */
 #ifndef HM_CHANNELS_PROXY_SEAT_H
@@ -61,10 +63,17 @@ struct seat {
     LIST_HEAD(, seat_member) sets;
     uint32_t unprocessed; /* messages that the application has not processed */
     uint64_t marked;      /* the last round in which mark() marked it */
-    size_t first, tried; /* the index of the first server to ask, and how many have been tried */
+    size_t *routes;       /* the routes for its path, in the order to try them: indexes into socket_routes */
+    size_t route_count, tried, probes;
     hm_term request;     /* a copy of the connect request, to send to each server */
     size_t path_size;
     char path[];
+};
+
+/* The state of one --channels-socket. */
+struct seat_route {
+    size_t turn; /* rotates the routes of a path, if this route is their first */
+    bool known;  /* its node has been connected or probed. Until then it gets its turns, so that the first node to connect does not get all browsers */
 };
 
 /* All proxied sockets. Part of struct channels. */
@@ -72,7 +81,7 @@ struct seats {
     struct seat *by_id;
     LIST_HEAD(, seat_link) links;
     uint64_t last_id, round;
-    size_t turn; /* rotates the server that is asked first */
+    struct seat_route *routes; /* one for each of socket_routes; NULL before the first browser */
     struct mono complained;
 };
 
@@ -85,6 +94,15 @@ void seat_hear_control(struct seat *seat, bool pong, struct bytes payload);
 void seat_close(struct seat *seat);
 /* The process `channels' has exited, which cancels its requests. */
 void seats_end(struct channels *all);
+
+/* ---- seat_routes.c ---- */
+
+/* Sets seat->routes. Connected nodes take turns at the front. Returns HM_ENOENT if no route has the seat's path, or HM_ENOMEM. */
+int seat_routes_choose(struct seat *seat);
+/* Moves the first of these routes to the end. */
+void seat_routes_rotate(size_t *routes, size_t count);
+/* Returns true if the route's node is connected. Otherwise starts to connect in the background. */
+bool seat_route_connect(struct channels *all, size_t route);
 
 /* ---- seat_link.c ---- */
 
