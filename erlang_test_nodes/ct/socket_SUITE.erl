@@ -15,7 +15,8 @@ all() ->
      a_yes_that_is_too_late_is_a_no, a_flood_has_to_wait, who_comes_back_finds_the_application_again,
      an_application_that_is_away_is_said_so, other_paths_are_other_sockets, several_nodes_share_them, wrong_options_are_named,
      the_options_of_the_mount_count, a_socket_is_served_where_it_is_mounted, each_path_finds_its_socket, a_socket_that_is_away_is_not_unmounted,
-     a_message_over_the_output_limit_arrives, a_transport_returns_what_websock_allows].
+     a_message_over_the_output_limit_arrives, a_transport_returns_what_websock_allows, equal_broadcasts_cross_once_each,
+     a_silent_node_is_skipped, a_drainer_closes_in_batches, a_drainer_has_a_time_limit].
 
 init_per_suite(C) ->
     case target:kind() of
@@ -203,7 +204,24 @@ a_broadcast_crosses_the_network_once(C) ->
         ?ON(given:peer(C), sent_to(Node)) - Before
     end,
     Say(),
-    target:wait(fun() -> Say() < 2000 end).
+    target:wait(fun() -> Say() < 600 end).
+
+%% Each session reports the whole burst before the next session runs.
+equal_broadcasts_cross_once_each(C) ->
+    Burst = [<<"a">>, <<"a">>, <<"b">>, <<"a">>],
+    ?ON(given:peer(C), target:wait(fun() ->
+        {ok, Link} = hermod_socket_link:start_link(self(), #{socket => ?SOCKET, endpoint => ?ENDPOINT, name => ?SOCKET}),
+        ok = sys:suspend(Link),
+        [Link ! {broadcast, Id, Data, <<"t">>, text, Data} || Id <- [1, 2, 3], Data <- Burst],
+        ok = sys:resume(Link),
+        [{<<1:64, 2:64, 3:64>>, <<"a">>} | [{<<>>, Data} || Data <- tl(Burst)]] =:=
+            [receive {socket_tell, Link, {_, Add, <<>>, <<>>}, text, Data} -> {Add, Data} after 1000 -> none end || _ <- Burst]
+    end)),
+    T = topic(),
+    Browsers = [joined(C, <<"ann">>, T) || _ <- lists:seq(1, 20)],
+    Events = Burst ++ Burst ++ [<<"end">>],
+    ?ON(given:peer(C), [?ENDPOINT:broadcast(T, Event, #{}) || Event <- Events]),
+    [{T, Event, _} = browser:next(B) || B <- Browsers, Event <- Events].
 
 sent_to(Node) ->
     {Node, Port} = lists:keyfind(Node, 1, erlang:system_info(dist_ctrl)),
@@ -328,6 +346,65 @@ several_nodes_share_them(C) ->
     [{ok, _} = browser:heartbeat(B) || B <- Browsers -- Ended],
     [{ok, _} = browser:heartbeat(browser(Here, <<"shared">>)) || _ <- lists:seq(1, 10)],
     target:stop(T).
+
+%% A browser that waited for the silent node would time out, and get 503.
+a_silent_node_is_skipped(C) ->
+    Silent = target:start_peer(),
+    serve(Silent),
+    target:sigstop(Silent),
+    T = target:start(#{subject => false, args => ["--hidden", "--channels", "0", "--channels-timeout", "5",
+                                                  "--channels-socket", server([{peer1, Silent}], ?SOCKET), "--channels-socket", server(C, ?SOCKET)]}),
+    Here = [{port, listens(T)} | C],
+    [browser(Here, <<"ann">>) || _ <- lists:seq(1, 6)],
+    target:sigcont(Silent),
+    target:wait(fun() -> browser(Here, <<"back">>), sessions(Silent, <<"back">>) > 0 end),
+    ?assertEqual(0, sessions(Silent, <<"ann">>)),
+    target:stop(T),
+    target:kill(Silent).
+
+sessions(P, User) -> ?ON(P, length('Elixir.Registry':lookup('Elixir.Conformance.PubSub', <<"users:", User/binary>>))).
+
+%% Starts a supervised Hermod.Socket with five browsers. Test gets the suite's config for its node, the browsers, and a function that stops the child.
+with_drainer(C, Drainer, Test) ->
+    P = given:peer(C),
+    Name = list_to_atom(target:unique("drained")),
+    ?ON(P, begin
+        persistent_term:put(mount_options, [{drainer, Drainer}]),
+        Spec = hermod_socket:child_spec([{socket, ?SOCKET}, {endpoint, ?ENDPOINT}, {name, Name}]),
+        {ok, _} = supervisor:start_child(kernel_safe_sup, Spec#{restart => temporary})
+    end),
+    T = target:start(#{subject => false, args => ["--hidden", "--channels", "0", "--channels-socket", server(C, Name)]}),
+    Here = [{port, listens(T)}, {child, ?ON(P, whereis(Name))} | C],
+    Browsers = [browser(Here, <<"drained">>) || _ <- lists:seq(1, 5)],
+    Test(Here, Browsers, fun() -> ?ON(P, spawn(supervisor, terminate_child, [kernel_safe_sup, {hermod_socket, Name}])) end),
+    ?ON(P, persistent_term:erase(mount_options)),
+    target:stop(T).
+
+a_drainer_closes_in_batches(C) ->
+    with_drainer(C, [{batch_size, 2}, {batch_interval, 600000}, {shutdown, infinity}], fun(Here, Browsers, Stop) ->
+        ?assertEqual({shutdown, draining}, why_it_ends(C, <<"drained">>, Stop)),
+        Left = Browsers -- [target:wait(fun ended/0) || _ <- [1, 2]],
+        {error, {503, _}} = connect(Here, #{}),
+        [{ok, _} = browser:join(B, topic()) || B <- Left],
+        ?ON(given:peer(C), exit(?config(child, Here), kill)),
+        [{closed, 1012} = browser:next(B) || B <- Left]
+    end),
+    with_drainer(C, [{batch_size, 2}, {batch_interval, 100}, {shutdown, infinity}], fun(Here, Browsers, Stop) ->
+        Start = erlang:monotonic_time(millisecond),
+        Stop(),
+        [{closed, 1012} = browser:next(B) || B <- Browsers],
+        ?assert(erlang:monotonic_time(millisecond) - Start >= 200),
+        target:wait(fun() -> not ?ON(given:peer(C), is_process_alive(?config(child, Here))) end)
+    end).
+
+a_drainer_has_a_time_limit(C) ->
+    Function = {lists, append, [[{batch_size, 1}, {batch_interval, 600000}], [{shutdown, 200}]]},
+    [with_drainer(C, Drainer, fun(_, Browsers, Stop) ->
+        Start = erlang:monotonic_time(millisecond),
+        Stop(),
+        [{closed, 1012} = browser:next(B) || B <- Browsers],
+        ?assert(erlang:monotonic_time(millisecond) - Start >= Least)
+     end) || {Drainer, Least} <- [{Function, 200}, {false, 0}]].
 
 ended() -> receive {browser, B, closed, 1012} -> {true, B} after 0 -> false end.
 

@@ -11,14 +11,14 @@ defmodule Conformance.Endpoint do
       {"/socket", Conformance.Socket, websocket: [connect_info: [:peer_data, :session]]},
       {"/team/:team/:_any", Conformance.Socket, auth_token: true, websocket: team},
       {"/orgs", Conformance.Socket, websocket: [path: "/org-:team/ws"]},
-      {"/bare", Conformance.Socket, websocket: [path: ""]},
+      {"/bare", Conformance.Socket, [websocket: [path: ""]] ++ :persistent_term.get(:mount_options, [])},
       {"/files", Conformance.Socket, websocket: [path: "/*team"]},
       {"/polling", Conformance.Socket, websocket: false, longpoll: true},
       {"/frames", Conformance.Frames, []}
     ]
   end
 
-  def start_link, do: Registry.start_link(keys: :duplicate, name: @registry)
+  def start_link, do: Registry.start_link(keys: :duplicate, name: @registry, partitions: 4)
   def subscribe(topic, how), do: {:ok, _} = Registry.register(@registry, topic, how)
 
   def broadcast_from(from, topic, event, payload) do

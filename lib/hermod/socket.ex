@@ -18,6 +18,8 @@ defmodule Hermod.Socket do
   Browsers then use `new Socket("ws://that-machine:4000/socket")`. The endpoint must mount the socket, as in
   `socket "/socket", MyAppWeb.UserSocket`. If a channel raises, only that channel of that browser closes.
 
+  If the socket sets `:drainer`, this child closes its browsers in batches when it stops.
+
   [Channels](channels.md) is the guide. It covers `wss://`, several nodes, and the options of `socket`.
 
   ## Options

@@ -16,7 +16,7 @@
 -behaviour(gen_server).
 
 -export([child_spec/1, start_link/1]).
--export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
+-export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export_type([option/0, config/0]).
 
 -type option() :: {socket, module()} | {endpoint, module()} | {name, atom()}.
@@ -25,7 +25,7 @@
 -spec child_spec([option()]) -> supervisor:child_spec().
 child_spec(Options) ->
     Config = #{name := Name} = read(Options),
-    #{id => {?MODULE, Name}, start => {?MODULE, start_link, [maps:to_list(Config)]}, shutdown => 5000}.
+    #{id => {?MODULE, Name}, start => {?MODULE, start_link, [maps:to_list(Config)]}, shutdown => infinity}. % terminate/2 keeps the drainer's time limit
 
 -spec start_link([option()]) -> {ok, pid()} | {error, term()} | ignore.
 start_link(Options) ->
@@ -92,3 +92,25 @@ handle_info({'EXIT', Link, _}, State = #state{links = Links}) ->
     {noreply, State#state{links = maps:filter(fun(_, Other) -> Other =/= Link end, Links)}};
 handle_info(_, State) ->
     {noreply, State}.
+
+%% The links exit with this process, which closes all browsers that are left.
+-spec terminate(term(), #state{}) -> ok.
+terminate(_, State = #state{config = Config = #{name := Name}, links = Links}) ->
+    case map_size(Links) > 0 andalso hermod_socket_drainer:options(Config) of
+        #{} = Options ->
+            unregister(Name), % Hermod nodes now take new browsers to the application's other nodes
+            hermod_socket_drainer:drain(maps:values((connect_queued(State))#state.links), Options);
+        _ ->
+            ok
+    end.
+
+%% A browser whose request has already arrived would otherwise wait until the draining is over.
+-spec connect_queued(#state{}) -> #state{}.
+connect_queued(State) ->
+    receive
+        {'$gen_call', From, {connect, #{}} = Request} ->
+            {noreply, State1} = handle_call(Request, From, State),
+            connect_queued(State1)
+    after 0 ->
+        State
+    end.

@@ -4,10 +4,12 @@
 %% Phoenix sends a broadcast to the session of each recipient. It skips the sender, and browsers whose channel intercepts the event. Each session that receives
 %% the broadcast reports that to this process. The broadcast is sent once all recipients of the topic's previous broadcast have reported, or after a short
 %% pause in the reports. The node stores the set of recipients. So exactly the browsers that Phoenix has chosen receive the broadcast.
+%%
+%% Reports with the same digest belong to one broadcast. A browser's second report of a digest belongs to a second, equal broadcast.
 -module(hermod_socket_link).
 -behaviour(gen_server).
 
--export([start_link/2, connect/3, late/2]).
+-export([start_link/2, connect/3, late/2, sessions/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 -define(TICK_MS, 2).
@@ -16,6 +18,7 @@
 -define(MAX_WAIT_MS, 50).   % the wait if other messages keep arriving; it grows by 1 ms for every 10 members
 -define(UNUSED_MS, 60000).  % a topic without broadcasts for this long is forgotten
 -define(RECENT, 32).        % how many sent broadcasts a topic remembers
+-define(LATE_MS, 1000).     % for how long it expects late reports of them
 
 -type id() :: non_neg_integer().
 -type ids() :: #{id() => []}.
@@ -25,14 +28,14 @@
     members = #{} :: ids(),
     number :: pos_integer() | undefined,    % identifies the set on the Hermod node
     fresh = [] :: [id()],                   % members that the node's set lacks so far
-    recent = [] :: [reference()],           % sent broadcasts; a late report of one does not replace the members
+    recent = [] :: [{binary(), integer()}], % digests and times of sent broadcasts; a late report of one does not replace the members
     version = 0 :: non_neg_integer(),       % counts the changes of the members
     used = 0 :: integer()
 }).
 
 %% A broadcast that has not been sent yet.
 -record(broadcast, {
-    ref :: reference(), topic :: binary(), kind :: text | binary, data :: binary(), since :: integer(),
+    ref :: reference(), digest :: binary(), topic :: binary(), kind :: text | binary, data :: binary(), since :: integer(),
     recipients = #{} :: ids(),              % the browsers whose sessions have reported it
     served = [] :: [id()],                  % recipients to which it has been sent already
     known = 0 :: non_neg_integer(),         % how many recipients are members, at this version of the members
@@ -66,6 +69,11 @@ connect(Link, Request, From) ->
 late(Link, Id) ->
     gen_server:cast(Link, {late, Id}).
 
+%% Includes the sessions that have not accepted their browser yet. A link that has exited has none.
+-spec sessions(pid()) -> [pid()].
+sessions(Link) ->
+    try gen_server:call(Link, sessions, infinity) catch exit:_ -> [] end.
+
 -spec init({pid(), hermod_socket:config()}) -> {ok, #state{}}.
 init({Node, Config}) ->
     process_flag(trap_exit, true),
@@ -73,7 +81,8 @@ init({Node, Config}) ->
     erlang:send_after(?UNUSED_MS, self(), sweep),
     {ok, #state{node = Node, config = Config}}.
 
--spec handle_call(term(), gen_server:from(), #state{}) -> {reply, {error, unknown_call}, #state{}}.
+-spec handle_call(term(), gen_server:from(), #state{}) -> {reply, [pid()] | {error, unknown_call}, #state{}}.
+handle_call(sessions, _, S = #state{sessions = Sessions}) -> {reply, maps:keys(Sessions), send_all(S)};
 handle_call(_, _, S) -> {reply, {error, unknown_call}, S}.
 
 -spec handle_cast(term(), #state{}) -> {noreply, #state{}} | {noreply, #state{}, timeout()}.
@@ -90,8 +99,8 @@ handle_cast(_, S) ->
     go_on(S).
 
 -spec handle_info(term(), #state{}) -> {noreply, #state{}} | {noreply, #state{}, timeout()} | {stop, term(), #state{}}.
-handle_info({broadcast, Id, Ref, Topic, Kind, Data}, S) ->
-    go_on(on_report(Id, Ref, Topic, Kind, Data, S));
+handle_info({broadcast, Id, Digest, Topic, Kind, Data}, S) ->
+    go_on(on_report(Id, Digest, Topic, Kind, Data, S));
 handle_info({push, Id, Kind, Data}, S) ->
     S1 = serve(Id, S),
     to_node({socket_push, Id, Kind, Data}, S1),
@@ -180,24 +189,34 @@ now_ms() -> erlang:monotonic_time(millisecond).
 
 %% ---- the recipients of a broadcast
 
-on_report(Id, Ref, Topic, Kind, Data, S = #state{pending = Pending}) ->
-    case overtakes(Id, Ref, Pending) of
-        false -> add_report(Id, Ref, Topic, Kind, Data, S);
-        Before -> add_report(Id, Ref, Topic, Kind, Data, send_until(Before, S))
+on_report(Id, Digest, Topic, Kind, Data, S = #state{pending = Pending}) ->
+    case from_unreported(Id, Digest, Pending) of
+        [] ->
+            add_report(Id, new_broadcast(Digest, Topic, Kind, Data), S);
+        [Broadcast | After] ->
+            case last_reported(Id, After) of
+                false -> add_report(Id, Broadcast, S);
+                Last -> on_report(Id, Digest, Topic, Kind, Data, send_until(Last, S))
+            end
     end.
 
-%% A slow session may report a broadcast while a later one is already pending. Its earlier broadcasts must be sent first. Returns the last of those.
-overtakes(_, _, []) -> false;
-overtakes(Id, Ref, [#broadcast{ref = Ref} | After]) ->
-    lists:foldl(fun(#broadcast{ref = Later, recipients = Recipients}, Acc) -> case Recipients of #{Id := _} -> Later; #{} -> Acc end end, false, After);
-overtakes(Id, Ref, [_ | After]) -> overtakes(Id, Ref, After).
+-spec new_broadcast(binary(), binary(), text | binary, binary()) -> #broadcast{}.
+new_broadcast(Digest, Topic, Kind, Data) ->
+    #broadcast{ref = make_ref(), digest = Digest, topic = Topic, kind = Kind, data = Data, since = now_ms()}.
 
-add_report(Id, Ref, Topic, Kind, Data, S = #state{pending = Pending, topics = Topics}) ->
+%% Skips to the first broadcast with this digest that the browser has not reported.
+-spec from_unreported(id(), binary(), [#broadcast{}]) -> [#broadcast{}].
+from_unreported(Id, Digest, [#broadcast{digest = Digest, recipients = Recipients} | _] = Found) when not is_map_key(Id, Recipients) -> Found;
+from_unreported(Id, Digest, [_ | After]) -> from_unreported(Id, Digest, After);
+from_unreported(_, _, []) -> [].
+
+%% A slow session may report a broadcast while a later one is already pending. Its earlier broadcasts must be sent first. Returns the last of those.
+-spec last_reported(id(), [#broadcast{}]) -> reference() | false.
+last_reported(Id, After) ->
+    lists:foldl(fun(#broadcast{ref = Later, recipients = Recipients}, Acc) -> case Recipients of #{Id := _} -> Later; #{} -> Acc end end, false, After).
+
+add_report(Id, Broadcast = #broadcast{ref = Ref, topic = Topic}, S = #state{pending = Pending, topics = Topics}) ->
     Of = maps:get(Topic, Topics, #topic{}),
-    Broadcast = case lists:keyfind(Ref, #broadcast.ref, Pending) of
-        false -> #broadcast{ref = Ref, topic = Topic, kind = Kind, data = Data, since = now_ms()};
-        Found -> Found
-    end,
     New = count(Id, Broadcast, Of),
     S1 = S#state{pending = lists:keystore(Ref, #broadcast.ref, Pending, New)},
     case New#broadcast.known =:= map_size(Of#topic.members) andalso New#broadcast.known > 0 of
@@ -234,15 +253,25 @@ send_all(S = #state{pending = [B | Left]}) -> send_all(send(B, S#state{pending =
 send_until(Ref, S = #state{pending = [B = #broadcast{ref = Ref} | Left]}) -> send(B, S#state{pending = Left});
 send_until(Ref, S = #state{pending = [B | Left]}) -> send_until(Ref, send(B, S#state{pending = Left})).
 
-send(B = #broadcast{topic = Name, ref = Ref}, S = #state{topics = Topics}) ->
-    Topic = maps:get(Name, Topics, #topic{}),
-    {Topic1, S1} = case lists:member(Ref, Topic#topic.recent) of
+send(B = #broadcast{topic = Name, digest = Digest}, S = #state{topics = Topics}) ->
+    Topic = #topic{recent = Recent} = maps:get(Name, Topics, #topic{}),
+    Now = now_ms(),
+    {Topic1, S1} = case is_late(B, Topic) of
         true -> send_late(B, Topic, S);
-        false -> send_to_members(B, Topic, S)
+        false -> send_to_members(B, Topic#topic{recent = lists:sublist([{Digest, Now} | Recent], ?RECENT)}, S)
     end,
-    Recent = lists:sublist([Ref | lists:delete(Ref, Topic1#topic.recent)], ?RECENT),
-    Topic2 = Topic1#topic{recent = Recent, used = now_ms()},
-    S1#state{topics = (S1#state.topics)#{Name => Topic2}}.
+    S1#state{topics = (S1#state.topics)#{Name => Topic1#topic{used = Now}}}.
+
+%% Tells late reports of a sent broadcast from an equal broadcast, which most members report. A wrong guess costs bytes, but changes no recipient.
+-spec is_late(#broadcast{}, #topic{}) -> boolean().
+is_late(B = #broadcast{digest = Digest, since = Since}, Topic = #topic{recent = Recent, members = Members}) ->
+    case lists:keyfind(Digest, 1, Recent) of
+        {_, Sent} when Since - Sent < ?LATE_MS ->
+            {Missing, _} = compare(B, Topic),
+            2 * length(Missing) >= map_size(Members);
+        _ ->
+            false
+    end.
 
 %% The other members have received the broadcast, and stay members.
 send_late(B = #broadcast{recipients = Recipients}, Topic = #topic{members = Members, fresh = Fresh}, S) ->

@@ -1,5 +1,5 @@
 %% @private
-%% Wraps Phoenix.Socket.V2.JSONSerializer, with two differences. An encoded broadcast carries an id, so that it crosses the network only once
+%% Wraps Phoenix.Socket.V2.JSONSerializer, with two differences. An encoded broadcast carries a digest, so that it crosses the network only once
 %% (hermod_socket_link). A message that can't be decoded is dropped, and the browser's socket stays open.
 -module(hermod_socket_serializer).
 -export([wrap/1, 'fastlane!'/1, 'encode!'/1, 'decode!'/2]).
@@ -13,10 +13,11 @@
 -spec wrap([{module(), binary()}]) -> [{module(), binary()}].
 wrap(Serializers) -> [{case Module of ?PHOENIX -> ?MODULE; _ -> Module end, Versions} || {Module, Versions} <- Serializers].
 
+%% Phoenix calls this once for each partition of its PubSub. Browsers can choose the data, so the digest must resist collisions.
 -spec 'fastlane!'(map()) -> {socket_push, text | binary, term()}.
 'fastlane!'(Broadcast = #{topic := Topic}) ->
     {socket_push, Kind, Data} = ?PHOENIX:'fastlane!'(Broadcast),
-    {socket_push, Kind, {hermod_broadcast, make_ref(), Topic, iolist_to_binary(Data)}}.
+    {socket_push, Kind, {hermod_broadcast, crypto:hash(sha256, Data), Topic, iolist_to_binary(Data)}}.
 
 -spec 'encode!'(map()) -> {socket_push, text | binary, iodata()}.
 'encode!'(Message) -> ?PHOENIX:'encode!'(Message).

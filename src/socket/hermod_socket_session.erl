@@ -4,7 +4,7 @@
 -module(hermod_socket_session).
 -behaviour(gen_server).
 
--export([start_link/3, connect/3]).
+-export([start_link/3, connect/3, drain/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 -define(IDLE_MS, 15000).
@@ -16,6 +16,12 @@
 -spec start_link(pid(), map(), hermod_socket:config()) -> pid().
 start_link(Link, Request, Config) ->
     proc_lib:spawn_link(?MODULE, connect, [Link, Request, Config]).
+
+%% Closes the browser so that it reconnects. Its channels monitor the session, and exit with the same reason.
+-spec drain(pid()) -> ok.
+drain(Session) ->
+    Session ! {?MODULE, drain},
+    ok.
 
 -spec connect(pid(), map(), hermod_socket:config()) -> no_return() | ok.
 connect(Link, Request = #{id := Id}, Config = #{socket := Socket}) ->
@@ -58,6 +64,8 @@ handle_call(_, _, S) -> {noreply, S}.
 handle_cast(Message, S) -> handle_info({'$gen_cast', Message}, S).
 
 -spec handle_info(term(), #session{}) -> {noreply, #session{}} | {stop, term(), #session{}}.
+handle_info({?MODULE, drain}, S = #session{state = State}) ->
+    done({stop, {shutdown, draining}, code({shutdown, restart}), State}, S);
 handle_info({browser, closed}, S) ->
     {stop, normal, S};
 handle_info({browser, Kind, Data}, S = #session{socket = Socket, state = State}) when Kind =:= text; Kind =:= binary ->
@@ -101,8 +109,8 @@ push_frames({Kind, Data}, S) -> push(Kind, Data, S);
 push_frames(Frames, S) -> lists:foreach(fun({Kind, Data}) -> push(Kind, Data, S) end, Frames).
 
 %% A broadcast is the same for all recipients, so the link sends it once.
-push(Kind, {hermod_broadcast, Ref, Topic, Data}, #session{link = Link, id = Id}) ->
-    Link ! {broadcast, Id, Ref, Topic, Kind, Data},
+push(Kind, {hermod_broadcast, Digest, Topic, Data}, #session{link = Link, id = Id}) ->
+    Link ! {broadcast, Id, Digest, Topic, Kind, Data},
     ok;
 push(Kind, nil, S) ->
     push(Kind, <<>>, S);

@@ -1,0 +1,74 @@
+%% @private
+%% Closes the browsers of a stopping hermod_socket in batches, by the socket's `drainer' option. The defaults are those of Phoenix.Socket.PoolDrainer.
+%%
+%% Phoenix's own drainer comes too late for these browsers, because it runs when the endpoint stops.
+-module(hermod_socket_drainer).
+-export([options/1, drain/2]).
+-export_type([options/0]).
+
+-type options() :: #{batch_size := pos_integer(), batch_interval := non_neg_integer(), shutdown := timeout() | brutal_kill, atom() => term()}.
+
+%% Returns none unless the application has set `drainer'.
+-spec options(hermod_socket:config()) -> options() | none.
+options(#{socket := Socket, endpoint := Endpoint}) ->
+    Mounted = [Option || {_, Module, Options} <- Endpoint:'__sockets__'(), Module =:= Socket, Option <- Options],
+    Given = Mounted ++ module_options(Socket, Endpoint),
+    Defaults = #{batch_size => 10000, batch_interval => 2000, shutdown => 30000, log => proplists:get_value(log, Given, info),
+                 socket => Socket, endpoint => Endpoint},
+    case proplists:get_value(drainer, Given) of
+        {M, F, Arguments} -> maps:merge(Defaults, proplists:to_map(apply(M, F, Arguments)));
+        Drainer when is_list(Drainer) -> maps:merge(Defaults, proplists:to_map(Drainer));
+        _ -> none
+    end.
+
+%% The options of `use Phoenix.Socket'. Phoenix adds an empty `drainer' if they have none.
+-spec module_options(module(), module()) -> list().
+module_options(Socket, Endpoint) ->
+    try Socket:drainer_spec([{endpoint, Endpoint}]) of
+        {'Elixir.Phoenix.Socket.PoolDrainer', {_, _, Options}} -> lists:delete({drainer, []}, Options);
+        _ -> []
+    catch
+        error:_ -> [] % a custom transport may lack this callback, or need other options
+    end.
+
+%% Returns when all sessions of these links have exited, or after the drainer's `shutdown' time.
+-spec drain([pid()], options()) -> ok.
+drain(_, #{shutdown := brutal_kill}) ->
+    ok;
+drain(Links, Options = #{shutdown := Shutdown}) ->
+    {Pid, Monitor} = spawn_opt(fun() -> close_all(Links, Options) end, [link, monitor]),
+    receive
+        {'DOWN', Monitor, _, _, _} -> ok
+    after Shutdown ->
+        unlink(Pid),
+        exit(Pid, kill),
+        ok
+    end.
+
+-spec close_all([pid()], options()) -> ok.
+close_all(Links, Options = #{batch_size := Size}) when Size > 0 ->
+    Sessions = lists:flatmap(fun hermod_socket_link:sessions/1, Links),
+    Total = length(Sessions),
+    close_batches(Sessions, #{total => Total, index => 1, rounds => ceil(Total / Size)}, Options),
+    lists:foreach(fun await_exit/1, Sessions).
+
+-spec close_batches([pid()], #{atom() => non_neg_integer()}, options()) -> ok.
+close_batches([], _, _) ->
+    ok;
+close_batches(Sessions, Progress = #{index := Index}, Options = #{batch_size := Size, batch_interval := Interval}) ->
+    Index > 1 andalso timer:sleep(Interval),
+    Batch = lists:sublist(Sessions, Size),
+    report(Progress#{count => length(Batch)}, Options),
+    lists:foreach(fun hermod_socket_session:drain/1, Batch),
+    close_batches(lists:nthtail(length(Batch), Sessions), Progress#{index := Index + 1}, Options).
+
+%% Phoenix.Logger logs this event.
+-spec report(map(), options()) -> ok | false.
+report(Progress, Options = #{batch_interval := Interval}) ->
+    erlang:function_exported(telemetry, execute, 3) andalso
+        telemetry:execute([phoenix, socket_drain], Progress, (maps:with([endpoint, socket, log], Options))#{interval => Interval}).
+
+-spec await_exit(pid()) -> ok.
+await_exit(Pid) ->
+    Monitor = monitor(process, Pid),
+    receive {'DOWN', Monitor, _, _, _} -> ok end.
