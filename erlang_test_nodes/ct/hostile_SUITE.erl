@@ -12,7 +12,7 @@ groups() ->
                       alive_true, silent_ones_are_closed, silent_node_is_given_up]},
      {frames, [], [broken_frames, odd_control, unknown_operation, strangers_pids]},
      %% limits that a BEAM does not have
-     {hermod_only, [], [links_without_unlink_id, oversized_frame, largest_frame, large_control, half_open_limit,
+     {hermod_only, [], [links_without_unlink_id, oversized_frame, largest_frame, large_control, half_open_limit, a_crowd_waits,
                          unfinished_fragments, deep_term, deep_terms_of_a_beam, large_messages_of_a_beam, large_messages_of_many, does_not_read]}].
 
 init_per_suite(C) -> given:nodes(C).
@@ -341,6 +341,26 @@ half_open_limit(_) ->
     P2 = target:start_peer(),
     ?ON(P2, later = given:call(N, {echo, later})),
     [target:stop(X) || X <- [T, P, P2]].
+
+%% Silent connections come first. They must neither hold up the backlog, nor make the node refuse the later crowd.
+a_crowd_waits(_) ->
+    T = target:start(#{hidden => true, args => ["--setup-time", "120"]}),
+    Silent = [fakenode:dial(T) || _ <- lists:seq(1, 200)],
+    fakenode:closed(lists:last(Silent)),
+    target:await_line(T, "listen.full"),
+    [gen_tcp:shutdown(S, write) || S <- Silent],
+    [fakenode:closed(S) || S <- Silent],
+    target:sigstop(T),
+    Crowd = [fakenode:dial(T) || _ <- lists:seq(1, 200)],
+    [ok = fakenode:send_name(S, fakenode:name(), fakenode:flags()) || S <- Crowd],
+    target:sigcont(T),
+    {First, Waiting} = lists:split(128, Crowd),
+    [begin
+         ["ok" = fakenode:status(S) || S <- Part],
+         [{ok, _} = fakenode:prove(S, #{}) || S <- Part]
+     end || Part <- [First, Waiting]],
+    [gen_tcp:close(S) || S <- Crowd],
+    target:stop(T).
 
 %% First fragments of messages that are never completed. Some are buffered, further ones are dropped, and their number has a limit too.
 unfinished_fragments(C) ->

@@ -1,7 +1,7 @@
 %% A fake node on a bare socket. It does the handshake as the connecting side, and then sends whatever it is told.
 %% Tests use it to send what no real node would send.
 -module(fakenode).
--export([dial/1, connect/2, flags/0, send_name/3, status/1, send/2, frame/2, control/2, message/1, closed/1, name/0, digest/2, challenge/1, pid/2]).
+-export([dial/1, connect/2, prove/2, flags/0, send_name/3, status/1, send/2, frame/2, control/2, message/1, closed/1, name/0, digest/2, challenge/1, pid/2]).
 
 -define(PATIENCE, 30000).
 

@@ -5,6 +5,7 @@
 #include <event2/event.h>
 #include <event2/event_struct.h>
 #include <netdb.h>
+#include <poll.h>
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,7 +17,13 @@
 #include "dist/lookup/resolve.h"
 #include "etf/names.h"
 
-enum { BACKLOG = 128, ACCEPT_BUDGET = 64, PAUSE_MS = 1000 };
+enum {
+    BACKLOG = SOMAXCONN,
+    ACCEPT_BUDGET = 64,
+    PAUSE_MS = 1000,
+    RECHECK_MS = 2,  /* while peers wait for max_half_open */
+    STALL_MS = 3000, /* less than a BEAM's net_setuptime */
+};
 
 #define LOCAL "unix:"
 
@@ -27,16 +34,23 @@ struct listener {
     int fd;
     uint16_t port;
     bool full_logged;
+    struct mono waiting_since; /* when the limit was reached, or a handshake completed after that. 0: it was not reached */
+    uint64_t handshakes;       /* how many had completed by then */
+    bool was_drained;          /* the last round left no connection in the backlog */
 };
 
+static void listener_sleep(struct listener *listener, int64_t ms) {
+    struct timeval wait = timeval_of_ms(ms);
+    if (event_add(&listener->resume, &wait) == 0)
+        event_del(&listener->event);
+}
+
 static void pause_accepting(struct listener *listener) {
-    struct timeval wait = timeval_of_ms(PAUSE_MS);
     listener->dist->counters.pauses++;
     log_warn(listener->dist->log, "listen.paused",
              "cannot accept (%s); trying again in %d ms: raise the limit of open files",
              strerror(errno), PAUSE_MS);
-    event_del(&listener->event);
-    event_add(&listener->resume, &wait);
+    listener_sleep(listener, PAUSE_MS);
 }
 
 static void on_resume(evutil_socket_t fd, short what, void *arg) {
@@ -46,10 +60,29 @@ static void on_resume(evutil_socket_t fd, short what, void *arg) {
     event_add(&listener->event, NULL);
 }
 
+/* A worker's call sockets have a limit of their own. */
+static bool listener_is_full(const struct listener *listener) {
+    return !listener->dist->has_met_vm && listener->dist->half_open >= listener->dist->max_half_open;
+}
+
+static bool listener_has_backlog(const struct listener *listener) {
+    return poll(&(struct pollfd){.fd = listener->fd, .events = POLLIN}, 1, 0) > 0;
+}
+
+/* Only a completed handshake is progress. Silent connections would otherwise hold up the backlog for one timeout after another. */
+static bool listener_is_stalled(struct listener *listener) {
+    uint64_t handshakes = listener->dist->counters.accepted;
+    if (!listener->waiting_since.ns || listener->handshakes != handshakes) {
+        listener->waiting_since = mono_now();
+        listener->handshakes = handshakes;
+    }
+    return mono_ms_between(listener->waiting_since, mono_now()) >= STALL_MS;
+}
+
 /* One line for each time that the limit is reached, not one for each caller: they may be many. */
 static void accept_one(struct listener *listener, int fd) {
     struct dist *dist = listener->dist;
-    bool full = dist->half_open >= dist->max_half_open;
+    bool full = listener_is_full(listener);
     if (full && !listener->full_logged)
         log_warn(dist->log, "listen.full",
                  "%u connections are in the handshake: refusing more (max-half-open)",
@@ -58,11 +91,13 @@ static void accept_one(struct listener *listener, int fd) {
     channel_accept(dist, fd);
 }
 
-static void on_acceptable(evutil_socket_t fd, short what, void *arg) {
-    (void)what;
-    struct listener *listener = arg;
+static void listener_accept_some(struct listener *listener) {
     for (int i = 0; i < ACCEPT_BUDGET; i++) {
-        int accepted = platform_accept(fd);
+        if (listener_is_full(listener) && !listener_is_stalled(listener)) {
+            listener_sleep(listener, RECHECK_MS);
+            return;
+        }
+        int accepted = platform_accept(listener->fd);
         if (accepted >= 0) {
             accept_one(listener, accepted);
             continue;
@@ -72,6 +107,16 @@ static void on_acceptable(evutil_socket_t fd, short what, void *arg) {
         if (errno != EINTR && errno != ECONNABORTED)
             return;
     }
+}
+
+static void on_acceptable(evutil_socket_t fd, short what, void *arg) {
+    (void)fd;
+    (void)what;
+    struct listener *listener = arg;
+    if (listener->was_drained && !listener_is_full(listener))
+        listener->waiting_since.ns = 0;
+    listener_accept_some(listener);
+    listener->was_drained = listener->waiting_since.ns && !listener_has_backlog(listener);
 }
 
 static int open_socket(const union address *address, bool both_families) {
