@@ -6,7 +6,6 @@
 
 #include "base/log.h"
 #include "base/lazy.h"
-#include "base/platform.h"
 
 #define FUNCTIONS(entry)                        \
     entry(load, json_loadb)                     \
@@ -29,18 +28,20 @@ static struct library {
     bool loaded;
 } library;
 
+static struct lazy_error load_error;
+
 static void load(void) {
-    void *handle = platform_library("jansson", "4");
+    void *handle = lazy_open("jansson", "4", &load_error);
     bool all = handle != NULL;
     FUNCTIONS(LAZY_LOOK_UP)
-    library.loaded = all;
+    library.loaded = lazy_finish(handle, all, &load_error);
 }
 
 bool json_value_load(char *why, size_t capacity) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, load);
     if (!library.loaded)
-        snprintf(why, capacity, "libjansson.so.4 cannot be loaded (on Debian it is in the package libjansson4)");
+        lazy_explain(&load_error, "libjansson", "libjansson4", why, capacity);
     return library.loaded;
 }
 

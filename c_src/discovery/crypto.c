@@ -10,7 +10,6 @@
 #include <openssl/opensslv.h>
 
 #include "base/lazy.h"
-#include "base/platform.h"
 
 /* name in the struct, function of the library */
 #define FUNCTIONS(entry)                        \
@@ -33,11 +32,13 @@ static struct library {
     bool loaded;
 } library;
 
+static struct lazy_error load_error;
+
 static void load(void) {
-    void *handle = platform_library("crypto", LAZY_TEXT(OPENSSL_SHLIB_VERSION));
+    void *handle = lazy_open("crypto", LAZY_TEXT(OPENSSL_SHLIB_VERSION), &load_error);
     bool all = handle != NULL;
     FUNCTIONS(LAZY_LOOK_UP)
-    library.loaded = all;
+    library.loaded = lazy_finish(handle, all, &load_error);
 }
 
 /* NULL: there is none. */
@@ -45,6 +46,12 @@ static const struct library *get_library(void) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, load);
     return library.loaded ? &library : NULL;
+}
+
+bool crypto_load(char *why, size_t capacity) {
+    if (!get_library())
+        lazy_explain(&load_error, "libcrypto", "libssl3", why, capacity);
+    return library.loaded;
 }
 
 bool crypto_sha1(const void *text, size_t size, uint8_t digest[CRYPTO_SHA1_BYTES]) {

@@ -14,6 +14,9 @@
 
 enum { CRYPTO_SHA1_BYTES = 20, CRYPTO_SHA256_BYTES = 32, CRYPTO_BLOCK_BYTES = 16 };
 
+/* Loads the library now. If that fails, why gets the reason. */
+bool crypto_load(char *why, size_t capacity);
+
 /* false: there is no libcrypto, or it refused; for random numbers, the kernel did. */
 bool crypto_sha1(const void *text, size_t size, uint8_t digest[CRYPTO_SHA1_BYTES]);
 bool crypto_sha256(const void *text, size_t size, uint8_t digest[CRYPTO_SHA256_BYTES]);

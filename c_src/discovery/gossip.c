@@ -104,6 +104,8 @@ static int open_gossip(struct discovery *discovery, void *state, char *why, size
     gossip->interval_ms = (int64_t)discovery_number(spec, "interval");
     gossip->silence_ms = (int64_t)discovery_number(spec, "silence");
     gossip->has_key = secret != NULL;
+    if (secret && !crypto_load(why, capacity))
+        return HM_ESYSTEM;
     if (secret && gossip_key_of(secret, &gossip->key)) {
         snprintf(why, capacity, "gossip: the crypto library cannot derive a key from the secret");
         return HM_ESYSTEM;

@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "discovery/crypto.h"
 #include "discovery/datagram.h"
 #include "discovery/nodefinder_wire.h"
 #include "node/node.h"
@@ -102,6 +103,8 @@ static int open_nodefinder(struct discovery *discovery, void *state, char *why, 
     finder->discovery = discovery;
     finder->interval_ms = (int64_t)discovery_number(spec, "interval");
     finder->timeout_ms = (int64_t)discovery_number(spec, "window");
+    if (!crypto_load(why, capacity))
+        return HM_ESYSTEM;
     if (nodefinder_keys_of(discovery_options_of(discovery)->cookie, &finder->keys)) {
         snprintf(why, capacity, "nodefinder: cannot derive keys from the cookie: it is longer than an atom, or the crypto library refuses");
         return HM_ESYSTEM;

@@ -12,7 +12,6 @@
 #include <hermod/error.h>
 
 #include "base/lazy.h"
-#include "base/platform.h"
 
 /* libevent's has libssl and libcrypto with it; a look-up through its handle finds their functions, too. */
 #define FUNCTIONS(entry)                                        \
@@ -57,19 +56,20 @@ struct tls_stream {
 #define LIBRARY_VERSION "1"
 #endif
 
+static struct lazy_error load_error;
+
 static void load(void) {
-    void *handle = platform_library(LIBRARY, LIBRARY_VERSION);
+    void *handle = lazy_open(LIBRARY, LIBRARY_VERSION, &load_error);
     bool all = handle != NULL;
     FUNCTIONS(LAZY_LOOK_UP)
-    library.loaded = all;
+    library.loaded = lazy_finish(handle, all, &load_error);
 }
 
 bool tls_stream_load(char *why, size_t capacity) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, load);
     if (!library.loaded)
-        snprintf(why, capacity, "lib" LIBRARY ".so." LIBRARY_VERSION " cannot be loaded (on Debian it is in the package "
-                                "libevent-openssl-2.1-7)");
+        lazy_explain(&load_error, "lib" LIBRARY, "libevent-openssl-2.1-7", why, capacity);
     return library.loaded;
 }
 

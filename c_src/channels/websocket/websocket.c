@@ -8,7 +8,6 @@
 #include <wslay/wslay.h>
 
 #include "base/lazy.h"
-#include "base/platform.h"
 
 enum {
     /* An evbuffer takes 1 KB for a reference, and as much for a copy of this, which the next one shares: small frames would take many times their size. */
@@ -41,18 +40,22 @@ static struct library {
     bool loaded;
 } library;
 
+static struct lazy_error load_error;
+
 static void load(void) {
-    void *handle = platform_library("wslay", "1");
+    void *handle = lazy_open("wslay", "1", &load_error);
+    if (!handle) /* Debian has changed the upstream number */
+        handle = lazy_open("wslay", "0", &load_error);
     bool all = handle != NULL;
     FUNCTIONS(LAZY_LOOK_UP)
-    library.loaded = all;
+    library.loaded = lazy_finish(handle, all, &load_error);
 }
 
 bool websocket_load(char *why, size_t capacity) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, load);
     if (!library.loaded)
-        snprintf(why, capacity, "libwslay.so.1 cannot be loaded (on Debian it is in the package libwslay1)");
+        lazy_explain(&load_error, "libwslay", "libwslay1", why, capacity);
     return library.loaded;
 }
 

@@ -31,5 +31,7 @@ struct libedit {
 
 /* NULL: this machine has none (on Debian it is in the package libedit2). */
 const struct libedit *libedit_get(void);
+/* Why libedit_get has returned NULL. */
+void libedit_explain(char *why, size_t capacity);
 
 #endif

@@ -436,6 +436,16 @@ static int make_editor(struct chat_ui *ui) {
     return 0;
 }
 
+static const struct libedit *ui_load_libedit(void) {
+    const struct libedit *libedit = libedit_get();
+    if (!libedit) {
+        char why[512];
+        libedit_explain(why, sizeof why);
+        fprintf(stderr, "hermod: line editing is off, because %s\n", why);
+    }
+    return libedit;
+}
+
 int chat_ui_new(struct event_base *base, const char *prompt, const struct chat_ui_events *events, void *arg,
                 struct chat_ui **result) {
     struct chat_ui *ui = calloc(1, sizeof *ui);
@@ -452,7 +462,7 @@ int chat_ui_new(struct event_base *base, const char *prompt, const struct chat_u
         event_free(ui->input);
         ui->input = NULL;
     }
-    if (!error && term_type_is_ansi() && (ui->libedit = libedit_get()))
+    if (!error && term_type_is_ansi() && (ui->libedit = ui_load_libedit()))
         error = make_editor(ui);
     if (error) {
         chat_ui_free(ui);
