@@ -2,8 +2,8 @@
  * The upgrade request stays in the input buffer until it is answered, and is parsed again then.
  *
  * A browser that reconnects after a network failure may find its dead connection still counted. So a full server does not refuse new connections at once: it
- * pings all open connections, and the new ones wait for the result. The server also counts as full when it runs out of file descriptors. New connections then
- * wait in the kernel.
+ * pings all open connections, and the new ones wait for the result. A browser that has a reserved descriptor cannot wait. It starts the
+ * same search, is refused, and tries again.
  */
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
@@ -75,10 +75,15 @@ static enum capacity find_capacity(struct websocket_server *server) {
 
 bool admission_free_files(void *arg) {
     struct websocket_server *server = arg;
-    struct client *client;
+    struct client *next;
     size_t freed = 0;
-    for (; freed < FILES_AT_ONCE && (client = TAILQ_FIRST(&server->clients[CLIENT_LEAVING])); freed++)
+    for (struct client *client = TAILQ_FIRST(&server->clients[CLIENT_LEAVING]); client && freed < FILES_AT_ONCE; client = next) {
+        next = TAILQ_NEXT(client, link);
+        if (client->is_surplus) /* no browser could have its descriptor */
+            continue;
         client_drop(client);
+        freed++;
+    }
     if (freed || reset_dead(server)) /* the descriptors of dead connections are freed by the next call */
         return true;
     ping_all(server);
@@ -98,6 +103,13 @@ static void refuse(struct client *client, struct upgrade *upgrade) {
         counters->refused_other++;
         log_info(log, "channels.refused", "from=%s %d: %s", client_address(client), upgrade->status, upgrade->text);
     }
+}
+
+void admission_count_full(struct client *client) {
+    struct websocket_server *server = client->server;
+    server->family.counters.refused_full++;
+    log_warn(server->options.log, "channels.full", "from=%s there are %u browsers: one more is refused (%s)", client_address(client),
+             (unsigned)server->counts[CLIENT_OPEN], client->is_surplus ? "ulimit -n" : "--channels-connections");
 }
 
 static bool answer(struct client *client, const struct upgrade *upgrade) {
@@ -191,8 +203,10 @@ static void ask_owner(struct client *client, struct upgrade *upgrade) {
 
 static void decide(struct client *client, struct upgrade *upgrade) {
     struct websocket_server *server = client->server;
-    enum capacity capacity = upgrade->status == 101 ? find_capacity(server) : CAPACITY_FREE;
-    if (upgrade->status != 101) {
+    enum capacity capacity = upgrade->status == 101 && !client->is_surplus ? find_capacity(server) : CAPACITY_NONE;
+    if (upgrade->status == 200) {
+        turn_away(client, upgrade);
+    } else if (upgrade->status != 101) {
         refuse(client, upgrade);
         turn_away(client, upgrade);
     } else if (capacity == CAPACITY_FREE) {
@@ -201,9 +215,9 @@ static void decide(struct client *client, struct upgrade *upgrade) {
         if (client->state != CLIENT_HELD)
             wait_for(client, CLIENT_HELD);
     } else {
-        server->family.counters.refused_full++;
-        log_warn(server->options.log, "channels.full", "from=%s there are %u browsers: one more is refused (--channels-connections)",
-                 client_address(client), (unsigned)server->counts[CLIENT_OPEN]);
+        if (client->is_surplus)
+            (void)admission_free_files(server);
+        admission_count_full(client);
         upgrade_refuse(upgrade, 503, "The server has reached its connection limit. Try again later.");
         turn_away(client, upgrade);
     }

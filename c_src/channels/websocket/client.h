@@ -13,6 +13,7 @@
 
 #include "base/clock.h"
 #include "channels/websocket/forwarded.h"
+#include "channels/websocket/reserve.h"
 #include "channels/websocket/upgrade.h"
 #include "channels/websocket/websocket.h"
 #include "channels/websocket/writers.h"
@@ -30,7 +31,7 @@ enum client_state {
 
 struct client {
     struct websocket socket; /* must be first: it is cast to the client. Zeroed until the connection is open */
-    TAILQ_ENTRY(client) link, in_unsent;
+    TAILQ_ENTRY(client) link, in_unsent, in_surplus;
     struct websocket_server *server;
     struct bufferevent *stream;
     void *browser;
@@ -38,6 +39,7 @@ struct client {
     enum client_state state;
     uint32_t searched_bytes; /* of its request: the head does not end within them */
     bool unsent; /* it is in the server's unsent list */
+    bool is_surplus; /* it borrows a reserved descriptor, so it gets an answer but no WebSocket */
     char address[INET6_ADDRSTRLEN]; /* "": not known yet */
 };
 TAILQ_HEAD(clients, client);
@@ -55,6 +57,9 @@ struct websocket_server {
     struct mono unsent_since;
     struct event *send;
     struct writers *writers; /* NULL: the node's thread does all writes */
+    struct reserve reserve;
+    struct clients surplus; /* the oldest first */
+    int surplus_count;
     struct mono probed; /* when all were last pinged */
 };
 
@@ -75,6 +80,8 @@ struct client *client_overdue(const struct websocket_server *server, enum client
 void admission_read(struct client *client);
 /* Refuses a client whose request, or the decision about it, has timed out. */
 void admission_give_up(struct client *client);
+/* Counts and logs a client that is refused because the server is full. */
+void admission_count_full(struct client *client);
 /* The free_files callback of http/listeners.h. arg is a struct websocket_server. */
 bool admission_free_files(void *arg);
 /* Called periodically for the connections that wait for a free slot. */

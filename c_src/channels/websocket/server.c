@@ -58,10 +58,23 @@ static void forget_output(struct client *client) {
     client->unsent = false;
 }
 
+/* libevent would close it later in the loop. By then a burst of connections could have taken the whole reserve. */
+static void client_return_descriptor(struct client *client) {
+    evutil_socket_t fd = bufferevent_getfd(client->stream);
+    bufferevent_disable(client->stream, EV_READ | EV_WRITE);
+    bufferevent_setfd(client->stream, -1);
+    if (bufferevent_getfd(client->stream) != fd)
+        close(fd);
+    TAILQ_REMOVE(&client->server->surplus, client, in_surplus);
+    client->server->surplus_count--;
+}
+
 void client_drop(struct client *client) {
     forget_output(client);
     if (client->state == CLIENT_DECIDED)
         client->server->options.events.on_close(client->browser);
+    if (client->is_surplus)
+        client_return_descriptor(client);
     part(client);
     websocket_fini(&client->socket);
     bufferevent_free(client->stream);
@@ -315,6 +328,20 @@ static void make_room(struct websocket_server *server) {
         client_drop(client);
 }
 
+/* A quarter of the reserve serves health checks, and tells browsers why they are refused. */
+static void client_borrow_descriptor(struct client *client) {
+    struct websocket_server *server = client->server;
+    if (server->surplus_count && server->surplus_count >= server->reserve.count / 4) {
+        struct client *oldest = TAILQ_FIRST(&server->surplus);
+        if (oldest->state == CLIENT_ASKING)
+            admission_count_full(oldest);
+        client_drop(oldest);
+    }
+    client->is_surplus = true;
+    TAILQ_INSERT_TAIL(&server->surplus, client, in_surplus);
+    server->surplus_count++;
+}
+
 static struct bufferevent *new_stream(const struct websocket_server *server, evutil_socket_t fd) {
     struct ssl_st *ssl = server->options.tls ? tls_accept(server->options.tls) : NULL;
     struct bufferevent *stream = NULL;
@@ -346,6 +373,8 @@ static void on_accepted(struct evconnlistener *listener, evutil_socket_t fd, str
         make_room(server);
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     client->server = server;
+    if (!reserve_allows(&server->reserve, fd, server->surplus_count))
+        client_borrow_descriptor(client);
     join(client, CLIENT_ASKING);
     start_sweeping(server);
     bufferevent_set_max_single_write(client->stream, WRITE_BYTES);
@@ -356,6 +385,13 @@ static void on_accepted(struct evconnlistener *listener, evutil_socket_t fd, str
 static bool take_listener(void *arg, struct evconnlistener *listener) {
     evconnlistener_set_cb(listener, on_accepted, arg);
     return true;
+}
+
+static void server_check_file_limit(const struct websocket_server *server) {
+    int left = server->reserve.first - evconnlistener_get_fd(server->listeners.at[server->listeners.address.count - 1]) - 1;
+    if (left < (int64_t)server->options.max_connections)
+        log_warn(server->options.log, "channels.files", "the limit of %d open files allows about %d browsers, but --channels-connections is %u (ulimit -n)",
+                 server->reserve.first + server->reserve.count, left > 0 ? left : 0, (unsigned)server->options.max_connections);
 }
 
 static int open_listeners(struct websocket_server *server, char *why, size_t capacity) {
@@ -373,6 +409,8 @@ static int open_listeners(struct websocket_server *server, char *why, size_t cap
     for (size_t i = 0; !error && i < server->listeners.address.count; i++)
         log_info(server->options.log, "channels.listen", "%s://%s/socket for phoenix.js", server->options.tls ? "wss" : "ws",
                  http_address_text(&server->listeners.address.at[i], text));
+    if (!error)
+        server_check_file_limit(server);
     return error;
 }
 
@@ -396,6 +434,8 @@ int websocket_server_open(const struct websocket_options *options, struct websoc
     server->bury = event_new(options->base, -1, 0, on_bury, server);
     server->send = event_new(options->base, -1, 0, on_send, server);
     TAILQ_INIT(&server->unsent);
+    TAILQ_INIT(&server->surplus);
+    reserve_init(&server->reserve);
     server->writers = writers_new();
     int error = server->sweep && server->bury && server->send ? open_listeners(server, why, capacity) : HM_ENOMEM;
     if (error)

@@ -9,6 +9,7 @@ static const struct {
     const char *reason;
     const char *headers; /* that belong to it */
 } STATUSES[] = {
+    {200, "OK", "Cache-Control: no-store\r\n"},
     {400, "Bad Request", ""},
     {403, "Forbidden", ""},
     {404, "Not Found", ""},
@@ -266,6 +267,8 @@ static void judge(const struct request *request, const struct upgrade_rules *rul
     struct hm_text query = request->target, path = cut(&query, "?");
     if (!starts_with(request->version, "HTTP/1.") || request->broken)
         upgrade_refuse(upgrade, 400, "This is not an HTTP request, or a header is malformed or repeated.");
+    else if (is(path, "/health") && !request->upgrade_websocket && (is(request->method, "GET") || upgrade->is_head))
+        upgrade_refuse(upgrade, 200, "ok");
     else if (ends_with(path, "/longpoll")) /* which phoenix.js prints on the console of the page, as text that it can't read */
         upgrade_refuse(upgrade, 404, "Long polling is not served here, only WebSockets. Leave longPollFallbackMs and transport: LongPoll out of what "
                                      "phoenix.js gets with new Socket(...).");
@@ -318,6 +321,7 @@ bool upgrade_read(struct bytes input, size_t searched_bytes, const struct upgrad
     upgrade->origin = request.origin;
     upgrade->phoenix = request.phoenix;
     upgrade->headers = request.headers;
+    upgrade->is_head = is(request.method, "HEAD");
     judge(&request, rules, upgrade);
     if (upgrade->status == 101) {
         make_accept(request.key, upgrade->accept);
@@ -338,6 +342,7 @@ size_t upgrade_answer(const struct upgrade *upgrade, char answer[UPGRADE_ANSWER_
         place++;
     return (size_t)snprintf(answer, UPGRADE_ANSWER_BYTES,
                             "HTTP/1.1 %d %s\r\n%sConnection: close\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: %zu\r\n"
-                            "X-Content-Type-Options: nosniff\r\n\r\n%s\n",
-                            upgrade->status, STATUSES[place].reason, STATUSES[place].headers, strlen(upgrade->text) + 1, upgrade->text);
+                            "X-Content-Type-Options: nosniff\r\n\r\n%s%s",
+                            upgrade->status, STATUSES[place].reason, STATUSES[place].headers, strlen(upgrade->text) + 1,
+                            upgrade->is_head ? "" : upgrade->text, upgrade->is_head ? "" : "\n");
 }

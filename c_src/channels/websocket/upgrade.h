@@ -23,7 +23,7 @@ struct upgrade_rules {
 };
 
 struct upgrade {
-    int status;       /* 101: it may become a WebSocket; else an error */
+    int status;       /* 101: it may become a WebSocket; 200: it is a health check; else an error */
     const char *text; /* of an error: a sentence or two for a human; literal */
     size_t size;      /* what it takes of the input */
     /* Borrowed from the input; at NULL: there is none. */
@@ -32,6 +32,7 @@ struct upgrade {
     struct hm_text headers; /* all lines of them */
     struct hm_text auth_token; /* borrowed from token */
     bool phoenix;              /* this subprotocol was offered: a browser that does not see it in the answer gives up */
+    bool is_head;              /* the answer has no body */
     char accept[32];           /* Sec-WebSocket-Accept */
     char token[UPGRADE_TOKEN_BYTES];
 };
@@ -47,7 +48,7 @@ bool upgrade_strip_transport(struct hm_text *path);
 bool upgrade_next_header(struct hm_text *headers, struct hm_text *name, struct hm_text *value);
 /* Another answer than the one that upgrade_read found. text: literal. */
 void upgrade_refuse(struct upgrade *upgrade, int status, const char *text);
-/* The answer, for which status, text, phoenix and accept count: its size. */
+/* The answer, for which status, text, is_head, phoenix and accept count: its size. */
 size_t upgrade_answer(const struct upgrade *upgrade, char answer[UPGRADE_ANSWER_BYTES]);
 
 #endif

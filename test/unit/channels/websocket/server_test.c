@@ -5,6 +5,7 @@
 #include <event2/buffer.h>
 #include <event2/bufferevent.h>
 #include <signal.h>
+#include <sys/resource.h>
 
 #include "channels/websocket/server.h"
 #include "discovery/tls_stream.h"
@@ -475,6 +476,73 @@ static void browsers_come_through_tls(void **state) {
     tls_free(tls);
 }
 
+static void a_health_check_is_not_logged(void **state) {
+    struct fixture *fixture = start(1, 60000);
+    int browser = join(fixture);
+    (void)state;
+    fixture->logged[0] = '\0';
+    close(dial(websocket_server_address(fixture->server)));
+    ask(fixture, "GET /health HTTP/1.0\r\n\r\n", "HTTP/1.1 200 ");
+    assert_string_equal(strstr(heard, "\r\n\r\n"), "\r\n\r\nok\n");
+    ask(fixture, "HEAD /health?x HTTP/1.1\r\nHost: balancer\r\n\r\n", "HTTP/1.1 200 ");
+    assert_string_equal(strstr(heard, "\r\n\r\n"), "\r\n\r\n");
+    assert_string_equal(fixture->logged, "");
+    assert_int_equal(count(fixture).refused_other, 0);
+    close(browser);
+    stop_fixture(fixture);
+}
+
+enum { FILE_LIMIT = 128, CROWD = 160 };
+
+/* The browsers' own sockets get numbers above the limit, so they take none of the server's. Returns how many browsers got in. */
+static unsigned crowd_arrives(struct fixture *fixture, const struct rlimit *usual, int fds[CROWD]) {
+    unsigned before = fixture->opened;
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, usual), 0);
+    for (int i = 0; i < CROWD; i++) {
+        int fd = dial(websocket_server_address(fixture->server));
+        say(fd, REQUEST, strlen(REQUEST));
+        fds[i] = fcntl(fd, F_DUPFD, FILE_LIMIT);
+        close(fd);
+    }
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){FILE_LIMIT, usual->rlim_max}), 0);
+    for (int i = 0; i < CROWD; i++)
+        hear(fixture->base, fds[i], 12);
+    assert_string_equal(heard, "HTTP/1.1 503");
+    return fixture->opened - before;
+}
+
+static void browsers_leave_descriptors_for_nodes(void **state) {
+    enum { NODES = 20 };
+    struct rlimit usual;
+    int nodes[NODES];
+    int browsers[2 * CROWD];
+    (void)state;
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &usual), 0);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){FILE_LIMIT, usual.rlim_max}), 0);
+    struct fixture *fixture = start(1000, 60000);
+    assert_non_null(strstr(fixture->logged, "channels.files the limit of 128 "));
+    for (int i = 0; i < NODES; i++)
+        nodes[i] = dup(STDERR_FILENO);
+    assert_true(crowd_arrives(fixture, &usual, browsers) > 40);
+    assert_int_equal(count(fixture).refused_full, CROWD - fixture->opened);
+    for (int i = 0; i < NODES; i++) { /* a rolling update, whose new nodes get reserved descriptors */
+        int successor = fcntl(nodes[i], F_DUPFD, FILE_LIMIT - 32);
+        assert_true(successor >= 0);
+        close(nodes[i]);
+        nodes[i] = successor;
+    }
+    assert_int_equal(crowd_arrives(fixture, &usual, browsers + CROWD), 0);
+    ask(fixture, "GET /health HTTP/1.0\r\n\r\n", "HTTP/1.1 200 ");
+    assert_null(strstr(fixture->logged, "channels.paused"));
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &usual), 0);
+    close(join(fixture));
+    for (int i = 0; i < NODES; i++)
+        close(nodes[i]);
+    for (int i = 0; i < 2 * CROWD; i++)
+        close(browsers[i]);
+    stop_fixture(fixture);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_browser_comes_speaks_and_goes),
@@ -489,6 +557,8 @@ int main(void) {
         cmocka_unit_test(what_browsers_do_wrong_ends_theirs_alone),
         cmocka_unit_test(the_application_may_close_from_its_callbacks),
         cmocka_unit_test(when_the_server_closes_browsers_are_told_to_come_back),
+        cmocka_unit_test(a_health_check_is_not_logged),
+        cmocka_unit_test(browsers_leave_descriptors_for_nodes),
         cmocka_unit_test(a_port_that_is_taken_is_named),
         cmocka_unit_test_setup_teardown(browsers_come_through_tls, certificates_make, certificates_remove),
     };
