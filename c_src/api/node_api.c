@@ -234,6 +234,7 @@ int hm_node_new(struct event_base *base, const struct hm_options *given, hm_node
         hm_node_free(node);
         return error;
     }
+    tls_watch(node->dist.tls, node->alarms);
     if ((error = post_open(node)) != HM_OK || (error = node_metrics_add(node)) != HM_OK || (error = otp_start(node)) != HM_OK)
         goto fail;
     struct evaluator_options evaluator = {options->eval_memory, options->eval_total_memory, options->eval_depth,
@@ -334,6 +335,7 @@ void hm_node_stop(hm_node *node) {
     node->stopping = true;
     post_stop(node); /* first, because terminate may join a thread that waits for room in the queue */
     client_stop_all(node);
+    tls_unwatch(node->dist.tls);
     if (node->listener)
         listener_close(node->listener);
     node->listener = NULL;

@@ -7,6 +7,7 @@
 
 #include "base/json_value.h"
 #include "base/turn.h"
+#include "dist/transport/tls.h"
 #include "node/node.h"
 
 enum { TEXT_BYTES = 64 * 1024 * 1024 }; /* the largest message that is encoded here, unless max_output is larger */
@@ -121,7 +122,7 @@ static const struct hm_server_class channels_class = {
 
 /* ---- numbers ---- */
 
-enum channels_metric { BROWSERS, CHANNELS, TOPICS, OPENED, MESSAGES, BYTES, BROADCASTS, UNSAYABLE, REFUSED, LOST, LIMIT, LIMIT_HITS, METRICS };
+enum channels_metric { BROWSERS, CHANNELS, TOPICS, OPENED, MESSAGES, BYTES, BROADCASTS, UNSAYABLE, REFUSED, LOST, LIMIT, LIMIT_HITS, CERTIFICATE, METRICS };
 
 static const struct hm_metric TABLE[METRICS] = {
     [BROWSERS] = {"hermod_channels_browsers", HM_GAUGE, "Browsers that are connected", {0}},
@@ -137,6 +138,8 @@ static const struct hm_metric TABLE[METRICS] = {
     [LIMIT] = {"hermod_limit", HM_GAUGE, "What the option of this name is set to", {"limit"}},
     [LIMIT_HITS] = {"hermod_limit_hits_total", HM_COUNTER,
                     "Times that something was refused or dropped because of the option of this name", {"limit"}},
+    [CERTIFICATE] = {"hermod_tls_certificate_expiry_timestamp_seconds", HM_GAUGE,
+                     "When the certificate of the option of this name ends, since 1970", {"option"}},
 };
 
 static void put(hm_metrics_out *out, const char *value, uint64_t count) {
@@ -191,8 +194,10 @@ static void collect(void *arg, size_t which, hm_metrics_out *out) {
         collect_ends(metric, &counters, out);
     else if (metric == LIMIT || metric == LIMIT_HITS)
         collect_limits(metric, &all->options.sockets, &counters, out);
-    else
+    else if (metric != CERTIFICATE)
         hm_metric_put(out, NULL, numbers[metric]);
+    else if (all->options.sockets.tls)
+        put(out, "channels-cert", (uint64_t)tls_expiry(all->options.sockets.tls));
 }
 
 /* ---- life ---- */

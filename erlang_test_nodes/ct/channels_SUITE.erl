@@ -915,6 +915,9 @@ with_a_certificate(C) ->
     ok = certificates:issue(certificates:authority(Dir, "ca"), Pem, ["localhost"]),
     _ = certificates:authority(Dir, "other"),
     node_with(C, ["--channels-cert", Pem, "--channels-key", Pem], fun(#{node := N}, Port) ->
+        #{hermod_tls_certificate_expiry_timestamp_seconds := Samples} = ?ON(given:peer(C), rpc:call(N, hermod, metrics, [])),
+        [Expiry] = [Value || #{option := <<"channels-cert">>, value := Value} <- Samples],
+        ?assert(Expiry > os:system_time(second)),
         T = room(),
         Url = "wss://localhost:" ++ integer_to_list(Port) ++ "/socket",
         {ok, B} = browser:connect(Url, #{cacertfile => Ca, origin => "https://localhost"}),

@@ -32,9 +32,11 @@ static inline X509 *certificate_make(EVP_PKEY *key, X509 *issuer, EVP_PKEY *issu
     X509_gmtime_adj(X509_getm_notBefore(certificate), -3600);
     X509_gmtime_adj(X509_getm_notAfter(certificate), 3600);
     X509_set_pubkey(certificate, key);
-    X509_NAME *name = X509_get_subject_name(certificate);
+    X509_NAME *name = X509_NAME_new();
     const char *common = names ? "somebody" : "authority";
     X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC, (const unsigned char *)common, -1, -1, 0);
+    X509_set_subject_name(certificate, name);
+    X509_NAME_free(name);
     X509_set_issuer_name(certificate, X509_get_subject_name(issuer ? issuer : certificate));
     certificate_extend(certificate, issuer ? issuer : certificate, NID_basic_constraints, names ? "CA:FALSE" : "critical,CA:TRUE");
     if (names)

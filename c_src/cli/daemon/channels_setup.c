@@ -11,6 +11,7 @@
 #include "channels/websocket/upgrade.h"
 #include "cli/program/complain.h"
 #include "dist/transport/tls.h"
+#include "node/node.h"
 
 struct channels_setup {
     struct http_address address;
@@ -112,6 +113,7 @@ static int load_certificate(struct channels_setup *setup, const struct settings 
     const struct tls_files files = {.certificate = settings->channels_cert, .key = settings->channels_key};
     char reason[WHY_BYTES];
     int error = files.certificate ? tls_new(&files, false, false, &setup->log, &setup->tls, reason, sizeof reason) : HM_OK;
+    tls_watch(setup->tls, setup->node->alarms);
     return error ? complain(error, why, capacity, "--channels-cert: %s", reason) : HM_OK;
 }
 
@@ -159,8 +161,10 @@ int channels_setup_open(hm_node *node, const struct settings *settings, const st
 }
 
 void channels_setup_close(struct channels_setup *setup) {
-    if (setup)
-        channels_close(setup->channels);
+    if (!setup)
+        return;
+    tls_unwatch(setup->tls);
+    channels_close(setup->channels);
 }
 
 void channels_setup_free(struct channels_setup *setup) {

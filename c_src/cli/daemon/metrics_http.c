@@ -14,6 +14,7 @@
 #include "http/server.h"
 #include "http/token.h"
 #include "services/presence/tracker.h"
+#include "node/node.h"
 
 struct metrics_http {
     hm_node *node;
@@ -198,6 +199,8 @@ int metrics_http_open(hm_node *node, const struct settings *settings, const stru
         };
         error = http_server_open(&options, &http->server, reason, sizeof reason);
     }
+    if (!error)
+        tls_watch(http->tls, node->alarms);
     platform_wipe(token, sizeof token);
     *opened = http; /* also with an error: the node knows of it by now, and it is freed after that */
     return error ? complain(error, why, capacity, "--metrics: %s", reason) : HM_OK;
@@ -215,6 +218,7 @@ void metrics_http_close(struct metrics_http *http) {
     http_server_counters(server, &http->counters);
     http->counters.connections = 0;
     http->server = NULL;
+    tls_unwatch(http->tls);
     http_server_close(server);
 }
 

@@ -12,18 +12,22 @@
 #include "base/log.h"
 #include "base/platform.h"
 
-enum { DAY_S = 24 * 3600, WARN_DAYS = 14 };
+enum { DAY_S = 24 * 3600, WARN_DAYS = 14, CHECK_MS = 60000, RETRY_MS = 1000 };
 
 struct tls_library tls_library;
 
+static struct lazy_error load_error;
+
 static void load(void) {
-    void *handle = platform_library("ssl", LAZY_TEXT(OPENSSL_SHLIB_VERSION));
+    void *handle = lazy_open("ssl", LAZY_TEXT(OPENSSL_SHLIB_VERSION), &load_error);
     struct tls_library library = {0};
     bool all = handle != NULL;
     TLS_FUNCTIONS(LAZY_LOOK_UP)
     tls_library = library;
-    tls_library.socket = all ? tls_make_socket() : NULL;
+    tls_library.socket = lazy_finish(handle, all, &load_error) ? tls_make_socket() : NULL;
     tls_library.loaded = tls_library.socket != NULL;
+    if (all && !tls_library.loaded)
+        snprintf(load_error.text, sizeof load_error.text, "%s", hm_strerror(HM_ENOMEM));
 }
 
 /* ---- files ---- */
@@ -47,14 +51,23 @@ static const char *key_of(const struct tls_files *files) {
 }
 
 /* OpenSSL reads the lists of revoked certificates that stand beside the authorities, and looks at none unless it is told to: crl_check of a BEAM. */
-static void look_at_revoked(SSL_CTX *context) {
+static int look_at_revoked(SSL_CTX *context, char *why, size_t capacity) {
     X509_STORE *store = tls_library.context_store(context);
-    const OPENSSL_STACK *objects = (const OPENSSL_STACK *)tls_library.store_objects(store);
-    for (int i = 0; i < tls_library.stack_size(objects); i++)
-        if (tls_library.object_type(tls_library.stack_value(objects, i)) == X509_LU_CRL) {
+    OPENSSL_STACK *objects = (OPENSSL_STACK *)tls_library.store_objects(store);
+    if (!objects) {
+        snprintf(why, capacity, "%s", hm_strerror(HM_ENOMEM));
+        return HM_ENOMEM;
+    }
+    for (int i = 0; i < tls_library.stack_size(objects); i++) {
+        X509_OBJECT *object = tls_library.stack_value(objects, i);
+        if (tls_library.object_type(object) == X509_LU_CRL)
             tls_library.store_flags(store, X509_V_FLAG_CRL_CHECK);
-            return;
-        }
+        if (TLS_COPIES_OBJECTS)
+            tls_library.object_free(object);
+    }
+    if (TLS_COPIES_OBJECTS)
+        tls_library.stack_free(objects);
+    return HM_OK;
 }
 
 /* OpenSSL's own words are of little use here: "no start line". */
@@ -98,7 +111,7 @@ static int make_context(const struct tls *tls, SSL_CTX **made, char *why, size_t
     tls_library.context_options(context, SSL_OP_NO_TICKET | SSL_OP_ALLOW_CLIENT_RENEGOTIATION | SSL_OP_IGNORE_UNEXPECTED_EOF);
     int error = load_files(tls, context, why, capacity);
     if (error == HM_OK)
-        look_at_revoked(context);
+        error = look_at_revoked(context, why, capacity);
     tls_library.clear_errors();
     if (error != HM_OK) {
         tls_library.context_free(context);
@@ -108,21 +121,20 @@ static int make_context(const struct tls *tls, SSL_CTX **made, char *why, size_t
     return HM_OK;
 }
 
-int64_t tls_expiry(const struct tls *tls) {
+static int64_t tls_loaded_expiry(const struct tls *tls) {
     const X509 *own = tls->files.certificate ? tls_library.context_own(tls->context) : NULL;
     struct tm end;
     return own && tls_library.read_time(tls_library.not_after(own), &end) == 1 ? (int64_t)timegm(&end) : 0;
 }
 
-int64_t tls_client_expiry(const struct tls *tls) {
-    return tls->client ? tls_expiry(tls->client) : 0;
-}
-
-static void warn_of_end(const struct tls *tls) {
-    int64_t end = tls_expiry(tls), left = end - (int64_t)time(NULL);
-    if (end && left <= 0)
+static void warn_of_end(struct tls *tls) {
+    int64_t end = tls_loaded_expiry(tls), now = (int64_t)time(NULL), left = end - now;
+    if (!end || left >= WARN_DAYS * DAY_S || now < tls->next_warning_s)
+        return;
+    tls->next_warning_s = left > 0 && left < DAY_S ? end : now + DAY_S;
+    if (left <= 0)
         log_error(tls->log, "tls.expiry", "the certificate in %s has ended: other nodes will not accept it", tls->files.certificate);
-    else if (end && left < WARN_DAYS * DAY_S)
+    else
         log_warn(tls->log, "tls.expiry", "the certificate in %s ends in %d days", tls->files.certificate, (int)(left / DAY_S));
 }
 
@@ -140,18 +152,24 @@ static bool look_at_files(struct tls *tls) {
     return changed;
 }
 
-/* For a new connection: with what is in the files now, or in the last ones that were good. */
+/* For a new connection: with what is in the files now, or in the last ones that were good. A failed load is repeated, because its cause may
+ * end without a change of the files: wrong permissions, or a lack of descriptors. */
 static SSL_CTX *context_of(struct tls *tls) {
     char why[512];
     SSL_CTX *context;
-    if (!look_at_files(tls))
+    bool changed = look_at_files(tls);
+    if (!changed && (!tls->failed.ns || mono_ms_between(tls->failed, mono_now()) < RETRY_MS))
         return tls->context;
     if (make_context(tls, &context, why, sizeof why) != HM_OK) {
-        log_error(tls->log, "tls.files", "the certificates have changed and cannot be used, so the old ones stay in use: %s", why);
+        tls->failed = mono_now();
+        if (changed)
+            log_error(tls->log, "tls.files", "the certificates have changed and cannot be used, so the old ones stay in use: %s", why);
     } else {
         log_info(tls->log, "tls.files", "the certificates have changed and were read again");
         tls_library.context_free(tls->context);
         tls->context = context;
+        tls->failed.ns = 0;
+        tls->next_warning_s = 0;
         warn_of_end(tls);
     }
     return tls->context;
@@ -175,6 +193,41 @@ SSL *tls_accept(struct tls *tls) {
     return ssl;
 }
 
+/* ---- expiry ---- */
+
+int64_t tls_expiry(struct tls *tls) {
+    (void)context_of(tls);
+    return tls_loaded_expiry(tls);
+}
+
+int64_t tls_client_expiry(const struct tls *tls) {
+    return tls->client ? tls_expiry(tls->client) : 0;
+}
+
+static void tls_on_check(struct alarm *alarm) {
+    struct tls *tls = alarm_owner(alarm, struct tls, check);
+    for (struct tls *each = tls; each; each = each->client) {
+        (void)context_of(each);
+        warn_of_end(each);
+    }
+    alarm_set_ms(tls->alarms, alarm, CHECK_MS);
+}
+
+void tls_watch(struct tls *tls, struct alarms *alarms) {
+    if (!tls)
+        return;
+    tls->alarms = alarms;
+    tls->check.fire = tls_on_check;
+    alarm_set_ms(alarms, &tls->check, CHECK_MS);
+}
+
+void tls_unwatch(struct tls *tls) {
+    if (!tls || !tls->alarms)
+        return;
+    alarm_clear(tls->alarms, &tls->check);
+    tls->alarms = NULL;
+}
+
 /* ---- life ---- */
 
 static const char *copy(const char *text, bool *failed) {
@@ -188,8 +241,7 @@ int tls_new(const struct tls_files *files, bool dialled, bool accepted, const st
     bool failed = false;
     pthread_once(&once, load);
     if (!tls_library.loaded) {
-        snprintf(why, capacity, "libssl.so.%s cannot be loaded (on Debian it is in the package libssl3)",
-                 LAZY_TEXT(OPENSSL_SHLIB_VERSION));
+        lazy_explain(&load_error, "libssl", "libssl3", why, capacity);
         return HM_ESYSTEM;
     }
     struct tls *tls = calloc(1, sizeof *tls);
@@ -240,6 +292,7 @@ int tls_set_peer_name(struct tls *tls, const char *name, char *why, size_t capac
 void tls_free(struct tls *tls) {
     if (!tls)
         return;
+    tls_unwatch(tls);
     tls_free(tls->client);
     free(tls->peer_name);
     for (unsigned i = 0; i < 3; i++)

@@ -11,6 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+struct alarms;
 struct log;
 struct ssl_st;
 struct tls;
@@ -32,8 +33,13 @@ int tls_set_client(struct tls *tls, const char *certificate, const char *key, ch
 /* Expects this name or address, instead of the host, in the certificates of dialled nodes. Call it once. Keeps a copy. HM_EINVAL, HM_ENOMEM. */
 int tls_set_peer_name(struct tls *tls, const char *name, char *why, size_t capacity);
 
-/* When the own certificate ends, in seconds since 1970; 0: there is none. It is said in the log two weeks before, when it is read. */
-int64_t tls_expiry(const struct tls *tls);
+/* Checks the files and their expiry every minute. The log warns daily, from two weeks before a certificate expires. Borrows alarms until
+ * tls_unwatch or tls_free. Both functions allow a tls of NULL. */
+void tls_watch(struct tls *tls, struct alarms *alarms);
+void tls_unwatch(struct tls *tls);
+
+/* When the certificate for the next connection expires, in seconds since 1970; 0: there is none. Reads files that have changed. */
+int64_t tls_expiry(struct tls *tls);
 /* The same for the certificate of tls_set_client. */
 int64_t tls_client_expiry(const struct tls *tls);
 

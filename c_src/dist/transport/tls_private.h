@@ -7,10 +7,19 @@
 #include <openssl/x509v3.h>
 #include <sys/stat.h>
 
+#include "base/alarms.h"
 #include "base/lazy.h"
 #include "dist/transport/tls.h"
 
 enum { TLS_RECORD = SSL3_RT_MAX_PLAIN_LENGTH };
+
+/* OpenSSL 4 deprecates the function that lends a store's objects. The one that copies them is not in every libssl.so.3. */
+#define TLS_COPIES_OBJECTS (OPENSSL_VERSION_MAJOR >= 4)
+#if TLS_COPIES_OBJECTS
+#define TLS_STORE_OBJECTS(entry) entry(store_objects, X509_STORE_get1_objects)
+#else
+#define TLS_STORE_OBJECTS(entry) entry(store_objects, X509_STORE_get0_objects)
+#endif
 
 /* Of libssl; a look-up through its handle finds those of libcrypto, too. */
 #define TLS_FUNCTIONS(entry)                                  \
@@ -26,9 +35,11 @@ enum { TLS_RECORD = SSL3_RT_MAX_PLAIN_LENGTH };
     entry(context_authorities, SSL_CTX_load_verify_locations) \
     entry(context_own, SSL_CTX_get0_certificate)              \
     entry(context_store, SSL_CTX_get_cert_store)              \
-    entry(store_objects, X509_STORE_get0_objects)             \
+    TLS_STORE_OBJECTS(entry)                                  \
     entry(store_flags, X509_STORE_set_flags)                  \
     entry(object_type, X509_OBJECT_get_type)                  \
+    entry(object_free, X509_OBJECT_free)                      \
+    entry(stack_free, OPENSSL_sk_free)                        \
     entry(stack_size, OPENSSL_sk_num)                         \
     entry(stack_value, OPENSSL_sk_value)                      \
     entry(not_after, X509_get0_notAfter)                      \
@@ -81,6 +92,10 @@ struct tls {
     SSL_CTX *context;
     struct tls_files files;
     struct stat read[3]; /* what the files were */
+    struct mono failed;  /* when they last failed to load; 0: they are in use */
+    int64_t next_warning_s; /* since 1970 */
+    struct alarms *alarms;  /* NULL: not watched */
+    struct alarm check;
     bool dialled, accepted;
     struct tls *client; /* has the certificate for dialling; NULL: the same as for accepting */
     char *peer_name;    /* NULL: the host of each dialled node */
