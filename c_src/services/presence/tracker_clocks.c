@@ -84,6 +84,40 @@ int tracker_clocks_add(struct tracker_clocks *clocks, uint64_t *add, size_t coun
     return 0;
 }
 
+int tracker_clocks_push(struct tracker_clocks *clocks, uint64_t clock) {
+    if (extend(clocks, clock))
+        return 0;
+    if (clocks->count == clocks->capacity) {
+        if (clocks->capacity > UINT32_MAX / 2 / sizeof *clocks->spans)
+            return HM_ENOMEM;
+        uint32_t capacity = clocks->capacity * 2 + 1;
+        struct tracker_span *spans = realloc(clocks->spans, capacity * sizeof *spans);
+        if (!spans)
+            return HM_ENOMEM;
+        clocks->spans = spans;
+        clocks->capacity = capacity;
+    }
+    clocks->spans[clocks->count++] = (struct tracker_span){clock, clock};
+    clocks->size++;
+    return 0;
+}
+
+static int span_order(const void *a, const void *b) {
+    const struct tracker_span *left = a, *right = b;
+    return order(&left->from, &right->from);
+}
+
+void tracker_clocks_sort(struct tracker_clocks *clocks) {
+    uint32_t count = clocks->count;
+    if (!count)
+        return;
+    qsort(clocks->spans, count, sizeof *clocks->spans, span_order);
+    clocks->count = 0;
+    clocks->size = 0;
+    for (uint32_t i = 0; i < count; i++)
+        append(clocks, clocks->spans[i].from, clocks->spans[i].to);
+}
+
 uint64_t tracker_clocks_absorb(struct tracker_clocks *clocks, uint64_t clock) {
     uint32_t gone = 0;
     for (; gone < clocks->count && clocks->spans[gone].from <= clock + 1; gone++) {

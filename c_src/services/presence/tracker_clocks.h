@@ -22,6 +22,9 @@ void tracker_clocks_fini(struct tracker_clocks *clocks); /* and it is empty */
 bool tracker_clocks_has(const struct tracker_clocks *clocks, uint64_t clock);
 /* Sorts `add`, which is the caller's. HM_ENOMEM: nothing has changed. */
 int tracker_clocks_add(struct tracker_clocks *clocks, uint64_t *add, size_t count);
+/* Adds a clock in constant time, out of order. Call tracker_clocks_sort before reading the set. HM_ENOMEM: nothing has changed. */
+int tracker_clocks_push(struct tracker_clocks *clocks, uint64_t clock);
+void tracker_clocks_sort(struct tracker_clocks *clocks);
 /* Takes out all up to this one, and what follows it without a gap: returns the last clock of that. */
 uint64_t tracker_clocks_absorb(struct tracker_clocks *clocks, uint64_t clock);
 

@@ -331,7 +331,7 @@ static void remove_value(struct tracker_state *state, struct tracker_value *valu
 
 /* A tag that finds no memory is missing in the delta: others see the gap in our clocks and ask. */
 static int note(struct tracker_replica *replica, uint64_t clock) {
-    return tracker_clocks_add(&replica->delta, &clock, 1);
+    return tracker_clocks_push(&replica->delta, clock);
 }
 
 static int make_tuple(hm_term pid, hm_term topic, hm_term key, hm_term meta, hm_term *tuple) {
@@ -661,11 +661,13 @@ static void put_one_clock(hm_build *build, const struct tracker_ref *ref, uint64
 }
 
 void tracker_state_put_delta(struct tracker_state *state, hm_build *build) {
-    const struct tracker_replica *replica, *own = state->own;
+    struct tracker_replica *replica, *own = state->own;
     const struct tracker_value *value, *first = NULL;
     uint32_t clouds = 0, values = 0;
-    TAILQ_FOREACH (replica, &state->replicas, next)
+    TAILQ_FOREACH (replica, &state->replicas, next) {
+        tracker_clocks_sort(&replica->delta);
         clouds += replica->delta.count > 0;
+    }
     TAILQ_FOREACH_REVERSE (value, &own->values, tracker_values, of_replica) {
         if (value->clock <= state->taken)
             break;

@@ -58,7 +58,7 @@ struct tracker_replica {
     bool own, up;
     bool partial;   /* something of it was left out, so we must not answer for it: what we do not name would be taken as removed */
     uint64_t clock; /* the context */
-    struct tracker_clocks cloud, delta;
+    struct tracker_clocks cloud, delta; /* the delta is unsorted until it is sent */
     struct tracker_values values; /* in the order of their arrival; own: of their clocks */
     uint32_t count;
     struct tracker_ref ref;
