@@ -104,6 +104,8 @@ static void note_clocks(struct tracker_shard *shard, struct tracker_replica *rep
     hm_map_begin(context, &map);
     while (tracker_wire_next_clock(&map, &ref, &clock)) {
         const struct tracker_replica *known = tracker_state_replica(shard->state, &ref);
+        if (known == replica)
+            replica->announced = clock;
         if (known && !known->own && !known->partial)
             replica->pending[known->id] = clock;
     }
@@ -154,6 +156,22 @@ static void compare_clocks(struct tracker_shard *shard) {
         free(replica->pending);
         replica->pending = NULL;
         replica->pending_count = 0;
+    }
+}
+
+/* Asks a partial replica for all its presences when there is room. It also asks after a lost heartbeat, whose departures may make room.
+ * The pause limits the transfers while the number of presences hovers around the limit. */
+static void refill_partial_replicas(struct tracker_shard *shard, int64_t now_ms) {
+    struct tracker_replica *replica;
+    TAILQ_FOREACH (replica, tracker_state_replicas(shard->state), next) {
+        if (!replica->partial || !replica->up || now_ms < replica->refill_ms)
+            continue;
+        if (replica->announced > replica->clock || tracker_state_has_room_for(shard->state, replica)) {
+            replica->refill_ms = now_ms + shard->periods.down_ms;
+            tracker_state_rewind(replica);
+            request_transfer(shard, replica);
+            return; /* the answer changes the room for the others */
+        }
     }
 }
 
@@ -212,6 +230,7 @@ void tracker_shard_tick(struct tracker_shard *shard, int64_t now_ms) {
     broadcast_heartbeat(shard);
     compare_clocks(shard);
     detect_downs(shard, now_ms);
+    refill_partial_replicas(shard, now_ms);
 }
 
 /* Ourselves, of whatever version: what the former one said, or somebody who took our name. */
@@ -231,8 +250,10 @@ int tracker_shard_hear(struct tracker_shard *shard, hm_term term, int64_t now_ms
     case TRACKER_HEARTBEAT:
         if (!(replica = hear_of(shard, &message.from, now_ms)))
             return HM_ELIMIT;
-        if (message.has_set)
+        if (message.has_set) {
+            tracker_state_count_departures(shard->state, replica, &message.set);
             error = tracker_state_merge(shard->state, &message.set);
+        }
         note_clocks(shard, replica, message.context);
         break;
     case TRACKER_TRANSFER_REQ:

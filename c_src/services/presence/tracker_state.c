@@ -534,6 +534,7 @@ static int merge_values(struct tracker_state *state, hm_term values) {
             if (error == HM_ELIMIT) {
                 state->counters.presences++;
                 replica->partial = true;
+                replica->missing++;
                 error = HM_OK;
             }
         }
@@ -620,6 +621,35 @@ int tracker_state_merge(struct tracker_state *state, const struct tracker_set *s
             replica->clock = tracker_clocks_absorb(&replica->cloud, replica->clock);
     flush(state);
     return error;
+}
+
+/* ---- partial replicas ---- */
+
+/* A tag that is known but has no value here belongs to a dropped presence. */
+void tracker_state_count_departures(struct tracker_state *state, struct tracker_replica *sender, const struct tracker_set *delta) {
+    struct tracker_ref ref;
+    struct hm_map clouds, tags;
+    uint64_t clock;
+    hm_map_begin(delta->clouds, &clouds);
+    while (sender->missing && tracker_wire_next_cloud(&clouds, &ref, &tags))
+        if (tracker_ref_equal(&ref, &sender->ref))
+            while (sender->missing && tracker_wire_next_tag(&tags, &clock))
+                sender->missing -= is_known(sender, clock) && !find_tag(state, sender, clock);
+}
+
+/* A free quarter of the table is worth a transfer, even if not all will fit. */
+bool tracker_state_has_room_for(const struct tracker_state *state, const struct tracker_replica *replica) {
+    uint32_t room = state->limits.presences - state->values.live;
+    return room >= replica->missing || room > state->limits.presences / 4;
+}
+
+void tracker_state_rewind(struct tracker_replica *replica) {
+    if (replica->clock > replica->rewound_from)
+        replica->rewound_from = replica->clock;
+    replica->partial = false;
+    replica->missing = 0;
+    replica->clock = 0;
+    tracker_clocks_fini(&replica->cloud);
 }
 
 /* ---- what is sent ---- */
@@ -711,8 +741,10 @@ static bool is_in(const struct tracker_replica *replica, hm_term context) {
     struct tracker_ref ref;
     struct hm_map map;
     uint64_t clock;
+    if (replica->partial || replica->clock < replica->rewound_from)
+        return false;
     hm_map_begin(context, &map);
-    while (!replica->partial && tracker_wire_next_clock(&map, &ref, &clock))
+    while (tracker_wire_next_clock(&map, &ref, &clock))
         if (tracker_ref_equal(&ref, &replica->ref))
             return true;
     return false;

@@ -58,12 +58,16 @@ struct tracker_replica {
     bool own, up;
     bool partial;   /* something of it was left out, so we must not answer for it: what we do not name would be taken as removed */
     uint64_t clock; /* the context */
+    uint64_t missing;      /* an estimate of its dropped presences that have not left yet */
+    uint64_t rewound_from; /* we do not answer for it until its clock is back at this value */
     struct tracker_clocks cloud, delta; /* the delta is unsorted until it is sent */
     struct tracker_values values; /* in the order of their arrival; own: of their clocks */
     uint32_t count;
     struct tracker_ref ref;
     /* The shard's. */
     int64_t heard_ms;
+    int64_t refill_ms;  /* the earliest time to ask again for its dropped presences */
+    uint64_t announced; /* its own clock in its last heartbeat */
     uint64_t *pending; /* clocks that it said it has, by the ids of replicas */
     uint32_t pending_count;
     char node[]; /* ref.node points here */
@@ -124,6 +128,14 @@ struct tracker_replica *tracker_state_named(const struct tracker_state *state, s
 struct tracker_replica *tracker_state_up(struct tracker_state *state, const struct tracker_ref *ref);
 void tracker_state_down(struct tracker_state *state, struct tracker_replica *replica);
 void tracker_state_permdown(struct tracker_state *state, struct tracker_replica *replica);
+
+/* ---- partial replicas ---- */
+
+/* Lowers sender->missing by the dropped presences that leave in a heartbeat. Call it before the merge. */
+void tracker_state_count_departures(struct tracker_state *state, struct tracker_replica *sender, const struct tracker_set *delta);
+bool tracker_state_has_room_for(const struct tracker_state *state, const struct tracker_replica *replica);
+/* Forgets which changes of the replica are known, so that the next transfer adds the dropped presences. The others stay. */
+void tracker_state_rewind(struct tracker_replica *replica);
 
 /* ---- what is sent ---- */
 

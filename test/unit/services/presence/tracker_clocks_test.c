@@ -74,8 +74,23 @@ static void it_is_a_set(void **state) {
     }
 }
 
+static void pushed_clocks_are_sorted_without_duplicates(void **state) {
+    static const uint64_t pushed[] = {9, 3, 4, 5, 10, 4, 1, 9, 6};
+    static const struct tracker_span sorted[] = {{1, 1}, {3, 6}, {9, 10}};
+    struct tracker_clocks clocks = {0};
+    (void)state;
+    for (size_t i = 0; i < sizeof pushed / sizeof *pushed; i++)
+        assert_int_equal(tracker_clocks_push(&clocks, pushed[i]), 0);
+    tracker_clocks_sort(&clocks);
+    assert_int_equal(clocks.size, 7);
+    assert_int_equal(clocks.count, 3);
+    assert_memory_equal(clocks.spans, sorted, sizeof sorted);
+    tracker_clocks_fini(&clocks);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(pushed_clocks_are_sorted_without_duplicates),
         cmocka_unit_test(spans_grow_together),
         cmocka_unit_test(it_is_a_set),
     };

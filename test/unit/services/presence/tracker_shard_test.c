@@ -547,6 +547,75 @@ static void over_the_limit(void **state) {
     end(&network);
 }
 
+enum { SMALL_TABLE = 8 };
+
+/* Node 1 has room for the first SMALL_TABLE of node 0's presences. */
+static void begin_overfull(uint64_t seed) {
+    static const struct tracker_limits small = {SMALL_TABLE, 20, 1000};
+    struct node *node = &network.nodes[1];
+    begin(&network, 3, seed);
+    struct tracker_ref ref = {{node->name, strlen(node->name)}, node->vsn};
+    tracker_shard_free(node->shard);
+    node->shard = tracker_shard_new(&ref, &periods, &small, &events, node);
+    run(&network, 500);
+    for (unsigned i = 0; i < ENTRIES; i++)
+        change(&network, 0, 0, i, JOIN);
+    run(&network, 500);
+    assert_int_equal(size_of(1), SMALL_TABLE);
+}
+
+/* Those that leave are stored ones, dropped ones or both. The rest just fits. */
+static void a_full_replica_becomes_complete(void **state) {
+    (void)state;
+    for (unsigned first = 0; first <= SMALL_TABLE; first++) {
+        begin_overfull(first);
+        for (unsigned i = 0; i < ENTRIES - SMALL_TABLE; i++)
+            change(&network, 0, 0, first + i, LEAVE);
+        run(&network, 500);
+        assert_agree(&network, first);
+        run(&network, 5000);
+        assert_int_equal(network.transfers, 1);
+        end(&network);
+    }
+}
+
+static void a_replica_that_stays_too_small_asks_for_nothing(void **state) {
+    (void)state;
+    begin_overfull(1);
+    for (unsigned i = 0; i < 50; i++) {
+        unsigned key = pick(&network, ENTRIES);
+        change(&network, 0, 0, key, LEAVE);
+        run(&network, 2 * PERIOD_MS);
+        change(&network, 0, 0, key, JOIN);
+        run(&network, 2 * PERIOD_MS);
+    }
+    assert_int_equal(network.transfers, 0);
+    end(&network);
+}
+
+static void a_full_replica_recovers_from_lost_messages(void **state) {
+    (void)state;
+    for (uint64_t seed = 1; seed <= 60; seed++) {
+        begin_overfull(seed);
+        network.loss = (unsigned)(seed % 3) * 50;
+        network.disordered = seed % 2;
+        for (unsigned i = 0; i < 40; i++) {
+            change(&network, 2 * pick(&network, 2), 0, pick(&network, ENTRIES), (enum change)pick(&network, 4));
+            run(&network, pick(&network, 2 * PERIOD_MS));
+        }
+        for (unsigned key = 0; key < ENTRIES - SMALL_TABLE / 2; key++) {
+            change(&network, 0, 0, key, DIE);
+            change(&network, 2, 0, key, DIE);
+        }
+        run(&network, 500);
+        network.loss = 0;
+        network.disordered = false;
+        run(&network, 4 * periods.down_ms);
+        assert_agree(&network, seed);
+        end(&network);
+    }
+}
+
 static void strange_messages_change_nothing(void **state) {
     (void)state;
     static const char *const cases[] = {
@@ -662,6 +731,9 @@ int main(void) {
         cmocka_unit_test(a_lost_delta_is_asked_for),
         cmocka_unit_test(removals_are_passed_on),
         cmocka_unit_test(over_the_limit),
+        cmocka_unit_test(a_full_replica_becomes_complete),
+        cmocka_unit_test(a_replica_that_stays_too_small_asks_for_nothing),
+        cmocka_unit_test(a_full_replica_recovers_from_lost_messages),
         cmocka_unit_test(strange_messages_change_nothing),
         cmocka_unit_test(too_many_replicas_are_refused),
         cmocka_unit_test(all_come_to_the_same),
