@@ -8,7 +8,7 @@
 -export([main/0, listeners/4]).
 %% for bench_bytes and bench_native
 -export([rows/5, measure/3, percentile/2, target/1, while_busy/1, cpu_ns/1]).
-%% for bench_scaling
+%% for bench_scaling and bench_presence
 -export([free_port/0, start_command/1, stop_node/3]).
 -import(bench_goals, [number/1]).
 
@@ -182,6 +182,8 @@ figure(machines, _, _) ->
     bench_machines:run();
 figure(overload, _, _) ->
     bench_overload:run();
+figure(presence, _, _) ->
+    bench_presence:run();
 figure(scaling, _, _) ->
     bench_scaling:run();
 figure(browsers, _, _) ->
