@@ -1,5 +1,5 @@
-/* A broken link leaves nothing behind once it is unlinked. process_test.c tests links between live processes, and the suites test links to other nodes. */
-#include "node_fixture.h"
+/* Unlinking, and signals that cross an unlink. process_test.c tests links between live local processes. */
+#include "signal_fixture.h"
 
 #include "node/links.h"
 
@@ -87,12 +87,113 @@ static void an_end_with_signals_that_wait_leaves_nothing(void **state) {
     assert_null(node->links);
 }
 
+static void a_link_to_itself_is_no_link(void **state) {
+    assert_int_equal(hm_link(a, a->pid), HM_OK);
+    assert_true(LIST_EMPTY(&a->links));
+}
+
+/* ---- links to another node: erl_dist_protocol, "Link Protocol" ---- */
+
+static void link_remote(void) {
+    assert_int_equal(hm_link(local, remote), HM_OK);
+    expect_signal(CONTROL_LINK);
+}
+
+/* Returns the id that the peer has to acknowledge. */
+static uint64_t link_and_unlink(void) {
+    link_remote();
+    assert_int_equal(hm_unlink(local, remote), HM_OK);
+    return expect_signal(CONTROL_UNLINK).id;
+}
+
+static void remote_links_and_exits(void) {
+    signal_arrives((struct control){.kind = CONTROL_LINK});
+    signal_arrives((struct control){.kind = CONTROL_EXIT});
+}
+
+static void an_exit_that_crosses_an_unlink_is_ignored(void **state) {
+    link_and_unlink();
+    signal_arrives((struct control){.kind = CONTROL_EXIT});
+    expect_silence();
+}
+
+static void an_unlinked_process_gets_no_noconnection(void **state) {
+    link_and_unlink();
+    neighbours_disconnect(&nodes);
+    expect_silence();
+}
+
+static void an_unlinked_process_sends_no_exit(void **state) {
+    link_and_unlink();
+    process_exit(local, ATOM_TERM("done"));
+    expect_silence();
+}
+
+static void links_are_ignored_until_the_last_unlink_is_acknowledged(void **state) {
+    uint64_t first = link_and_unlink();
+    uint64_t last = link_and_unlink();
+    signal_arrives((struct control){.kind = CONTROL_UNLINK_ACK, .id = first});
+    remote_links_and_exits();
+    expect_silence();
+    signal_arrives((struct control){.kind = CONTROL_UNLINK_ACK, .id = last});
+    remote_links_and_exits();
+    expect_message("EXIT", "boom");
+}
+
+static void a_late_acknowledgement_leaves_a_new_link(void **state) {
+    uint64_t id = link_and_unlink();
+    link_remote();
+    signal_arrives((struct control){.kind = CONTROL_UNLINK_ACK, .id = id});
+    signal_arrives((struct control){.kind = CONTROL_EXIT});
+    expect_message("EXIT", "boom");
+}
+
+static void a_crossing_unlink_is_no_acknowledgement(void **state) {
+    link_and_unlink();
+    signal_arrives((struct control){.kind = CONTROL_UNLINK, .id = 77});
+    assert_int_equal(expect_signal(CONTROL_UNLINK_ACK).id, 77);
+    remote_links_and_exits();
+    expect_silence();
+}
+
+static void an_unlink_of_a_dead_process_is_acknowledged(void **state) {
+    process_exit(local, ATOM_TERM("done"));
+    signal_arrives((struct control){.kind = CONTROL_UNLINK, .id = 77});
+    assert_int_equal(expect_signal(CONTROL_UNLINK_ACK).id, 77);
+}
+
+static void an_unlink_id_is_never_zero(void **state) {
+    nodes.node->next_unlink = UINT64_MAX;
+    assert_int_not_equal(link_and_unlink(), 0);
+}
+
+static void the_old_unlink_has_no_acknowledgement(void **state) {
+    reconnect_without(FLAG_UNLINK_ID);
+    link_remote();
+    signal_arrives((struct control){.kind = CONTROL_UNLINK});
+    signal_arrives((struct control){.kind = CONTROL_EXIT});
+    expect_silence();
+    link_and_unlink();
+    remote_links_and_exits();
+    expect_message("EXIT", "boom");
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(an_unlink_takes_back_the_exit_that_waits, begin, end),
         cmocka_unit_test_setup_teardown(the_other_links_stay, begin, end),
         cmocka_unit_test_setup_teardown(linked_anew_it_hears_of_both, begin, end),
         cmocka_unit_test_setup_teardown(an_end_with_signals_that_wait_leaves_nothing, begin, end),
+        cmocka_unit_test_setup_teardown(a_link_to_itself_is_no_link, begin, end),
+        SIGNAL_TEST(an_exit_that_crosses_an_unlink_is_ignored),
+        SIGNAL_TEST(an_unlinked_process_gets_no_noconnection),
+        SIGNAL_TEST(an_unlinked_process_sends_no_exit),
+        SIGNAL_TEST(links_are_ignored_until_the_last_unlink_is_acknowledged),
+        SIGNAL_TEST(a_late_acknowledgement_leaves_a_new_link),
+        SIGNAL_TEST(a_crossing_unlink_is_no_acknowledgement),
+        SIGNAL_TEST(an_unlink_of_a_dead_process_is_acknowledged),
+        SIGNAL_TEST(an_unlink_id_is_never_zero),
+        SIGNAL_TEST(the_old_unlink_has_no_acknowledgement),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

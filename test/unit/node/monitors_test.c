@@ -1,5 +1,5 @@
-/* What monitoring processes on other nodes receive. */
-#include "neighbour_fixture.h"
+/* Monitors between nodes. */
+#include "signal_fixture.h"
 
 enum { SIZE = 2 * 1000 * 1000 }; /* more than a socket takes at once */
 
@@ -49,7 +49,62 @@ static void a_large_reason_leaves_from_where_it_lies(void **state) {
     neighbours_fini(&them);
 }
 
+static void a_down_that_crosses_a_demonitor_is_ignored(void **state) {
+    hm_ref ref;
+    assert_int_equal(hm_monitor(local, hm_to_pid(remote), &ref), HM_OK);
+    expect_signal(CONTROL_MONITOR);
+    hm_demonitor(local, &ref);
+    expect_signal(CONTROL_DEMONITOR);
+    signal_arrives((struct control){.kind = CONTROL_DOWN, .ref = ref});
+    expect_silence();
+}
+
+static void a_monitor_fires_once(void **state) {
+    hm_ref ref;
+    assert_int_equal(hm_monitor(local, hm_to_pid(remote), &ref), HM_OK);
+    signal_arrives((struct control){.kind = CONTROL_DOWN, .ref = ref});
+    signal_arrives((struct control){.kind = CONTROL_DOWN, .ref = ref});
+    expect_message("DOWN", "boom");
+}
+
+static void only_its_owner_removes_a_monitor(void **state) {
+    struct seen other_seen;
+    hm_process *other = fixture_process(nodes.node, &other_seen);
+    hm_ref ref;
+    assert_int_equal(hm_monitor(local, hm_to_pid(remote), &ref), HM_OK);
+    hm_demonitor(other, &ref);
+    process_exit(other, ATOM_TERM("normal"));
+    seen_clear(&other_seen);
+    signal_arrives((struct control){.kind = CONTROL_DEMONITOR, .ref = ref});
+    signal_arrives((struct control){.kind = CONTROL_DOWN, .ref = ref});
+    expect_message("DOWN", "boom");
+}
+
+static void a_repeated_reference_is_one_monitor(void **state) {
+    struct control monitor = {.kind = CONTROL_MONITOR, .ref = {.node = nodes.peer, .words = 3, .id = {1, 2, 3}}};
+    signal_arrives(monitor);
+    signal_arrives(monitor);
+    process_exit(local, ATOM_TERM("done"));
+    expect_signal_with_reason(CONTROL_DOWN, "done");
+}
+
+/* A C node that uses ei is such a peer. */
+static void a_peer_without_monitors_still_causes_noconnection(void **state) {
+    reconnect_without(FLAG_DIST_MONITOR | FLAG_DIST_MONITOR_NAME);
+    assert_int_equal(hm_monitor(local, hm_to_pid(remote), NULL), HM_OK);
+    expect_silence();
+    neighbours_disconnect(&nodes);
+    expect_message("DOWN", "noconnection");
+}
+
 int main(void) {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_large_reason_leaves_from_where_it_lies)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_large_reason_leaves_from_where_it_lies),
+        SIGNAL_TEST(a_down_that_crosses_a_demonitor_is_ignored),
+        SIGNAL_TEST(a_monitor_fires_once),
+        SIGNAL_TEST(only_its_owner_removes_a_monitor),
+        SIGNAL_TEST(a_repeated_reference_is_one_monitor),
+        SIGNAL_TEST(a_peer_without_monitors_still_causes_noconnection),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -399,6 +399,92 @@ static void explains_ends_and_silence(void **state) {
     expect_failure(f, DOWN_CLOSED, "");
 }
 
+/* ---- both roles ---- */
+
+static uint32_t challenge_as_acceptor(struct fixture *f) {
+    accept_peer(f);
+    feed_name(f, false, FLAGS_OFFERED, "peer@host");
+    expect_status(f, STATUS_OK);
+    return expect_challenge(f);
+}
+
+static uint32_t challenge_as_initiator(struct fixture *f) {
+    dial_peer(f);
+    feed_text(f, "sok");
+    feed_challenge(f, FLAGS_OFFERED, "peer@host");
+    return expect_reply(f);
+}
+
+/* A random bit keeps its value in all rounds with a probability of 2^-64. A constant, a counter or a clock fails. */
+static void expect_random_challenges(struct fixture *f, uint32_t (*challenge)(struct fixture *)) {
+    uint32_t first = challenge(f), changed_bits = 0;
+    for (int i = 0; i < 64; i++)
+        changed_bits |= first ^ challenge(f);
+    assert_int_equal(changed_bits, UINT32_MAX);
+}
+
+/* Otherwise a recorded login could be repeated. */
+static void each_handshake_has_a_new_challenge(void **state) {
+    expect_random_challenges(*state, challenge_as_acceptor);
+    expect_random_challenges(*state, challenge_as_initiator);
+}
+
+static void refuses_truncated_messages(void **state) {
+    struct fixture *f = *state;
+    accept_peer(f);
+    feed_name(f, true, FLAGS_MANDATORY_25, "old@host");
+    expect_status(f, STATUS_OK);
+    expect_challenge(f);
+    feed_text(f, "c");
+    expect_failure(f, DOWN_PROTOCOL, "hs.protocol");
+    challenge_as_acceptor(f);
+    feed_text(f, "r");
+    expect_failure(f, DOWN_PROTOCOL, "hs.protocol");
+    dial_peer(f);
+    feed_text(f, "sok");
+    feed_text(f, "N");
+    expect_failure(f, DOWN_PROTOCOL, "hs.protocol");
+    challenge_as_initiator(f);
+    feed_text(f, "a");
+    expect_failure(f, DOWN_PROTOCOL, "hs.protocol");
+}
+
+static void refuses_a_status_that_only_initiators_send(void **state) {
+    dial_peer(*state);
+    feed_text(*state, "strue");
+    expect_failure(*state, DOWN_PROTOCOL, "hs.protocol");
+}
+
+static void refuses_bytes_after_a_digest(void **state) {
+    struct fixture *f = *state;
+    challenge_as_acceptor(f);
+    feed_text(f, "r1234" "0123456789abcdef" "x");
+    expect_failure(f, DOWN_PROTOCOL, "hs.protocol");
+    challenge_as_initiator(f);
+    feed_text(f, "a" "0123456789abcdef" "x");
+    expect_failure(f, DOWN_PROTOCOL, "hs.protocol");
+}
+
+static enum name_verdict first_name_is_in_use(void *arg, struct channel *channel, const hm_node_name *name) {
+    struct side *us = arg;
+    if (us->named++ == 0)
+        snprintf(us->last_name, sizeof us->last_name, "%s", hm_node_name_text(name));
+    return strcmp(us->last_name, hm_node_name_text(name)) == 0 ? NAME_ALIVE : NAME_OK;
+}
+
+static void assigns_no_name_that_is_in_use(void **state) {
+    static struct channel_events events;
+    struct fixture *f = *state;
+    events = *f->us->dist.events;
+    events.on_name = first_name_is_in_use;
+    f->us->dist.events = &events;
+    accept_peer(f);
+    feed_name(f, false, FLAGS_OFFERED | FLAG_NAME_ME, "their-host");
+    expect_status(f, STATUS_NAMED);
+    assert_string_not_equal(hm_node_name_text(f->h.peer), f->us->last_name);
+    finish_accepting(f);
+}
+
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
@@ -418,6 +504,11 @@ int main(void) {
         TEST(dials),
         TEST(dials_in_vain),
         TEST(explains_ends_and_silence),
+        TEST(each_handshake_has_a_new_challenge),
+        TEST(refuses_truncated_messages),
+        TEST(refuses_a_status_that_only_initiators_send),
+        TEST(refuses_bytes_after_a_digest),
+        TEST(assigns_no_name_that_is_in_use),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -209,6 +209,9 @@ static void decodes_altact_signals(void **state) {
     assert_int_equal(decode_signal(f, "21", "~r", &control, ""), 0);
     assert_int_equal(control.kind, CONTROL_EXIT2);
     assert_int_equal(control.ref.words, 5);
+    assert_int_equal(decode_signal(f, "24", "name", &control, ""), 0);
+    assert_int_equal(control.kind, CONTROL_EXIT2);
+    assert_int_equal(control.name.size, 4);
     /* Unknown bits, bignums and further elements are ignored; a token that is announced must be there. */
     assert_int_equal(decode_big(f, "{37, ~t, ~p, ~r}", &control), 0);
     assert_int_equal(control.kind, CONTROL_SEND_ALIAS);

@@ -436,6 +436,20 @@ static void another_exit_is_a_message_when_trapped(void **state) {
     assert_string_equal(counter->trace, "im");
 }
 
+static void only_the_parents_exit_stops_a_child(void **state) {
+    struct fixture *fixture = *state;
+    struct counter *parent = make_counter(fixture, 0), *child = make_counter(fixture, 0);
+    struct hm_start how = {.link = start(fixture, parent, NULL).pid, .trap_exit = true};
+    struct hm_address server = start(fixture, child, &how);
+    fixture_system(fixture, server, "suspend");
+    assert_int_equal(hm_exit(fixture->probe.process, server.pid, ATOM_TERM("shutdown")), HM_OK);
+    fixture_run(fixture);
+    assert_string_equal(child->trace, "i");
+    fixture_system(fixture, server, "resume");
+    assert_string_equal(child->trace, "im");
+    assert_true(alive(fixture, server));
+}
+
 /* ---- starts ---- */
 
 static void a_failed_init_leaves_nothing(void **state) {
@@ -478,6 +492,19 @@ static void an_idle_server_is_small(void **state) {
                 448); /* malloc's heads, and a slot */
 }
 
+static void the_status_lists_the_debug_options(void **state) {
+    struct fixture *fixture = *state;
+    struct hm_address server = start(fixture, make_counter(fixture, 0), NULL);
+    fixture_system(fixture, server, "{debug, {trace, true}}");
+    fixture_system(fixture, server, "{debug, {log, true}}");
+    fixture_system(fixture, server, "{debug, {statistics, true}}");
+    probe_clear(&fixture->probe);
+    fixture_system(fixture, server, "get_status");
+    assert_int_equal(fixture->probe.count, 1);
+    assert_true(hm_match(fixture->probe.terms[0],
+                         "{t, {status, _, _, [_, running, _, [{trace, true}, {log, _}, {statistics, {_, {reductions, _}, 0, 0}}], _]}}"));
+}
+
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
     const struct CMUnitTest tests[] = {
@@ -500,9 +527,11 @@ int main(void) {
         TEST(the_end_of_the_parent_is_the_end),
         TEST(the_end_of_the_parent_is_the_end_of_a_suspended_one),
         TEST(another_exit_is_a_message_when_trapped),
+        TEST(only_the_parents_exit_stops_a_child),
         TEST(a_failed_init_leaves_nothing),
         TEST(a_name_is_taken_once),
         TEST(an_idle_server_is_small),
+        TEST(the_status_lists_the_debug_options),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,9 @@
 /* Servers that end are started again, the node's own and those that ask for it. */
 #include "unit/otp/otp_fixture.h"
 
+#include "otp/servers/supervisor.h"
+#include "support/held_clock.h"
+
 static int starts, ends, refuse;
 static char argument_given[] = "argument";
 
@@ -68,6 +71,18 @@ static void one_that_keeps_ending_makes_pauses(void **state) {
     assert_null(hm_whereis(fixture->node, "fragile").node);
 }
 
+static void restarts_of_an_earlier_period_do_not_count(void **state) {
+    struct fixture *fixture = *state;
+    start_fragile(fixture, NULL);
+    for (int i = 0; i < SUPERVISOR_INTENSITY; i++)
+        kill_by_name(fixture, "fragile");
+    clock_hold();
+    held_clock.ns += (SUPERVISOR_PERIOD_MS + 1) * INT64_C(1000000);
+    kill_by_name(fixture, "fragile");
+    clock_release();
+    assert_non_null(hm_whereis(fixture->node, "fragile").node);
+}
+
 static void one_that_cannot_start_again_is_tried_later(void **state) {
     struct fixture *fixture = *state;
     start_fragile(fixture, NULL);
@@ -101,15 +116,25 @@ static void the_servers_of_a_node_come_back(void **state) {
     expect_text(fixture, "{t,yes}");
 }
 
+static void which_child_describes_one_child(void **state) {
+    struct fixture *fixture = *state;
+    start_fragile(fixture, NULL);
+    fixture_call(fixture, hm_to_name("hermod_sup", NULL), "{which_child, fragile}");
+    assert_int_equal(fixture->probe.count, 1);
+    assert_true(hm_match(fixture->probe.terms[0], "{t, {ok, {fragile, _, worker, [fragile]}}}"));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void) {
     const struct CMUnitTest tests[] = {
         TEST(one_that_ends_comes_back_under_its_name),
         TEST(one_that_keeps_ending_makes_pauses),
+        TEST(restarts_of_an_earlier_period_do_not_count),
         TEST(one_that_cannot_start_again_is_tried_later),
         TEST(one_that_never_started_is_not_kept),
         TEST(the_servers_of_a_node_come_back),
+        TEST(which_child_describes_one_child),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
