@@ -31,6 +31,7 @@ static int (*const EXPORTS[])(struct hm_node *node) = {
     bif_servers_export,
     bif_application_export,
     bif_observer_export,
+    bif_iex_export,
 };
 
 static const struct node_hooks hooks = {.on_spawn = erpc_on_spawn, .on_unknown_name = libraries_on_unknown_name, .on_traffic = peer_socket_tune};

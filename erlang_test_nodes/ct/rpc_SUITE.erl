@@ -8,7 +8,7 @@ all() ->
      memory, statistics, undef, badarg, erpc_undef, erpc_forms, rpc_forms, multicall, casts, spawn_undef, dead_and_unknown,
      caller_that_dies, many_callers, spawn_by_name, timers_by_name, error_by_name, node_monitors, node_monitor_options,
      bad_node_monitor_options, spawn_on_a_node, output_of_erl_call]
-        ++ case target:kind() of hermod -> [rex_comes_back]; beam -> [] end.
+        ++ case target:kind() of hermod -> [rex_comes_back, iex_finds_no_shell]; beam -> [] end.
 
 init_per_suite(C) -> given:nodes(C).
 end_per_suite(C) -> given:no_nodes(C).
@@ -24,6 +24,21 @@ node_and_nodes(C) ->
         ?assertEqual([N], rpc:call(N, erlang, nodes, [this])),
         ?assertEqual([], rpc:call(N, erlang, nodes, [hidden]))
     end).
+
+%% IEx.pry makes this call on every visible node, and crashes if it fails.
+-spec iex_finds_no_shell([term()]) -> ok.
+iex_finds_no_shell(Config) ->
+    Call = fun(Node, Function) ->
+        ?ON(given:peer(Config), rpc:call(Node, 'Elixir.IEx.Broker', Function, []))
+    end,
+    ?assertEqual(nil, Call(given:target(Config), shell)),
+    #{node := Allowing} = First = target:start(#{hidden => true, args => ["--allow-rpc", "lists"]}),
+    ?assertEqual(nil, Call(Allowing, shell)),
+    ?assertMatch({badrpc, {'EXIT', {undef, _}}}, Call(Allowing, module_info)),
+    target:stop(First),
+    #{node := Denying} = Second = target:start(#{hidden => true, args => ["--deny-rpc", "*"]}),
+    ?assertMatch({badrpc, {'EXIT', {undef, _}}}, Call(Denying, shell)),
+    target:stop(Second).
 
 registered(C) ->
     N = given:target(C),

@@ -49,9 +49,14 @@ static bool matches_module(const struct access_rule *rule, const char *module) {
     return rule->is_elixir && strncmp(module, "Elixir.", 7) == 0 && fnmatch(rule->module, module + 7, 0) == 0;
 }
 
-static bool is_allowed(const struct otp *otp, const char *node, const char *module) {
+/* IEx.pry fails on the calling node without this function, which only returns nil. */
+static bool needs_no_allow_rule(hm_term module, hm_term function) {
+    return hm_is_atom(module, "Elixir.IEx.Broker") && hm_is_atom(function, "shell");
+}
+
+static bool is_allowed(const struct otp *otp, const char *node, const char *module, bool by_default) {
     const struct access_rule *rule;
-    bool has_allow = false, allowed = false;
+    bool has_allow = false, allowed = by_default;
     STAILQ_FOREACH(rule, &otp->rules, link) {
         bool matches = fnmatch(rule->node, node, 0) == 0 && matches_module(rule, module);
         if (matches && !rule->allow)
@@ -63,7 +68,7 @@ static bool is_allowed(const struct otp *otp, const char *node, const char *modu
 }
 
 bool hm_rpc_is_allowed(const hm_node *node, const hm_node_name *caller, const char *module) {
-    return STAILQ_EMPTY(&otp_of(node)->rules) || is_allowed(otp_of(node), hm_node_name_text(caller), module);
+    return STAILQ_EMPTY(&otp_of(node)->rules) || is_allowed(otp_of(node), hm_node_name_text(caller), module, false);
 }
 
 bool access_allows(hm_process *self, hm_term module, hm_term function) {
@@ -75,7 +80,7 @@ bool access_allows(hm_process *self, hm_term module, hm_term function) {
         return true;
     const char *caller = hm_node_name_text(self->on_behalf);
     /* A name with a NUL inside is no module of ours, and a pattern would see only its beginning. */
-    if (hm_get_text(module, name, sizeof name, &size) && strlen(name) == size && is_allowed(otp, caller, name))
+    if (hm_get_text(module, name, sizeof name, &size) && strlen(name) == size && is_allowed(otp, caller, name, needs_no_allow_rule(module, function)))
         return true;
     hm_get_text(function, what, sizeof what, &size);
     otp->counters.denied++;
