@@ -83,7 +83,7 @@ int json_value_read(struct bytes text, size_t most, struct json_value **root, ch
         snprintf(why, capacity, "more than %zu values", most);
         return HM_ELIMIT;
     }
-    return read_value(text, 0, root, why, capacity);
+    return read_value(text, JSON_ALLOW_NUL, root, why, capacity);
 }
 
 int json_value_read_any(struct bytes text, struct json_value **root, char *why, size_t capacity) {

@@ -14,10 +14,10 @@ struct json_value;
 
 /* Loads jansson. If it is missing, returns false and writes the reason to `why`. */
 bool json_value_load(char *why, size_t capacity);
-/* Parses an object or array whose strings contain no U+0000. `most` is the approximate limit on the number of values, checked before they are
+/* Parses an object or array. Its strings may contain U+0000. `most` is the approximate limit on the number of values, checked before they are
  * allocated. Returns HM_ESYNTAX, HM_ELIMIT, HM_ENOMEM or HM_ESYSTEM (no jansson) on failure, with the reason in `why`. */
 int json_value_read(struct bytes text, size_t most, struct json_value **root, char *why, size_t capacity);
-/* Like json_value_read, but accepts any value and any string. The caller must ensure that the text does not have too many values. */
+/* Like json_value_read, but accepts any value. The caller must ensure that the text does not have too many values. */
 int json_value_read_any(struct bytes text, struct json_value **root, char *why, size_t capacity);
 void json_value_free(struct json_value *root); /* NULL is allowed */
 

@@ -60,7 +60,7 @@ struct listing {
 
 static bool read_text(const struct json_value *value, char *text, size_t capacity) {
     struct bytes bytes;
-    if (!json_value_text(value, &bytes) || bytes.size == 0 || bytes.size >= capacity)
+    if (!json_value_text(value, &bytes) || bytes.size == 0 || bytes.size >= capacity || memchr(bytes.at, '\0', bytes.size))
         return false;
     memcpy(text, bytes.at, bytes.size);
     text[bytes.size] = '\0';
@@ -151,10 +151,22 @@ static void read_slice(struct listing *listing, const struct json_value *item) {
     }
 }
 
+/* podIP is the address of the cluster's first family. podIPs has one address of each family. */
+static const struct json_value *pod_address(const struct json_value *status, enum kube_family family) {
+    const struct json_value *addresses = json_value_member(status, "podIPs");
+    for (size_t i = 0; family != KUBE_ANY_FAMILY && i < json_value_count(addresses); i++) {
+        const struct json_value *address = json_value_member(json_value_element(addresses, i), "ip");
+        char ip[INET6_ADDRSTRLEN];
+        if (read_text(address, ip, sizeof ip) && family_of(ip) == family)
+            return address;
+    }
+    return json_value_member(status, "podIP");
+}
+
 /* Until it runs a pod has no address; when it has ended, its address may be another's. */
 static void read_pod(struct listing *listing, const struct json_value *item) {
     const struct json_value *status = json_value_member(item, "status");
-    const struct json_value *ip = json_value_member(status, "podIP");
+    const struct json_value *ip = pod_address(status, listing->query->family);
     struct bytes phase;
     if (json_value_is_none(ip))
         return;
@@ -176,7 +188,7 @@ static int read_items(struct listing *listing, const struct json_value *root, ch
         snprintf(why, capacity, "JSON, but no list of objects");
         return HM_EBADTERM;
     }
-    if (!json_value_is_none(next) && (!json_value_text(next, &text) || text.size >= sizeof listing->page->next)) {
+    if (!json_value_is_none(next) && (!json_value_text(next, &text) || text.size >= sizeof listing->page->next || memchr(text.at, '\0', text.size))) {
         snprintf(why, capacity, "an invalid continue token");
         return HM_EBADTERM;
     }

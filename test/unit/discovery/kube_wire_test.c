@@ -70,6 +70,23 @@ static void not_ready(void **state) {
     expect_page("slices", &query, "fd00::4 ", &(struct kube_page){0});
 }
 
+static void a_dual_stack_pod_is_found_once_in_each_family(void **state) {
+    struct kube_query query = query_of(KUBE_PODS, KUBE_IP);
+    (void)state;
+    expect_page("pods_dual_stack", &query, "10.1.0.4 fd00::5 10.1.0.6 ", &(struct kube_page){0});
+    query.family = KUBE_IPV4;
+    expect_page("pods_dual_stack", &query, "10.1.0.4 10.1.0.5 10.1.0.6 ", &(struct kube_page){0});
+    query.family = KUBE_IPV6;
+    expect_page("pods_dual_stack", &query, "fd00::4 fd00::5 ", &(struct kube_page){0});
+}
+
+static void nul_is_valid_in_an_annotation_but_not_in_an_address(void **state) {
+    struct kube_query query = query_of(KUBE_PODS, KUBE_IP);
+    (void)state;
+    expect_page("nul_annotation", &query, "10.1.0.4 ", &(struct kube_page){0});
+    expect_page("nul", &query, "", &(struct kube_page){.junk = 1});
+}
+
 static void pages(void **state) {
     struct kube_query query = query_of(KUBE_ENDPOINTS, KUBE_IP);
     (void)state;
@@ -106,7 +123,7 @@ static void no_lists(void **state) {
         {"status_forbidden", HM_EBADTERM, "no list"}, {"items_object", HM_EBADTERM, "no list"},
         {"no_kind", HM_EBADTERM, "no list"},          {"kind_number", HM_EBADTERM, "no list"},
         {"continue_number", HM_EBADTERM, "continue"}, {"continue_long", HM_EBADTERM, "continue"},
-        {"nul", HM_ESYNTAX, "not JSON"},               {"deep", HM_ESYNTAX, "not JSON"},
+        {"continue_nul", HM_EBADTERM, "continue"},    {"deep", HM_ESYNTAX, "not JSON"},
     };
     (void)state;
     for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
@@ -187,6 +204,8 @@ int main(void) {
         cmocka_unit_test(no_lists),     cmocka_unit_test(too_many_values),
         cmocka_unit_test(every_prefix), cmocka_unit_test(what_it_says),
         cmocka_unit_test(questions),
+        cmocka_unit_test(a_dual_stack_pod_is_found_once_in_each_family),
+        cmocka_unit_test(nul_is_valid_in_an_annotation_but_not_in_an_address),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
