@@ -32,6 +32,7 @@ struct dns_strategy {
         enum dns_outcome outcome;
     } questions[QUESTIONS];
     int count;
+    bool has_had_records; /* the name is right, so an empty answer means that no node runs */
     const char *name, *basename;
     size_t basename_size;
     int64_t interval_ms;
@@ -66,6 +67,7 @@ static void on_record(void *arg, const char *host) {
     const struct question *question = arg;
     struct dns_strategy *dns = question->strategy;
     char node[DISCOVERY_NAME_BYTES + 1];
+    dns->has_had_records = true;
     int size = snprintf(node, sizeof node, "%.*s@%s", (int)dns->basename_size, dns->basename, host);
     if (dns->poll && size < (int)sizeof node && discovery_is_name(bytes_of(node, (size_t)size)))
         add_host(dns, host);
@@ -98,6 +100,12 @@ static void end_round(void *arg, const char *epmd_trouble) {
         trouble = "no DNS server answers, or none can";
     if (trouble)
         discovery_failed(dns->discovery);
+    char no_records[384];
+    if (!trouble && !dns->has_had_records) {
+        snprintf(no_records, sizeof no_records, "%.256s has no %s records; give the full name, because Hermod uses no search list", dns->name,
+                 dns->questions[0].type == DNS_SRV ? "SRV" : "A or AAAA");
+        trouble = no_records;
+    }
     discovery_round_end(dns->discovery);
     discovery_trouble(dns->discovery, "discovery.dns", trouble ? trouble : epmd_trouble);
     drop_hosts(dns);

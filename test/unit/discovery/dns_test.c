@@ -64,11 +64,27 @@ static void part_of_an_answer_takes_nobody_away(void **state) {
     close_world(&fixture, &server);
 }
 
+static void a_name_without_records_is_logged_once(void **state) {
+    struct fixture fixture;
+    struct dns_server server;
+    char spec[256];
+    (void)state;
+    fixture_init(&fixture, 0);
+    dns_server_init(&server, fixture.base, "app.example");
+    snprintf(spec, sizeof spec, "dns:app,basename=app,interval=0.1,server=%s", server.address);
+    fixture_must_open(&fixture, spec, 0, false);
+    RUN_UNTIL(&fixture, server.datagrams > 6); /* three rounds */
+    assert_non_null(strstr(fixture.log, "app has no A or AAAA records; give the full name"));
+    assert_int_equal(fixture.logged, 1);
+    close_world(&fixture, &server);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_family_counts_for_itself),
         cmocka_unit_test(a_server_in_trouble_takes_nobody_away),
         cmocka_unit_test(part_of_an_answer_takes_nobody_away),
+        cmocka_unit_test(a_name_without_records_is_logged_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
