@@ -327,7 +327,8 @@ static unsigned count_hosts(const struct evkeyvalq *headers) {
 static void log_refusal(struct http_server *server, struct evhttp_request *request, const struct http_verdict *verdict) {
     char *address = NULL;
     uint16_t port = 0;
-    evhttp_connection_get_peer(evhttp_request_get_connection(request), &address, &port);
+    /* libevent 2.1 takes a char **, and 2.2 a const char **. */
+    evhttp_connection_get_peer(evhttp_request_get_connection(request), (void *)&address, &port);
     if (verdict->status == 401) {
         server->counters.denied++;
         log_warn(server->options.log, "http.token", "from=%s a request to --metrics without the token", address ? address : "?");

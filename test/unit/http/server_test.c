@@ -188,6 +188,14 @@ static void head_has_the_headers_alone(void **state) {
     stop_fixture(fixture);
 }
 
+/* A proxy may serve the page below a path. */
+static void the_page_fetches_by_a_relative_url(void **state) {
+    static const char FETCH[] = "fetch(\"status.json\"";
+    struct bytes page = http_page_bytes();
+    (void)state;
+    assert_non_null(memmem(page.at, page.size, FETCH, strlen(FETCH)));
+}
+
 static void the_page_runs_what_it_has_and_nothing_else(void **state) {
     struct fixture *fixture = start(NULL, 8, 60000);
     struct http_page page;
@@ -461,6 +469,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_path_is_served),
         cmocka_unit_test(head_has_the_headers_alone),
+        cmocka_unit_test(the_page_fetches_by_a_relative_url),
         cmocka_unit_test(the_page_runs_what_it_has_and_nothing_else),
         cmocka_unit_test(mistakes_are_answered),
         cmocka_unit_test(what_is_too_large_is_answered),
