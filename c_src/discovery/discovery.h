@@ -27,7 +27,7 @@ struct discovery_key { /* an option of a strategy */
 /* What the one who dials does with a node that is lost. */
 enum discovery_lost {
     LOST_FORGET,     /* dials it no more; a connection that is up stays */
-    LOST_DISCONNECT, /* ends the connection, too */
+    LOST_DISCONNECT, /* ends the connection too, unless that would cost other connections */
 };
 
 struct discovery_strategy {

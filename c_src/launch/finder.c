@@ -13,6 +13,8 @@
 
 #include "base/environment.h"
 #include "discovery/discovery.h"
+#include "otp/global/global.h"
+#include "otp/global/member.h"
 
 enum { LOOK_MS = 25 }; /* while the start waits, and only then */
 
@@ -120,12 +122,15 @@ static bool on_found(void *arg, const struct discovery *discovery, const char *n
 struct search {
     const char *name;
     const hm_node_name *found;
+    bool has_others;
 };
 
 static void compare_name(void *arg, const hm_node_name *peer) {
     struct search *search = arg;
     if (strcmp(hm_node_name_text(peer), search->name) == 0)
         search->found = peer;
+    else
+        search->has_others = true;
 }
 
 /* hm_node_find would remember for good whoever was lost, connected or not: in a DNS whose addresses change, one after the other until --max-names. */
@@ -133,6 +138,18 @@ static const hm_node_name *find_connected(const struct finder *finder, const cha
     struct search search = {.name = name};
     hm_nodes(finder->node, HM_NODES_CONNECTED, compare_name, &search);
     return search.found;
+}
+
+/* A member of global reports a closed connection. All other members then drop this node, to prevent overlapping partitions. */
+static bool disconnect_costs_other_peers(hm_node *node, const char *name) {
+    if (node->hidden || node->global.no_connect_all || node->global.allow_overlapping_partitions)
+        return false;
+    const struct global_member *member = global_member_of(node);
+    if (member && global_member_stats(member).missing)
+        return false;
+    struct search search = {.name = name};
+    hm_nodes(node, HM_NODES_VISIBLE, compare_name, &search);
+    return search.found && search.has_others;
 }
 
 static void on_lost(void *arg, const struct discovery *discovery, const char *name) {
@@ -146,7 +163,7 @@ static void on_lost(void *arg, const struct discovery *discovery, const char *na
     drop(finder, wanted);
     const hm_node_name *peer = strategy->lost == LOST_DISCONNECT ? find_connected(finder, name) : NULL;
     hm_candidate_remove(finder->node, name);
-    if (peer)
+    if (peer && !disconnect_costs_other_peers(finder->node, name))
         hm_disconnect(finder->node, peer);
 }
 

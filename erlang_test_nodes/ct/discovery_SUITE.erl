@@ -10,6 +10,7 @@ groups() ->
     [{links, [], [broadcast, gossip, gossip_secret, gossip_broadcast_only, nodefinder] ++ [Case || Case <- [secrets_differ, two_networks], target:kind() =:= hermod]},
      {article, [], [hello_world]},
      {hermod_only, [], [static, static_mandatory, static_timeout, hosts, local_epmd, local_stranger, dns, dns_changes, dns_no_room, dns_ipv6, dns_srv, kubernetes, kubernetes_names, kubernetes_troubles, tool, tool_lists, tool_fails, mistakes, config_file,
+                        unready_pod_stays, unready_pod_of_hidden_node, unready_hidden_pod, unready_pod_without_prevention, unready_pod_without_mesh,
                         kubernetes_does_not_block, short_and_long, junk, elsewhere, flood]}].
 
 init_per_group(links, C) ->
@@ -418,6 +419,79 @@ kubernetes(_) ->
     connected(P, T),
     kube_api:stop(Kube),
     [target:stop(X) || X <- [T, P]].
+
+%% A disconnect would make global drop Hermod on the healthy pods too.
+-spec unready_pod_stays([term()]) -> ok.
+unready_pod_stays(_) -> lose_one_of_three_pods(stays, #{}).
+
+-spec unready_pod_of_hidden_node([term()]) -> ok.
+unready_pod_of_hidden_node(_) -> lose_one_of_three_pods(disconnected, #{hermod => ["--hidden"]}).
+
+-spec unready_hidden_pod([term()]) -> ok.
+unready_hidden_pod(_) -> lose_one_of_three_pods(disconnected, #{unready => ["-hidden"]}).
+
+-spec unready_pod_without_prevention([term()]) -> ok.
+unready_pod_without_prevention(_) ->
+    Flags = ["-kernel", "prevent_overlapping_partitions", "false"],
+    Options = ["--no-prevent-overlapping-partitions"],
+    lose_one_of_three_pods(disconnected, #{hermod => Options, healthy => Flags, unready => Flags}).
+
+-spec unready_pod_without_mesh([term()]) -> ok.
+unready_pod_without_mesh(_) ->
+    Flags = ["-connect_all", "false"],
+    Options = ["--connect-all", "false"],
+    lose_one_of_three_pods(disconnected, #{hermod => Options, healthy => Flags, unready => Flags}).
+
+-spec lose_one_of_three_pods(stays | disconnected, #{hermod | healthy | unready => [string()]}) -> ok.
+lose_one_of_three_pods(Expected, Args) ->
+    Name = target:unique("app"),
+    Port = integer_to_list(target:free_port()),
+    HealthyIps = ["127.0.0.2", "127.0.0.3"],
+    Healthy = [start_pod(Name, Ip, Port, maps:get(healthy, Args, [])) || Ip <- HealthyIps],
+    Unready = start_pod(Name, "127.0.0.4", Port, maps:get(unready, Args, [])),
+    Pods = [Unready | Healthy],
+    Kube = kube([myapp(Ip) || Ip <- ["127.0.0.4" | HealthyIps]]),
+    Spec = kube_spec(Kube, ["interval=0.1,basename=" ++ Name]),
+    Options = ["--no-epmd", "--listen", "127.0.0.1", "--port", Port, "--discover", Spec],
+    #{node := Node} = Hermod =
+        target:start(#{long => true, host => "127.0.0.1", args => Options ++ maps:get(hermod, Args, [])}),
+    [target:wait(fun() -> connection_to(Node, Pod) =/= false end) || Pod <- Pods],
+    [await_full_mesh(Pod) || Expected =:= stays, Pod <- Pods],
+    [UnreadyBefore | HealthyBefore] = [connection_to(Node, Pod) || Pod <- Pods],
+
+    kube_api:pods(Kube, [myapp(Ip) || Ip <- HealthyIps]),
+    target:await_line(Hermod, "discovery.lost .*@127.0.0.4"),
+    case Expected of
+        stays ->
+            pong = ?ON(Unready, net_adm:ping(Node)),
+            ?assertEqual(UnreadyBefore, connection_to(Node, Unready)),
+            target:kill(Unready);
+        disconnected ->
+            target:wait(fun() -> connection_to(Node, Unready) =/= UnreadyBefore end)
+    end,
+    target:await_line(Hermod, "peer.down .*@127.0.0.4"),
+    [pong = ?ON(Pod, net_adm:ping(Node)) || Pod <- Healthy],
+    ?assertEqual(HealthyBefore, [connection_to(Node, Pod) || Pod <- Healthy]),
+    target:stop(Hermod),
+    kube_api:stop(Kube),
+    lists:foreach(fun target:stop/1, Pods).
+
+-spec await_full_mesh(map()) -> ok.
+await_full_mesh(Pod) ->
+    target:wait(fun() -> length(?ON(Pod, nodes())) =:= 3 end),
+    ok = ?ON(Pod, global:sync()).
+
+%% Pods share a name and a port, so each has its own address and none uses epmd.
+-spec start_pod(string(), string(), string(), [string()]) -> map().
+start_pod(Name, Ip, Port, Flags) ->
+    {ok, Address} = inet:parse_address(Ip),
+    Interface = ["-kernel", "inet_dist_use_interface", lists:flatten(io_lib:write(Address))],
+    Args = ["-erl_epmd_port", Port] ++ Interface ++ Flags,
+    target:start_peer(#{name => Name, long => true, host => Ip, epmd_port => target:free_port(), args => Args}).
+
+%% The result differs after a reconnect.
+-spec connection_to(node(), map()) -> {node(), port() | pid()} | false.
+connection_to(Node, Pod) -> ?ON(Pod, lists:keyfind(Node, 1, erlang:system_info(dist_ctrl))).
 
 %% How node names are formed, with more objects than fit on one page.
 kubernetes_names(_) ->
