@@ -89,8 +89,10 @@ static void add_known(struct global_member *m, const hm_node_name *node, int64_t
     bool began_again = other->again && other->synced;
     if (began_again)
         session_drop(m, other);
-    if ((added || began_again || !other->synced) && tell)
+    if ((added || began_again || !other->synced) && tell) {
         other_reach(m, other, true); /* (OTP says it only to those that were not known.) */
+        other->awaited_ms = 0;       /* a new node of the same name gets the whole time to connect */
+    }
 }
 
 typedef void known_visitor(struct global_member *m, const hm_node_name *node, int64_t version);

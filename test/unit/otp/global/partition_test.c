@@ -57,20 +57,43 @@ static void test_only_the_loss_of_a_beam_is_not_reported(void **state) {
     }
 }
 
+static void fail_dials(struct lone *lone) {
+    for (int i = 0; i < 6; i++)
+        global_member_down(lone->member, &(hm_ref){0});
+}
+
+static void hear_of_member(struct lone *lone, const char *node) {
+    LONE_HEAR(lone, true, "{new_nodes, 'peer@host', [], [], [{~a, 8}], []}", node);
+}
+
+static void answer_synced(struct lone *lone, unsigned call, const char *node) {
+    assert_true(call < lone->call_count);
+    hm_build *synced = hm_build_new();
+    hm_put_format(synced, "['me@host', ~a]", node);
+    global_member_answer(lone->member, lone->calls[call].token, lone->calls[call].to, hm_build_term(synced));
+    hm_build_free(synced);
+}
+
 /* Ends a millisecond before the wait for the third node does. */
 static void fail_to_reach_third(struct lone *lone) {
     lone_join(lone, false, false);
     lone_grant(lone);
-    for (int i = 0; i < 6; i++)
-        global_member_down(lone->member, &(hm_ref){0});
+    fail_dials(lone);
     lone_pass_time(lone, 6999);
     assert_int_equal(lone->disconnects, 0);
 }
 
+static void ask_about_third(struct lone *lone) {
+    fail_to_reach_third(lone);
+    lone_sent(lone);
+    lone_pass_time(lone, 1);
+    assert_string_equal(lone_sent(lone), "peer@host get_synced\n");
+}
+
 static void test_leaves_instead_of_reporting_an_unreachable_member(void **state) {
     struct lone *lone = *state;
-    fail_to_reach_third(lone);
-    lone_pass_time(lone, 1);
+    ask_about_third(lone);
+    answer_synced(lone, 0, "third@host");
     assert_int_equal(lone->disconnects, 1);
     assert_null(strstr(lone_sent(lone), "lost_connection"));
 }
@@ -91,6 +114,68 @@ static void test_stays_if_the_cluster_loses_the_unreachable_member(void **state)
     assert_int_equal(global_member_count(lone->member).known, 1);
 }
 
+static void test_stays_if_no_member_names_the_unreachable_one(void **state) {
+    struct lone *lone = *state;
+    ask_about_third(lone);
+    answer_synced(lone, 0, "another@host");
+    assert_int_equal(lone->disconnects, 0);
+    lone_assert_counts(lone, 1, 1);
+}
+
+static void test_failed_call_is_no_evidence(void **state) {
+    struct lone *lone = *state;
+    ask_about_third(lone);
+    global_member_answer(lone->member, lone->calls[0].token, lone->peer, (hm_term){0});
+    assert_int_equal(lone->disconnects, 0);
+}
+
+static void test_connection_overtakes_the_answer(void **state) {
+    struct lone *lone = *state;
+    ask_about_third(lone);
+    global_member_nodeup(lone->member, lone->third);
+    answer_synced(lone, 0, "third@host");
+    assert_int_equal(lone->disconnects, 0);
+}
+
+static void test_report_overtakes_the_answer(void **state) {
+    struct lone *lone = *state;
+    ask_about_third(lone);
+    hear_lost(lone, "peer@host", 50, 1, "third@host");
+    answer_synced(lone, 0, "third@host");
+    assert_int_equal(lone->disconnects, 0);
+}
+
+static void test_next_visit_overtakes_the_answer(void **state) {
+    struct lone *lone = *state;
+    ask_about_third(lone);
+    hear_of_member(lone, "third@host");
+    answer_synced(lone, 0, "third@host");
+    assert_int_equal(lone->disconnects, 0);
+}
+
+static void test_next_visit_gets_the_whole_time(void **state) {
+    struct lone *lone = *state;
+    fail_to_reach_third(lone);
+    hear_of_member(lone, "third@host");
+    fail_dials(lone);
+    lone_pass_time(lone, 6999);
+    assert_int_equal(lone->call_count, 0);
+    lone_pass_time(lone, 1);
+    assert_int_equal(lone->call_count, 1);
+}
+
+static void test_asks_about_each_unreachable_member(void **state) {
+    struct lone *lone = *state;
+    ask_about_third(lone);
+    hear_of_member(lone, "fourth@host");
+    fail_dials(lone);
+    lone_pass_time(lone, 7000);
+    answer_synced(lone, 1, "third@host");
+    assert_int_equal(lone->disconnects, 0);
+    answer_synced(lone, 0, "third@host");
+    assert_ptr_equal(global_member_stats(lone->member).missing, lone->third);
+}
+
 #define TEST(function) cmocka_unit_test_setup_teardown(function, lone_setup, lone_teardown)
 
 int main(void) {
@@ -102,6 +187,13 @@ int main(void) {
         TEST(test_leaves_instead_of_reporting_an_unreachable_member),
         TEST(test_stays_if_the_unreachable_member_connects),
         TEST(test_stays_if_the_cluster_loses_the_unreachable_member),
+        TEST(test_stays_if_no_member_names_the_unreachable_one),
+        TEST(test_failed_call_is_no_evidence),
+        TEST(test_connection_overtakes_the_answer),
+        TEST(test_report_overtakes_the_answer),
+        TEST(test_next_visit_overtakes_the_answer),
+        TEST(test_next_visit_gets_the_whole_time),
+        TEST(test_asks_about_each_unreachable_member),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
