@@ -45,6 +45,8 @@ void writer_reset(struct writer *w) {
 static bool resize(struct writer *w, size_t capacity) {
     uint8_t *moved;
     uint16_t front = w->front;
+    if (capacity > PTRDIFF_MAX)
+        return false;
     if (front || !w->prepends || capacity < WRITER_LARGE) {
         moved = with_large_pages(realloc(memory_of(w), front + capacity), capacity);
     } else if ((moved = with_large_pages(malloc(WRITER_FRONT + capacity), capacity))) {
@@ -73,7 +75,7 @@ uint8_t *writer_reserve(struct writer *w, size_t size) {
     size_t needed = w->size + size;
     size_t capacity = w->capacity ? w->capacity : 64;
     while (capacity < needed)
-        capacity *= 2;
+        capacity = capacity > SIZE_MAX / 4 ? needed : 2 * capacity;
     if (capacity > w->cap)
         capacity = w->cap;
     if (!resize(w, capacity)) {

@@ -60,7 +60,10 @@ bool platform_timer_open(struct platform_timer *timer, struct event_base *base, 
 
 void platform_timer_set(struct platform_timer *timer, struct mono due) {
     int64_t ns = due.ns > 0 ? due.ns : 1; /* 0 would switch it off */
-    struct itimerspec at = {.it_value = {.tv_sec = ns / 1000000000, .tv_nsec = ns % 1000000000}};
+    int64_t seconds = ns / 1000000000;
+    if (seconds != (time_t)seconds)
+        seconds = INT32_MAX;
+    struct itimerspec at = {.it_value = {.tv_sec = (time_t)seconds, .tv_nsec = ns % 1000000000}};
     if (due.ns == INT64_MAX)
         at = (struct itimerspec){0};
     timerfd_settime(timer->fd, TFD_TIMER_ABSTIME, &at, NULL);

@@ -55,7 +55,8 @@ bool platform_timer_open(struct platform_timer *timer, struct event_base *base, 
 /* Rounds up. Otherwise the timer would fire repeatedly during the last microsecond. */
 void platform_timer_set(struct platform_timer *timer, struct mono due) {
     int64_t now = mono_now().ns, us = due.ns > now ? (due.ns - now + 999) / 1000 : 0;
-    struct timeval wait = {.tv_sec = us / 1000000, .tv_usec = us % 1000000};
+    enum { MAX_SECONDS = INT32_MAX / 2 }; /* libevent adds the current time, and time_t may have 32 bits */
+    struct timeval wait = {.tv_sec = us / 1000000 < MAX_SECONDS ? us / 1000000 : MAX_SECONDS, .tv_usec = us % 1000000};
     if (due.ns == INT64_MAX)
         event_del(timer->event);
     else

@@ -426,7 +426,7 @@ void build_bits(hm_build *build, const uint8_t *bytes, size_t size, unsigned las
         return;
     }
     int used = 0;
-    char *room = size <= BUILD_MAX - 6 ? reserve(build, 6 + size) : NULL;
+    char *room = size <= BUILD_MAX - 6 && size <= SIZE_MAX / 8 ? reserve(build, 6 + size) : NULL; /* ei counts the bits in a size_t */
     if (room)
         wrote(build, ei_encode_bitstring(room, &used, (const char *)bytes, 0, 8 * (size - 1) + last_bits),
               &used, 0);

@@ -26,7 +26,8 @@
 #include "node/trace.h"
 #include "node/worker.h"
 
-_Static_assert(offsetof(hm_process, mailbox.count) / CACHE_LINE == (offsetof(hm_process, data) - 1) / CACHE_LINE,
+_Static_assert(sizeof(void *) < 8 ||
+                   offsetof(hm_process, mailbox.count) / CACHE_LINE == (offsetof(hm_process, data) - 1) / CACHE_LINE,
                "what every message looks at is on one cache line");
 
 enum {

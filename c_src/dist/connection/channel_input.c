@@ -165,12 +165,12 @@ static bool make_room(struct channel *channel, bool filled) {
         input->end = have;
     }
     if (channel->state == CHANNEL_UP) {
-        size_t frame = have >= 4 ? 4 + (size_t)get_be32(input->at) : 0;
-        if (frame > 4 + (size_t)channel->dist->max_frame)
+        uint64_t frame = have >= 4 ? 4 + (uint64_t)get_be32(input->at) : 0;
+        if (frame > 4 + (uint64_t)channel->dist->max_frame)
             frame = 4 + OVERSIZED_HEAD;
         if (filled && capacity < INPUT_USUAL)
             capacity *= 4;
-        while (capacity < frame)
+        while (capacity < frame && capacity < INPUT_MAX)
             capacity *= 2;
         if (capacity > INPUT_MAX)
             capacity = INPUT_MAX;

@@ -65,9 +65,11 @@ static int append(struct sequence *sequence, struct bytes piece, uint64_t pieces
     size_t capacity = sequence->payload ? sequence->payload->size : 0;
     if (needed > capacity || !sequence->payload) {
         /* Pieces are of one size as a rule: exactly the message if it is short, else twice what is there. */
-        size_t wanted = 2 * needed;
+        uint64_t wanted = 2 * (uint64_t)needed;
         if (piece.size == 0 || pieces_left <= wanted / piece.size)
-            wanted = needed + (size_t)pieces_left * piece.size;
+            wanted = needed + pieces_left * piece.size;
+        if (wanted > PTRDIFF_MAX)
+            return HM_ENOMEM;
         struct block *grown = sequence->payload ? block_resize(sequence->payload, wanted) : block_new(wanted);
         if (!grown)
             return HM_ENOMEM;

@@ -25,7 +25,10 @@ static ssize_t request_receive(struct call_request *request, int fd) {
 /* The high bits of the flags give the body's address modulo 16 at which its largest binary is aligned. */
 static void request_begin_large(struct call_request *request) {
     enum { ALIGNMENT = 16 };
-    request->large = block_new((size_t)request->size + ALIGNMENT - 1);
+    size_t capacity;
+    if (__builtin_add_overflow(request->size, ALIGNMENT - 1, &capacity))
+        return;
+    request->large = block_new(capacity);
     if (!request->large)
         return;
     uintptr_t shift = request->flags >> 4;

@@ -141,14 +141,17 @@ static int set_number(const struct option *option, const char *value, uint64_t *
     bool good = option->kind == KIND_BYTES     ? parse_bytes(value, &number)
                 : option->kind == KIND_SECONDS ? parse_seconds(value, &number)
                                                : parse_digits(value, strlen(value), &number);
-    if (good && number >= option->min && number <= option->max) {
+    uint64_t max = option->max;
+    if (option->kind == KIND_BYTES && max > SIZE_MAX / 2)
+        max = SIZE_MAX / 2 + 1; /* 2G on 32 bits */
+    if (good && number >= option->min && number <= max) {
         *field = number;
         return 0;
     }
     char low[32], high[32];
     return complain(HM_EINVAL, why, capacity, "%s must be %s from %s to %s, not \"%s\"", label,
                     what[option->kind], show_number(option, option->min, low, sizeof low),
-                    show_number(option, option->max, high, sizeof high), value);
+                    show_number(option, max, high, sizeof high), value);
 }
 
 static void clear_list(struct text_list *list) {

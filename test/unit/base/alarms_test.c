@@ -208,6 +208,18 @@ static void what_is_set_when_they_end_does_not_fire(void **state) {
     assert_string_equal(fired, "");
 }
 
+/* In a 32-bit time_t, the far time would wrap to the present. */
+static void a_far_alarm_does_not_wake_the_loop(void **state) {
+    (void)state;
+    struct bell far = make('a');
+    struct timeval pause = timeval_of_ms(20);
+    alarm_set_ms(alarms, &far.alarm, 1000LL << 32);
+    event_base_loopexit(base, &pause);
+    assert_int_equal(event_base_loop(base, EVLOOP_ONCE), 0);
+    assert_true(event_base_got_exit(base));
+    alarm_clear(alarms, &far.alarm);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(they_fire_in_the_order_of_their_times_and_never_early, begin, end),
@@ -217,6 +229,7 @@ int main(void) {
         cmocka_unit_test_setup_teardown(many_spans_fire_in_order, begin, end),
         cmocka_unit_test_setup_teardown(its_object_may_end_with_it, begin, end),
         cmocka_unit_test_setup_teardown(a_wait_of_any_length_may_be_asked_for, begin, end),
+        cmocka_unit_test_setup_teardown(a_far_alarm_does_not_wake_the_loop, begin, end),
         cmocka_unit_test_setup_teardown(of_many_each_that_is_set_fires_once_and_in_order, begin, end),
         cmocka_unit_test_setup_teardown(what_is_set_when_they_end_does_not_fire, begin, end),
     };

@@ -168,11 +168,22 @@ static void a_block_grows_and_shrinks(void **state) {
     block_release(block);
 }
 
+static void a_writer_refuses_more_than_the_address_space(void **state) {
+    struct writer w;
+    (void)state;
+    writer_init(&w, SIZE_MAX);
+    w.prepends = true;
+    assert_null(writer_reserve(&w, SIZE_MAX - 1));
+    assert_int_equal(w.error, HM_ENOMEM);
+    writer_fini(&w);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_reader_cannot_leave_its_range),
         cmocka_unit_test(a_failed_read_takes_nothing_even_when_some_is_left),
         cmocka_unit_test(a_writer_grows_to_its_cap_and_no_further),
+        cmocka_unit_test(a_writer_refuses_more_than_the_address_space),
         cmocka_unit_test(one_byte_that_is_not_ascii_is_found),
         cmocka_unit_test(blocks_live_as_long_as_somebody_holds_them),
         cmocka_unit_test(a_block_takes_what_was_written),

@@ -15,7 +15,8 @@
 #include "base/platform.h"
 #include "support/between.h"
 
-enum { MIB = 1024 * 1024, LARGE = 16 * MIB, REST_MS = 20 };
+/* LARGE is half of the largest block that glibc keeps. */
+enum { MIB = 1024 * 1024, LARGE = 2 * sizeof(long) * MIB, REST_MS = 20 };
 
 /* Sanitizers and other C libraries have a different malloc, so the effect cannot be measured there. */
 #ifdef __SANITIZE_ADDRESS__

@@ -79,6 +79,11 @@ static void refuses_headers_that_lie_at_once(void **state) {
     assert_int_equal(CHECK("l\xFF\xFF\xFF\xFFj"), HM_EBADTERM);
     assert_int_equal(CHECK("i\xFF\xFF\xFF\xFFj"), HM_EBADTERM);
     assert_int_equal(CHECK("t\xFF\xFF\xFF\xFFj"), HM_EBADTERM);
+    /* With the header, or doubled, these lengths wrap to small ones in 32 bits. */
+    assert_int_equal(CHECK("t\x80\0\0\1jj"), HM_EBADTERM);
+    assert_int_equal(CHECK("m\xFF\xFF\xFF\xFCjjjjjjjjjjjjjjjjjjjj"), HM_EBADTERM);
+    assert_int_equal(CHECK("M\xFF\xFF\xFF\xFC\1j"), HM_EBADTERM);
+    assert_int_equal(CHECK("o\xFF\xFF\xFF\xFC\0j"), HM_EBADTERM);
     assert_int_equal(CHECK("C\xFF\xFF\xFF\xFF\0w\1mw\1r"), HM_EBADTERM);
     assert_int_equal(CHECK("C\0\0\0\1\0w\1mw\1rw\1fa\7"), 0);
 }

@@ -287,6 +287,8 @@ static void what_is_no_websocket_ends(void **state) {
     EXPECT_END("\x81\x81\0\0\0\0\xc3", WEBSOCKET_PROTOCOL, NO_TEXT); /* half a character */
     EXPECT_END("\x82\xff\0\0\0\0\0\x01\x86\xa1\0\0\0\0a", WEBSOCKET_LARGE, LARGE); /* 100001 bytes, of which one has come */
     EXPECT_END("\x82\xff\x7f\xff\xff\xff\xff\xff\xff\xff\0\0\0\0a", WEBSOCKET_LARGE, LARGE);
+    EXPECT_END("\x82\xff\0\0\0\x01\0\0\0\x01\0\0\0\0a", WEBSOCKET_LARGE, LARGE); /* 1 in a 32-bit size_t */
+    EXPECT_END("\x82\xff\0\0\0\0\xff\xff\xff\xff\0\0\0\0a", WEBSOCKET_LARGE, LARGE);
     EXPECT_END("GET / HTTP/1.1\r\n\r\n", WEBSOCKET_PROTOCOL, WRONG);
 }
 

@@ -461,6 +461,27 @@ static void passes_over_the_largest_frame(void **state) {
     writer_fini(&out);
 }
 
+/* A 32-bit machine cannot allocate 2 GiB, so it skips the frame. The head arrives in several reads. */
+static void skips_a_frame_beyond_the_address_space(void **state) {
+    enum { PART = 1024, HEAD = 20 * PART };
+    struct fixture *f = *state;
+    struct writer out;
+    if (sizeof(size_t) > 4)
+        skip();
+    f->pair->b.dist.max_frame = 1u << 31;
+    writer_init(&out, 1 << 20);
+    write_piece(&out, TEXT("\x83\x44\0" TO_N), TEXT(ASKS), HEAD);
+    set_be32(out.at, 1u << 31);
+    shake_hands(f, FLAGS_OFFERED, "", 0);
+    for (size_t sent = 0; sent < HEAD; sent += PART) {
+        put(f, out.at + sent, PART);
+        pair_settle(f->pair);
+    }
+    writer_fini(&out);
+    assert_int_equal(f->pair->b.downs, 0);
+    assert_int_equal(f->pair->b.controls, 1);
+}
+
 /* Nobody knows whom it is for. */
 static void refuses_large_control_messages(void **state) {
     struct fixture *f = *state;
@@ -582,6 +603,7 @@ int main(void) {
         TEST(leaves_out_large_fragmented_messages),
         TEST(keeps_signals_with_large_reasons),
         TEST(passes_over_the_largest_frame),
+        TEST(skips_a_frame_beyond_the_address_space),
         TEST(refuses_large_control_messages),
         TEST(refuses_long_handshake_messages),
         TEST(waits_for_the_next_message_without_sleeping),

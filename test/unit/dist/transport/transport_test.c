@@ -64,6 +64,8 @@ static unsigned segments_out(const struct transport *transport) {
     struct tcp_info info = {0};
     socklen_t size = sizeof info;
     assert_int_equal(getsockopt(transport->fd, IPPROTO_TCP, TCP_INFO, &info, &size), 0);
+    if (size <= offsetof(struct tcp_info, tcpi_segs_out)) /* qemu-user returns only four bytes */
+        skip();
     return info.tcpi_segs_out;
 }
 
