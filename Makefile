@@ -13,11 +13,26 @@ MAKEFLAGS += --no-builtin-rules
 ifeq ($(origin CC),default)
 CC := gcc
 endif
+# `make run` may have to install the compiler first.
+SYSTEM := $(shell $(CC) -dumpmachine 2>/dev/null)
+
+# A cross build sets these on the command line. SYSROOT holds the target's headers and libraries. EMULATOR runs the target's programs.
+SYSROOT :=
+EMULATOR :=
+ifneq ($(SYSROOT),)
+override SYSROOT := $(abspath $(SYSROOT))
+override CC := $(CC) --sysroot=$(SYSROOT)
+VARIANT ?= $(SYSTEM)
+PKG_CONFIG ?= PKG_CONFIG_PATH= PKG_CONFIG_SYSROOT_DIR=$(SYSROOT) PKG_CONFIG_LIBDIR=$(SYSROOT_PC_DIRS) pkg-config
+SYSROOT_PC_DIRS := $(shell printf '$(SYSROOT)/usr/%s/pkgconfig:' "lib/$$($(CC) -print-multiarch 2>/dev/null)" lib64 lib)$(SYSROOT)/usr/share/pkgconfig
+EI_DIR ?= $(call find_ei,$(addprefix $(SYSROOT),$(USUAL_EI_DIRS)))
+endif
+
 VARIANT ?= $(if $(PORTABLE),portable,$(if $(findstring clang,$(notdir $(CC))),clang,gcc))
 B := build/$(VARIANT)
 
 AR ?= ar
-OBJCOPY ?= objcopy
+OBJCOPY ?= $(or $(shell $(CC) -print-prog-name=objcopy 2>/dev/null),objcopy)
 PKG_CONFIG ?= pkg-config
 INSTALL ?= install
 LDCONFIG ?= PATH=$$PATH:/usr/sbin:/sbin ldconfig
@@ -41,8 +56,6 @@ ABI := 0
 
 # ---- sources ----
 
-# `make run` may have to install the compiler first.
-SYSTEM := $(shell $(CC) -dumpmachine 2>/dev/null)
 IS_LINUX := $(findstring linux,$(SYSTEM))
 IS_MAC := $(findstring darwin,$(SYSTEM))$(findstring macos,$(SYSTEM))
 
@@ -136,6 +149,10 @@ WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wold-st
 
 # _GNU_SOURCE is defined as empty, so that a file's own `#define _GNU_SOURCE` is not a redefinition.
 DEFS := -D_GNU_SOURCE=
+# 64-bit systems have both by default. Backtraces need unwind tables. Without large-file support, stat fails on a 64-bit inode number.
+ifneq ($(and $(IS_LINUX),$(filter arm% i386% i686%,$(SYSTEM))),)
+DEFS += -funwind-tables -D_FILE_OFFSET_BITS=64
+endif
 HARDEN := -fstack-protector-strong -D_FORTIFY_SOURCE=2
 SANITIZE := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 
@@ -219,8 +236,10 @@ SO_FULL := libhermod.$(ABI).$(VERSION).dylib
 SO_LDFLAGS = -dynamiclib -install_name "$(LIBDIR)/$(SO_ABI)" -Wl,-exported_symbols_list,$(LIB_SYMBOLS)
 keep_only_api = $(LINK) -r -nostdlib -Wl,-exported_symbols_list,$(LIB_SYMBOLS) -o $2 $1
 else
-# Packs the relocation table, which is read at every start, from 60 KB to 1 KB. This needs glibc 2.36 or later.
-RELR := $(shell getconf GNU_LIBC_VERSION 2>/dev/null | awk '{ split($$2, v, "."); if (v[1] > 2 || v[2] >= 36) print "-Wl,-z,pack-relative-relocs" }')
+# Packs the relocation table, which is read at every start, from 60 KB to 1 KB. The target needs glibc 2.36 or later.
+# Linkers support this only for some processors.
+RELR := $(shell $(CC) $(CFLAGS) -dM -E -include features.h -xc /dev/null 2>/dev/null | grep -Eq '__GLIBC_MINOR__ (3[6-9]|[4-9][0-9])' && \
+	$(CC) -Wl,--help 2>/dev/null | grep -q pack-relative-relocs && echo -Wl,-z,pack-relative-relocs)
 SYSTEM_LDFLAGS := -Wl,--as-needed -Wl,-z,relro,-z,now $(RELR)
 SYSTEM_LIBS := -ldl
 DROP_UNUSED := -Wl,--gc-sections
@@ -261,7 +280,8 @@ WATCHDOG := $(B)/hermod-watchdog
 .PHONY: all
 all: $(if $(wildcard c_src/api/*.c),$(LIBS)) $(if $(wildcard c_src/cli/*.c),$(PROGRAM)) $(NIF_PROGRAM) $(WATCHDOG) ## build the programs and libraries in build/gcc (default)
 
-.PHONY: layers
+.PHONY: library layers
+library: $(LIBS) ## build only libhermod
 layers: $(foreach l,$(HAVE_LAYERS),$(B)/lib$l.a) ## build each layer's archive, without linking a program
 
 # A change of flags rebuilds; a change of the list of files relinks. Each stamp is touched only when its text changes.
@@ -343,8 +363,9 @@ $(B)/test/%.o: test/%.c $(B)/.flags
 	$(Q)mkdir -p $(@D)
 	$(Q)$(COMPILE) $(TEST_CFLAGS) -Ic_src -Itest $(EVENT_CFLAGS) -c -o $@ $<
 
-# lld links the many test programs in half the time. Older versions don't know $(RELR).
-TEST_LDFLAGS := $(if $(shell command -v ld.lld 2>/dev/null),-fuse-ld=lld $(filter-out $(RELR),$(HM_LDFLAGS)),$(HM_LDFLAGS))
+# lld links the many test programs in half the time. Older versions don't know $(RELR). A cross compiler may not find it.
+HAS_LLD = $(shell $(CC) -fuse-ld=lld -Wl,--version 2>/dev/null | grep LLD)
+TEST_LDFLAGS = $(eval TEST_LDFLAGS := $$(if $$(HAS_LLD),-fuse-ld=lld $$(filter-out $$(RELR),$$(HM_LDFLAGS)),$$(HM_LDFLAGS)))$(TEST_LDFLAGS)
 
 # The helpers are an archive, so that a test links only those that it uses. A helper may need a higher layer than the test links.
 $(B)/libsupport.a: $(SUPPORT_OBJS) $(B)/.supportobjs
@@ -366,7 +387,7 @@ unit-build: $(UNIT)
 
 unit: unit-build $(if $(T),,check) ## build and run the unit tests; T=etf/check runs one, T=etf a layer
 	$(if $(UNIT),,$(error no unit test matches T=$(T)))
-	@test/unit/run $(B)/test/unit $(UNIT)
+	@EMULATOR='$(EMULATOR)' test/unit/run $(B)/test/unit $(UNIT)
 
 check: all ## check exported symbols, includes per layer and log ids, and run the linters
 	@test/checks/includes
@@ -570,20 +591,21 @@ everything: all unit-build fuzz-replay-build examples $(CLIENT_DRIVER)
 
 # ---- run, install ----
 
-.PHONY: run install uninstall check-install
+.PHONY: run install install-help install-library uninstall check-install
 run: ## install what is missing, build, and start a node in the foreground; ARGS='--sname a'
 	@scripts/bootstrap run
 	@$(MAKE) --no-print-directory $(jobs) $(PROGRAM)
 	@exec $(PROGRAM) start --hints $(ARGS)
 
 $(B)/hermod.1: $(PROGRAM)
-	$(Q)$< --man >$@
+	$(Q)$(EMULATOR) $< --man >$@
 
 COMPLETIONS := $(addprefix $(B)/hermod.,bash fish zsh)
 $(COMPLETIONS): $(B)/hermod.%: $(PROGRAM)
-	$(Q)$< --completion $* >$@
+	$(Q)$(EMULATOR) $< --completion $* >$@
 
 $(B)/hermod.pc: scripts/hermod.pc.in $(HEADERS) FORCE
+	@mkdir -p $(@D)
 	@sed -e 's|@PREFIX@|$(PREFIX)|' -e 's|@LIBDIR@|$(LIBDIR)|' -e 's|@INCLUDEDIR@|$(INCLUDEDIR)|' \
 		-e 's|@VERSION@|$(VERSION)|' $< >$@
 
@@ -593,8 +615,7 @@ $(B)/hermod.service: scripts/hermod.service.in FORCE
 
 # BSD's install does not create folders.
 install_file = (umask 022 && mkdir -p "$$(dirname $3)") && $(INSTALL) -m $1 $2 $3
-install: all $(B)/hermod.1 $(COMPLETIONS) $(B)/hermod.pc $(B)/hermod.service ## program, libraries, headers, hermod.pc, man page, completions, systemd unit; PREFIX= DESTDIR=
-	$(call install_file,755,$(PROGRAM),"$(DESTDIR)$(BINDIR)/hermod")
+define install_library
 	$(call install_file,644,$(B)/libhermod.a,"$(DESTDIR)$(LIBDIR)/libhermod.a")
 	$(call install_file,644,$(B)/$(SO_ABI),"$(DESTDIR)$(LIBDIR)/$(SO_FULL)")
 	ln -sf $(SO_FULL) "$(DESTDIR)$(LIBDIR)/$(SO_ABI)"
@@ -602,13 +623,26 @@ install: all $(B)/hermod.1 $(COMPLETIONS) $(B)/hermod.pc $(B)/hermod.service ## 
 	$(INSTALL) -d "$(DESTDIR)$(INCLUDEDIR)/hermod"
 	$(INSTALL) -m 644 $(HEADERS) "$(DESTDIR)$(INCLUDEDIR)/hermod/"
 	$(call install_file,644,$(B)/hermod.pc,"$(DESTDIR)$(LIBDIR)/pkgconfig/hermod.pc")
+endef
+
+# The program prints its own man page and completions. In a cross build, that needs EMULATOR.
+install: all $(B)/hermod.pc $(B)/hermod.service ## program, libraries, headers, hermod.pc, man page, completions, systemd unit; PREFIX= DESTDIR=
+	$(call install_file,755,$(PROGRAM),"$(DESTDIR)$(BINDIR)/hermod")
+	$(install_library)
+	$(call install_file,644,$(B)/hermod.service,"$(DESTDIR)$(UNITDIR)/hermod.service")
+	@if $(EMULATOR) $(PROGRAM) --version >/dev/null 2>&1; then $(MAKE) --no-print-directory -o $(PROGRAM) install-help; \
+		else echo '$(PROGRAM) does not run on this machine, so the man page and the completions are not installed.'; fi
+	$(if $(DESTDIR),,@BINDIR="$(BINDIR)" LIBDIR="$(LIBDIR)" UNITDIR="$(UNITDIR)" LIBRARY=$(SO_ABI) LDCONFIG='$(LDCONFIG)' PKG_CONFIG='$(PKG_CONFIG)' \
+		scripts/after-install)
+
+install-help: $(B)/hermod.1 $(COMPLETIONS)
 	$(call install_file,644,$(B)/hermod.1,"$(DESTDIR)$(MANDIR)/man1/hermod.1")
 	$(call install_file,644,$(B)/hermod.bash,"$(DESTDIR)$(COMPLETIONDIR)/hermod")
 	$(call install_file,644,$(B)/hermod.fish,"$(DESTDIR)$(FISHDIR)/hermod.fish")
 	$(call install_file,644,$(B)/hermod.zsh,"$(DESTDIR)$(ZSHDIR)/_hermod")
-	$(call install_file,644,$(B)/hermod.service,"$(DESTDIR)$(UNITDIR)/hermod.service")
-	$(if $(DESTDIR),,@BINDIR="$(BINDIR)" LIBDIR="$(LIBDIR)" UNITDIR="$(UNITDIR)" LIBRARY=$(SO_ABI) LDCONFIG='$(LDCONFIG)' PKG_CONFIG='$(PKG_CONFIG)' \
-		scripts/after-install)
+
+install-library: library $(B)/hermod.pc ## install only the libraries, the headers and hermod.pc; does not run ldconfig
+	$(install_library)
 
 uninstall: ## remove the installed files
 	rm -f "$(DESTDIR)$(BINDIR)/hermod" "$(DESTDIR)$(LIBDIR)/libhermod.a" "$(DESTDIR)$(LIBDIR)/$(SO)"* "$(DESTDIR)$(LIBDIR)/libhermod."*.dylib \
@@ -666,6 +700,20 @@ check-prebuilt: all ## cross-build for x86-64 Linux and aarch64-macos, or TARGET
 	@for target in $(or $(TARGET),x86_64-linux-gnu x86_64-linux-musl); do \
 	    $(RUN_ENV) HERMOD_PREBUILT='$(abspath build/prebuilt)' TARGET=$$target test/examples/run test/prebuilt_archives || exit; done
 
+# ---- 32 bits ----
+
+# Compiling needs no sysroot: Debian packages the C library's headers for ARM, and this machine's other headers are good enough.
+.PHONY: compile-32 library-objects check-armhf
+compile-32: ## compile the library for 32-bit ARM, with warnings as errors
+	@$(MAKE) --no-print-directory VARIANT=compile-32 CC='clang --target=arm-linux-gnueabihf' WERROR=1 \
+		CFLAGS="-O0 -isystem /usr/arm-linux-gnueabihf/include -idirafter /usr/include/$$(gcc -print-multiarch)" library-objects
+
+library-objects: $(LIB_OBJS)
+
+check-armhf: ## cross-build and install for 32-bit ARM; run unit tests in qemu, and connect a node to a BEAM; T=etf selects unit tests
+	@scripts/bootstrap armhf
+	@MAKE='$(MAKE)' test/boards/run $(T)
+
 # ---- packages, archives, images: packaging/ ----
 
 .PHONY: docs hex check-hex deb dist check-packages check-containers check-guest check-readme
@@ -705,12 +753,13 @@ check-readme: ## type the README's commands in minimal Debian 12, 13 and unstabl
 
 .PHONY: release-check release-suites release-files
 release-check: export WERROR = 1
-release-check: ## run the checks that only a release needs: the previous release's tests, portable code, suites on a BEAM target, archives, packages, image, guest, README
+release-check: ## run the checks that only a release needs: the previous release's tests, portable code, suites on a BEAM target, archives, packages, image, guest, armhf, README
 	@mix help hex.build >/dev/null 2>&1 </dev/null || { echo 'release-check needs Hex: mix local.hex'; exit 1; }
-	@for set in test-all prebuilt packages containers guest; do scripts/bootstrap $$set || exit; done
+	@for set in test-all prebuilt packages containers guest armhf; do scripts/bootstrap $$set || exit; done
 	@$(MAKE) --no-print-directory $(jobs) all examples
 	@$(MAKE) --no-print-directory $(jobs) priv
 	@MAKE='$(MAKE)' test/run check-guest release-files release-suites
+	@$(MAKE) --no-print-directory $(jobs) check-armhf
 	@$(MAKE) --no-print-directory check-previous
 	@$(MAKE) --no-print-directory check-readme DEBIAN='trixie sid'
 
