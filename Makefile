@@ -403,23 +403,24 @@ check: all ## check exported symbols, includes per layer and log ids, and run th
 	$(if $(wildcard c_src/api/*.c),@test/checks/symbols $(B))
 
 # Only the test and the files that other threads can reach are instrumented. The rest comes from the ordinary archives.
-TSAN_SRCS := $(patsubst %,c_src/%.c,base/log base/turn $(addprefix node/,calls node post process process_api route thread))
+TSAN_SRCS := $(patsubst %,c_src/%.c,base/log base/turn $(addprefix node/,calls node post post_budget process process_api route thread))
 TSAN_CLIENT_SRCS := $(wildcard c_src/api/client/*.c) c_src/api/node_api.c c_src/launch/client_open.c c_src/node/pool.c
 $(B)/tsan/%.o: %.c $(B)/.flags
 	$(call say,CC,$<)
 	$(Q)mkdir -p $(@D)
 	$(Q)$(COMPILE) $(TEST_CFLAGS) -O0 -U_FORTIFY_SOURCE -fsanitize=thread -Ic_src -Itest $(EVENT_CFLAGS) -c -o $@ $<
 
-TSAN_TESTS := $(B)/tsan/post_test $(B)/tsan/client_test
+TSAN_TESTS := $(B)/tsan/post_test $(B)/tsan/client_test $(B)/tsan/device_test
 $(B)/tsan/post_test: $(patsubst %.c,$(B)/tsan/%.o,test/unit/node/post_test.c $(TSAN_SRCS)) $(call archives_upto,node)
 $(B)/tsan/client_test: $(patsubst %.c,$(B)/tsan/%.o,test/unit/launch/client_test.c $(TSAN_SRCS) $(TSAN_CLIENT_SRCS)) $(call archives_upto,launch)
+$(B)/tsan/device_test: $(patsubst %.c,$(B)/tsan/%.o,test/unit/api/device_test.c $(TSAN_SRCS) $(TSAN_CLIENT_SRCS)) $(call archives_upto,launch)
 $(TSAN_TESTS):
 	$(call say,LINK,$@)
 	$(Q)$(CC) $(TEST_LDFLAGS) -fsanitize=thread -o $@ -Wl,--start-group $^ $(EI_LIB) -Wl,--end-group $(CMOCKA_LIBS) $(TLS_LIBS) $(EVENT_LIBS) -ldl
 
 # Older ThreadSanitizers cannot start with the address randomization of newer kernels.
 .PHONY: tsan
-tsan: $(TSAN_TESTS) ## test hm_post, the blocking client and sends from wrong threads with ThreadSanitizer
+tsan: $(TSAN_TESTS) ## test hm_post, ordered jobs, the blocking client and sends from wrong threads with ThreadSanitizer
 	@TSAN_OPTIONS=halt_on_error=1 $$(setarch -R true 2>/dev/null && echo setarch -R) test/unit/run $(B) $^
 
 # ---- fuzzing ----

@@ -198,6 +198,7 @@ int hm_node_new(struct event_base *base, const struct hm_options *given, hm_node
     node->port_last = DEFAULT(options->port_last, options->port_first);
     node->max_processes = DEFAULT(options->max_processes, 1000000);
     node->max_mailbox = DEFAULT(options->max_mailbox, 1000000);
+    node->max_posted = options->max_posted;
     node->max_pg_groups = options->max_pg_groups;
     node->max_pg_members = options->max_pg_members;
     node->max_pg_monitors = options->max_pg_monitors;
@@ -320,7 +321,13 @@ struct names_query {
     void *arg;
 };
 
+static void cancel_ordered_jobs(void *arg, hm_process *process) {
+    (void)arg;
+    pool_cancel_ordered(process);
+}
+
 static void end_processes(struct hm_node *node) {
+    process_each(node, cancel_ordered_jobs, NULL); /* all at once, so that the waits for them overlap */
     /* Youngest first, as a supervisor ends its children; what terminate starts is ended as well. */
     while (node->process_count) {
         for (uint32_t id = node->slot_count; id-- > 1;)

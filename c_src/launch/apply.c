@@ -62,6 +62,7 @@ void apply_options(struct hm_options *options, const struct settings *settings) 
     options->max_message = settings->max_message;
     options->max_fragments = (uint32_t)settings->max_fragments;
     options->max_depth = (uint32_t)settings->max_depth;
+    options->max_posted = settings->max_posted < SIZE_MAX ? (size_t)settings->max_posted : SIZE_MAX;
     options->max_mailbox = (uint32_t)settings->max_mailbox;
     options->max_names = (uint32_t)settings->max_names;
     options->max_processes = (uint32_t)settings->max_processes;

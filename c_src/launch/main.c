@@ -17,6 +17,7 @@
 #include "launch/invocation.h"
 #include "launch/options/why.h"
 #include "launch/parent.h"
+#include "node/pool.h"
 
 enum { SIGNALS = 2 };
 
@@ -121,6 +122,7 @@ static int create_node(struct program *program, char *why, size_t capacity) {
 
 /* Runs the steps between creating the node and starting its loop. */
 static int start_node(struct program *program, hm_load_function *start, char *why, size_t capacity) {
+    pool_unblock_stop_signals(program->node);
     int error = start ? start(program->node, program->given.argument) : HM_OK;
     if (error != HM_OK)
         return complain(error, why, capacity, "%s", error < 0 ? hm_strerror(error) : "its start function failed");

@@ -242,6 +242,10 @@ void calls_fail_unmonitored(hm_process *self, hm_term reason) {
     }
 }
 
+void calls_fail_to(hm_process *server, hm_term reason) {
+    monitors_fail_each(server, on_down, reason);
+}
+
 int hm_system_call(hm_process *self, hm_address to, hm_term request, int64_t timeout_ms, hm_call_done *done, void *arg) {
     if (thread_is_wrong(self->node, __func__))
         return HM_ETHREAD;

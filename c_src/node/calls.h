@@ -14,5 +14,7 @@ int calls_ask_unmonitored(hm_process *self, hm_address to, int64_t timeout_ms, h
 void calls_fail_unmonitored(hm_process *self, hm_term reason);
 /* The process ends: its calls are forgotten, without done. */
 void calls_on_end(hm_process *process);
+/* Fails all calls of this node's processes to the server, as if it had exited. */
+void calls_fail_to(hm_process *server, hm_term reason);
 
 #endif

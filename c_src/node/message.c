@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "node/post_budget.h"
+
 struct message *message_new(enum message_kind kind, hm_term term, struct block *shared) {
     struct block *block = shared                      ? block_hold(shared)
                           : term.size >= ALONE_BYTES ? block_copy(bytes_of(term.bytes, term.size))
@@ -28,6 +30,8 @@ void message_free(struct message *message) {
         return;
     if (message->kind == MESSAGE_CALL && message->run)
         message->run(NULL, message);
+    if (message->has_budget)
+        post_budget_release(message->arg, (size_t)message->tag);
     block_release(message->shared);
     free(message);
 }

@@ -32,6 +32,7 @@ struct message {
     bool untrappable;     /* EXIT: exit(Pid, kill) */
     bool always;          /* TERM: there is room for it in a full mailbox */
     bool untraced;        /* TERM: sent by a tracer, so tracers do not see it */
+    bool has_budget;      /* TERM: `tag` bytes count for the struct post_budget in `arg` */
     hm_pid from;          /* EXIT, TERM: the sending process, or HM_NO_PID */
     uint64_t tag;         /* EXIT: the struct link that broke, see links_take; 0: exit/2 */
     union { /* a larger head would push short messages out of malloc's fast bins */

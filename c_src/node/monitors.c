@@ -384,6 +384,14 @@ void monitors_fail(struct hm_node *node, const hm_ref *ref, hm_term reason) {
         fire(node, monitor, reason, NULL);
 }
 
+void monitors_fail_each(hm_process *target, void (*on_down)(void *arg, hm_term reason), hm_term reason) {
+    for (struct monitor *monitor = LIST_FIRST(&target->watched_by), *next; monitor; monitor = next) {
+        next = LIST_NEXT(monitor, of_target);
+        if (monitor->down.on_down == on_down)
+            fire(target->node, monitor, reason, NULL);
+    }
+}
+
 void monitors_on_demonitor(struct hm_node *node, struct peer *peer, const hm_ref *ref) {
     struct monitor *monitor = find(node, ref);
     if (monitor && !monitor->watcher && gateway_for_pids(node, monitor->watcher_pid.node) == peer_name(peer))

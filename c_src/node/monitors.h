@@ -67,4 +67,7 @@ void monitors_each(const hm_process *process, bool watching,
 /* When all processes have ended. */
 void monitors_free(struct hm_node *node);
 
+/* Fires the monitors on this process that have this callback, although the process has not ended. */
+void monitors_fail_each(hm_process *target, void (*on_down)(void *arg, hm_term reason), hm_term reason);
+
 #endif

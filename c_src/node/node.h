@@ -113,7 +113,9 @@ struct hm_node {
     TAILQ_HEAD(, node_watch) watches; /* node_watches.c */
     LIST_HEAD(, mail_reader) mail_readers; /* old_mail.c */
     struct pool *pool;               /* pool.c: worker threads, made on first use */
+    bool handles_stop_signals;       /* pool.c: Hermod handles SIGTERM and SIGINT in this program */
     struct post *post;               /* post.c */
+    size_t max_posted;               /* post.c; 0: no limit */
 
     struct {
         _Atomic uintptr_t owner; /* a pthread_t; 0 until the loop runs */

@@ -260,6 +260,8 @@ static void put_limits(const struct hm_node *node, bool hits, hm_metrics_out *ou
     };
     for (size_t i = 0; i < sizeof ROWS / sizeof *ROWS; i++)
         put(out, ROWS[i].name, hits ? ROWS[i].hits : ROWS[i].value);
+    if (node->max_posted)
+        put(out, "max-posted", hits ? post_budget_refusals(node) : node->max_posted);
     if (hits)
         put(out, "open-files", counters->pauses);
 }

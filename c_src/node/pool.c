@@ -1,6 +1,6 @@
 /*
  * A few threads, one queue in, one queue out and a descriptor that wakes the loop. Finished work enters its process through the mailbox like
- * everything else.
+ * everything else. Ordered jobs have their own queue in and their own threads, because they wait for devices and not for processors.
  */
 #include "node/pool.h"
 
@@ -18,10 +18,13 @@
 #include "node/monitors.h"
 #include "node/worker.h"
 
-enum { MIN_THREADS = 4 };
+enum { MIN_THREADS = 4, MAX_ORDERED_THREADS = 64 };
+
+enum job_stage { JOB_WAITING, JOB_RUNNING, JOB_FINISHED };
 
 struct pool_job {
     STAILQ_ENTRY(pool_job) link;
+    enum job_stage stage; /* under lock */
     atomic_bool unwanted; /* set by the loop's thread, read by the one that works */
     /* The loop's thread alone: */
     hm_process *owner; /* NULL: it ended */
@@ -29,6 +32,7 @@ struct pool_job {
     struct monitor_gone gone; /* of the caller's monitor on the owner */
     bool watched;             /* gone is told */
     hm_ref monitor;           /* of the owner on the caller; words 0: none */
+    struct message *notice;   /* of an ordered job: runs its done. Allocated first, because losing it would stall the later jobs */
     /* Written once: */
     void (*work)(void *arg);
     enum hm_verdict (*done)(hm_process *self, void *arg);
@@ -40,14 +44,30 @@ struct pool_job {
 
 STAILQ_HEAD(job_list, pool_job);
 
+/* The ordered jobs of one process. The loop's thread alone. */
+struct ordered_jobs {
+    struct pool_job *first; /* from its submission to its done, or NULL */
+    bool is_submitted;      /* the pool's queues or threads have `first` */
+    struct job_list later;
+};
+
+struct thread_group {
+    struct pool *pool;
+    pthread_cond_t wake;
+    struct job_list waiting; /* under lock */
+    unsigned threads, max_threads;
+    size_t submitted; /* jobs that the loop has not taken back */
+    pthread_t *thread;
+};
+
 struct pool {
     struct hm_node *node;
     pthread_mutex_t lock;
-    pthread_cond_t wake;
-    struct job_list waiting, finished; /* under lock */
-    bool stopping;                     /* under lock */
-    unsigned threads, max_threads;
-    uint64_t taken, done; /* the loop's thread alone */
+    pthread_cond_t has_finished;
+    struct thread_group unordered, ordered;
+    struct job_list finished; /* under lock */
+    bool stopping;            /* under lock */
+    uint64_t taken, done;     /* the loop's thread alone */
     struct platform_wake wake_loop;
     pthread_t thread[];
 };
@@ -65,15 +85,17 @@ static void *serve(void *arg) {
     stack_t before;
     if (sigaltstack(NULL, &before) == 0 && before.ss_flags & SS_DISABLE)
         sigaltstack(&(stack_t){.ss_sp = other, .ss_size = sizeof other}, NULL);
-    struct pool *pool = arg;
+    struct thread_group *group = arg;
+    struct pool *pool = group->pool;
     pthread_mutex_lock(&pool->lock);
     for (;;) {
         struct pool_job *job;
-        while (!(job = STAILQ_FIRST(&pool->waiting)) && !pool->stopping)
-            pthread_cond_wait(&pool->wake, &pool->lock);
+        while (!(job = STAILQ_FIRST(&group->waiting)) && !pool->stopping)
+            pthread_cond_wait(&group->wake, &pool->lock);
         if (!job)
             break;
-        STAILQ_REMOVE_HEAD(&pool->waiting, link);
+        STAILQ_REMOVE_HEAD(&group->waiting, link);
+        job->stage = JOB_RUNNING;
         pthread_mutex_unlock(&pool->lock);
         current = job;
         worker_set_call(pool->node, job->call_id);
@@ -84,6 +106,8 @@ static void *serve(void *arg) {
         current = NULL;
         pthread_mutex_lock(&pool->lock);
         STAILQ_INSERT_TAIL(&pool->finished, job, link);
+        job->stage = JOB_FINISHED;
+        pthread_cond_signal(&pool->has_finished);
         platform_wake(&pool->wake_loop);
     }
     pthread_mutex_unlock(&pool->lock);
@@ -97,15 +121,19 @@ struct done_call { /* what the message carries */
 };
 
 /* What its work did wrong, the process did. */
-static enum hm_verdict run_done(hm_process *self, struct message *message) {
-    struct done_call *call = message->arg;
+static enum hm_verdict call_done(hm_process *self, const struct done_call *call) {
     enum hm_verdict verdict = call->done(self, call->arg);
     if (call->wrong_pattern && self && !pattern_trouble.any) {
         snprintf(pattern_trouble.text, sizeof pattern_trouble.text, "%s", call->wrong_pattern);
         pattern_trouble.any = true;
     }
     free(call->wrong_pattern);
-    free(call);
+    return verdict;
+}
+
+static enum hm_verdict run_done(hm_process *self, struct message *message) {
+    enum hm_verdict verdict = call_done(self, message->arg);
+    free(message->arg);
     return verdict;
 }
 
@@ -202,6 +230,18 @@ static void hand_over(struct pool_job *job) {
     free(job);
 }
 
+static void ordered_take_back(struct pool *pool, struct ordered_jobs *jobs) {
+    jobs->is_submitted = false;
+    pool->ordered.submitted--;
+}
+
+static void ordered_hand_over(struct pool *pool, struct pool_job *job) {
+    struct message *notice = job->notice;
+    job->notice = NULL;
+    ordered_take_back(pool, job->owner->ordered);
+    process_deliver(job->owner, notice);
+}
+
 static void on_finished(int fd, short what, void *arg) {
     (void)fd;
     (void)what;
@@ -211,9 +251,19 @@ static void on_finished(int fd, short what, void *arg) {
     pthread_mutex_lock(&pool->lock);
     STAILQ_CONCAT(&finished, &pool->finished);
     pthread_mutex_unlock(&pool->lock);
+    /* Ordered jobs go first: hand_over may call a done that stops a process, which looks for its job in the pool's lists. */
+    struct job_list unordered = STAILQ_HEAD_INITIALIZER(unordered);
     struct pool_job *job;
     while ((job = STAILQ_FIRST(&finished))) {
         STAILQ_REMOVE_HEAD(&finished, link);
+        if (job->notice)
+            ordered_hand_over(pool, job);
+        else
+            STAILQ_INSERT_TAIL(&unordered, job, link);
+    }
+    while ((job = STAILQ_FIRST(&unordered))) {
+        STAILQ_REMOVE_HEAD(&unordered, link);
+        pool->unordered.submitted--;
         pool->done++;
         hand_over(job);
     }
@@ -225,17 +275,24 @@ static unsigned pool_max_threads(const struct hm_node *node) {
     return processors > MIN_THREADS ? (unsigned)processors : MIN_THREADS;
 }
 
+static void group_init(struct thread_group *group, struct pool *pool, pthread_t *thread, unsigned max_threads) {
+    *group = (struct thread_group){.pool = pool, .max_threads = max_threads};
+    group->thread = thread;
+    STAILQ_INIT(&group->waiting);
+    pthread_cond_init(&group->wake, NULL);
+}
+
 static struct pool *pool_new(struct hm_node *node) {
     unsigned max_threads = pool_max_threads(node);
-    struct pool *pool = calloc(1, sizeof *pool + max_threads * sizeof(pthread_t));
+    struct pool *pool = calloc(1, sizeof *pool + (max_threads + MAX_ORDERED_THREADS) * sizeof(pthread_t));
     if (!pool)
         return NULL;
-    pool->max_threads = max_threads;
     pool->node = node;
-    STAILQ_INIT(&pool->waiting);
+    group_init(&pool->unordered, pool, pool->thread, max_threads);
+    group_init(&pool->ordered, pool, pool->thread + max_threads, MAX_ORDERED_THREADS);
     STAILQ_INIT(&pool->finished);
     pthread_mutex_init(&pool->lock, NULL);
-    pthread_cond_init(&pool->wake, NULL);
+    pthread_cond_init(&pool->has_finished, NULL);
     if (!platform_wake_open(&pool->wake_loop, node->base, on_finished, pool)) {
         pool_free(pool);
         return NULL;
@@ -243,49 +300,87 @@ static struct pool *pool_new(struct hm_node *node) {
     return pool;
 }
 
-/* One more thread when work waits and there may be more; signals stay with the loop's thread, but for those that a thread brings upon itself.
- * A worker's threads block none, because the programs that their work starts would inherit that. */
-static void add_thread(struct pool *pool) {
-    static const int own[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP, SIGSYS};
-    sigset_t all, old;
-    bool has_idle_thread = pool->taken - pool->done < pool->threads;
-    if (has_idle_thread || pool->threads == pool->max_threads)
-        return;
-    sigfillset(&all);
+void pool_unblock_stop_signals(struct hm_node *node) {
+    node->handles_stop_signals = true;
+}
+
+/* Signals stay with the loop's thread, except those that a thread brings upon itself. Programs that a job starts inherit the mask. So a worker's threads
+ * block none, and the stop signals stay open where Hermod handles them. A program that blocks them on the loop's thread handles them itself. */
+static void pool_signal_mask(const struct hm_node *node, const sigset_t *of_loop, sigset_t *mask) {
+    static const int own[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT, SIGTRAP, SIGSYS}, stops[] = {SIGTERM, SIGINT};
+    sigfillset(mask);
     for (size_t i = 0; i < sizeof own / sizeof *own; i++)
-        sigdelset(&all, own[i]);
-    if (pool->node->dist.is_worker)
-        sigemptyset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &old);
-    if (pthread_create(&pool->thread[pool->threads], NULL, serve, pool) == 0)
-        pool->threads++;
+        sigdelset(mask, own[i]);
+    for (size_t i = 0; i < sizeof stops / sizeof *stops; i++)
+        if (node->handles_stop_signals && !sigismember(of_loop, stops[i]))
+            sigdelset(mask, stops[i]);
+    if (node->dist.is_worker)
+        sigemptyset(mask);
+}
+
+/* Adds a thread if none is idle and there may be more. Returns whether the group has any. */
+static bool group_grow(struct thread_group *group) {
+    sigset_t mask, old;
+    if (group->submitted < group->threads || group->threads == group->max_threads)
+        return true;
+    pthread_sigmask(SIG_SETMASK, NULL, &old);
+    pool_signal_mask(group->pool->node, &old, &mask);
+    pthread_sigmask(SIG_SETMASK, &mask, NULL);
+    if (pthread_create(&group->thread[group->threads], NULL, serve, group) == 0)
+        group->threads++;
     pthread_sigmask(SIG_SETMASK, &old, NULL);
+    return group->threads > 0;
+}
+
+static void group_submit(struct thread_group *group, struct pool_job *job) {
+    group->submitted++;
+    pthread_mutex_lock(&group->pool->lock);
+    STAILQ_INSERT_TAIL(&group->waiting, job, link);
+    pthread_cond_signal(&group->wake);
+    pthread_mutex_unlock(&group->pool->lock);
+}
+
+/* Makes the pool too, on first use. NULL without memory. */
+static struct pool_job *job_new(hm_process *self, void (*work)(void *arg), enum hm_verdict (*done)(hm_process *self, void *arg), void *arg) {
+    struct hm_node *node = self->node;
+    if (!node->pool && !(node->pool = pool_new(node)))
+        return NULL;
+    struct pool_job *job = malloc(sizeof *job);
+    if (!job)
+        return NULL;
+    *job = (struct pool_job){.owner = self, .work = work, .done = done, .arg = arg, .number = node->pool->taken, .call_id = self->call_id};
+    atomic_init(&job->unwanted, self->given_up);
+    LIST_INSERT_HEAD(&self->jobs, job, of_owner);
+    return job;
+}
+
+static void job_free(struct pool_job *job) {
+    leave_owner(job);
+    message_free(job->notice);
+    free(job);
+}
+
+/* Frees the job, and calls its done. */
+static enum hm_verdict job_finish(struct pool *pool, struct pool_job *job, hm_process *self) {
+    struct done_call call = {job->done, job->arg, job->wrong_pattern};
+    pool->done++;
+    job_free(job);
+    return call_done(self, &call);
 }
 
 int pool_work(hm_process *self, const struct pool_caller *caller, void (*work)(void *arg), enum hm_verdict (*done)(hm_process *self, void *arg),
               void *arg) {
-    struct hm_node *node = self->node;
-    if (!node->pool && !(node->pool = pool_new(node)))
-        return HM_ENOMEM;
-    struct pool *pool = node->pool;
-    struct pool_job *job = malloc(sizeof *job);
+    struct pool_job *job = job_new(self, work, done, arg);
     if (!job)
         return HM_ENOMEM;
-    *job = (struct pool_job){.owner = self, .work = work, .done = done, .arg = arg, .number = pool->taken, .call_id = self->call_id};
-    atomic_init(&job->unwanted, self->given_up);
-    LIST_INSERT_HEAD(&self->jobs, job, of_owner);
-    add_thread(pool);
-    int error = pool->threads == 0 ? HM_ESYSTEM : caller ? watch_caller(job, caller) : HM_OK;
+    struct pool *pool = self->node->pool;
+    int error = !group_grow(&pool->unordered) ? HM_ESYSTEM : caller ? watch_caller(job, caller) : HM_OK;
     if (error != HM_OK) {
-        leave_owner(job);
-        free(job);
+        job_free(job);
         return error;
     }
-    pthread_mutex_lock(&pool->lock);
     pool->taken++;
-    STAILQ_INSERT_TAIL(&pool->waiting, job, link);
-    pthread_cond_signal(&pool->wake);
-    pthread_mutex_unlock(&pool->lock);
+    group_submit(&pool->unordered, job);
     return HM_OK;
 }
 
@@ -293,19 +388,111 @@ int hm_work(hm_process *self, void (*work)(void *arg), enum hm_verdict (*done)(h
     return pool_work(self, NULL, work, done, arg);
 }
 
-static void drop_jobs(struct job_list *jobs) {
+static void drop_jobs(struct pool *pool, struct job_list *jobs) {
     struct pool_job *job;
     while ((job = STAILQ_FIRST(jobs))) {
         STAILQ_REMOVE_HEAD(jobs, link);
-        leave_owner(job);
-        job->done(NULL, job->arg);
-        free(job->wrong_pattern);
-        free(job);
+        job_finish(pool, job, NULL);
     }
 }
 
+/* ---- ordered jobs ---- */
+
+void pool_start_ordered(hm_process *process) {
+    struct ordered_jobs *jobs = process->ordered;
+    if (jobs->first || process->starting || STAILQ_EMPTY(&jobs->later))
+        return;
+    jobs->first = STAILQ_FIRST(&jobs->later);
+    jobs->is_submitted = true;
+    STAILQ_REMOVE_HEAD(&jobs->later, link);
+    group_grow(&process->node->pool->ordered);
+    group_submit(&process->node->pool->ordered, jobs->first);
+}
+
+static enum hm_verdict ordered_run_done(hm_process *self, struct message *notice) {
+    (void)notice;
+    if (!self)
+        return HM_CONTINUE; /* pool_drop_ordered calls done */
+    enum hm_verdict verdict = job_finish(self->node->pool, self->ordered->first, self);
+    self->ordered->first = NULL; /* only now, so that a job which done adds does not run beside it */
+    if (verdict != HM_STOP && !pattern_trouble.any)
+        pool_start_ordered(self);
+    return verdict;
+}
+
+int hm_work_in_order(hm_process *self, void (*work)(void *arg), enum hm_verdict (*done)(hm_process *self, void *arg), void *arg) {
+    if (self->exiting || self->node->stopping)
+        return HM_ESTATE;
+    if (!self->ordered) {
+        if (!(self->ordered = calloc(1, sizeof *self->ordered)))
+            return HM_ENOMEM;
+        STAILQ_INIT(&self->ordered->later);
+    }
+    struct pool_job *job = job_new(self, work, done, arg);
+    if (!job)
+        return HM_ENOMEM;
+    struct pool *pool = self->node->pool;
+    bool has_thread = pool->ordered.threads || group_grow(&pool->ordered);
+    if (!has_thread || !(job->notice = message_new(MESSAGE_CALL, (hm_term){0}, NULL))) {
+        job_free(job);
+        return has_thread ? HM_ENOMEM : HM_ESYSTEM;
+    }
+    job->notice->run = ordered_run_done;
+    pool->taken++;
+    STAILQ_INSERT_TAIL(&self->ordered->later, job, link);
+    pool_start_ordered(self);
+    return HM_OK;
+}
+
+/* Takes the submitted job back. Returns false if it still runs. */
+static bool ordered_withdraw(hm_process *process, bool waits) {
+    if (!process->ordered || !process->ordered->is_submitted)
+        return true;
+    struct pool *pool = process->node->pool;
+    struct pool_job *job = process->ordered->first;
+    pthread_mutex_lock(&pool->lock);
+    set_unwanted(job);
+    while (waits && job->stage == JOB_RUNNING)
+        pthread_cond_wait(&pool->has_finished, &pool->lock);
+    if (job->stage != JOB_RUNNING) {
+        struct job_list *list = job->stage == JOB_WAITING ? &pool->ordered.waiting : &pool->finished;
+        STAILQ_REMOVE(list, job, pool_job, link);
+        ordered_take_back(pool, process->ordered);
+    }
+    pthread_mutex_unlock(&pool->lock);
+    return !process->ordered->is_submitted;
+}
+
+void pool_cancel_ordered(hm_process *process) {
+    ordered_withdraw(process, false);
+}
+
+bool pool_settle_ordered(hm_process *process) {
+    return ordered_withdraw(process, process->node->stopping);
+}
+
+void pool_drop_ordered(hm_process *process) {
+    struct ordered_jobs *jobs = process->ordered;
+    if (!jobs)
+        return;
+    process->ordered = NULL;
+    if (jobs->first)
+        job_finish(process->node->pool, jobs->first, NULL);
+    drop_jobs(process->node->pool, &jobs->later);
+    free(jobs);
+}
+
+/* ---- the whole pool ---- */
+
+static void group_join(struct thread_group *group) {
+    pthread_cond_broadcast(&group->wake);
+    for (unsigned i = 0; i < group->threads; i++)
+        pthread_join(group->thread[i], NULL);
+    pthread_cond_destroy(&group->wake);
+}
+
 struct pool_stats pool_stats(const struct pool *pool) {
-    return pool ? (struct pool_stats){pool->threads, pool->taken, pool->done} : (struct pool_stats){0};
+    return pool ? (struct pool_stats){pool->unordered.threads + pool->ordered.threads, pool->taken, pool->done} : (struct pool_stats){0};
 }
 
 void pool_free(struct pool *pool) {
@@ -314,15 +501,14 @@ void pool_free(struct pool *pool) {
     pthread_mutex_lock(&pool->lock);
     pool->stopping = true;
     struct job_list never = STAILQ_HEAD_INITIALIZER(never);
-    STAILQ_CONCAT(&never, &pool->waiting);
-    pthread_cond_broadcast(&pool->wake);
+    STAILQ_CONCAT(&never, &pool->unordered.waiting);
     pthread_mutex_unlock(&pool->lock);
-    for (unsigned i = 0; i < pool->threads; i++)
-        pthread_join(pool->thread[i], NULL);
-    drop_jobs(&never);
-    drop_jobs(&pool->finished);
+    group_join(&pool->unordered);
+    group_join(&pool->ordered);
+    drop_jobs(pool, &never);
+    drop_jobs(pool, &pool->finished);
     platform_wake_close(&pool->wake_loop);
     pthread_mutex_destroy(&pool->lock);
-    pthread_cond_destroy(&pool->wake);
+    pthread_cond_destroy(&pool->has_finished);
     free(pool);
 }

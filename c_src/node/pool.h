@@ -1,5 +1,5 @@
 /*
- * node/pool: worker threads for hm_work. Made on first use, joined when the node is freed. They touch
+ * node/pool: worker threads for hm_work and hm_work_in_order. Made on first use, joined when the node is freed. They touch
  * nothing of the node but the queue, and the flag by which their work learns that nobody wants it any more.
  */
 #ifndef HM_NODE_POOL_H
@@ -13,6 +13,8 @@ struct pool_stats {
 };
 struct pool_stats pool_stats(const struct pool *pool); /* NULL: nothing was done yet */
 void pool_free(struct pool *pool);
+/* For a program in which Hermod handles SIGTERM and SIGINT. New threads leave these unblocked, so that programs which jobs start can be ended. */
+void pool_unblock_stop_signals(struct hm_node *node);
 
 /* Who waits for what a server has done on the pool. */
 struct pool_caller {
@@ -28,5 +30,16 @@ bool pool_has_job_before(const hm_process *process, uint64_t taken);
 void pool_give_up(hm_process *process);
 /* The same, and it is gone. */
 void pool_on_end(hm_process *process);
+
+/* ---- hm_work_in_order ---- */
+
+/* Gives the process's first ordered job to a thread, if its turn has come. */
+void pool_start_ordered(hm_process *process);
+/* For a process that is about to exit: its running job is unwanted, and one that waits for a thread does not begin. */
+void pool_cancel_ordered(hm_process *process);
+/* The same, and returns true if no job runs. Otherwise the process is scheduled when the job has returned. A stopping node blocks until then instead. */
+bool pool_settle_ordered(hm_process *process);
+/* Calls each outstanding done with self NULL. No job of the process may be running. */
+void pool_drop_ordered(hm_process *process);
 
 #endif

@@ -9,9 +9,11 @@
 #include "base/platform.h"
 #include "node/gateway.h"
 #include "node/peers.h"
+#include "node/post_budget.h"
 #include "node/registry.h"
 #include "node/route.h"
 #include "node/thread.h"
+#include "node/trace.h"
 
 enum {
     BATCH = 256,        /* messages of one queue between two looks at the sockets */
@@ -24,6 +26,7 @@ struct posted {
     STAILQ_ENTRY(posted) link;
     hm_address to;
     size_t term_bytes, total_bytes;
+    struct post_budget *budget; /* NULL: --max-posted does not apply */
     bool has_dialled;
     unsigned char bytes[]; /* the term, then the receiver's name */
 };
@@ -46,7 +49,8 @@ struct post_queue {
 struct post {
     struct hm_node *node;
     struct platform_wake wake;
-    _Atomic uint64_t refusals;
+    struct post_budgets budgets;
+    _Atomic uint64_t refusals, budget_refusals;
     _Atomic bool breaks_loop;
     pthread_mutex_t lock;
     /* Under the lock: */
@@ -69,6 +73,11 @@ static struct posted *posted_new(hm_address to, hm_term message) {
     if (to.name)
         posted->to.name = memcpy(posted->bytes + message.size, to.name, name_bytes);
     return posted;
+}
+
+static void posted_free(struct posted *posted) {
+    post_budget_release(posted->budget, posted->total_bytes);
+    free(posted);
 }
 
 /* NULL: the receiver is on this node. */
@@ -99,6 +108,13 @@ static int post_enqueue(struct post *post, struct posted *posted) {
     if (post->is_stopped)
         return HM_ESTATE;
     const hm_node_name *peer = posted_peer(post->node, posted);
+    if (!peer && post->node->max_posted) {
+        int error = post_budget_hold(&post->budgets, posted->to, posted->total_bytes, post->node->max_posted, &posted->budget);
+        if (error == HM_ELIMIT)
+            atomic_fetch_add(&post->budget_refusals, 1);
+        if (error)
+            return error;
+    }
     struct post_queue *queue = post_queue_for(post, peer ? peer : post->node->name);
     if (!queue)
         return HM_ENOMEM;
@@ -122,7 +138,7 @@ int hm_post(hm_node *node, hm_address to, hm_term message) {
     int error = post_enqueue(post, posted);
     pthread_mutex_unlock(&post->lock);
     if (error)
-        free(posted);
+        posted_free(posted);
     return error;
 }
 
@@ -138,9 +154,13 @@ void post_break_loop(const struct hm_node *node) {
 
 /* ---- the node's thread ---- */
 
+static hm_process *post_find_receiver(const struct hm_node *node, hm_address to) {
+    return to.name ? registry_lookup(node, bytes_of(to.name, strlen(to.name))) : process_lookup(node, to.pid);
+}
+
 /* Half of a mailbox stays free for other senders, whose messages would be dropped. */
 static bool mailbox_is_busy(const struct hm_node *node, hm_address to) {
-    const hm_process *process = to.name ? registry_lookup(node, bytes_of(to.name, strlen(to.name))) : process_lookup(node, to.pid);
+    const hm_process *process = post_find_receiver(node, to);
     if (!process)
         return false;
     uint32_t waiting = process->mailbox.count + process->deferred_count;
@@ -162,6 +182,23 @@ static bool posted_must_wait(struct hm_node *node, struct posted *posted) {
     return peers_connect(peer, NULL, NULL) == HM_OK;
 }
 
+/* Like route_send, but the message in the mailbox takes over the budget. */
+static int post_deliver_with_budget(hm_process *receiver, struct posted *posted) {
+    struct hm_node *node = receiver->node;
+    struct message *message = message_new(MESSAGE_TERM, (hm_term){posted->bytes, posted->term_bytes}, NULL);
+    if (!message)
+        return HM_ENOMEM;
+    if (node->trace)
+        node->trace->on_send(node, HM_NO_PID, posted->to, NULL, message->term);
+    node->counters.messages_local++;
+    message->has_budget = true;
+    message->tag = posted->total_bytes;
+    message->arg = posted->budget;
+    posted->budget = NULL;
+    process_deliver(receiver, message);
+    return HM_OK;
+}
+
 /* Returns the bytes that this frees in the queue. */
 static size_t post_send_first(struct hm_node *node, struct post_queue *queue) {
     struct posted *posted = STAILQ_FIRST(&queue->outgoing);
@@ -169,10 +206,11 @@ static size_t post_send_first(struct hm_node *node, struct post_queue *queue) {
     STAILQ_REMOVE_HEAD(&queue->outgoing, link);
     /* REG_SEND needs a sender, and a connection keeps the order of each sender. No process has the id 0. */
     hm_pid from = posted_peer(node, posted) ? (hm_pid){.node = node->name, .creation = node->dist.creation} : HM_NO_PID;
-    int error = route_send(node, from, posted->to, (hm_term){posted->bytes, posted->term_bytes}, NULL);
+    hm_process *receiver = posted->budget ? post_find_receiver(node, posted->to) : NULL;
+    int error = receiver ? post_deliver_with_budget(receiver, posted) : route_send(node, from, posted->to, (hm_term){posted->bytes, posted->term_bytes}, NULL);
     if (error)
         log_warn(&node->log, "server.post", "a posted message of %zu bytes was not sent: %s", posted->term_bytes, hm_strerror(error));
-    free(posted);
+    posted_free(posted);
     return total_bytes;
 }
 
@@ -267,6 +305,7 @@ int post_open(struct hm_node *node) {
     post->node = node;
     post->retry.fire = post_on_retry;
     pthread_mutex_init(&post->lock, NULL);
+    pthread_mutex_init(&post->budgets.lock, NULL);
     node->post = post;
     post_wake(node); /* the first round of the loop shows which thread runs it */
     return HM_OK;
@@ -306,10 +345,15 @@ void post_free(struct hm_node *node) {
     if (!node->post)
         return;
     pthread_mutex_destroy(&node->post->lock);
+    pthread_mutex_destroy(&node->post->budgets.lock);
     free(node->post);
     node->post = NULL;
 }
 
 uint64_t post_refusals(const struct hm_node *node) {
     return node->post ? atomic_load(&node->post->refusals) : 0;
+}
+
+uint64_t post_budget_refusals(const struct hm_node *node) {
+    return node->post ? atomic_load(&node->post->budget_refusals) : 0;
 }

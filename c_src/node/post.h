@@ -24,5 +24,7 @@ void post_wake(const struct hm_node *node);
 void post_break_loop(const struct hm_node *node);
 /* How often hm_post found the queue full. */
 uint64_t post_refusals(const struct hm_node *node);
+/* How often hm_post has returned HM_ELIMIT because of --max-posted. */
+uint64_t post_budget_refusals(const struct hm_node *node);
 
 #endif

@@ -192,7 +192,44 @@ static bool ends_for_others(const hm_process *process) {
            LIST_EMPTY(&process->links) && monitors_are_of_others(process);
 }
 
+void process_exit_soon(hm_process *process) {
+    process->exiting = true;
+    pool_give_up(process);
+    pool_cancel_ordered(process);
+    turn_add(process->node->turn, TURN_RUN, &process->task);
+}
+
+static hm_term process_known_reason(const hm_process *process) {
+    return process->known_reason ? reason_term(process->known_reason) : ATOM_TERM("normal");
+}
+
+/* The job that delays the exit may be waiting for this process: for an answer, or for room to post. */
+static void process_refuse_mail(hm_process *process) {
+    const struct block *block = process->reason;
+    hm_term reason = block && !block_is_in_parts(block) ? (hm_term){block->at, block->size} : process_known_reason(process);
+    struct message *message;
+    calls_fail_to(process, reason);
+    process_resume(process);
+    while ((message = mailbox_take(&process->mailbox))) {
+        if (message->kind != MESSAGE_TERM) { /* links, monitors and callbacks still refer to these */
+            STAILQ_INSERT_TAIL(&process->deferred, message, link);
+            process->deferred_count++;
+            continue;
+        }
+        if (process->class->refuse)
+            process->class->refuse(process, message->term, reason);
+        message_free(message);
+    }
+}
+
 static void stop(hm_process *process) {
+    process->running = false;
+    if (process->ordered && !pool_settle_ordered(process)) {
+        if (!process->exiting)
+            process_exit_soon(process);
+        process_refuse_mail(process);
+        return;
+    }
     struct block *reason = process->reason;
     if (block_is_in_parts(reason) && !ends_for_others(process)) {
         struct block *whole = parts_join(reason);
@@ -201,10 +238,8 @@ static void stop(hm_process *process) {
         block_release(reason);
         reason = whole;
     }
-    hm_term known = process->known_reason ? reason_term(process->known_reason) : ATOM_TERM("normal");
     process->reason = NULL;
-    process->running = false;
-    end(process, reason ? (hm_term){reason->at, reason->size} : known, reason);
+    end(process, reason ? (hm_term){reason->at, reason->size} : process_known_reason(process), reason);
     block_release(reason);
 }
 
@@ -322,7 +357,9 @@ static void run_process(struct turn_task *task) {
     hm_process *process = turn_owner(task, hm_process, task);
     struct hm_node *node = process->node;
     thread_enter_handlers(node);
-    if (process->doomed && end_by_signal(process)) {
+    if (process->exiting)
+        stop(process);
+    if (process->exiting || (process->doomed && end_by_signal(process))) {
         thread_leave_handlers(node);
         return;
     }
@@ -389,6 +426,9 @@ int process_spawn(struct hm_node *node, const struct process_class *class, hm_pr
 }
 
 void process_started(hm_process *process, hm_term request) {
+    process->starting = false;
+    if (process->ordered)
+        pool_start_ordered(process);
     trace_news(process, TRACE_STARTED, process->parent, request);
 }
 
@@ -440,6 +480,8 @@ static void remove_process(hm_process *process) {
 }
 
 void process_abandon(hm_process *process) {
+    process->exiting = true;
+    pool_drop_ordered(process);
     end_waiters(process, ATOM_TERM("noproc"));
     links_on_end(process, ATOM_TERM("normal"));
     monitors_on_end(process, ATOM_TERM("noproc"), NULL);
@@ -453,6 +495,8 @@ static void end(hm_process *process, hm_term reason, struct block *shared) {
     if (fanout_waits(process))
         fanout_settle(process->node);
     process->running = true; /* ended may send to itself; it must not come back here */
+    process->exiting = true;
+    pool_drop_ordered(process);
     trace_news(process, TRACE_ENDED, HM_NO_PID, reason);
     if (process->class->ended)
         process->class->ended(process, reason);
@@ -466,10 +510,19 @@ static void end(hm_process *process, hm_term reason, struct block *shared) {
 }
 
 void process_exit(hm_process *process, hm_term reason) {
-    end(process, reason, NULL);
+    if (process->ended || process->running)
+        return;
+    if (process->ordered || process->exiting) {
+        process_set_reason(process, reason);
+        stop(process);
+    } else {
+        end(process, reason, NULL);
+    }
 }
 
 int process_set_reason(hm_process *process, hm_term reason) {
+    if (process->exiting)
+        return HM_OK;
     enum reason known = reason_known(reason);
     struct block *copy = known ? NULL : block_copy(bytes_of(reason.bytes, reason.size));
     if (!copy)
@@ -486,9 +539,13 @@ void process_take_reason(hm_process *process, struct block *reason) {
 
 /* ---- mail ---- */
 
+static bool exit_is_delayed(const hm_process *process) {
+    return process->exiting && process->ordered;
+}
+
 /* One that is not trapped. */
 static void take_signal(hm_process *process, struct message *signal) {
-    if (!signal->untrappable && !makes_stop(process, signal)) {
+    if (exit_is_delayed(process) || (!signal->untrappable && !makes_stop(process, signal))) {
         links_take(process, signal);
         message_free(signal);
         return;
@@ -504,7 +561,7 @@ void process_deliver(hm_process *process, struct message *message) {
         message_free(message);
         return;
     }
-    if (message->kind == MESSAGE_EXIT && (message->untrappable || !process->trap_exit)) {
+    if (message->kind == MESSAGE_EXIT && (message->untrappable || !process->trap_exit || exit_is_delayed(process))) {
         take_signal(process, message);
         return;
     }

@@ -3,7 +3,8 @@
  *
  * Owns every hm_process. A class (otp/servers/gen_server, otp/functions/erpc ...) says what a message means; it gets terms only: exits that
  * are trapped, DOWNs and node news were made terms before, timers and answers to calls run their own functions.
- * When a process ends: class->ended, name gone, links and monitors told, memory at the end of the turn. One thread.
+ * When a process ends: class->ended, name gone, links and monitors told, memory at the end of the turn.
+ * All of that waits for a running job of hm_work_in_order; meanwhile the process is `exiting`. One thread.
  */
 #ifndef HM_NODE_PROCESS_H
 #define HM_NODE_PROCESS_H
@@ -23,6 +24,8 @@ struct process_class {
     bool (*urgent)(hm_process *self, hm_term message);
     /* The process ends with this reason; may still send. Frees self->state. */
     void (*ended)(hm_process *self, hm_term reason);
+    /* An exiting process drops this message. Fails the call, if it is one. May be NULL. */
+    void (*refuse)(hm_process *self, hm_term message, hm_term reason);
     const char *(*programmed_as)(const hm_process *self); /* what its programmer knows it by; NULL: module */
     bool wants_drops; /* it receives the atom LEFT_OUT in place of a message that is too large or too deep */
 };
@@ -50,6 +53,7 @@ struct hm_process {
     struct mailbox mailbox;
     bool trap_exit, suspended, running, ended;
     bool doomed; /* it ends before its next message: `signals', or there was no memory for one */
+    bool exiting; /* its reason is final, and it handles nothing more */
     bool traced; /* somebody may want to see its messages: node/trace.h */
     LIST_HEAD(, process_waiter) waiters; /* that see each message */
     LIST_HEAD(, call) calls; /* hm_call without an outcome yet */
@@ -72,6 +76,7 @@ struct hm_process {
     LIST_HEAD(, alias) aliases;
     LIST_HEAD(, timer) timers;
     LIST_HEAD(, pool_job) jobs;      /* hm_work that is not done */
+    struct ordered_jobs *ordered;    /* pool.c; NULL until its first hm_work_in_order */
     struct node_watch *node_watch;
     uint64_t call_id; /* of the VM's call that it runs in a worker (worker.h), or 0 */
     uint32_t drops;   /* messages that did not fit into the mailbox */
@@ -79,6 +84,7 @@ struct hm_process {
     uint32_t deferred_count;
     uint8_t initial_arity;
     uint8_t known_reason; /* enum reason, when it is not in `reason` */
+    bool starting;        /* its start can still fail, so its ordered jobs wait */
     bool killed;          /* there was no memory for the signal */
     bool awaited;         /* what it is doing is for those who monitor it, and for nobody else */
     bool given_up;        /* nobody waits for it any more: pool_give_up */
@@ -121,7 +127,7 @@ int process_deliver_exit(hm_process *process, hm_pid from, hm_term reason, bool 
 
 /* May a message be handed over without the mailbox: nothing waits there, and it takes messages. */
 static inline bool process_is_free(const hm_process *process) {
-    return !process->mailbox.count && !process->suspended && !process->running && !process->ended && !process->name;
+    return !process->mailbox.count && !process->suspended && !process->running && !process->exiting && !process->ended && !process->name;
 }
 /* Handles the message, a TERM, as if it had come out of the mailbox of a process that is free; in a task of the turn only. Borrows the message. May
  * end the process. Who calls it adds to the node's reductions. */
@@ -139,8 +145,11 @@ static inline void process_unwait(struct process_waiter *waiter) {
 /* Takes messages of this kind and tag back out of the mailbox. */
 void process_drop(hm_process *process, enum message_kind kind, uint64_t tag);
 
-/* Ends it now: never from another process's handler or a socket callback (deliver an exit there). */
+/* Ends it now: never from another process's handler or a socket callback (deliver an exit there). A running ordered job delays the end, and a
+ * stopping node blocks for that job. */
 void process_exit(hm_process *process, hm_term reason);
+/* Ends it in its next run, with the reason that is set. */
+void process_exit_soon(hm_process *process);
 /* What HM_STOP will end it with: a copy is kept. HM_ENOMEM: it will end with what is nearest (node/reasons.h). */
 int process_set_reason(hm_process *process, hm_term reason);
 /* The same for one that lies in a block, which it takes; also one in parts. */

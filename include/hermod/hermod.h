@@ -123,6 +123,9 @@ struct hm_options {
     const char *tls_peer_name __attribute__((aligned(8)));
     const char *tls_client_certificate; /* presented to dialled nodes; NULL: tls_certificate */
     const char *tls_client_key;         /* its private key; NULL: in the same file */
+
+    /* The bytes that hm_post lets wait for one server of this node, in the queue and in its mailbox. 0: a mailbox takes 4096 posted messages of any size. */
+    size_t max_posted __attribute__((aligned(8)));
 };
 
 #ifdef __cplusplus
@@ -155,6 +158,7 @@ HM_API int hm_node_start(hm_node *node, hm_node_ready *ready, void *arg);
 /* Ends in order: every process gets the exit reason shutdown and runs its terminate, epmd forgets the name, what was sent is
  * written, and peers see nodedown behind it. It blocks until BEAMs have read that, half a second at most; other nodes get what their sockets take at
  * once. Within that time it also connects to nodes for which messages still wait. It logs peer.unsent for what a peer may not have read.
+ * Before a terminate, it waits for that server's running job of hm_work_in_order. Calls of attached clients have failed by then, with HM_ESTATE.
  * It does not run your event loop. Idempotent. Not from inside a handler. */
 HM_API void hm_node_stop(hm_node *node);
 

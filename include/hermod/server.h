@@ -98,7 +98,10 @@ HM_API int hm_register(hm_process *self, const char *name);
 /* HM_ENOENT: it has none. */
 HM_API int hm_unregister(hm_process *self);
 /* Ends this process when the handler returns: `return hm_stop(self, "normal");`. The reason is a pattern as for hm_put_format; without memory for it
- * the atom system_limit. Not in init, which returns an error instead. */
+ * the atom system_limit. Not in init, which returns an error instead.
+ *
+ * It also works outside of handlers, in a libevent callback on the node's thread. The process then handles no further message, even if it traps exits, and
+ * the first reason counts. terminate runs after the callback has returned. Delete an event that would keep firing until then. */
 HM_API enum hm_verdict hm_stop(hm_process *self, const char *reason, ...);
 /* The class's next runs as soon as this handler returned, before any message. Only in servers, not in the process of a function. */
 HM_API void hm_continue(hm_process *self);
@@ -188,6 +191,7 @@ HM_API int hm_castf(hm_process *self, hm_address to, const char *pattern, ...);
  *
  * HM_ELIMIT: the queue for the receiver's node holds output_high bytes, because this node or the receiver is slow. Try again later, or drop the message. Never
  * wait for room in a handler, because the node's thread empties the queue. HM_ESTATE: the node has stopped. HM_EINVAL and HM_ENOMEM as for hm_send.
+ * With max_posted (--max-posted), HM_ELIMIT also means that so many bytes wait for this receiver on the own node.
  *
  * Every call must have returned before the node is freed. A server's terminate is a good place to join the threads. In a worker, threads may post until
  * the OS process exits.
@@ -269,13 +273,29 @@ HM_API bool hm_cancel_timer(hm_process *self, uint64_t timer);
 
 /* Runs work(arg) on a pool of threads, then done(self, arg) as a message of this process. Of Hermod, work may use only term.h, client.h, hm_post and
  * hm_work_is_wanted. When the process ends before, done is called with self NULL, so that arg can be freed. Keeps nothing but the pointers. HM_ENOMEM,
- * HM_ESYSTEM (no thread can be started): neither function is called then. */
+ * HM_ESYSTEM (no thread can be started): neither function is called then.
+ *
+ * Jobs run side by side, in any order, and may still run during and after terminate. hm_node_free calls only done for those that have not begun. For a
+ * device, or other state that terminate frees, use hm_work_in_order. */
 HM_API int hm_work(hm_process *self, void (*work)(void *arg), enum hm_verdict (*done)(hm_process *self, void *arg),
                    void *arg);
 /* The same for a caller: the work is unwanted, too, when he gave up waiting, ended, or lost the connection. Call it in the handler of his call: what
  * happened before is not noticed. Borrows from; done answers him, which needs a copy (hm_from_keep). Errors are also those of hm_monitor. */
 HM_API int hm_work_for(hm_process *self, const hm_from *from, void (*work)(void *arg), enum hm_verdict (*done)(hm_process *self, void *arg),
                        void *arg);
+/*
+ * Like hm_work, but the jobs of one process run one at a time, in order. A job begins when the done of the previous one has returned, and not before init
+ * has succeeded. Jobs of other processes run beside it, and so do this process's handlers. Successive jobs may run on different threads.
+ *
+ * When the process exits, jobs that have not begun are skipped, and the exit waits for the running one, even after kill. Then each outstanding done is
+ * called with self NULL, in order, and then terminate. If init fails, each done is called in the same way.
+ *
+ * While the exit waits, the process handles nothing, and keeps its name, links, monitors and first exit reason. The node goes on serving. Calls to the process
+ * fail with that reason, so the job cannot hang in one. Only a call from another node that a handler has already received waits for the exit.
+ *
+ * Errors as hm_work, and HM_ESTATE: the process is exiting, or the node is stopping.
+ */
+HM_API int hm_work_in_order(hm_process *self, void (*work)(void *arg), enum hm_verdict (*done)(hm_process *self, void *arg), void *arg);
 /*
  * For work: does anybody still wait for it? false from the moment on at which the process that asked for it ended, hm_work_cancel was called, the caller
  * of hm_work_for was gone, or, for a function that another node called (function.h), whoever called it. Costs next to nothing: ask in each round of a

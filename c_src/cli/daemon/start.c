@@ -40,6 +40,7 @@
 #include "launch/finder.h"
 #include "launch/idle_options.h"
 #include "launch/options/suggest.h"
+#include "node/pool.h"
 #include "otp/servers/supervisor.h"
 #include "services/services.h"
 
@@ -491,6 +492,7 @@ static int run_daemon(struct daemon *daemon) {
         return give_up(exit_code_of(error), "%s", why);
     if ((code = start_services(daemon)) || (code = start_task_supervisors(daemon)))
         return code;
+    pool_unblock_stop_signals(daemon->node);
     if ((code = load_all(daemon)) || (code = start_message_handler(daemon)))
         return code;
     idle_options_tell(daemon->node, settings);

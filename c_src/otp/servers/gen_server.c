@@ -104,8 +104,15 @@ static void fail_call_of_vm(hm_process *self, const struct hm_from *from, hm_ter
     hm_build_free(reply);
 }
 
-void gen_server_report_lost_reply(hm_process *self, const struct hm_from *from, int error) {
+static void fail_call(hm_process *self, const struct hm_from *from, hm_term reason) {
     hm_ref monitor;
+    if (self->node->dist.is_worker && from->pid.node != self->node->name)
+        fail_call_of_vm(self, from, reason);
+    else if (gen_from_monitor(self->node->names, from, &monitor))
+        monitors_fail(self->node, &monitor, reason);
+}
+
+void gen_server_report_lost_reply(hm_process *self, const struct hm_from *from, int error) {
     if (error == HM_OK)
         return;
     if (!from) { /* what hm_from_keep gave without memory, or was never kept */
@@ -115,11 +122,7 @@ void gen_server_report_lost_reply(hm_process *self, const struct hm_from *from, 
     log_warn(&self->node->log, "server.reply", "%s: the answer to a process of %s could not be sent: %s",
              process_label(self).text, hm_node_name_text(from->pid.node), hm_strerror(error));
     /* He waits with a monitor on us, and hears what he would if we had failed over this answer, as a server of a BEAM does. */
-    hm_term reason = error == HM_EINVAL ? ATOM_TERM("badarg") : ATOM_TERM("system_limit");
-    if (self->node->dist.is_worker && from->pid.node != self->node->name)
-        fail_call_of_vm(self, from, reason);
-    else if (gen_from_monitor(self->node->names, from, &monitor))
-        monitors_fail(self->node, &monitor, reason);
+    fail_call(self, from, error == HM_EINVAL ? ATOM_TERM("badarg") : ATOM_TERM("system_limit"));
 }
 
 enum hm_verdict hm_reply_term(hm_process *self, const hm_from *from, hm_term reply) {
@@ -223,8 +226,10 @@ static struct gen_server *server_of(const hm_process *process) {
 }
 
 enum hm_verdict (hm_stop)(hm_process *self, const char *reason, ...) {
+    if (thread_is_wrong(self->node, __func__))
+        return HM_STOP;
     struct gen_server *server = server_of(self);
-    if (server && server->starting) {
+    if (server && self->starting) {
         log_error(&self->node->log, "server.init", "%s calls hm_stop in init: return an error there",
                   server->class->module);
         return HM_STOP;
@@ -239,6 +244,8 @@ enum hm_verdict (hm_stop)(hm_process *self, const char *reason, ...) {
     bool built = build && hm_build_error(build) == HM_OK;
     process_set_reason(self, built ? hm_build_term(build) : ATOM_TERM("system_limit"));
     node_build_give(self->node, build);
+    if (!self->running && !self->exiting && !atomic_load(&self->node->thread.is_in_handler))
+        process_exit_soon(self); /* a libevent callback has nobody to return the verdict to */
     return HM_STOP;
 }
 
@@ -426,6 +433,14 @@ static bool urgent(hm_process *self, hm_term message) {
     return gen_message_is_system(message) || is_parents_exit(self, message, &reason);
 }
 
+/* System messages wait for the exit, so that gen_server:stop/1 does not return while the name is taken. */
+static void refuse_call(hm_process *self, hm_term message, hm_term reason) {
+    struct hm_from from;
+    hm_term body;
+    if (gen_message_read(self->node->names, message, &body, &from) == GEN_CALL)
+        fail_call(self, &from, reason);
+}
+
 /* ---- life ---- */
 
 /* normal, shutdown and {shutdown, _} are how servers are meant to end; a kill is somebody's decision. */
@@ -458,6 +473,7 @@ const struct process_class gen_server_class = {
     .receive = receive,
     .urgent = urgent,
     .ended = ended,
+    .refuse = refuse_call,
     .programmed_as = programmed_as,
 };
 
@@ -465,10 +481,9 @@ static int run_init(hm_process *self, struct gen_server *server, void *argument)
     if (!server->class->init)
         return HM_OK;
     bool was_asked = pattern_trouble.is_asked; /* who starts it may have a handler of its own under way, and is not to blame */
-    pattern_trouble.is_asked = server->starting = true;
+    pattern_trouble.is_asked = self->starting = true;
     int error = server->class->init(self, argument);
     pattern_trouble.is_asked = was_asked;
-    server->starting = false;
     if (process_used_wrong_pattern(self))
         return HM_EINVAL;
     return error > 0 ? HM_EINVAL : error; /* a verdict is no error code: hm_stop in init */
@@ -507,6 +522,8 @@ int gen_server_start(struct hm_node *node, const struct hm_server_class *server_
     /* Not before init, as it would be on the BEAM: there the starter and init run side by side. Here nobody
      * can tell, and a start that fails leaves no link behind. */
     if (start->link.node && (error = links_add(self, start->link)) != HM_OK) {
+        self->exiting = true;
+        pool_drop_ordered(self);
         if (server_class->terminate)
             server_class->terminate(self, ATOM_TERM("system_limit"));
         goto fail;
