@@ -184,3 +184,10 @@ int apply_start(hm_node *node, const struct settings *settings, hm_node_ready *r
         name_mark_set(hm_node_name_of(node));
     return HM_OK;
 }
+
+const char *apply_start_advice(int error, const char *text) {
+    if (error == HM_EEPMD)
+        return strncmp(text, "no epmd", strlen("no epmd")) == 0 ? ": start it with `epmd -daemon', or do without (--no-epmd)"
+                                                                : "; is it another program's port? (--epmd-port)";
+    return error == HM_ETAKEN ? ": give this node another one with --sname or --name, or stop that one" : "";
+}

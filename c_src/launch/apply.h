@@ -16,5 +16,7 @@ int apply_rpc_rules(hm_node *node, const struct settings *settings, char *why, s
 int apply_connects(hm_node *node, const struct settings *settings, bool dial, char *why, size_t capacity);
 /* Calls hm_node_start. HM_EINVAL: this machine does not have the address of --listen. */
 int apply_start(hm_node *node, const struct settings *settings, hm_node_ready *ready, void *arg, char *why, size_t capacity);
+/* What the user can do about an error that `ready` got. Returns a static string to append to its text, or "". */
+const char *apply_start_advice(int error, const char *text);
 
 #endif

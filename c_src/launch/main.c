@@ -64,6 +64,8 @@ static void on_ready(void *arg, int error, const char *text) {
     const struct settings *settings = &program->given.settings;
     const struct finder_events events = {.log = on_finder_log, .settled = on_settled, .arg = program};
     char why[WHY_BYTES] = "";
+    if (error && text && *text)
+        snprintf(why, sizeof why, "%s%s", text, apply_start_advice(error, text));
     if (!error)
         error = apply_connects(program->node, settings, true, why, sizeof why);
     if (!error && settings->discover.count)

@@ -4,7 +4,7 @@
 -compile([export_all, nowarn_export_all]).
 
 all() -> [short_name, long_name, variables_apply, connects_and_discovers, tls_applies,
-          exits_with_parent, obeys_parent].
+          exits_with_parent, obeys_parent, missing_epmd_names_the_option].
 
 init_per_suite(C) ->
     Program = filename:join(os:getenv("HERMOD_BUILD", "."), "examples/counter/counter"),
@@ -106,3 +106,9 @@ obeys_parent(C) ->
     {Signalled, OsPid} = open_with_parent(C),
     os:cmd("kill " ++ OsPid),
     ?assertEqual({exit_status, 0}, from_port(Signalled)).
+
+missing_epmd_names_the_option(C) ->
+    Args = ["--start-epmd", "false", "--epmd-port", integer_to_list(target:free_port()),
+            target:unique("board"), target:cookie()],
+    {1, _, Errors} = target:run(proplists:get_value(program, C), Args),
+    ?assertMatch({match, _}, re:run(Errors, "cannot start: no epmd .*--no-epmd")).

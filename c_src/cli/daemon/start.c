@@ -378,20 +378,13 @@ static int start_finder(struct daemon *daemon) {
     return error ? give_up(exit_code_of(error), "--discover: %s", why) : EXIT_FINE;
 }
 
-static const char *advice(int error, const char *text) {
-    if (error == HM_EEPMD)
-        return strncmp(text, "no epmd", strlen("no epmd")) == 0 ? ": start it with `epmd -daemon', or do without (--no-epmd)"
-                                                                : "; is it another program's port? (--epmd-port)";
-    return error == HM_ETAKEN ? ": give this node another one with --sname or --name, or stop that one" : "";
-}
-
 static void on_ready(void *arg, int error, const char *text) {
     struct daemon *daemon = arg;
     if (daemon->over)
         return;
     if (error) {
         const char *why = text && *text ? text : hm_strerror(error);
-        finish(daemon, give_up(exit_code_of(error), "%s cannot start: %s%s", hm_node_name_of(daemon->node), why, advice(error, why)));
+        finish(daemon, give_up(exit_code_of(error), "%s cannot start: %s%s", hm_node_name_of(daemon->node), why, apply_start_advice(error, why)));
         return;
     }
     error = hidden_check_start(daemon->node, daemon->settings);
