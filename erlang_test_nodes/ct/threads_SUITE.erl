@@ -1,11 +1,12 @@
-%% Native code that sends from threads of its own: examples/sensors, and c_src/unruly/threads.c in a daemon and in workers.
+%% Native code that sends from threads of its own: examples/sensors, and c_src/unruly/threads.c and device.c in a daemon and in workers.
 -module(threads_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
 
 all() ->
     case target:kind() of
-        hermod -> [the_example, posts_wait_for_a_connection, a_slow_peer_fills_the_queue, in_a_worker, in_a_sandbox];
+        hermod -> [the_example, posts_wait_for_a_connection, a_slow_peer_fills_the_queue, in_a_worker, in_a_sandbox,
+                   ordered_jobs_in_a_daemon, ordered_jobs_in_a_worker, ordered_jobs_in_a_fork];
         beam -> []
     end.
 
@@ -95,3 +96,53 @@ in_a_sandbox(C) ->
         {skip, _} = Skip -> Skip;
         _ -> post_in_worker([{sandbox, true}, {env, [{"ASAN_OPTIONS", "detect_leaks=0"}]}])
     end.
+
+%% Call runs a function of the library. Stop makes the server exit with Reason.
+run_device(Call, Stop, Reason) ->
+    Device = Call(start_device),
+    Monitor = monitor(process, Device),
+    Values = lists:seq(1, 200),
+    [gen_server:cast(Device, {write, self(), N}) || N <- Values],
+    ?assertEqual(Values, [?EXPECT({written, Got}, Got) || _ <- Values]),
+    gen_server:cast(Device, {signal_child, self(), 15}),
+    ?EXPECT({ended_by, 15}),
+    [gen_server:cast(Device, {Job, self(), 0}) || Job <- [hold, write]],
+    ?EXPECT({held, _}),
+    Stop(Device),
+    ?EXPECT({unwanted, _}),
+    ?assertExit({Reason, _}, gen_server:call(Device, read, ?PATIENCE)),
+    receive {'DOWN', Monitor, _, _, _} -> error(exited_beside_its_job) after 0 -> ok end,
+    Call(release_device),
+    ?EXPECT({'DOWN', Monitor, _, _, Reason}),
+    receive {written, _} -> error(job_not_skipped) after 0 -> ok end.
+
+ordered_jobs_in_a_daemon(_) ->
+    #{node := Node} = T = target:start(hermod, #{hidden => true, args => ["--load", unruly:library() ++ ":unruly", "--max-posted", "64K"]}),
+    Peer = target:start_peer(),
+    ?ON(Peer, begin
+        Call = fun(Function) -> erpc:call(Node, unruly, Function, []) end,
+        run_device(Call, fun(Pid) -> exit(Pid, kill) end, killed),
+        Device = Call(start_device),
+        ok = sys:suspend(Device),
+        ok = erpc:call(Node, unruly, post_many, [Device, 20, 30000]),
+        target:wait(fun() ->
+            #{hermod_limit_hits_total := Hits} = erpc:call(Node, hermod, metrics, []),
+            hd([Value || #{limit := <<"max-posted">>, value := Value} <- Hits]) > 0
+        end),
+        ok = sys:statistics(Device, true),
+        ok = sys:resume(Device),
+        target:wait(fun() -> lists:member({messages_in, 20}, element(2, sys:statistics(Device, get))) end),
+        [gen_server:cast(Device, {write, self(), N}) || N <- lists:seq(1, 1000)],
+        ?EXPECT({written, 1})
+    end),
+    0 = target:shutdown(T), % while jobs wait
+    target:stop(Peer).
+
+run_device_in_worker(Options) ->
+    unruly:start(Options),
+    Call = fun(Function) -> {ok, Result} = unruly:call(Function, []), Result end,
+    run_device(Call, fun(Pid) -> gen_server:cast(Pid, stop) end, {shutdown, unplugged}).
+
+ordered_jobs_in_a_worker(_) -> run_device_in_worker([]).
+
+ordered_jobs_in_a_fork(_) -> run_device_in_worker([{fork, true}]).

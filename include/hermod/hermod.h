@@ -159,6 +159,7 @@ HM_API int hm_node_start(hm_node *node, hm_node_ready *ready, void *arg);
  * written, and peers see nodedown behind it. It blocks until BEAMs have read that, half a second at most; other nodes get what their sockets take at
  * once. Within that time it also connects to nodes for which messages still wait. It logs peer.unsent for what a peer may not have read.
  * Before a terminate, it waits for that server's running job of hm_work_in_order. Calls of attached clients have failed by then, with HM_ESTATE.
+ * A client of hm_client_open has another node, so its calls go on until their timeout.
  * It does not run your event loop. Idempotent. Not from inside a handler. */
 HM_API void hm_node_stop(hm_node *node);
 

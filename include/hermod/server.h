@@ -291,7 +291,8 @@ HM_API int hm_work_for(hm_process *self, const hm_from *from, void (*work)(void 
  * called with self NULL, in order, and then terminate. If init fails, each done is called in the same way.
  *
  * While the exit waits, the process handles nothing, and keeps its name, links, monitors and first exit reason. The node goes on serving. Calls to the process
- * fail with that reason, so the job cannot hang in one. Only a call from another node that a handler has already received waits for the exit.
+ * fail with that reason, so the job cannot hang in one. Only a call from another node that a handler has already received waits for the exit,
+ * because terminate may answer it. In a worker, kill ends the server's proxy process in the VM at once, and only the server itself waits.
  *
  * Errors as hm_work, and HM_ESTATE: the process is exiting, or the node is stopping.
  */

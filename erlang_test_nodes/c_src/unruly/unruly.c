@@ -93,4 +93,5 @@ HM_NATIVE(HM_FUNCTION(echo, 1), HM_FUNCTION(os_pid, 0), HM_FUNCTION(variable, 0,
           HM_FUNCTION(bad_result, 1, .name = "bad_result_on_pool", .on_pool = true), HM_FUNCTION(bad_result_later, 1), HM_FUNCTION(raw_result, 1),
           HM_FUNCTION(write_raw, 2), HM_FUNCTION(send_many, 3), HM_FUNCTION(cast_many, 4), HM_FUNCTION(monitor_many, 2), HM_FUNCTION(start_servers, 1),
           HM_FUNCTION(is_own, 1), HM_FUNCTION(write_raw, 3, .argument = "written"), HM_FUNCTION(tell_caller, 1), HM_FUNCTION(write_call_socket, 2),
-          HM_FUNCTION(post_many, 3), HM_FUNCTION(send_on_thread, 1), HM_SERVER("unruly_server", unruly_server))
+          HM_FUNCTION(post_many, 3), HM_FUNCTION(send_on_thread, 1), HM_FUNCTION(start_device, 0), HM_FUNCTION(release_device, 0),
+          HM_SERVER("unruly_server", unruly_server))

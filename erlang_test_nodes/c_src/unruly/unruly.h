@@ -16,6 +16,7 @@ hm_function_handler print, new_atoms, integers, bytes, bad_result, bad_result_la
 hm_function_handler write_call_socket; /* floods.c */
 hm_function_handler start_servers, is_own; /* server.c */
 hm_function_handler post_many, send_on_thread; /* threads.c */
+hm_function_handler start_device, release_device; /* device.c */
 extern const struct hm_server_class unruly_server;
 
 #endif
