@@ -246,6 +246,17 @@ void calls_fail_to(hm_process *server, hm_term reason) {
     monitors_fail_each(server, on_down, reason);
 }
 
+bool calls_cancel(hm_process *self, const void *arg) {
+    struct call *call = LIST_FIRST(&self->calls);
+    while (call && call->arg != arg)
+        call = LIST_NEXT(call, link);
+    if (!call)
+        return false;
+    forget(call);
+    free(call);
+    return true;
+}
+
 int hm_system_call(hm_process *self, hm_address to, hm_term request, int64_t timeout_ms, hm_call_done *done, void *arg) {
     if (thread_is_wrong(self->node, __func__))
         return HM_ETHREAD;

@@ -11,7 +11,9 @@ all() ->
              late_answers, output_stays_on_the_peer, mailbox, idle_and_restart, closing,
              too_deep, a_frozen_peer, close_waits_for_reader, close_reports_unread, close_after_exit,
              malformed_terms, lazy_open, pauses_between_attempts, first_receive, monitors, demonitor,
-             one_name_for_two, commands_await_reader, stop_reports_unread, the_example];
+             one_name_for_two, commands_await_reader, stop_reports_unread, the_example,
+             started_outcomes, started_while_connecting, cancel, descriptor, pauses_while_down,
+             send_without_waiting];
         beam ->
             []
     end.
@@ -396,6 +398,121 @@ pauses_between_attempts(_) ->
     end,
     {Micros, ok} = timer:tc(lists, foreach, [Fail, lists:seq(1, 6)]),
     ?assert(Micros >= 500000),
+    close(Client).
+
+%% A call of 90 ms would time out in the long pause. A busy machine may make some of them late.
+pauses_while_down(_) ->
+    Client = open(#{node => list_to_atom(target:unique("down"))}, #{lazy => true}, []),
+    Fail = fun(Timeout) -> element(1, ask(Client, {call, Timeout, echo, hello})) end,
+    target:wait(fun() -> lists:usort([Fail(90) || _ <- lists:seq(1, 10)]) =:= [noconnection] end),
+    {Micros, _} = timer:tc(lists, map, [Fail, [1000, 1000, -1]]),
+    ?assert(Micros >= 200000),
+    Ref = started(Client, {call_start, -1, echo, hello}),
+    {noconnection, none, _} = ask(Client, {cast, echo, hello}),
+    {error, -9, <<"no connection to ", _/binary>>} = outcome(Client, Ref),
+    close(Client).
+
+send_without_waiting(_) ->
+    #{node := Node} = Peer = start_peer(#{}),
+    Client = open(Peer, #{lazy => true}, []),
+    {ok, Self} = ask(Client, self),
+    {ok, none} = ask(Client, {send_timeout, 0}),
+    target:sigstop(Peer),
+    {timeout, none, Why} = ask(Client, {cast, echo, unsent}),
+    ?assert(lists:suffix("within 0 ms: the client was still connecting", Why)),
+    target:sigcont(Peer),
+    target:wait(fun() -> lists:member(node(Self), ?ON(Peer, nodes(hidden))) end),
+    {ok, []} = ask(Client, {call, -1, echo, kept}),
+    {ok, none} = ask(Client, {send_term, {echo, Node}, 0}),
+    target:sigstop(Peer),
+    {timeout, Sent, _} = ask(Client, {flood, echo, 10000, <<0:8000000>>}),
+    ?assert(Sent >= 8),
+    Ref = started(Client, {call_start, -1, echo, kept}),
+    target:sigcont(Peer),
+    ?assertEqual({ok, lists:seq(0, Sent)}, outcome(Client, Ref)),
+    close(Client),
+    target:stop(Peer).
+
+started(Client, Command) ->
+    {ok, Ref} = ask(Client, Command),
+    Ref.
+
+outcome(Client, Ref) ->
+    {ok, none} = ask(Client, {poll, -1}),
+    {ok, {Ref, Outcome}} = ask(Client, {take, 0}),
+    Outcome.
+
+started_outcomes(Config) ->
+    Peer = ?config(peer, Config),
+    Client = open(Peer, #{max_mailbox => 1}, []),
+    Run = fun(Command) -> outcome(Client, started(Client, Command)) end,
+    {ok, 3} = Run({rpc_start, -1, erlang, '+', [1, 2]}),
+    {error, -16, bye} = Run({rpc_start, -1, erlang, exit, [bye]}),
+    {error, -11, <<_/binary>>} = Run({rpc_start, 20, timer, sleep, [infinity]}),
+    {error, -10, <<"no process nobody", _/binary>>} = Run({call_start, -1, nobody, hello}),
+    {error, -10, _} = Run({call_start, -1, {global, nobody}, hello}),
+    Fragile = ?ON(Peer, spawn(fun() -> receive _ -> exit(broken) end end)),
+    {error, -16, broken} = Run({call_start, -1, Fragile, hello}),
+    {inval, none, _} = ask(Client, {call_start, -1, 1, hello}),
+    Refs = [started(Client, {call_start, -1, echo, {echo, N}}) || N <- [1, 2, 3]],
+    {ok, full} = ask(Client, {call, -1, echo, {echo, full}}),
+    [{ok, 1}, {ok, 2}, {ok, 3}] = [outcome(Client, Ref) || Ref <- Refs],
+    {timeout, none, _} = ask(Client, {take, 0}),
+    started(Client, {rpc_start, -1, timer, sleep, [infinity]}),
+    close(Client).
+
+started_while_connecting(_) ->
+    Peer = start_peer(#{}),
+    target:sigstop(Peer),
+    [Client, Closed] = [open(Peer, #{lazy => true}, []) || _ <- [1, 2]],
+    started(Closed, {call_start, -1, echo, closed}),
+    close(Closed),
+    [First, Second, Third] = [started(Client, {call_start, -1, echo, N}) || N <- [1, 2, 3]],
+    Late = started(Client, {call_start, 20, echo, late}),
+    {error, -11, <<"nothing was sent", _/binary>>} = outcome(Client, Late),
+    {ok, none} = ask(Client, {cancel, Second}),
+    target:sigcont(Peer),
+    {ok, none} = ask(Client, {send_term, echo, 4}),
+    {ok, [{_, _, 1}, {_, _, 3}, 4]} = ask(Client, {call, -1, echo, kept}),
+    {ok, none} = ask(Client, {cancel, First}),
+    target:kill(Peer),
+    {error, -9, _} = outcome(Client, Third),
+    close(Client).
+
+cancel(Config) ->
+    Peer = ?config(peer, Config),
+    Client = open(Peer),
+    Running = started(Client, {call_start, -1, echo, slow}),
+    [{'$gen_call', {Self, _} = From, slow}] = await_kept(Peer, 1),
+    Answered = started(Client, {call_start, -1, echo, {echo, 1}}),
+    {ok, none} = ask(Client, {poll, -1}),
+    [{ok, none} = ask(Client, {cancel, Ref}) || Ref <- [Running, Answered, Running, make_ref()]],
+    {inval, none, _} = ask(Client, {cancel, 1}),
+    target:wait(fun() ->
+        {monitored_by, Pids} = ?ON(Peer, process_info(whereis(echo), monitored_by)),
+        not lists:member(Self, Pids)
+    end),
+    {ok, ok} = rpc(Client, gen_server, reply, [From, late]),
+    {timeout, none, _} = ask(Client, {poll, 0}),
+    {timeout, none, _} = ask(Client, {take, 0}),
+    close(Client).
+
+descriptor(Config) ->
+    Client = open(?config(peer, Config), #{max_mailbox => 1}, []),
+    {ok, Self} = ask(Client, self),
+    Take = fun() -> {ok, none} = ask(Client, {poll, -1}), ask(Client, {take, 0}) end,
+    [{ok, N} = rpc(Client, erlang, send, [Self, N]) || N <- [1, 2]],
+    {ok, 1} = Take(),
+    {limit, none, _} = Take(),
+    {timeout, none, _} = ask(Client, {poll, 0}),
+    rpc(Client, erlang, disconnect_node, [node(Self)]),
+    {noconnection, none, _} = Take(),
+    {ok, Monitor} = ask(Client, {monitor, nobody}),
+    {ok, none} = ask(Client, {poll, -1}),
+    {ok, none} = ask(Client, {demonitor, Monitor}),
+    {timeout, none, _} = ask(Client, {poll, 0}),
+    started(Client, {rpc_start, -1, erlang, exit, [Self, kill]}),
+    [{state, none, _} = Take() || _ <- [1, 2]],
     close(Client).
 
 first_receive(Config) ->

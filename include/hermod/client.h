@@ -15,7 +15,8 @@
  * - Any number of threads may use one client at once. The messages of one thread to one process arrive in order.
  * - *answer is always set, with size 0 if there is none. Free it with hm_term_free, also after an error. answer may be NULL.
  * - A negative timeout waits for ever. The timeout includes connecting. An answer that comes too late is dropped.
- * - A call or a send connects again if the connection was lost. After a failed attempt, the next one waits for up to 100 ms. Nothing is sent twice.
+ * - A call or a send connects again if the connection was lost. Nothing is sent twice.
+ * - After a failed attempt, the next one waits for up to 100 ms. If the node was down, casts, sends and calls with a timeout below a second wait only 2 ms.
  * - Patterns are those of hm_put_format. A wrong pattern or a malformed term gives HM_EINVAL. Strings and terms are borrowed until the function returns.
  * - HM_ETHREAD: the calling thread runs the client's node. HM_ESTATE: the client is closing, its node has stopped, or it was opened before a fork.
  */
@@ -53,6 +54,7 @@ HM_API int hm_client_attach(hm_node *node, const char *peer, hm_client **client)
 
 /*
  * Wakes blocked calls with HM_ESTATE, waits until they have returned, and frees the client. No call may begin afterwards. NULL is allowed.
+ * It cancels started calls.
  *
  * It waits at most five seconds until the peer has read all casts and messages. HM_ETIMEOUT: the client is freed, but some may be lost, now or with an
  * earlier connection. An attached client leaves the delivery to its node.
@@ -77,10 +79,16 @@ HM_API int hm_client_call(hm_client *client, int64_t timeout_ms, hm_term *answer
 
 /*
  * gen_server:cast/2, and a plain message. HM_OK does not mean that the receiver exists. Both wait while the client connects, or while output_high bytes are
- * unwritten. After five seconds they return HM_ETIMEOUT. After any error, the message was not sent.
+ * unwritten. After the send timeout they return HM_ETIMEOUT. After any error, the message was not sent.
  */
 HM_API int hm_client_cast(hm_client *client, const char *name, const char *pattern, ...);
 HM_API int hm_client_send(hm_client *client, const char *name, const char *pattern, ...);
+
+/*
+ * Sets how long casts and sends wait for a connection or for capacity, on all threads. The default is 5000. With 0 they don't wait, and the client connects
+ * in the background. Looking up a global name, or waiting for a handler of an attached client's node, may still take 100 ms.
+ */
+HM_API int hm_client_set_send_timeout(hm_client *client, int64_t timeout_ms);
 
 /*
  * Takes the oldest message from the client's mailbox. The exit of a linked process is the message {'EXIT', Pid, Reason}.
@@ -92,7 +100,7 @@ HM_API int hm_client_receive(hm_client *client, int64_t timeout_ms, hm_term *ans
 
 /*
  * erlang:monitor/2 for a registered name on the peer. hm_client_receive gets {'DOWN', Ref, process, {Name, Node}, Reason} once, also with the reasons noproc
- * and noconnection. *ref is Ref, and is set like an answer: compare it with hm_term_equal, and free it. It waits for a connection as a cast does.
+ * and noconnection. *ref is Ref, and is set like an answer: compare it with hm_term_equal, and free it. It waits up to five seconds for a connection.
  */
 HM_API int hm_client_monitor(hm_client *client, const char *name, hm_term *ref);
 /* erlang:demonitor/2 with flush: the monitor's 'DOWN' message is not received afterwards. */
@@ -114,6 +122,27 @@ HM_API int hm_client_call_term(hm_client *client, int64_t timeout_ms, hm_term *a
 HM_API int hm_client_cast_term(hm_client *client, hm_term to, hm_term message);
 HM_API int hm_client_send_term(hm_client *client, hm_term to, hm_term message);
 HM_API int hm_client_monitor_term(hm_client *client, hm_term to, hm_term *ref);
+
+/* ---- waiting in your own loop ------------------------------------------------------------------------------ */
+
+/*
+ * Returns a descriptor that is readable while hm_client_receive has something to report, or a negative error. Only poll it: don't read or close it.
+ * It stays the same until hm_client_close closes it. It is readable for ever once hm_client_receive returns HM_ESTATE.
+ */
+HM_API int hm_client_fd(hm_client *client);
+
+/*
+ * Like hm_client_rpc_term and hm_client_call_term, but they never wait, not even to connect. *ref is set like an answer: free it.
+ *
+ * After HM_OK, hm_client_receive gets one outcome, even if the mailbox is full: {Ref, {ok, Answer}} or {Ref, {error, Code, Reason}}. Code is the negative
+ * enum hm_error of the blocking function. For HM_EEXIT, Reason is the reason of the exception or exit. Otherwise it is a binary that explains the error.
+ * Later requests can overtake a call to {global, Name} while the name is looked up.
+ */
+HM_API int hm_client_rpc_start(hm_client *client, int64_t timeout_ms, hm_term *ref, const char *module, const char *function, hm_term arguments);
+HM_API int hm_client_call_start(hm_client *client, int64_t timeout_ms, hm_term *ref, hm_term to, hm_term request);
+
+/* The call's outcome is not received afterwards. A request that was sent may still run; any other is never sent. An unknown ref is no error. Never waits. */
+HM_API int hm_client_cancel(hm_client *client, hm_term ref);
 
 #ifdef __cplusplus
 }

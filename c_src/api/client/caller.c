@@ -9,6 +9,7 @@
 enum {
     MAX_QUEUE_BYTES = 256 * 1024, /* beyond this, a sender waits for the node's thread */
     LARGE_BYTES = 64 * 1024,      /* from here on, a body is shared instead of copied */
+    MIN_MESSAGE_MS = 100,         /* for the node's thread to take a message, and to look up its global name */
 };
 
 /* A thread that was cancelled inside a call would keep the lock for ever, so cancellation waits. */
@@ -81,6 +82,23 @@ static const void *request_keep(unsigned char **room, const void *bytes, size_t 
     return memcpy(*room - size, bytes, size);
 }
 
+/* backlog.c ends a message's wait for a connection or for capacity. A short send timeout must not fail a message that needs neither. */
+static void request_set_deadline(struct request *request) {
+    int64_t timeout_ms = request->question.timeout_ms;
+    if (request_is_message(request)) {
+        timeout_ms = request->question.timeout_ms = atomic_load(&request->client->send_timeout_ms);
+        if (timeout_ms >= 0 && timeout_ms < MIN_MESSAGE_MS)
+            timeout_ms = MIN_MESSAGE_MS;
+    }
+    request->deadline = client_deadline(timeout_ms);
+}
+
+/* No handler blocks the thread of an opened client, so a sender relies on that thread to keep a short timeout. */
+static struct mono request_wait_end(const hm_client *client, const struct request *request) {
+    struct mono patient = mono_after_ms(request->asked, CLIENT_SEND_TIMEOUT_MS);
+    return client->own && request_is_message(request) && patient.ns > request->deadline.ns ? patient : request->deadline;
+}
+
 static struct request *request_new(hm_client *client, const struct question *question) {
     size_t module_bytes = question->module ? strlen(question->module) + 1 : 0;
     size_t function_bytes = question->function ? strlen(question->function) + 1 : 0;
@@ -88,7 +106,8 @@ static struct request *request_new(hm_client *client, const struct question *que
     struct request *request = malloc(sizeof *request + question->to.size + body_bytes + module_bytes + function_bytes);
     if (!request)
         return NULL;
-    *request = (struct request){.question = *question, .asked = mono_now(), .deadline = client_deadline(question->timeout_ms), .holders = 1, .client = client};
+    *request = (struct request){.question = *question, .asked = mono_now(), .holders = 1, .client = client};
+    request_set_deadline(request);
     unsigned char *room = request->bytes;
     request->question.to.bytes = request_keep(&room, question->to.bytes, question->to.size);
     request->question.body.bytes = request_keep(&room, question->body.bytes, body_bytes);
@@ -114,12 +133,10 @@ void request_release(struct request *request) {
     block_release(request->large_body);
     hm_term_free(request->answer);
     hm_term_free(request->exception.stack);
+    hm_term_free(request->ref);
+    ticket_free(request->ticket);
     free(request->detail);
     free(request);
-}
-
-static bool request_is_message(const struct request *request) {
-    return request->question.kind == REQUEST_CAST || request->question.kind == REQUEST_SEND;
 }
 
 static bool address_is_on_peer(const hm_client *client, hm_term to) {
@@ -135,10 +152,12 @@ static int request_enqueue(hm_client *client, struct request *request) {
     bool is_direct = request_is_message(request) && address_is_on_peer(client, request->question.to);
     pthread_mutex_lock(&client->lock);
     int error = client_check_caller(client);
+    if (!error && request->question.is_started && started_add(client, request) != HM_OK)
+        error = client_fail(HM_ENOMEM, "%s", hm_strerror(HM_ENOMEM));
     bool must_wake = !error && TAILQ_EMPTY(&client->queue);
     if (!error) {
         client->queue_bytes += sizeof *request + request->question.body.size;
-        request->is_awaited = !is_direct || !atomic_load(&client->has_room) || client->queue_bytes > MAX_QUEUE_BYTES;
+        request->is_awaited = !request->ticket && (!is_direct || !atomic_load(&client->has_room) || client->queue_bytes > MAX_QUEUE_BYTES);
         request->is_queued = true;
         atomic_fetch_add(&request->holders, 1);
         TAILQ_INSERT_TAIL(&client->queue, request, link);
@@ -174,7 +193,7 @@ static int request_await(hm_client *client, struct request *request, hm_term *an
         continue;
     pthread_mutex_lock(&client->lock);
     LIST_INSERT_HEAD(&client->waiting, request, waiting_link);
-    while (!request->is_done && !client->closed_because && client_wait(client, &request->changed, request->deadline))
+    while (!request->is_done && !client->closed_because && client_wait(client, &request->changed, request_wait_end(client, request)))
         continue;
     bool is_withdrawn = !request->is_done && request_withdraw(client, request);
     /* The node's thread is making this monitor right now, and its caller needs the reference. */
@@ -207,6 +226,8 @@ int client_ask(hm_client *client, const struct question *question, hm_term *answ
     int error = request_enqueue(client, request);
     if (!error && request->is_awaited)
         error = request_await(client, request, answer, exception);
+    else if (!error && answer)
+        term_move(&request->ref, answer);
     request_release(request);
     return error;
 }

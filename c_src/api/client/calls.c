@@ -6,7 +6,7 @@
 #include "etf/check.h"
 #include "etf/pattern.h"
 
-enum { SEND_TIMEOUT_MS = 5000, MAX_ARITY = 255 };
+enum { MAX_ARITY = 255 };
 
 static hm_term name_in(unsigned char room[HM_ATOM_ROOM], const char *name) {
     return name && hm_is_utf8(name, strlen(name)) ? hm_atom_in(room, name) : (hm_term){0};
@@ -129,7 +129,7 @@ int (hm_client_call)(hm_client *client, int64_t timeout_ms, hm_term *answer, con
 }
 
 int (hm_client_cast)(hm_client *client, const char *name, const char *pattern, ...) {
-    struct question question = {.kind = REQUEST_CAST, .timeout_ms = SEND_TIMEOUT_MS};
+    struct question question = {.kind = REQUEST_CAST};
     va_list values;
     va_start(values, pattern);
     int error = ask_with_pattern(client, question, name, NULL, pattern, values);
@@ -138,7 +138,7 @@ int (hm_client_cast)(hm_client *client, const char *name, const char *pattern, .
 }
 
 int (hm_client_send)(hm_client *client, const char *name, const char *pattern, ...) {
-    struct question question = {.kind = REQUEST_SEND, .timeout_ms = SEND_TIMEOUT_MS};
+    struct question question = {.kind = REQUEST_SEND};
     va_list values;
     va_start(values, pattern);
     int error = ask_with_pattern(client, question, name, NULL, pattern, values);
@@ -157,18 +157,37 @@ int hm_client_call_term(hm_client *client, int64_t timeout_ms, hm_term *answer, 
     return ask_with_term(client, &question, answer, NULL);
 }
 
+int hm_client_rpc_start(hm_client *client, int64_t timeout_ms, hm_term *ref, const char *module, const char *function, hm_term arguments) {
+    struct question question = {.kind = REQUEST_RPC, .module = module, .function = function, .body = arguments, .timeout_ms = timeout_ms, .is_started = true};
+    return ask_with_term(client, &question, ref, NULL);
+}
+
+int hm_client_call_start(hm_client *client, int64_t timeout_ms, hm_term *ref, hm_term to, hm_term request) {
+    struct question question = {.kind = REQUEST_CALL, .to = to, .body = request, .timeout_ms = timeout_ms, .is_started = true};
+    return ask_with_term(client, &question, ref, NULL);
+}
+
+int hm_client_set_send_timeout(hm_client *client, int64_t timeout_ms) {
+    int error = caller_enter(client);
+    if (error)
+        return error;
+    atomic_store(&client->send_timeout_ms, timeout_ms);
+    caller_leave(client);
+    return HM_OK;
+}
+
 int hm_client_cast_term(hm_client *client, hm_term to, hm_term message) {
-    struct question question = {.kind = REQUEST_CAST, .to = to, .body = message, .timeout_ms = SEND_TIMEOUT_MS};
+    struct question question = {.kind = REQUEST_CAST, .to = to, .body = message};
     return ask_with_term(client, &question, NULL, NULL);
 }
 
 int hm_client_send_term(hm_client *client, hm_term to, hm_term message) {
-    struct question question = {.kind = REQUEST_SEND, .to = to, .body = message, .timeout_ms = SEND_TIMEOUT_MS};
+    struct question question = {.kind = REQUEST_SEND, .to = to, .body = message};
     return ask_with_term(client, &question, NULL, NULL);
 }
 
 int hm_client_monitor_term(hm_client *client, hm_term process, hm_term *ref) {
-    struct question question = {.kind = REQUEST_MONITOR, .to = process, .body = ATOM_TERM("process"), .timeout_ms = SEND_TIMEOUT_MS};
+    struct question question = {.kind = REQUEST_MONITOR, .to = process, .body = ATOM_TERM("process"), .timeout_ms = CLIENT_SEND_TIMEOUT_MS};
     return ask_with_term(client, &question, ref, NULL);
 }
 

@@ -1,23 +1,12 @@
-/*
- * The node's half of a request. request_advance takes the next step: it connects, waits for room, looks a name up, or sends.
- *
- * A request never waits in the queue of a peer that is being dialled. So its caller learns why connecting failed, and can still withdraw it.
- */
-#include <stdio.h>
-
+/* The node's half of a request. request_advance takes the next step: it joins a backlog, looks a name up, or sends. */
 #include <hermod/global.h>
 
 #include "api/client/private.h"
+#include "node/calls.h"
 #include "node/monitors.h"
 #include "node/peers.h"
 #include "node/route.h"
-
-enum {
-    RETRY_MS = 2,    /* between two looks at a busy peer */
-    REDIAL_MS = 100, /* after a failed attempt to connect, because each one keeps a port in TIME_WAIT for a minute */
-};
-
-static void request_advance(struct request *request);
+#include "otp/functions/rpc.h"
 
 /* NULL if there is no connection, and for the client's node itself. */
 static struct channel *dispatch_channel(const hm_client *client, const hm_node_name *name) {
@@ -25,12 +14,16 @@ static struct channel *dispatch_channel(const hm_client *client, const hm_node_n
     return peer ? peer_channel(peer) : NULL;
 }
 
-static bool dispatch_is_connected(const hm_client *client, const hm_node_name *name) {
+bool dispatch_is_connected(const hm_client *client, const hm_node_name *name) {
     return name == client->node->name || dispatch_channel(client, name);
 }
 
+static bool dispatch_has_room(const hm_client *client, const hm_node_name *name) {
+    return dispatch_is_connected(client, name) && !hm_is_busy(client->node, name) && backlog_is_empty(client, name);
+}
+
 void dispatch_note_room(hm_client *client) {
-    atomic_store(&client->has_room, dispatch_is_connected(client, client->peer) && !hm_is_busy(client->node, client->peer));
+    atomic_store(&client->has_room, dispatch_has_room(client, client->peer));
     atomic_store_explicit(&client->shares_name, client->node->dist.name_user == client->peer, memory_order_relaxed);
 }
 
@@ -42,10 +35,13 @@ static void request_forget(struct request *request) {
     request_release(request);
 }
 
-static void request_finish(struct request *request, int error) {
+void request_finish(struct request *request, int error) {
     hm_client *client = request->client;
+    backlog_remove(request);
     dispatch_note_room(client);
-    if (request->is_awaited) {
+    if (request->ticket) {
+        started_finish(request, error);
+    } else if (request->is_awaited) {
         request->error = error;
         pthread_mutex_lock(&client->lock);
         request->is_done = true;
@@ -94,49 +90,12 @@ static int64_t request_left_ms(const struct request *request) {
     return left_ms < 0 ? 0 : left_ms + 1;
 }
 
-static void request_on_connected(void *arg, int error, const char *text) {
-    struct request *request = arg;
-    if (!request->client) {
-        request_release(request);
-        return;
-    }
-    atomic_fetch_sub(&request->holders, 1); /* the list of active requests still holds it */
-    if (!error) {
-        request->needs_connection = false;
-        request_advance(request);
-        return;
-    }
-    alarm_set_ms(request->client->node->alarms, &request->client->redial, REDIAL_MS);
-    if (asprintf(&request->detail, "no connection to %s: %s", hm_node_name_text(request->destination), *text ? text : hm_strerror(error)) < 0)
-        request->detail = NULL;
-    /* One code means "the node is away" to a call, whichever step of connecting found that out. */
-    bool keeps_code = error == HM_ENOMEM || error == HM_ECOOKIE || (request->question.kind == REQUEST_CONNECT && error != HM_ENOENT);
-    request_finish(request, keeps_code ? error : HM_ENOCONNECTION);
-}
-
-/* hm_connect cannot be cancelled, so its callback holds the request. */
-static int request_connect(struct request *request) {
-    request->needs_connection = true;
-    request->is_paused = request->client->redial.is_set;
-    if (request->is_paused)
-        return HM_OK;
-    int error = hm_connect(request->client->node, request->destination, request_on_connected, request);
-    if (!error)
-        atomic_fetch_add(&request->holders, 1);
-    return error;
-}
-
-static void dispatch_retry_soon(hm_client *client) {
-    if (!client->retry.is_set)
-        alarm_set_ms(client->node->alarms, &client->retry, RETRY_MS);
-}
-
 static enum hm_verdict request_on_global_pid(hm_process *self, void *arg, const struct hm_rpc_result *result) {
     struct request *request = arg;
     if (result->error)
         return request_on_result(self, request, result);
     if (hm_get_pid(self->node, result->value, &request->global_pid))
-        request_advance(request);
+        request_advance(request, NULL);
     else
         request_finish(request, HM_ENOPROC);
     return HM_CONTINUE;
@@ -219,7 +178,7 @@ static void request_note_sent(struct request *request) {
     if (!client->own || request->destination == client->node->name)
         return;
     struct channel *channel = dispatch_channel(client, request->destination);
-    bool is_message = request->question.kind == REQUEST_CAST || request->question.kind == REQUEST_SEND;
+    bool is_message = request_is_message(request);
     if (!channel)
         client->node->dist.counters.unconfirmed += is_message;
     else if (is_message)
@@ -259,24 +218,32 @@ static void request_send(struct request *request, hm_address to) {
         client->spin.node_deadline = spin_deadline(&client->spin, request->asked);
 }
 
-static void request_advance(struct request *request) {
+/* A started call has no caller that withdraws it at its deadline. */
+static bool request_is_abandoned(const struct request *request) {
+    return atomic_load(&request->fate) == REQUEST_WITHDRAWN || (request->ticket && mono_now().ns >= request->deadline.ns);
+}
+
+/* An accepted message waits only so that it does not overtake a started call. */
+static bool request_must_wait(const struct request *request) {
+    if (request_is_accepted(request))
+        return !backlog_is_empty(request->client, request->destination);
+    return !dispatch_has_room(request->client, request->destination);
+}
+
+void request_advance(struct request *request, const hm_node_name *cleared) {
     hm_client *client = request->client;
     struct receiver receiver;
-    int error = atomic_load(&request->fate) == REQUEST_WITHDRAWN ? HM_ETIMEOUT : request_find_receiver(request, &receiver);
+    int error = request_is_abandoned(request) ? HM_ETIMEOUT : request_find_receiver(request, &receiver);
     if (error) {
         request_finish(request, error);
         return;
     }
-    request->is_paused = false;
-    request->needs_room = request->is_awaited && hm_is_busy(client->node, request->destination);
     if (request->question.kind == REQUEST_REGISTER)
         request_finish(request, hm_register(client->process, receiver.name));
     else if (request->question.kind == REQUEST_DEMONITOR)
         request_demonitor(request);
-    else if (request->is_awaited && !dispatch_is_connected(client, request->destination))
-        error = request_connect(request);
-    else if (request->needs_room)
-        dispatch_retry_soon(client);
+    else if (request->destination != cleared && request_must_wait(request))
+        error = backlog_add(request);
     else if (receiver.global_name.size)
         error = request_look_up(request, receiver.global_name);
     else
@@ -287,10 +254,19 @@ static void request_advance(struct request *request) {
 
 /* ---- all requests of a client ---- */
 
+/* Any other cancelled request is still queued, or its outcome is on the way. The calls of a closed client end with its process. */
+static void dispatch_drop_cancelled(hm_client *client, bool is_open) {
+    struct request *request;
+    while ((request = started_take_cancelled(client)))
+        if (is_open && (request->backlog || calls_cancel(client->process, request) || rpc_cancel(client->process, request)))
+            request_finish(request, HM_ESTATE);
+}
+
 bool dispatch_queue(hm_client *client) {
     struct request *request, *next;
     pthread_mutex_lock(&client->lock);
     bool is_open = !client->closed_because;
+    bool has_cancelled = !LIST_EMPTY(&client->cancelled);
     struct request *first = TAILQ_FIRST(&client->queue);
     TAILQ_FOREACH(request, &client->queue, link)
         request->is_queued = false;
@@ -299,33 +275,19 @@ bool dispatch_queue(hm_client *client) {
     client->wakes++;
     pthread_mutex_unlock(&client->lock);
 
+    if (!is_open)
+        backlog_close_all(client);
     for (request = first; request; request = next) {
         next = TAILQ_NEXT(request, link);
-        if (is_open || !request->is_awaited)
-            request_advance(request);
+        if (is_open || request_is_accepted(request))
+            request_advance(request, NULL);
     }
+    if (has_cancelled)
+        dispatch_drop_cancelled(client, is_open);
     return is_open;
 }
 
-static void dispatch_waiting(hm_client *client) {
-    for (struct request *request = TAILQ_FIRST(&client->active), *next; request; request = next) {
-        next = TAILQ_NEXT(request, link);
-        if (request->needs_room || request->is_paused)
-            request_advance(request);
-    }
-}
-
-void dispatch_on_retry(struct alarm *alarm) {
-    dispatch_waiting(alarm_owner(alarm, hm_client, retry));
-}
-
-void dispatch_on_redial(struct alarm *alarm) {
-    dispatch_waiting(alarm_owner(alarm, hm_client, redial));
-}
-
 void dispatch_end(hm_client *client) {
-    alarm_clear(client->node->alarms, &client->retry);
-    alarm_clear(client->node->alarms, &client->redial);
     for (struct request *request = TAILQ_FIRST(&client->active), *next; request; request = next) {
         next = TAILQ_NEXT(request, link);
         request_forget(request);

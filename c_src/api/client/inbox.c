@@ -8,6 +8,7 @@ struct letter {
     STAILQ_ENTRY(letter) link;
     hm_term message;
     struct gap gap; /* after this message */
+    bool is_outcome;
 };
 
 void inbox_init(struct inbox *inbox, size_t max_count, size_t max_bytes) {
@@ -33,17 +34,35 @@ void inbox_fini(struct inbox *inbox) {
     pthread_cond_destroy(&inbox->changed);
 }
 
-static bool inbox_append(struct inbox *inbox, hm_term message) {
+struct letter *letter_new(hm_term message) {
     struct letter *letter = calloc(1, sizeof *letter);
-    if (!letter || hm_term_copy(message, &letter->message) != HM_OK) {
-        free(letter);
+    if (letter && hm_term_copy(message, &letter->message) == HM_OK)
+        return letter;
+    free(letter);
+    return NULL;
+}
+
+void letter_free(struct letter *letter) {
+    if (letter)
+        hm_term_free(letter->message);
+    free(letter);
+}
+
+static bool inbox_append(struct inbox *inbox, struct letter *letter) {
+    if (!letter)
         return false;
-    }
     STAILQ_INSERT_TAIL(&inbox->letters, letter, link);
     inbox->newest = letter;
     inbox->count++;
-    inbox->bytes += message.size;
+    inbox->bytes += letter->message.size;
     return true;
+}
+
+void inbox_put_outcome(hm_client *client, struct letter *letter) {
+    letter->is_outcome = true;
+    inbox_append(&client->inbox, letter);
+    descriptor_update(client);
+    pthread_cond_broadcast(&client->inbox.changed);
 }
 
 static struct gap *inbox_last_gap(struct inbox *inbox) {
@@ -74,11 +93,12 @@ void inbox_put(hm_client *client, hm_term message) {
     }
     bool is_placeholder = inbox_is_placeholder(message);
     pthread_mutex_lock(&client->lock);
-    bool is_full = !is_placeholder && !(inbox_has_room(client, message) && inbox_append(inbox, message));
+    bool is_full = !is_placeholder && !(inbox_has_room(client, message) && inbox_append(inbox, letter_new(message)));
     struct gap *gap = inbox_last_gap(inbox);
     bool is_new_gap = is_full && !gap->dropped;
     gap->dropped += dropped + (is_full || is_placeholder);
     client->node->counters.mailbox_drops += is_full;
+    descriptor_update(client);
     pthread_mutex_unlock(&client->lock);
     pthread_cond_broadcast(&inbox->changed);
     if (is_new_gap)
@@ -89,6 +109,7 @@ void inbox_note_lost_peer(hm_client *client) {
     struct inbox *inbox = &client->inbox;
     pthread_mutex_lock(&client->lock);
     inbox_last_gap(inbox)->has_lost_peer = true;
+    descriptor_update(client);
     pthread_mutex_unlock(&client->lock);
     pthread_cond_broadcast(&inbox->changed);
 }
@@ -96,6 +117,11 @@ void inbox_note_lost_peer(hm_client *client) {
 static bool letter_is_down(const struct letter *letter, hm_term ref) {
     hm_term found;
     return hm_match(letter->message, "{'DOWN', ~r, process, _, _}", &found) && hm_term_equal(found, ref);
+}
+
+static bool letter_is_outcome(const struct letter *letter, hm_term ref) {
+    hm_term parts[2];
+    return letter->is_outcome && hm_tuple_elements(letter->message, 2, parts) && hm_term_equal(parts[0], ref);
 }
 
 /* What happened after the letter now counts as having happened after the one before it. */
@@ -108,27 +134,40 @@ static void inbox_remove(struct inbox *inbox, struct letter *letter, struct lett
         inbox->newest = before;
     inbox->count--;
     inbox->bytes -= letter->message.size;
-    hm_term_free(letter->message);
-    free(letter);
+    letter_free(letter);
 }
 
-void inbox_flush_down(hm_client *client, hm_term ref) {
-    pthread_mutex_lock(&client->lock);
+static void inbox_flush(hm_client *client, bool (*matches)(const struct letter *letter, hm_term ref), hm_term ref) {
     struct letter *before = NULL, *letter = STAILQ_FIRST(&client->inbox.letters);
-    while (letter && !letter_is_down(letter, ref)) {
+    while (letter && !matches(letter, ref)) {
         before = letter;
         letter = STAILQ_NEXT(letter, link);
     }
     if (letter)
         inbox_remove(&client->inbox, letter, before);
+    descriptor_update(client);
+}
+
+void inbox_flush_down(hm_client *client, hm_term ref) {
+    pthread_mutex_lock(&client->lock);
+    inbox_flush(client, letter_is_down, ref);
     pthread_mutex_unlock(&client->lock);
+}
+
+void inbox_flush_outcome(hm_client *client, hm_term ref) {
+    inbox_flush(client, letter_is_outcome, ref);
+}
+
+bool inbox_is_ready(const hm_client *client) {
+    const struct inbox *inbox = &client->inbox;
+    return client->closed_because || inbox->count || inbox->gap.dropped || inbox->gap.has_lost_peer;
 }
 
 static int inbox_await(hm_client *client, int64_t timeout_ms, hm_term *message) {
     struct inbox *inbox = &client->inbox;
     struct mono deadline = client_deadline(timeout_ms);
     bool is_in_time = timeout_ms != 0;
-    while (is_in_time && !client->closed_because && !inbox->count && !inbox->gap.dropped && !inbox->gap.has_lost_peer)
+    while (is_in_time && !inbox_is_ready(client))
         is_in_time = client_wait(client, &inbox->changed, deadline);
     if (client->closed_because)
         return client_fail(HM_ESTATE, "%s", client->closed_because);
@@ -160,6 +199,7 @@ int hm_client_receive(hm_client *client, int64_t timeout_ms, hm_term *answer) {
     error = client_check_caller(client);
     if (!error)
         error = inbox_await(client, timeout_ms, &message);
+    descriptor_update(client);
     pthread_mutex_unlock(&client->lock);
     if (answer)
         *answer = message;

@@ -24,6 +24,8 @@ static void client_shut(hm_client *client, const char *reason) {
         client->closed_because = reason;
         LIST_FOREACH(request, &client->waiting, waiting_link)
             pthread_cond_signal(&request->changed);
+        started_cancel_all(client);
+        descriptor_update(client);
         pthread_cond_broadcast(&client->inbox.changed);
         platform_wake(&client->wake);
     }
@@ -109,7 +111,7 @@ static hm_client *client_new(hm_node *node, const hm_node_name *peer) {
     if (!client)
         return NULL;
     *client = (hm_client){.node = node, .peer = peer, .os_pid = getpid(), .creator = pthread_self(), .holders = 1,
-                          .retry.fire = dispatch_on_retry, .redial.fire = dispatch_on_redial};
+                          .send_timeout_ms = CLIENT_SEND_TIMEOUT_MS};
     snprintf(client->peer_text, sizeof client->peer_text, "%s", hm_node_name_text(peer));
     pthread_mutex_init(&client->lock, NULL);
     pthread_cond_init(&client->is_unused, NULL);
@@ -172,6 +174,7 @@ int hm_client_close(hm_client *client) {
     pthread_mutex_lock(&client->lock);
     while (atomic_load(&client->callers))
         client_wait(client, &client->is_unused, CLIENT_NEVER);
+    descriptor_close(&client->descriptor);
     pthread_mutex_unlock(&client->lock);
     int error = client->own ? own_node_close(client->own) : HM_OK;
     client_release(client);

@@ -11,6 +11,8 @@
 
 #define CLIENT_NEVER ((struct mono){INT64_MAX})
 
+enum { CLIENT_SEND_TIMEOUT_MS = 5000, CLIENT_WHY_BYTES = 1024 };
+
 enum request_kind { REQUEST_CONNECT, REQUEST_REGISTER, REQUEST_RPC, REQUEST_CALL, REQUEST_CAST, REQUEST_SEND, REQUEST_MONITOR, REQUEST_DEMONITOR };
 
 /* The node's thread and a caller that gives up race to change UNSENT, so the caller knows whether its request has left. */
@@ -22,7 +24,8 @@ struct question {
     hm_term to, body;
     hm_build *build; /* holds the body, and a request may take its memory; or NULL */
     const char *module, *function;
-    int64_t timeout_ms;
+    int64_t timeout_ms; /* a message gets the client's send_timeout_ms */
+    bool is_started;    /* the caller gets a reference, and the inbox gets the outcome */
 };
 
 struct request {
@@ -35,7 +38,9 @@ struct request {
     struct mono asked, deadline;
     _Atomic unsigned holders;
     _Atomic enum request_fate fate;
-    bool is_awaited; /* false: a message whose sender has returned already */
+    bool is_awaited;       /* false: its caller has returned already */
+    struct ticket *ticket; /* of a started call, or NULL */
+    hm_term ref;           /* of a started call, until its caller takes it */
     /* Under the client's lock: */
     pthread_cond_t changed;
     bool is_queued;
@@ -49,12 +54,24 @@ struct request {
     hm_client *client; /* NULL when the request is finished */
     hm_pid global_pid;
     const hm_node_name *destination;
-    bool is_paused; /* it waits for the client's next attempt to connect */
+    struct backlog *backlog; /* where it waits, or NULL */
+    TAILQ_ENTRY(request) backlog_link;
+    struct alarm expiry;   /* ends that wait */
+    struct mono pause_end; /* it asks for no attempt to connect before then */
     uint64_t marks; /* of the connection, when the request was sent */
     unsigned char bytes[];
 };
 
 TAILQ_HEAD(request_list, request);
+
+static inline bool request_is_message(const struct request *request) {
+    return request->question.kind == REQUEST_CAST || request->question.kind == REQUEST_SEND;
+}
+
+/* A message whose sender has got HM_OK already. */
+static inline bool request_is_accepted(const struct request *request) {
+    return !request->is_awaited && !request->ticket;
+}
 
 /* What happened between two messages of an inbox. */
 struct gap {
@@ -68,6 +85,11 @@ struct inbox {
     size_t count, bytes, max_count, max_bytes;
     struct gap gap; /* before the first letter */
     pthread_cond_t changed;
+};
+
+struct descriptor {
+    int ends[2]; /* the host polls the first */
+    bool is_open, is_readable;
 };
 
 struct spin {
@@ -87,9 +109,10 @@ struct hm_client {
     struct own_node *own;     /* NULL: attached */
     _Atomic unsigned holders; /* the user and the process */
     _Atomic unsigned callers; /* threads inside a function */
-    _Atomic bool has_room;    /* the peer is connected and not busy */
+    _Atomic bool has_room;    /* the peer is connected, is not busy, and has no backlog */
     _Atomic bool shares_name; /* the peer has had another connection under the node's name */
     _Atomic unsigned wakers;  /* threads that are about to use `wake` outside the lock */
+    _Atomic int64_t send_timeout_ms;
     struct platform_wake wake;
     struct spin spin;
     pthread_mutex_t lock;
@@ -99,13 +122,15 @@ struct hm_client {
     size_t queue_bytes;
     LIST_HEAD(, request) waiting;
     struct inbox inbox;
+    struct descriptor descriptor;
+    struct ticket *tickets;        /* of the started calls that will have an outcome */
+    LIST_HEAD(, ticket) cancelled; /* until the node's thread has seen them */
     pthread_cond_t is_unused;
     uint64_t wakes; /* that the node's thread has handled */
     /* The node's thread alone: */
     hm_process *process;
     struct request_list active;
-    struct alarm retry;
-    struct alarm redial; /* set during the pause after a failed attempt to connect */
+    LIST_HEAD(, backlog) backlogs;
     bool monitors_rex;
 };
 
@@ -139,6 +164,8 @@ void spin_note_answer(struct spin *spin, struct mono asked, bool is_near, bool i
 
 /* Explains a failed request, and returns the error. It reads the request's outcome only if is_done. */
 int client_explain(const hm_client *client, const struct request *request, int error, bool is_done);
+/* Writes the same for a finished request into `text`, and leaves hm_client_why as it is. */
+void client_describe(const struct request *request, int error, char text[CLIENT_WHY_BYTES]);
 /* Adds to this thread's explanation if a clash of names may have cost the connection. Returns the error. */
 int client_explain_clash(const hm_client *client, int error);
 
@@ -146,11 +173,42 @@ int client_explain_clash(const hm_client *client, int error);
 
 /* Starts the queued requests. Returns false if the client is closed. */
 bool dispatch_queue(hm_client *client);
-void dispatch_on_retry(struct alarm *alarm);
-void dispatch_on_redial(struct alarm *alarm);
+/* Takes the request's next step. `cleared` is the node whose backlog it has just left, or NULL. */
+void request_advance(struct request *request, const hm_node_name *cleared);
+/* Reports the outcome, and releases the request. */
+void request_finish(struct request *request, int error);
+bool dispatch_is_connected(const hm_client *client, const hm_node_name *name);
 void dispatch_note_room(hm_client *client);
 /* Forgets the active requests of a closed client. */
 void dispatch_end(hm_client *client);
+
+/* ---- backlog.c: the node's thread ---- */
+
+/* Lets the request wait for its destination. After HM_OK, it may be finished already. */
+int backlog_add(struct request *request);
+/* Does nothing if the request does not wait. */
+void backlog_remove(struct request *request);
+bool backlog_is_empty(const hm_client *client, const hm_node_name *name);
+/* Sends the accepted messages. The other requests stay active. */
+void backlog_close_all(hm_client *client);
+
+/* ---- started.c ---- */
+
+/* Under the lock of an open client. Gives the request its ticket and its ref, which it owns also after an error. */
+int started_add(hm_client *client, struct request *request);
+/* Under the lock. */
+void started_cancel_all(hm_client *client);
+/* On the node's thread. Puts the outcome into the inbox, unless the call was cancelled. */
+void started_finish(struct request *request, int error);
+/* On the node's thread. Returns each unfinished, cancelled request once, and then NULL. */
+struct request *started_take_cancelled(hm_client *client);
+void ticket_free(struct ticket *ticket);
+
+/* ---- descriptor.c: under the lock ---- */
+
+/* Call it whenever inbox_is_ready may have changed. */
+void descriptor_update(hm_client *client);
+void descriptor_close(struct descriptor *descriptor);
 
 /* ---- rex.c: the node's thread ---- */
 
@@ -168,6 +226,18 @@ void inbox_put(hm_client *client, hm_term message);
 void inbox_note_lost_peer(hm_client *client);
 /* Removes the 'DOWN' message with this reference. */
 void inbox_flush_down(hm_client *client, hm_term ref);
+
+/* ---- inbox.c: any thread ---- */
+
+/* Keeps a copy of the message. Returns NULL without memory. */
+struct letter *letter_new(hm_term message);
+void letter_free(struct letter *letter);
+/* Under the lock. Takes the letter, even if the inbox is full. */
+void inbox_put_outcome(hm_client *client, struct letter *letter);
+/* Under the lock. Removes the outcome with this reference. */
+void inbox_flush_outcome(hm_client *client, hm_term ref);
+/* Under the lock. Whether hm_client_receive would return without waiting. */
+bool inbox_is_ready(const hm_client *client);
 
 /* ---- own_node.c ---- */
 

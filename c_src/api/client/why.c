@@ -6,10 +6,10 @@
 #include "api/client/private.h"
 #include "etf/print.h"
 
-enum { TEXT_BYTES = 1024, SUBJECT_BYTES = 400, TERM_BYTES = 500 };
+enum { SUBJECT_BYTES = 400, TERM_BYTES = 500 };
 enum { TERM_LEVELS = 24 }; /* printing recurses on the caller's stack, which may be small */
 
-static _Thread_local char last_failure[TEXT_BYTES];
+static _Thread_local char last_failure[CLIENT_WHY_BYTES];
 
 const char *hm_client_why(void) {
     return last_failure;
@@ -111,4 +111,12 @@ int client_explain(const hm_client *client, const struct request *request, int e
             return client_fail(error, "the answer of %s is too large or too deep: see the options max_message, max_frame and max_depth", subject);
         return client_fail(error, "%s: %s", subject, hm_strerror(error));
     }
+}
+
+void client_describe(const struct request *request, int error, char text[CLIENT_WHY_BYTES]) {
+    char saved[CLIENT_WHY_BYTES];
+    memcpy(saved, last_failure, sizeof saved);
+    client_explain(request->client, request, error, true);
+    memcpy(text, last_failure, sizeof last_failure);
+    memcpy(last_failure, saved, sizeof saved);
 }

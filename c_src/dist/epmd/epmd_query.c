@@ -91,6 +91,8 @@ static bool look_at_answer(struct epmd_query *query, bool closed) {
     int complete = epmd_read_port(answer, &port);
     if (complete == 0 && !closed)
         return false;
+    /* A reset leaves no port in TIME_WAIT. epmd reads no more after its answer, so it does not log the reset. */
+    setsockopt(query->fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1}, sizeof(struct linger));
     finish_lookup(query, complete == 0 ? HM_EEPMD : complete < 0 ? complete : HM_OK, port);
     return true;
 }

@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "etf/ids.h"
+#include "node/calls.h"
 #include "node/spawn_out.h"
 #include "node/thread.h"
 #include "node/timers.h"
@@ -338,6 +339,31 @@ int hm_rpc_call(hm_process *self, const struct hm_rpc *call, hm_rpc_done *done, 
 
 int rpc_call_bound(hm_process *self, const struct hm_rpc *call, hm_rpc_done *done, void *arg) {
     return start_call(self, call, true, done, arg);
+}
+
+static struct rpc *rpc_find(const hm_process *self, const void *arg) {
+    struct process_waiter *waiter;
+    LIST_FOREACH(waiter, &self->mourners, link) {
+        if (waiter->class != &waiter_class)
+            continue;
+        struct rpc *rpc = (struct rpc *)(void *)((char *)waiter - offsetof(struct rpc, waiter));
+        const struct outcome *outcome = rpc->message->arg;
+        if (outcome->arg == arg)
+            return rpc;
+    }
+    return NULL;
+}
+
+bool rpc_cancel(hm_process *self, const void *arg) {
+    struct rpc *rpc = rpc_find(self, arg);
+    if (!rpc)
+        return false;
+    bool asks_rex = !rpc->spawn_ref.words;
+    if (asks_rex && !calls_cancel(self, rpc))
+        return false;
+    forget(rpc);
+    free_rpc(rpc);
+    return true;
 }
 
 /* ---- casts ---- */

@@ -3,6 +3,7 @@
  * It answers {Id, Error, Answer, Why}, where a missing answer is `none`.
  */
 #include <arpa/inet.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -96,6 +97,16 @@ static int run_command(hm_term command, hm_term *answer, hm_build *out) {
         return hm_client_send_term(client, to, body);
     if (hm_match(command, "{flood, ~t, ~i, ~t}", &to, &number, &body))
         return run_flood(text_of(to, name), number, body, out);
+    if (hm_match(command, "{call_start, ~i, ~t, ~t}", &number, &to, &body))
+        return hm_client_call_start(client, number, answer, to, body);
+    if (hm_match(command, "{rpc_start, ~i, ~t, ~t, ~t}", &number, &to, &function, &body))
+        return hm_client_rpc_start(client, number, answer, text_of(to, name), text_of(function, function_name), body);
+    if (hm_match(command, "{cancel, ~t}", &body))
+        return hm_client_cancel(client, body);
+    if (hm_match(command, "{send_timeout, ~i}", &number))
+        return hm_client_set_send_timeout(client, number);
+    if (hm_match(command, "{poll, ~i}", &number))
+        return poll(&(struct pollfd){.fd = hm_client_fd(client), .events = POLLIN}, 1, (int)number) == 1 ? HM_OK : HM_ETIMEOUT;
     if (hm_match(command, "{take, ~i}", &number))
         return hm_client_receive(client, number, answer);
     if (hm_match(command, "{monitor, ~t}", &to))

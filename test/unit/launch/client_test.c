@@ -6,6 +6,8 @@
 
 #include <cmocka.h>
 #include <event2/event.h>
+#include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -173,7 +175,46 @@ static void *caller_open(void *arg) {
     return NULL;
 }
 
+/* Each cancel races with an outcome. Only the call with "kept" is not cancelled. */
+static void *caller_start_and_cancel(void *arg) {
+    struct caller *caller = arg;
+    for (int i = 0; i < CALLS && !caller->error; i++) {
+        hm_term refs[3];
+        caller->error |= hm_client_call_start(caller->client, i % 3 - 1, &refs[0], ATOM_TERM("server"), ATOM_TERM("never"));
+        caller->error |= hm_client_rpc_start(caller->client, -1, &refs[1], "erlang", "node", (hm_term){(const unsigned char *)"j", 1});
+        caller->error |= hm_client_call_start(caller->client, -1, &refs[2], ATOM_TERM("server"), ATOM_TERM("cancelled"));
+        caller->error |= hm_client_call_start(caller->client, -1, NULL, ATOM_TERM("server"), ATOM_TERM("kept"));
+        usleep((unsigned)i);
+        for (size_t j = 0; j < 3; j++) {
+            caller->error |= hm_client_cancel(caller->client, refs[j]);
+            hm_term_free(refs[j]);
+        }
+    }
+    return NULL;
+}
+
 /* ---- tests ---- */
+
+static void expect_kept_outcomes(hm_client *client) {
+    struct caller callers[2];
+    struct pollfd mailbox = {.fd = hm_client_fd(client), .events = POLLIN};
+    callers_start(callers, 2, client, caller_start_and_cancel);
+    callers_expect(callers, 2, HM_OK);
+    for (int i = 0; i < 2 * CALLS; i++) {
+        hm_term outcome;
+        assert_int_equal(poll(&mailbox, 1, -1), 1);
+        assert_int_equal(hm_client_receive(client, 0, &outcome), HM_OK);
+        assert_true(hm_match(outcome, "{_, {ok, kept}}"));
+        hm_term_free(outcome);
+    }
+    ask_number(client, "casts");
+    assert_int_equal(poll(&mailbox, 1, 0), 0);
+}
+
+static void only_calls_that_are_not_cancelled_have_an_outcome(void **state) {
+    expect_kept_outcomes(world.opened);
+    expect_kept_outcomes(world.attached);
+}
 
 static void each_thread_gets_its_own_answers(void **state) {
     struct caller remote[THREADS], local[THREADS];
@@ -260,11 +301,11 @@ static void a_call_before_the_loop_runs_fails(void **state) {
 }
 
 static void a_forked_child_gets_errors(void **state) {
-    int status;
+    int status, fd = hm_client_fd(world.opened);
     pid_t child = fork();
     if (child == 0)
         _exit(hm_client_call(world.opened, -1, NULL, "server", "1") != HM_ESTATE || hm_client_receive(world.attached, -1, NULL) != HM_ESTATE ||
-              hm_client_close(world.opened) != HM_ESTATE);
+              hm_client_close(world.opened) != HM_ESTATE || hm_client_fd(world.opened) != HM_ESTATE || fcntl(fd, F_GETFD) != -1);
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_int_equal(status, 0);
     assert_int_equal(ask_number(world.opened, "casts"), 0);
@@ -290,6 +331,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         WITH_WORLD(each_thread_gets_its_own_answers),
         WITH_WORLD(a_function_of_a_hermod_node_can_be_called),
+        WITH_WORLD(only_calls_that_are_not_cancelled_have_an_outcome),
         WITH_WORLD(threads_open_clients_at_once),
         WITH_WORLD(closing_wakes_blocked_calls),
         WITH_WORLD(a_timeout_holds_while_a_handler_blocks),
