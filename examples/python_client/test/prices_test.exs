@@ -35,6 +35,14 @@ defmodule PricesTest do
              {"#{inspect(values)}\n", 0}
   end
 
+  test "binaries, errors, threads, asyncio and Ctrl-C" do
+    name = "clients#{System.pid()}"
+    start_shop(to_charlist(name))
+    options = [stderr_to_stdout: true, env: [{"PYTHONPATH", "."}, {"SHOP", name}]]
+    {output, status} = System.cmd("python3", ["-B", "test/clients.py"], options)
+    assert status == 0, output
+  end
+
   defp assert_subscribed(python, shop, cents) do
     lines = Stream.repeatedly(fn -> next_line(python) end)
     assert Enum.find(lines, &(not String.starts_with?(&1, "down: "))) == "subscribed"
