@@ -151,7 +151,7 @@ static double delivery_burden(const struct target *target, int64_t now_ms) {
 }
 
 static void delivery_check_memory(struct delivery *delivery, int64_t now_ms) {
-    while (delivery->queue_bytes > delivery->limits.memory_bytes) {
+    while (delivery->targets && delivery->queue_bytes > delivery->limits.memory_bytes) {
         struct target *worst = delivery->targets;
         for (struct target *target = worst; target; target = target->hh.next)
             if (delivery_burden(target, now_ms) > delivery_burden(worst, now_ms))
