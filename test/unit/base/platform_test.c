@@ -79,6 +79,12 @@ static void a_thread_wakes_the_loop_and_never_waits_for_it(void **state) {
 
 /* ---- backtraces ---- */
 
+/* Adds a second frame of ours. On 32-bit ARM, a backtrace stops at cmocka, which has no unwind tables. */
+static __attribute__((noinline)) void take_backtrace(void **frames, int capacity) {
+    platform_backtrace(frames, capacity);
+    assert_non_null(frames[0]);
+}
+
 static void a_backtrace_has_a_line_for_each_frame(void **state) {
     (void)state;
     void *frames[8] = {NULL};
@@ -87,7 +93,7 @@ static void a_backtrace_has_a_line_for_each_frame(void **state) {
     regex_t form;
     assert_int_equal(pipe(ends), 0);
     platform_backtrace_load();
-    platform_backtrace(frames, 8);
+    take_backtrace(frames, 8);
     while (count < 8 && frames[count])
         count++;
     assert_true(count >= 2);
