@@ -704,12 +704,12 @@ check-prebuilt: all ## cross-build for x86-64 Linux and aarch64-macos, or TARGET
 # ---- 32 bits ----
 
 # Compiling needs no sysroot: Debian packages the C library's headers for ARM, and this machine's other headers are good enough.
-.PHONY: compile-32 library-objects check-armhf
-compile-32: ## compile the library for 32-bit ARM, with warnings as errors
-	@$(MAKE) --no-print-directory VARIANT=compile-32 CC='clang --target=arm-linux-gnueabihf' WERROR=1 \
-		CFLAGS="-O0 -isystem /usr/arm-linux-gnueabihf/include -idirafter /usr/include/$$(gcc -print-multiarch)" library-objects
-
-library-objects: $(LIB_OBJS)
+# Errors and warnings come from clang's front end, so it generates no code.
+.PHONY: compile-32 check-armhf
+compile-32: $(LIBRARY_FORMS) ## check that the library compiles for 32-bit ARM, with warnings as errors
+	$(Q)clang --target=arm-linux-gnueabihf -fsyntax-only -std=gnu11 $(DEFS) $(WARN) -Werror -Iinclude -Ic_src -I$(B)/generated \
+		-isystem /usr/arm-linux-gnueabihf/include -idirafter /usr/include/$$(gcc -print-multiarch) \
+		$(layer_cflags_etf) $(layer_cflags_eval) $(EVENT_CFLAGS) $(LIB_OBJS:$(B)/%.o=%.c)
 
 check-armhf: ## cross-build and install for 32-bit ARM; run unit tests in qemu, and connect a node to a BEAM; T=etf selects unit tests
 	@scripts/bootstrap armhf
