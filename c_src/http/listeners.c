@@ -34,6 +34,17 @@ static void on_resume(evutil_socket_t fd, short what, void *arg) {
     event_add(listeners->resume, &NEVER);
 }
 
+void listeners_pause(struct listeners *listeners, uint32_t ms) {
+    struct timeval wait = timeval_of_ms(ms);
+    enable(listeners, false);
+    event_add(listeners->resume, &wait);
+}
+
+void listeners_resume(struct listeners *listeners) {
+    if (listeners->resume)
+        event_active(listeners->resume, EV_TIMEOUT, 0);
+}
+
 /* ---- errors ---- */
 
 struct search {
@@ -56,15 +67,13 @@ static int compare(const struct event_base *base, const struct event *event, voi
 static void on_error(struct evconnlistener *listener, void *arg) {
     int cause = errno;
     struct search search = {.listener = listener};
-    struct timeval wait = timeval_of_ms(PAUSE_MS);
     (void)arg;
     event_base_foreach_event(evconnlistener_get_base(listener), compare, &search);
     if (!search.found || (search.found->free_files && search.found->free_files(search.found->arg)))
         return;
     log_warn(search.found->log, search.found->paused, "cannot accept (%s); trying again in %d ms: raise the limit of open files", strerror(cause),
              PAUSE_MS);
-    enable(search.found, false);
-    event_add(search.found->resume, &wait);
+    listeners_pause(search.found, PAUSE_MS);
 }
 
 /* ---- opening ---- */

@@ -39,5 +39,9 @@ struct listeners_options {
 /* HM_ESYSTEM (the port is taken, no such address here), HM_ENOMEM; with why. listeners_fini is called in any case. */
 int listeners_init(struct listeners *listeners, const struct listeners_options *options, char *why, size_t capacity);
 void listeners_fini(struct listeners *listeners); /* zeroed is allowed */
+/* Leaves new connections in the kernel's backlog for this long. 0: until the next turn of the loop. */
+void listeners_pause(struct listeners *listeners, uint32_t ms);
+/* Ends a pause early. Does nothing after listeners_fini. */
+void listeners_resume(struct listeners *listeners);
 
 #endif

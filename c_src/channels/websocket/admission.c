@@ -108,8 +108,12 @@ static void refuse(struct client *client, struct upgrade *upgrade) {
 void admission_count_full(struct client *client) {
     struct websocket_server *server = client->server;
     server->family.counters.refused_full++;
-    log_warn(server->options.log, "channels.full", "from=%s there are %u browsers: one more is refused (%s)", client_address(client),
-             (unsigned)server->counts[CLIENT_OPEN], client->is_surplus ? "ulimit -n" : "--channels-connections");
+    if (client->is_surplus)
+        log_warn(server->options.log, "channels.full", "from=%s no file descriptor is left for browsers: one more is refused (ulimit -n)",
+                 client_address(client));
+    else
+        log_warn(server->options.log, "channels.full", "from=%s there are %u browsers: one more is refused (--channels-connections)",
+                 client_address(client), (unsigned)server->counts[CLIENT_OPEN]);
 }
 
 static bool answer(struct client *client, const struct upgrade *upgrade) {

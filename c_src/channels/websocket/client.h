@@ -60,6 +60,8 @@ struct websocket_server {
     struct reserve reserve;
     struct clients surplus; /* the oldest first */
     int surplus_count;
+    uint32_t grace_ms;   /* how long a surplus client is safe from eviction */
+    struct mono evicted; /* when the last one was evicted */
     struct mono probed; /* when all were last pinged */
 };
 

@@ -31,6 +31,8 @@ enum {
     GATHER_MS = 20, /* for what is sent one behind the other */
     WRITE_BYTES = 1024 * 1024, /* at once; a bufferevent's 16 KB are a round of the loop each */
     SLICE_MS = 100, /* of writing, until others have their turn */
+    GRACE_MS = 1000, /* for a request on a reserved descriptor, while other connections wait */
+    CALM_MS = 1000, /* without an eviction, until the full grace period applies again */
 };
 
 /* ---- clients ---- */
@@ -67,6 +69,7 @@ static void client_return_descriptor(struct client *client) {
         close(fd);
     TAILQ_REMOVE(&client->server->surplus, client, in_surplus);
     client->server->surplus_count--;
+    listeners_resume(&client->server->listeners);
 }
 
 void client_drop(struct client *client) {
@@ -328,15 +331,34 @@ static void make_room(struct websocket_server *server) {
         client_drop(client);
 }
 
+static bool surplus_is_full(const struct websocket_server *server) {
+    return server->surplus_count && server->surplus_count >= server->reserve.count / 4;
+}
+
+/* New connections wait in the backlog until a surplus client leaves, or the oldest has had its grace period. */
+static void surplus_wait(struct websocket_server *server) {
+    struct mono now = mono_now();
+    if (!server->evicted.ns || mono_ms_between(server->evicted, now) >= CALM_MS)
+        server->grace_ms = GRACE_MS;
+    int64_t left_ms = server->grace_ms - mono_ms_between(TAILQ_FIRST(&server->surplus)->since, now);
+    listeners_pause(&server->listeners, left_ms > 0 ? (uint32_t)left_ms : 0);
+}
+
+/* Each eviction shortens the grace period, so the total wait is bounded for any number of silent connections. */
+static void surplus_evict(struct websocket_server *server) {
+    struct client *oldest = TAILQ_FIRST(&server->surplus);
+    if (oldest->state == CLIENT_ASKING)
+        admission_count_full(oldest);
+    client_drop(oldest);
+    server->evicted = mono_now();
+    server->grace_ms = server->grace_ms * 7 / 8;
+}
+
 /* A quarter of the reserve serves health checks, and tells browsers why they are refused. */
 static void client_borrow_descriptor(struct client *client) {
     struct websocket_server *server = client->server;
-    if (server->surplus_count && server->surplus_count >= server->reserve.count / 4) {
-        struct client *oldest = TAILQ_FIRST(&server->surplus);
-        if (oldest->state == CLIENT_ASKING)
-            admission_count_full(oldest);
-        client_drop(oldest);
-    }
+    if (surplus_is_full(server))
+        surplus_evict(server);
     client->is_surplus = true;
     TAILQ_INSERT_TAIL(&server->surplus, client, in_surplus);
     server->surplus_count++;
@@ -376,6 +398,8 @@ static void on_accepted(struct evconnlistener *listener, evutil_socket_t fd, str
     if (!reserve_allows(&server->reserve, fd, server->surplus_count))
         client_borrow_descriptor(client);
     join(client, CLIENT_ASKING);
+    if (client->is_surplus && surplus_is_full(server))
+        surplus_wait(server);
     start_sweeping(server);
     bufferevent_set_max_single_write(client->stream, WRITE_BYTES);
     bufferevent_setcb(client->stream, on_readable, on_written, on_event, client);

@@ -505,8 +505,10 @@ static unsigned crowd_arrives(struct fixture *fixture, const struct rlimit *usua
         close(fd);
     }
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){FILE_LIMIT, usual->rlim_max}), 0);
-    for (int i = 0; i < CROWD; i++)
+    for (int i = 0; i < CROWD; i++) {
         hear(fixture->base, fds[i], 12);
+        assert_non_null(strstr(heard, "HTTP/1.1 "));
+    }
     assert_string_equal(heard, "HTTP/1.1 503");
     return fixture->opened - before;
 }
