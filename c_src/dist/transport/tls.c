@@ -12,7 +12,7 @@
 #include "base/log.h"
 #include "base/platform.h"
 
-enum { DAY_S = 24 * 3600, WARN_DAYS = 14, CHECK_MS = 60000, RETRY_MS = 1000 };
+enum { DAY_S = 24 * 3600, WARN_DAYS = 14, CHECK_MS = 60000, RETRY_MS = 1000, DATE_BYTES = 32 };
 
 struct tls_library tls_library;
 
@@ -127,15 +127,36 @@ static int64_t tls_loaded_expiry(const struct tls *tls) {
     return own && tls_library.read_time(tls_library.not_after(own), &end) == 1 ? (int64_t)timegm(&end) : 0;
 }
 
+static const char *tls_format_date(int64_t seconds, char text[DATE_BYTES]) {
+    time_t moment = (time_t)seconds;
+    struct tm date;
+    return gmtime_r(&moment, &date) && strftime(text, DATE_BYTES, "%Y-%m-%d %H:%M:%S UTC", &date) ? text : "?";
+}
+
+static void tls_warn_of_start(const struct tls *tls) {
+    const X509 *own = tls->files.certificate ? tls_library.context_own(tls->context) : NULL;
+    char date[DATE_BYTES];
+    struct tm start;
+    if (own && tls_library.read_time(tls_library.not_before(own), &start) == 1 && timegm(&start) > time(NULL))
+        log_warn(tls->log, "tls.expiry", "the certificate in %s is not valid before %s: other nodes will not accept it until then",
+                 tls->files.certificate, tls_format_date(timegm(&start), date));
+}
+
 static void warn_of_end(struct tls *tls) {
+    char date[DATE_BYTES];
     int64_t end = tls_loaded_expiry(tls), now = (int64_t)time(NULL), left = end - now;
     if (!end || left >= WARN_DAYS * DAY_S || now < tls->next_warning_s)
         return;
     tls->next_warning_s = left > 0 && left < DAY_S ? end : now + DAY_S;
     if (left <= 0)
-        log_error(tls->log, "tls.expiry", "the certificate in %s has ended: other nodes will not accept it", tls->files.certificate);
+        log_error(tls->log, "tls.expiry", "the certificate in %s has ended: other nodes will not accept it (valid until %s)", tls->files.certificate,
+                  tls_format_date(end, date));
+    else if (left < DAY_S)
+        log_warn(tls->log, "tls.expiry", "the certificate in %s ends in less than a day (valid until %s)", tls->files.certificate,
+                 tls_format_date(end, date));
     else
-        log_warn(tls->log, "tls.expiry", "the certificate in %s ends in %d days", tls->files.certificate, (int)(left / DAY_S));
+        log_warn(tls->log, "tls.expiry", "the certificate in %s ends in %d days (valid until %s)", tls->files.certificate, (int)(left / DAY_S),
+                 tls_format_date(end, date));
 }
 
 /* true: they are others than they were. */
@@ -170,6 +191,7 @@ static SSL_CTX *context_of(struct tls *tls) {
         tls->context = context;
         tls->failed.ns = 0;
         tls->next_warning_s = 0;
+        tls_warn_of_start(tls);
         warn_of_end(tls);
     }
     return tls->context;
@@ -204,13 +226,24 @@ int64_t tls_client_expiry(const struct tls *tls) {
     return tls->client ? tls_expiry(tls->client) : 0;
 }
 
+/* The next check comes early if a certificate expires before it. */
+static void tls_schedule_check(struct tls *tls) {
+    uint32_t wait_ms = CHECK_MS;
+    for (const struct tls *each = tls; each; each = each->client) {
+        int64_t left_ms = (tls_loaded_expiry(each) - (int64_t)time(NULL)) * 1000;
+        if (left_ms > 0 && left_ms < wait_ms)
+            wait_ms = (uint32_t)left_ms;
+    }
+    alarm_set_ms(tls->alarms, &tls->check, wait_ms);
+}
+
 static void tls_on_check(struct alarm *alarm) {
     struct tls *tls = alarm_owner(alarm, struct tls, check);
     for (struct tls *each = tls; each; each = each->client) {
         (void)context_of(each);
         warn_of_end(each);
     }
-    alarm_set_ms(tls->alarms, alarm, CHECK_MS);
+    tls_schedule_check(tls);
 }
 
 void tls_watch(struct tls *tls, struct alarms *alarms) {
@@ -218,7 +251,7 @@ void tls_watch(struct tls *tls, struct alarms *alarms) {
         return;
     tls->alarms = alarms;
     tls->check.fire = tls_on_check;
-    alarm_set_ms(alarms, &tls->check, CHECK_MS);
+    tls_schedule_check(tls);
 }
 
 void tls_unwatch(struct tls *tls) {
@@ -262,6 +295,7 @@ int tls_new(const struct tls_files *files, bool dialled, bool accepted, const st
         tls_free(tls);
         return error;
     }
+    tls_warn_of_start(tls);
     warn_of_end(tls);
     *result = tls;
     return HM_OK;

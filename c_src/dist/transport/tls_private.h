@@ -42,6 +42,7 @@ enum { TLS_RECORD = SSL3_RT_MAX_PLAIN_LENGTH };
     entry(stack_free, OPENSSL_sk_free)                        \
     entry(stack_size, OPENSSL_sk_num)                         \
     entry(stack_value, OPENSSL_sk_value)                      \
+    entry(not_before, X509_get0_notBefore)                    \
     entry(not_after, X509_get0_notAfter)                      \
     entry(read_time, ASN1_TIME_to_tm)                         \
     entry(key_usage, X509_get_extended_key_usage)             \

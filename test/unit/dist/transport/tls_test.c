@@ -31,6 +31,7 @@ static time_t certificate_renew(const char *path, time_t days) {
     time_t end = date + days * DAY_S;
     EVP_PKEY *key = EVP_EC_gen("P-256");
     X509 *certificate = certificate_make(key, NULL, key, NULL);
+    ASN1_TIME_set(X509_getm_notBefore(certificate), date);
     ASN1_TIME_set(X509_getm_notAfter(certificate), end);
     assert_true(X509_sign(certificate, key, EVP_sha256()) > 0);
     snprintf(fresh, sizeof fresh, "%s.new", path);
@@ -94,10 +95,24 @@ static void an_unreadable_renewal_is_tried_again(void **state) {
     tls_free(tls);
 }
 
+static void a_certificate_that_is_not_yet_valid_loads_with_a_warning(void **state) {
+    const struct certificates *files = *state;
+    unsigned lines[LOG_DEBUG + 1] = {0};
+    const struct log log = {.level = LOG_DEBUG, .write = log_count, .arg = lines};
+    struct tls *tls = NULL;
+    char why[256];
+    certificate_renew(files->node, 90);
+    date -= HOUR_S;
+    assert_int_equal(tls_new(&(struct tls_files){.certificate = files->node}, false, false, &log, &tls, why, sizeof why), HM_OK);
+    assert_int_equal(lines[LOG_WARN], 1);
+    tls_free(tls);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_idle_node_warns_daily_of_each_certificate),
         cmocka_unit_test(an_unreadable_renewal_is_tried_again),
+        cmocka_unit_test(a_certificate_that_is_not_yet_valid_loads_with_a_warning),
     };
     return cmocka_run_group_tests(tests, certificates_make, certificates_remove);
 }
