@@ -9,10 +9,19 @@
 
 _Thread_local struct pattern_trouble pattern_trouble;
 
+/* Elixir's maps, atoms, keywords and module names fail at one of these characters. */
+static const char *pattern_hint(const struct pattern *pattern) {
+    const char *at = pattern->at;
+    bool is_mark = at != pattern->whole && *at && at[-1] == '~';
+    bool is_elixir = *at == '%' || (*at == ':' && at[1] != '=') || (*at >= 'A' && *at <= 'Z');
+    return is_elixir && !is_mark ? " (use Erlang's syntax without variables: ok, 'Elixir.Name', #{a := _} to match, #{a => 1} to build)" : "";
+}
+
 void pattern_fail(struct pattern *pattern, const char *expected) {
     if (!pattern->failed && !pattern_trouble.any) {
         struct pattern_trouble *trouble = &pattern_trouble;
-        snprintf(trouble->text, sizeof trouble->text, "\"%.180s\": expected %s at \"%.40s\"", pattern->whole, expected, pattern->at);
+        snprintf(trouble->text, sizeof trouble->text, "\"%.180s\": expected %s at \"%.40s\"%s", pattern->whole, expected, pattern->at,
+                 pattern_hint(pattern));
         if (trouble->is_asked)
             trouble->any = true;
         else

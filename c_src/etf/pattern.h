@@ -27,7 +27,7 @@ struct pattern_trouble {
     bool is_asked; /* somebody looks at it after each handler */
     bool any;
     bool checks_terms; /* a term for ~t has to be well-formed */
-    char text[300];
+    char text[400];
 };
 extern _Thread_local struct pattern_trouble pattern_trouble;
 

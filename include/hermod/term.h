@@ -203,7 +203,9 @@ HM_API void hm_term_free(hm_term copy); /* of size 0: nothing */
  * A tail B matches what stands behind the last element: [], or the tail of an improper list such as
  * [alias | Ref]. The rest of a list that has more elements is no term in the external format and matches only
  * `_`. ~a takes no Latin-1 encoded atom (see hm_get_atom).
- * All or nothing in the answer, not in the results: on false they may have been written.
+ * If the match fails, some outputs may already be overwritten.
+ * In C, types are checked only in calls with at most 48 arguments: the term, the pattern and 46 outputs. In a longer call, each type must be
+ * exactly that of the table.
  *
  * A pattern that is wrong, or has other arguments than it asks for, matches nothing, and ends the server whose handler used it: server.pattern in the
  * log quotes it. Outside of handlers a line on standard error does.
@@ -273,6 +275,7 @@ HM_API void hm_put_list_end(hm_build *build, size_t begin, uint32_t length);
  *     ~t  hm_term                  ~p  hm_pid      ~r  const hm_ref *  ~B  bool
  * In C11 and C++11 ~i, ~u and ~f take any number, and ~a, ~s, ~c and ~b also a struct hm_text. A text that is NULL is the atom nil. A pattern
  * that is wrong makes the builder fail (HM_EINVAL), and ends the server as one of hm_match does.
+ * In C, a call with more than 48 arguments in all is not checked, so each type must be exactly that of the table.
  */
 HM_API void hm_put_format(hm_build *build, const char *pattern, ...);
 HM_API void hm_put_vformat(hm_build *build, const char *pattern, __builtin_va_list arguments);

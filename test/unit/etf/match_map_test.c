@@ -95,7 +95,9 @@ static void a_pattern_may_have_many_keys(void **state) {
 static void a_wrong_pattern_names_its_fault(void **state) {
     static const char *const cases[][2] = {{"#{a => 1}", "expected :="}, {"#{~a := 1}", "literal"}, {"#{__struct__ := 1}", "literal"},
                                            {"#{1.5 := 1}", "literal"},   {"#{a := 1", "expected }"}, {"#{a := ~", "one of"},
-                                           {"#{a := 1,}", "literal"},    {"#a", "expected {"}};
+                                           {"#{a := 1,}", "literal"},    {"#a", "expected {"},
+                                           {"%{a: _}", "Erlang's"},      {"#{a := :ok}", "Erlang's"},
+                                           {"Elixir.U", "expected a term at \"Elixir.U\" (use Erlang's"}};
     hm_term term = TERM("#{a => 1}");
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
