@@ -24,6 +24,7 @@ struct opening {
     struct node_argument peer;
     char name[NODE_NAME_BYTES], cookie[COOKIE_ROOM], why[WHY_BYTES];
     int name_fd;
+    bool omits_domain;
 };
 
 #define FILL(options, defaults, field) ((options)->field = (options)->field ? (options)->field : (defaults)->field)
@@ -107,12 +108,23 @@ static unsigned opening_take_number(int fd) {
     return 0;
 }
 
+/* The suffix that version 0.5 gave a default name. */
+static void suffix_without_domain(bool with_host, char suffix[HOST_SUFFIX_BYTES]) {
+    char host[256];
+    *suffix = '\0';
+    if (with_host)
+        snprintf(suffix, HOST_SUFFIX_BYTES, "-%.64s", short_host(host, sizeof host) == HM_OK ? host : "localhost");
+}
+
 /* Libraries that spread work over all connected nodes skip names that begin with "remsh". */
 static void opening_choose_name(struct opening *opening, char *name, size_t capacity) {
     static _Atomic unsigned unnumbered;
     char host[256] = "", suffix[HOST_SUFFIX_BYTES];
     /* A long name gets the peer's host, so this machine's whole name has to make it unique. A short name lacks only the domain. */
-    host_suffix(opening->peer.long_names, suffix);
+    if (opening->omits_domain)
+        suffix_without_domain(opening->peer.long_names, suffix);
+    else
+        host_suffix(opening->peer.long_names, suffix);
     if (!opening->peer.long_names && short_host(host, sizeof host) != HM_OK)
         snprintf(host, sizeof host, "localhost");
     opening->name_fd = platform_socket(AF_UNIX, SOCK_DGRAM, 0);
@@ -159,8 +171,8 @@ static int opening_complete(struct opening *opening, const char *peer) {
     return error;
 }
 
-int hm_client_open_lazy(const char *peer, const struct hm_options *options, hm_client **client) {
-    struct opening opening = {.options = HM_OPTIONS_INIT, .why = "out of memory", .name_fd = -1};
+static int opening_create(const char *peer, const struct hm_options *options, bool omits_domain, hm_client **client) {
+    struct opening opening = {.options = HM_OPTIONS_INIT, .why = "out of memory", .name_fd = -1, .omits_domain = omits_domain};
     *client = NULL;
     if (options && options->size < offsetof(struct hm_options, hidden))
         return client_fail(HM_EINVAL, "the options have no size: start from HM_OPTIONS_INIT");
@@ -181,13 +193,32 @@ int hm_client_open_lazy(const char *peer, const struct hm_options *options, hm_c
     return error;
 }
 
-int hm_client_open(const char *peer, const struct hm_options *options, hm_client **client) {
+static int opening_connect(const char *peer, const struct hm_options *options, bool omits_domain, hm_client **client) {
     hm_client *opened = NULL;
-    int error = hm_client_open_lazy(peer, options, &opened);
+    int error = opening_create(peer, options, omits_domain, &opened);
     if (!error)
         error = client_connect(opened);
     if (error)
         hm_client_close(opened);
     *client = error ? NULL : opened;
     return error;
+}
+
+/* The peer's list may have the default name of version 0.5. Only the handshake's text tells a refusal from other failures. */
+static bool opening_may_need_old_name(int error, const struct hm_options *options) {
+    char suffix[HOST_SUFFIX_BYTES], old_suffix[HOST_SUFFIX_BYTES];
+    if (error != HM_ENOCONNECTION || (options && options->name) || !strstr(hm_client_why(), "net_kernel:allow"))
+        return false;
+    host_suffix(true, suffix);
+    suffix_without_domain(true, old_suffix);
+    return strcmp(suffix, old_suffix) != 0;
+}
+
+int hm_client_open_lazy(const char *peer, const struct hm_options *options, hm_client **client) {
+    return opening_create(peer, options, false, client);
+}
+
+int hm_client_open(const char *peer, const struct hm_options *options, hm_client **client) {
+    int error = opening_connect(peer, options, false, client);
+    return opening_may_need_old_name(error, options) ? opening_connect(peer, options, true, client) : error;
 }
