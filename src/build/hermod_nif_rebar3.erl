@@ -54,9 +54,9 @@ warn(Text) -> io:format(standard_error, "hermod: warning: ~ts~n", [Text]).
 
 asking_files(Kind, Names) ->
     Files = filelib:wildcard("config/**/*.config{,.src}") ++ filelib:wildcard("sys.config{,.src}"),
-    [File || File <- Files, asks_for_sandbox(Kind, File, Names)].
+    [File || File <- Files, filelib:is_regular(File), asks_for_sandbox(Kind, File, Names)].
 
-%% A template with ${VARIABLES} is not a term, so only its text can tell.
+%% A template with ${VARIABLES} is not a term, so only its text can tell. A file that can't be read counts as asking.
 asks_for_sandbox(Kind, File, Names) ->
     {Asks, Harmless} = case Kind of
         any -> {fun hermod_nif_fallback:names_sandbox/1, "false"};
@@ -66,8 +66,10 @@ asks_for_sandbox(Kind, File, Names) ->
         {ok, [Apps]} when is_list(Apps) ->
             lists:any(Asks, [Options || {_, Keys = [_ | _]} <- Apps, {Key, Options} <- Keys, lists:member(Key, Names)]);
         _ ->
-            {ok, Text} = file:read_file(File),
-            re:run(Text, ["^[^%\\n]*\\bsandbox\\s*(,|=>)\\s*+(?!", Harmless, ")"], [multiline]) =/= nomatch
+            case file:read_file(File) of
+                {ok, Text} -> re:run(Text, ["^[^%\\n]*\\bsandbox\\s*(,|=>)\\s*+(?!", Harmless, ")"], [multiline]) =/= nomatch;
+                {error, _} -> true
+            end
     end.
 
 explain([], _) ->

@@ -14,22 +14,24 @@ defmodule Hermod.Compiler.ConfigFiles do
   @spec all() :: [Path.t()]
   def all do
     names = :filelib.wildcard(~c"**/*.exs", to_charlist(folder()))
-    Enum.uniq(runtime() ++ Enum.map(names, &Path.join(folder(), &1)))
+    files = names |> Enum.map(&Path.join(folder(), &1)) |> Enum.filter(&File.regular?/1)
+    Enum.uniq(runtime() ++ files)
   end
 
   defp folder, do: Path.dirname(Mix.Project.config()[:config_path] || "config/config.exs")
 
   @doc """
   Returns true if the file has a `sandbox:` for which the function returns true. Each one counts, unless it
-  plainly belongs to a key that is not among the names.
+  plainly belongs to a key that is not among the names. A file that can't be read or parsed counts too.
   """
   @spec asks?(Path.t(), [atom()], (keyword() -> boolean())) :: boolean()
   def asks?(file, names, counts?) do
-    text = File.read!(file)
-
-    case String.contains?(text, "sandbox") and Code.string_to_quoted(text) do
+    with {:ok, text} <- File.read(file),
+         true <- String.contains?(text, "sandbox"),
+         {:ok, code} <- if(String.valid?(text), do: Code.string_to_quoted(text), else: {:error, :encoding}) do
+      Enum.any?(sandboxes(code, names), &counts?.(sandbox: &1))
+    else
       false -> false
-      {:ok, code} -> Enum.any?(sandboxes(code, names), &counts?.(sandbox: &1))
       {:error, _} -> true
     end
   end
