@@ -3,7 +3,7 @@ defmodule Hermod.Compiler.Missing do
   # Reports a list `nifs:` that has no effect, because the compiler :hermod never reads it.
   # scripts/watch-patches.exs calls this module, since no other code of Hermod runs in such a build.
 
-  @typep problem :: {text :: String.t(), has_sandbox :: boolean()}
+  @typep problem :: {text :: String.t(), sandboxed :: [atom()]}
 
   @doc "Logs a warning for the current project."
   @spec warn() :: :ok
@@ -25,12 +25,24 @@ defmodule Hermod.Compiler.Missing do
         :persistent_term.get({__MODULE__, text}, nil) != :logged,
         do: IO.puts(:stderr, "warning: hermod: #{text}")
 
-    if task == :release and List.keymember?(problems, true, 1) do
-      IO.puts(:stderr, "error: hermod: the release runs a library in the VM, without its sandbox")
-      exit({:shutdown, 1})
-    end
+    if task == :release, do: check_release(Enum.flat_map(problems, &elem(&1, 1))), else: :ok
+  end
 
-    :ok
+  defp check_release(names) do
+    case Hermod.Compiler.Release.without_sandbox(names) do
+      [] ->
+        :ok
+
+      modules ->
+        IO.puts(:stderr, "error: hermod: the release runs a library in the VM, without its sandbox")
+
+        IO.puts(
+          :stderr,
+          "No list that has an effect names a sandbox for #{Enum.map_join(modules, ", ", &inspect/1)}"
+        )
+
+        exit({:shutdown, 1})
+    end
   end
 
   # A script may have left the umbrella's folder.
@@ -46,7 +58,8 @@ defmodule Hermod.Compiler.Missing do
   defp problems(file) do
     config = Mix.Project.config()
     entries = if Keyword.keyword?(config[:hermod]), do: List.wrap(config[:hermod][:nifs]), else: []
-    for text <- causes(config, file), entries != [], do: {text, Enum.any?(entries, &sandbox?/1)}
+    sandboxed = for {name, options} <- entries, :hermod_nif_fallback.names_sandbox(options), do: name
+    for text <- causes(config, file), entries != [], do: {text, sandboxed}
   end
 
   defp causes(config, file) do
@@ -64,7 +77,4 @@ defmodule Hermod.Compiler.Missing do
         ["nifs: has no effect, because #{file} lacks compilers: [:hermod] ++ Mix.compilers()"]
     end
   end
-
-  defp sandbox?({_, options}), do: :hermod_nif_fallback.names_sandbox(options)
-  defp sandbox?(_), do: false
 end
