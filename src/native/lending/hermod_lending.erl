@@ -8,7 +8,7 @@
 %%
 %% The pool receives {hermod_lending, Worker, event()}.
 -module(hermod_lending).
--export([new/1, add/4, update/3, set_updating/3, advance/3, refuse/2, finish/1, cancel_all/1, close/1]).
+-export([new/1, add/4, update/3, set_updating/3, advance/3, refuse/2, refuse_caller/2, finish/1, cancel_all/1, close/1]).
 -export([roster/1, describe/2, has_abandoned_call/2, waiting/1, handle/2]).
 -export_type([lending/0, message/0, event/0]).
 
@@ -108,6 +108,12 @@ review_queue(Target, Lending = #lending{roster = Roster, waiting = Waiting}) ->
 refuse(Reason, Lending = #lending{roster = Roster}) ->
     Refusing = Lending#lending{roster = hermod_roster:refuse(Reason, Roster)},
     settle(lists:foldl(fun review_queue/2, Refusing, [any | workers(Lending)])).
+
+%% Fails this process's call, if it waits for the next worker.
+-spec refuse_caller(pid(), lending()) -> lending().
+refuse_caller(Caller, Lending = #lending{waiting = Waiting}) ->
+    Judge = fun(#{caller := Pid, owner := Owner}) when Caller =:= Pid; Caller =:= Owner -> busy; (_) -> keep end,
+    settle(Lending#lending{waiting = hermod_waiting:refuse(any, Judge, Waiting)}).
 
 %% The child is stopping. Each worker stops as soon as no caller waits for it.
 -spec finish(lending()) -> lending().

@@ -1,8 +1,9 @@
 %% @private
 %% Stops and starts one dependent, through its supervisor or the application controller.
 -module(hermod_dependent).
--export([running/1, prepare_stop/1, request_stops/3, await_stop/1, start/1, drop_idle/1]).
--export([barrier/0, hold/1, stop_children/1, children/1, master/1, applications/1, is_vm_stopping/0]).
+-export([running/1, prepare_stop/1, request_stops/4, await_stop/1, start/1, drop_idle/1]).
+-export([barrier/0, hold/1, hold_all/1, supervisors/1]).
+-export([stop_children/1, children/1, master/1, applications/1, is_vm_stopping/0]).
 -export_type([target/0, starts/0]).
 
 -type target() :: {child, Supervisor :: pid(), Id :: term()} | {application, atom()}.
@@ -15,7 +16,7 @@
 %% Returns the targets that nobody has stopped, each with its entries for hermod_loss.
 -spec running([target()]) -> #{target() => [hermod_loss:entry()]}.
 running(Targets) ->
-    Supervisors = lists:usort([Supervisor || {child, Supervisor, _} <- Targets]),
+    Supervisors = supervisors(Targets),
     Children = [{{child, Supervisor, Id}, [Pid || is_pid(Pid)]}
                 || Supervisor <- Supervisors,
                    {Id, Pid, _, _} <- children(Supervisor),
@@ -29,7 +30,7 @@ running(Targets) ->
 -spec stop_children([target()]) -> #{target() => [hermod_loss:entry()]}.
 stop_children(Targets) ->
     Children = [Target || Target = {child, _, _} <- Targets],
-    Supervisors = lists:usort([Supervisor || {child, Supervisor, _} <- Children]),
+    Supervisors = supervisors(Children),
     Listings = [{Pid, gen_server:send_request(Pid, which_children)} || Pid <- Supervisors],
     _ = [tell(Supervisor, {terminate_child, Id}) || {child, Supervisor, Id} <- Children],
     Running = [{{child, Supervisor, Id}, [Pid || is_pid(Pid)]}
@@ -52,20 +53,30 @@ prepare_stop({application, App}) ->
 
 %% Requests the stops, the last target's first. The supervisors are held meanwhile, so they read all
 %% requests before any exit that follows from them. They count no restart for these children, and
-%% restart no other child before the queued starts. Crashing lists the processes that get an abnormal
-%% exit signal, so that their transient callers restart too.
--spec request_stops([target()], Crashing :: [pid()], starts()) -> [gen_server:request_id()].
-request_stops(Targets, Crashing, Starts) ->
-    Barrier = barrier(),
-    Supervisors = lists:usort([Supervisor || {child, Supervisor, _} <- Targets]),
-    _ = [request_hold(Supervisor, Barrier) || Supervisor <- Supervisors],
+%% restart no other child before the queued starts. Crashing lists the processes that get their exit
+%% signal from hermod_dependent_exit.
+-spec request_stops([target()], Crashing :: [pid()], starts(), hermod_pool:context()) ->
+          [gen_server:request_id()].
+request_stops(Targets, Crashing, Starts, Context) ->
+    Supervisors = supervisors(Targets),
+    Barrier = hold_all(Supervisors),
     Requests = lists:map(fun request_stop/1, lists:reverse(Targets)),
     _ = [request_hold(Supervisor, Pid) || {behind, Pid} <- [Starts], Supervisor <- Supervisors],
-    _ = [tell(Supervisor, {restart_child, Id}) || Starts =/= later, {child, Supervisor, Id} <- Targets],
-    _ = [exit(Pid, {hermod, worker_lost}) || Pid <- Crashing, node(Pid) =:= node(),
-                                             process_info(Pid, trap_exit) =:= {trap_exit, false}],
+    _ = [hermod_early_start:request(Supervisor, [Id || {child, Own, Id} <- Targets, Own =:= Supervisor], Context)
+         || Starts =/= later, Supervisor <- Supervisors],
+    hermod_dependent_exit:signal(Crashing, Supervisors),
     exit(Barrier, shutdown),
     Requests.
+
+-spec supervisors([target()]) -> [pid()].
+supervisors(Targets) -> lists:usort([Supervisor || {child, Supervisor, _} <- Targets]).
+
+%% Returns a barrier. The supervisors read no later message until it exits.
+-spec hold_all(Supervisors :: [pid()]) -> pid().
+hold_all(Supervisors) ->
+    Barrier = barrier(),
+    _ = [request_hold(Supervisor, Barrier) || Supervisor <- Supervisors],
+    Barrier.
 
 %% Returns a process that lives until it gets an exit signal, or the calling process exits.
 -spec barrier() -> pid().

@@ -22,6 +22,7 @@
 
 -define(CHECK_MS, 1000).
 -define(SEARCH_MS, 200). % well below the time for which hermod_gate delays errors
+-define(REPLY_MS, 1000).
 -define(FIRST_RETRY_MS, 100).
 -define(MAX_RETRY_MS, 5000).
 
@@ -249,11 +250,32 @@ in_order_of(Known, Entries) ->
 
 unique(Entries) -> lists:uniq(fun({_, Target}) -> Target end, Entries).
 
-stop_entries(Entries, Crashing, Starts, State) ->
-    Requests = hermod_dependent:request_stops(targets(Entries), Crashing, starts(Starts, State)),
-    hermod_dependent:drop_idle(targets(Entries)),
+%% A process whose call has timed out may still report that. Its dependent's supervisor is held
+%% meanwhile, so it costs no restart if it crashes instead.
+stop_entries(Entries, Crashing, Starts, State = #state{context = Context = #{loss := Loss}}) ->
+    Targets = targets(Entries),
+    {Replying, Spared} = lists:unzip(timed_out(Crashing, Loss)),
+    Supervisors = hermod_dependent:supervisors(Targets),
+    Parents = lists:flatmap(fun hermod_dependents_search:supervisor/1, Spared),
+    Barrier = hermod_dependent:hold_all([Pid || Pid <- Supervisors, lists:member(Pid, Parents)]),
+    Requests = hermod_dependent:request_stops(Targets, Crashing -- Spared, starts(Starts, State), Context),
+    hermod_dependent:drop_idle(Targets),
     report(asked, State),
+    await_replies(Replying),
+    hermod_dependent_exit:signal(Spared, Supervisors),
+    exit(Barrier, shutdown),
     lists:foreach(fun hermod_dependent:await_stop/1, Requests).
+
+timed_out(Dependents, Loss) ->
+    [{Pid, Dependent} || Pid <- hermod_loss:timed_out(Loss), hermod_dependent_exit:is_exposed(Pid),
+                         Dependent <- Dependents, hermod_dependents_search:is_within(Pid, Dependent)].
+
+%% A server answers a system message only between two other messages.
+await_replies(Pids) ->
+    Deadline = hermod_deadline:new(?REPLY_MS),
+    lists:foreach(fun(Pid) ->
+        try sys:statistics(Pid, get, hermod_deadline:time_left(Deadline)) catch exit:_ -> ok end
+    end, Pids).
 
 %% Only one supervisor can keep the order by itself, and only within one entry may a start follow a
 %% failed one. A connection has to stay stopped while its pool forgets it.
@@ -284,7 +306,8 @@ stop_each([], _, State) ->
     State;
 stop_each([Targets | Rest], Starts, State) ->
     Stop = fun() ->
-        lists:foreach(fun hermod_dependent:await_stop/1, hermod_dependent:request_stops(Targets, [], Starts))
+        Requests = hermod_dependent:request_stops(Targets, [], Starts, State#state.context),
+        lists:foreach(fun hermod_dependent:await_stop/1, Requests)
     end,
     case step(Stop, State) of
         {lost, Stopped} -> Stopped;

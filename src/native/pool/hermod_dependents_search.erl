@@ -2,6 +2,7 @@
 %% Finds the children and applications for which the entries of `dependents' stand.
 -module(hermod_dependents_search).
 -export([by_name/2, by_module/3, likely_callers/2, with_siblings/2, where/1, processes/2]).
+-export([supervisor/1, is_within/2]).
 -export_type([result/0]).
 
 -type result() :: {ok, hermod_dependent:target()} | {error, Why :: string()} | missing.
@@ -119,10 +120,14 @@ child(Supervisor, {Id, _, _, _}) ->
         exit:_ -> missing
     end.
 
-%% Returns true for the pool and for the supervisors above it.
-is_needed(Pid, Pid) -> true;
-is_needed(Pid, Below) -> lists:any(fun(Above) -> is_needed(Pid, Above) end, supervisor(Below)).
+is_needed(Pid, Pool) -> is_within(Pool, Pid).
 
+%% Returns true for the root of a supervision tree, and for the processes below it.
+-spec is_within(pid(), Root :: term()) -> boolean().
+is_within(Root, Root) -> true;
+is_within(Pid, Root) -> lists:any(fun(Above) -> is_within(Above, Root) end, supervisor(Pid)).
+
+-spec supervisor(pid()) -> [pid()].
 supervisor(Pid) ->
     [Parent || {parent, Parent} <- [process_info(Pid, parent)], is_supervisor(Parent)].
 

@@ -19,6 +19,7 @@
   | {retiring | exited, hermod_roster:id()}
   | {predecessor, Pool :: pid(), Callers :: [pid()]} % another pool has had this child's name
   | served
+  | overdue
   | no_successor
   | resume
   | {asked | stopped, hermod_dependents:request()}
@@ -107,7 +108,11 @@ update(no_successor, Dependents, Workers) ->
         [] -> Dependents;
         _ -> update(served, Dependents, Workers)
     end;
-update(served, Dependents, _) ->
+update(overdue, Dependents, Workers) ->
+    hermod_loss:mark(overdue, true, loss(Workers)),
+    Dependents;
+update(served, Dependents, Workers) ->
+    hermod_loss:mark(overdue, false, loss(Workers)),
     start(Dependents#dependents{has_worker = true});
 update({asked, Request}, Dependents = #dependents{request = Request}, _) ->
     open_gate(dependents, Dependents);
@@ -163,7 +168,7 @@ lose(Starts, Callers, Dependents = #dependents{pid = Pid}, Workers) ->
 stopped(Dependents = #dependents{are_stale = true}, _) ->
     {[], stop_in_order(Dependents#dependents{are_stale = false})};
 stopped(Dependents, Workers) ->
-    hermod_loss:clear(map_get(loss, hermod_pool_workers:context(Workers))),
+    hermod_loss:clear(loss(Workers)),
     take_deferred(start(open_gate(dependents, Dependents#dependents{status = running})), Workers).
 
 take_deferred(Dependents = #dependents{deferred = Deferred}, Workers) ->
@@ -199,6 +204,8 @@ open_gate(Cause, Dependents = #dependents{gate = Gate}) ->
 
 has_live_handles(Id, Workers) ->
     lists:member(map_get(status, hermod_pool_workers:worker(Id, Workers)), [serving, draining]).
+
+loss(Workers) -> map_get(loss, hermod_pool_workers:context(Workers)).
 
 exists(Id, Workers) -> hermod_roster:exists(Id, hermod_pool_workers:roster(Workers)).
 

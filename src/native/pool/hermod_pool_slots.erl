@@ -12,7 +12,7 @@
   | {restart, gen_statem:from()}
   | replace                         % all current workers are unfit
   | {exited, id(), Reason :: term()}
-  | {dependents, hermod_pool_dependents:event()}.
+  | {dependents, hermod_pool_dependents:event() | {refuse, Caller :: pid()}}.
 
 -record(slots, {
     table :: #{pos_integer() => hermod_slot:slot()},
@@ -68,6 +68,8 @@ handle({exited, Id, Reason}, Slots, Workers) ->
     Event = {exited, Id, is_bad_start(Id, Reason, Workers), erlang:monotonic_time(millisecond)},
     Lost = tell_dependents({exited, Id}, Slots, Workers),
     handle({slot, Index, Event}, Lost, hermod_pool_workers:exited(Id, Reason, Workers));
+handle({dependents, {refuse, Caller}}, Slots, Workers) ->
+    {Slots, hermod_pool_workers:refuse_caller(Caller, Workers)};
 handle({dependents, Event}, Slots = #slots{dependents = Before}, Workers) ->
     {Due, Dependents} = hermod_pool_dependents:handle(Event, Before, Workers),
     CarryOut = fun({Effect, Index}, {S, W}) -> carry_out(Effect, Index, S, W) end,
@@ -121,9 +123,9 @@ carry_out({retire, Id}, _, Slots, Workers) ->
 carry_out({end_grace, Id}, _, Slots, Workers) ->
     hermod_worker:end_grace(map_get(pid, hermod_pool_workers:worker(Id, Workers))),
     {Slots, Workers};
-carry_out(start_failed, _, Slots, Workers) -> % calls of NIFs have no timeout by default
-    case {hermod_pool_workers:options(Workers), serving(Workers)} of
-        {#{nif := #{}}, []} -> refuse_if_due(Slots, Workers);
+carry_out(start_failed, _, Slots, Workers) ->
+    case serving(Workers) of
+        [] -> refuse_if_due(Slots, Workers);
         _ -> {Slots, Workers}
     end;
 carry_out({restart_failed, Id}, _, Slots, Workers) ->
@@ -138,11 +140,17 @@ refuse_if_due(Slots = #slots{refuse_at = undefined}, Workers) ->
 refuse_if_due(Slots = #slots{refuse_at = Deadline}, Workers) ->
     case hermod_deadline:time_left(Deadline) of
         0 ->
-            Refused = hermod_pool_workers:refuse(load_failed, Workers),
             Next = hermod_deadline:new(?PATIENCE_MS),
-            {Slots#slots{refuse_at = Next}, hermod_pool_workers:refuse(keep, Refused)};
+            {tell_dependents(overdue, Slots#slots{refuse_at = Next}, Workers), refuse_nifs(Workers)};
         _ ->
             {Slots, Workers}
+    end.
+
+%% Calls of NIFs have no timeout by default.
+refuse_nifs(Workers) ->
+    case hermod_pool_workers:options(Workers) of
+        #{nif := #{}} -> hermod_pool_workers:refuse(keep, hermod_pool_workers:refuse(load_failed, Workers));
+        #{} -> Workers
     end.
 
 %% Runs after each message. A restart is over when no slot waits for its new worker.

@@ -4,7 +4,7 @@
 %% names of its servers. hermod_slot and hermod_blocks decide about the changes.
 -module(hermod_pool_workers).
 -export([new/1, context/1, update_context/2, options/1, loaded/1, log/5, log_once/2]).
--export([lending/1, tell_lending/2, refuse/2, history/1]).
+-export([lending/1, tell_lending/2, refuse/2, refuse_caller/2, history/1]).
 -export([roster/1, worker/2, update/3, describe/2, set_server/4]).
 -export([start/4, tell_template/2, restart/1, connected/3]).
 -export([opened/2, retry_setup/2, finished/4, replay/2, activate/1]).
@@ -66,6 +66,10 @@ refuse(Reason, Workers = #workers{lending = Lending}) ->
         true -> Workers;
         false -> Workers#workers{lending = hermod_lending:refuse(Reason, Lending)}
     end.
+
+-spec refuse_caller(pid(), workers()) -> workers().
+refuse_caller(Caller, Workers = #workers{lending = Lending}) ->
+    Workers#workers{lending = hermod_lending:refuse_caller(Caller, Lending)}.
 
 -spec log(warning | error, string(), [term()], id(), workers()) -> ok.
 log(Level, Format, Arguments, Id, Workers = #workers{context = #{output := Output}}) ->

@@ -3,8 +3,13 @@
 %% refused, so that they can't give old state, such as an address, to the next worker.
 %%
 %% The table holds pids, so a process that has been restarted since the loss is served.
+%% It also has two kinds of mark:
+%%
+%%   {timed_out, Pid}   This caller's timeout is killing a worker, and the caller waits at the gate.
+%%   overdue            No worker serves, and starts have failed for five seconds.
 -module(hermod_loss).
 -export([new/1, add/2, clear/1, is_stopping/2]).
+-export([mark/3, timed_out/1, is_overdue/1]).
 -export_type([loss/0, entry/0]).
 
 -type loss() :: ets:table() | none.
@@ -25,6 +30,17 @@ add(Entries, Loss) ->
 
 -spec clear(loss()) -> true.
 clear(Loss) -> ets:delete_all_objects(Loss).
+
+-spec mark({timed_out, pid()} | overdue, IsSet :: boolean(), loss()) -> true.
+mark(_, _, none) -> true;
+mark(Mark, true, Loss) -> try ets:insert(Loss, {Mark}) catch error:badarg -> true end;
+mark(Mark, false, Loss) -> try ets:delete(Loss, Mark) catch error:badarg -> true end.
+
+-spec timed_out(loss()) -> [pid()].
+timed_out(Loss) -> try lists:append(ets:match(Loss, {{timed_out, '$1'}})) catch error:badarg -> [] end.
+
+-spec is_overdue(loss()) -> boolean().
+is_overdue(Loss) -> try ets:member(Loss, overdue) catch error:badarg -> false end.
 
 %% Returns true for a stopping dependent, and for the processes below it.
 -spec is_stopping(pid(), loss()) -> boolean().

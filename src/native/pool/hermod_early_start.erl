@@ -1,0 +1,47 @@
+%% @private
+%% Starts dependents ahead of the next worker. A start that waits for that worker blocks its supervisor.
+%% So a process watches the starts, and aborts them once the worker is overdue. A failed
+%% `restart_child' costs no restart, and hermod_dependents repeats it when a worker serves.
+-module(hermod_early_start).
+-export([request/3, init/3]).
+
+-define(CHECK_MS, 100).
+
+%% Returns when the requests are in the supervisor's mailbox.
+-spec request(Supervisor :: pid(), Ids :: [term()], hermod_pool:context()) -> ok.
+request(Supervisor, Ids, Context) -> ok = proc_lib:start(?MODULE, init, [Supervisor, Ids, Context]).
+
+-spec init(pid(), [term()], hermod_pool:context()) -> ok.
+init(Supervisor, Ids, Context) ->
+    Linked = linked_children(Supervisor),
+    Listing = gen_server:send_request(Supervisor, which_children),
+    Starts = [gen_server:send_request(Supervisor, {restart_child, Id}) || Id <- Ids],
+    proc_lib:init_ack(ok),
+    case gen_server:receive_response(Listing, infinity) of
+        {reply, Listed} -> watch(Starts, Linked ++ [Pid || {_, Pid, _, _} <- Listed], Supervisor, Context);
+        {error, _} -> ok
+    end.
+
+%% The links are read before the wait. If no reply follows, the new ones belong to this start.
+watch([], _, _, _) ->
+    ok;
+watch([Start | Later] = Starts, Running, Supervisor, Context = #{loss := Loss}) ->
+    Starting = [Pid || hermod_loss:is_overdue(Loss), Pid <- linked_children(Supervisor) -- Running],
+    case gen_server:wait_response(Start, ?CHECK_MS) of
+        timeout ->
+            _ = hermod_loss:is_overdue(Loss) andalso abort(Starting, Supervisor, Context),
+            watch(Starts, Running, Supervisor, Context);
+        {reply, Reply} when element(1, Reply) =:= ok ->
+            watch(Later, [element(2, Reply) | Running], Supervisor, Context);
+        _ ->
+            watch(Later, Running, Supervisor, Context)
+    end.
+
+%% A start_link function runs in the supervisor, and may call the library there.
+abort(Starting, Supervisor, #{pool := Pool}) ->
+    _ = [exit(Pid, kill) || Pid <- Starting],
+    Pool ! {hermod_dependents, {refuse, Supervisor}}.
+
+linked_children(Supervisor) ->
+    [Pid || {links, Links} <- [process_info(Supervisor, links)], Pid <- Links,
+            is_pid(Pid), node(Pid) =:= node(), process_info(Pid, parent) =:= {parent, Supervisor}].
