@@ -14,6 +14,7 @@ enum { NAME_MAX_BYTES = 255, FULL_TIMESLICE = 100, YIELD_MS = 2 };
 
 /* Includes the calls that have yielded. */
 static atomic_uint calls_running;
+static _Thread_local const struct call *current_call;
 
 static ERL_NIF_TERM raise_undef(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[]) {
     (void)argc;
@@ -21,7 +22,7 @@ static ERL_NIF_TERM raise_undef(ErlNifEnv *env, int argc, const ERL_NIF_TERM arg
     return enif_raise_exception(env, enif_make_atom(env, "undef"));
 }
 
-/* [0, Module, Function, Arguments] */
+/* [IsRepeat, Module, Function, Arguments] */
 static bool call_parse(struct call *call, ERL_NIF_TERM request) {
     ErlNifEnv *env = &call->env;
     ERL_NIF_TERM elements[4];
@@ -32,6 +33,7 @@ static bool call_parse(struct call *call, ERL_NIF_TERM request) {
     ERL_NIF_TERM arguments = elements[3];
     if (!enif_get_list_length(env, arguments, &count))
         return false;
+    call->is_repeat = elements[0] == enif_make_int(env, 1);
     const ErlNifFunc *function = library_find(elements[2], count);
     env->scheduled.function = function ? function->fptr : raise_undef;
     env->scheduled.flags = function ? (int)function->flags : SCHEDULER_NORMAL;
@@ -42,9 +44,9 @@ static bool call_parse(struct call *call, ERL_NIF_TERM request) {
     return true;
 }
 
-struct call *call_new(uint64_t id, struct in_frame *request) {
+struct call *call_new(uint64_t id, bool mutes_caller, struct in_frame *request) {
     struct call *call = nif_allocate(sizeof *call);
-    *call = (struct call){.entry.key = id};
+    *call = (struct call){.entry.key = id, .mutes_caller = mutes_caller};
     ErlNifTime monotonic_ns = (ErlNifTime)reader_u64(&request->rest);
     nif_clock_set(monotonic_ns, (ErlNifTime)reader_u64(&request->rest));
     call->env.caller = in_frame_take_term(request, &call->env);
@@ -78,7 +80,9 @@ static bool call_step(struct call *call) {
     env->scheduled.function = NULL;
     env->timeslice_percent = 0;
     scheduler_enter(env->scheduled.flags);
+    current_call = call;
     ERL_NIF_TERM value = function(env, env->scheduled.argc, env->scheduled.argv);
+    current_call = NULL;
     scheduler_leave();
     if (env->scheduled.function && env->exception == TERM_NONE)
         return true;
@@ -94,6 +98,10 @@ bool call_run(struct call *call, bool may_yield) {
         if (may_yield && (call->env.scheduled.flags != flags || mono_ms_between(start, mono_now()) >= YIELD_MS))
             return false;
     return true;
+}
+
+const struct call *call_current(void) {
+    return current_call;
 }
 
 void call_free(struct call *call) {

@@ -15,12 +15,16 @@ struct call {
     ErlNifEnv env;            /* env.scheduled is the next step */
     ERL_NIF_TERM result;      /* {0, return, Value} or {0, raise, Reason}; TERM_NONE before the end */
     uint64_t cleanup_round;
+    bool is_repeat;    /* `replay` repeats it, so its caller may have exited long ago */
+    bool mutes_caller; /* its messages to its caller are dropped */
 };
 
 /* Decodes the rest of a request. May wait for pending destructors. */
-struct call *call_new(uint64_t id, struct in_frame *request);
+struct call *call_new(uint64_t id, bool mutes_caller, struct in_frame *request);
 /* Returns true when the call has its result, and false if it has yielded. */
 bool call_run(struct call *call, bool may_yield);
+/* Returns the call whose step this thread is running, or NULL. */
+const struct call *call_current(void);
 /* Also accepts a call that has yielded. Runs none of the library's code. */
 void call_free(struct call *call);
 

@@ -3,6 +3,7 @@
  */
 #include <stdlib.h>
 
+#include "nif/calls.h"
 #include "nif/messages.h"
 #include "nif/questions.h"
 
@@ -11,6 +12,12 @@ ErlNifPid *enif_self(ErlNifEnv *caller, ErlNifPid *pid) {
         return NULL;
     pid->pid = caller->caller;
     return pid;
+}
+
+/* This asks the thread and not an env, because libraries also pass NULL for the env of their call. */
+static bool pid_is_muted(const ErlNifPid *pid) {
+    const struct call *call = call_current();
+    return call && call->mutes_caller && enif_is_identical(pid->pid, call->env.caller);
 }
 
 /* As in the VM, a successful send clears a process-independent message env. */
@@ -22,7 +29,7 @@ static int delivered(bool is_delivered, ErlNifEnv *message_env) {
 
 int enif_send(ErlNifEnv *caller, const ErlNifPid *to, ErlNifEnv *message_env, ERL_NIF_TERM message) {
     (void)caller;
-    return !enif_is_pid_undefined(to) && delivered(message_send(to->pid, message), message_env);
+    return !enif_is_pid_undefined(to) && delivered(pid_is_muted(to) || message_send(to->pid, message), message_env);
 }
 
 int enif_port_command(ErlNifEnv *caller, const ErlNifPort *to, ErlNifEnv *message_env, ERL_NIF_TERM message) {
@@ -32,10 +39,13 @@ int enif_port_command(ErlNifEnv *caller, const ErlNifPort *to, ErlNifEnv *messag
 
 int enif_is_process_alive(ErlNifEnv *env, ErlNifPid *pid) {
     (void)env;
-    return !enif_is_pid_undefined(pid) && question_confirm("alive", pid->pid);
+    return !enif_is_pid_undefined(pid) && (pid_is_muted(pid) || question_confirm("alive", pid->pid));
 }
 
 int enif_is_current_process_alive(ErlNifEnv *env) {
+    const struct call *call = call_current();
+    if (call && call->is_repeat)
+        return true;
     return env->caller != TERM_NONE && question_confirm("alive", env->caller);
 }
 

@@ -39,6 +39,7 @@ struct pool_job {
     void *arg;
     uint64_t number;     /* how many jobs the pool had taken before */
     uint64_t call_id;    /* of its owner */
+    hm_pid muted_caller; /* of that call */
     char *wrong_pattern; /* which work used; of malloc, or NULL */
 };
 
@@ -98,7 +99,7 @@ static void *serve(void *arg) {
         job->stage = JOB_RUNNING;
         pthread_mutex_unlock(&pool->lock);
         current = job;
-        worker_set_call(pool->node, job->call_id);
+        worker_set_call(pool->node, job->call_id, job->muted_caller);
         pattern_trouble.is_asked = true;
         job->work(job->arg);
         job->wrong_pattern = pattern_trouble.any ? strdup(pattern_trouble.text) : NULL;
@@ -349,6 +350,7 @@ static struct pool_job *job_new(hm_process *self, void (*work)(void *arg), enum 
     if (!job)
         return NULL;
     *job = (struct pool_job){.owner = self, .work = work, .done = done, .arg = arg, .number = node->pool->taken, .call_id = self->call_id};
+    job->muted_caller = worker_muted_caller(self);
     atomic_init(&job->unwanted, self->given_up);
     LIST_INSERT_HEAD(&self->jobs, job, of_owner);
     return job;

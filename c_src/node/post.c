@@ -14,6 +14,7 @@
 #include "node/route.h"
 #include "node/thread.h"
 #include "node/trace.h"
+#include "node/worker.h"
 
 enum {
     BATCH = 256,        /* messages of one queue between two looks at the sockets */
@@ -130,6 +131,8 @@ static int post_enqueue(struct post *post, struct posted *posted) {
 int hm_post(hm_node *node, hm_address to, hm_term message) {
     if (!message.size || (to.name ? !*to.name : !to.pid.node))
         return HM_EINVAL;
+    if (!to.name && worker_is_muted(to.pid))
+        return HM_OK;
     struct posted *posted = posted_new(to, message);
     if (!posted)
         return HM_ENOMEM;

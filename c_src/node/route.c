@@ -8,6 +8,7 @@
 #include "node/peers.h"
 #include "node/registry.h"
 #include "node/trace.h"
+#include "node/worker.h"
 
 static void let_go(void *sender, struct peer *peer) {
     if (peer_is_up(peer))
@@ -60,6 +61,8 @@ static int send_one(struct hm_node *node, hm_pid from, hm_address to, hm_term me
         node->counters.dead_letters++;
         return HM_OK;
     }
+    if (node->dist.is_worker && !name.size && worker_is_muted(to.pid))
+        return HM_OK;
     struct peer *peer = peers_get(node, on);
     if (!peer)
         return HM_ENOMEM;
@@ -98,6 +101,7 @@ int route_send_many(struct hm_node *node, hm_pid from, const hm_pid to[], size_t
     hm_process *sender = process_lookup(node, from);
     int result = HM_OK;
     size_t here = 0;
+    bool has_muted = node->dist.is_worker && sender && worker_muted_caller(sender).node;
     bool done_here = deliver_to_many(sender, to, count, message, shared, &here);
     if (done_here)
         node->counters.messages_local += here;
@@ -109,6 +113,8 @@ int route_send_many(struct hm_node *node, hm_pid from, const hm_pid to[], size_t
             if (done_here && node->trace)
                 node->trace->on_send(node, from, hm_to_pid(to[i]), NULL, message);
             error = done_here ? HM_OK : send_one(node, from, hm_to_pid(to[i]), message, shared, true);
+        } else if (has_muted) {
+            error = send_one(node, from, hm_to_pid(to[i]), message, shared, true);
         } else {
             if (node->trace)
                 node->trace->on_send(node, from, hm_to_pid(to[i]), NULL, message);

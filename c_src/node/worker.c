@@ -7,6 +7,7 @@
 static _Thread_local struct {
     uint64_t id;
     const _Atomic uint64_t *cancelled;
+    hm_pid muted_caller;
 } call;
 
 void worker_begin(struct hm_node *node, struct worker_orders *orders) {
@@ -25,16 +26,25 @@ void worker_enter_call(hm_process *process) {
     process->node->dist.writes_at_once = true;
     if (process->node->dist.calls)
         call_socket_on_run(process->node->dist.calls, process->call_id);
-    worker_set_call(process->node, process->call_id);
+    worker_set_call(process->node, process->call_id, worker_muted_caller(process));
 }
 
 void worker_leave_call(hm_process *process) {
     process->node->dist.writes_at_once = false;
-    worker_set_call(process->node, 0);
+    worker_set_call(process->node, 0, HM_NO_PID);
 }
 
-void worker_set_call(const struct hm_node *node, uint64_t call_id) {
+hm_pid worker_muted_caller(const hm_process *process) {
+    return call_socket_mutes_caller(process->node->dist.calls, process->call_id) ? process->parent : HM_NO_PID;
+}
+
+bool worker_is_muted(hm_pid receiver) {
+    return call.muted_caller.node && hm_pid_equal(call.muted_caller, receiver);
+}
+
+void worker_set_call(const struct hm_node *node, uint64_t call_id, hm_pid muted_caller) {
     call.id = call_id;
+    call.muted_caller = muted_caller;
     call.cancelled = node->orders ? &node->orders->cancelled_call : NULL;
 }
 

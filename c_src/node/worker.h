@@ -42,8 +42,13 @@ uint64_t worker_call_id(const struct hm_node *node, const hm_ref *request);
 void worker_enter_call(hm_process *process);
 void worker_leave_call(hm_process *process);
 
+/* A call that `replay` repeats sends nothing to its caller, which has had those messages. Returns that caller, or HM_NO_PID. */
+hm_pid worker_muted_caller(const hm_process *process);
+/* Whether the call that this thread works for sends nothing to this process. Any thread. */
+bool worker_is_muted(hm_pid receiver);
+
 /* From now on this thread works for that call; 0: for none. Any thread. */
-void worker_set_call(const struct hm_node *node, uint64_t call_id);
+void worker_set_call(const struct hm_node *node, uint64_t call_id, hm_pid muted_caller);
 /* Whether the VM has cancelled the call that this thread works for. Any thread. */
 bool worker_is_cancelled(void);
 /* From now on each cancellation of this thread's call runs the hook, on another thread. NULL removes the hook, and waits if it is running. */

@@ -10,12 +10,16 @@ all() -> [{group, Kind} || target:kind() =:= hermod, Kind <- [nif, typed]].
 groups() ->
     Both = [new_workers_have_the_same_state, forks_have_the_same_state,
             a_running_block_keeps_its_settings, a_call_that_raises_is_forgotten,
-            a_call_that_crashes_is_forgotten, blocks_get_past_a_call_that_crashes],
+            a_call_that_crashes_is_forgotten, blocks_get_past_a_call_that_crashes,
+            each_subscriber_gets_each_message_once, a_pid_among_the_arguments_gets_messages,
+            an_exited_caller_seems_alive, a_result_like_a_failure_is_not_retried],
     [{nif, Both ++ [a_new_pool_has_the_same_state, a_call_that_hangs_is_forgotten,
                     a_repeated_call_sees_its_caller, a_fork_sees_the_caller,
+                    a_setter_that_monitors_outlives_its_caller,
                     a_setter_that_raises_outlives_its_caller,
                     a_setter_that_returns_an_error_outlives_its_caller]},
      {typed, Both ++ [the_oldest_repeats_are_dropped, one_kill_costs_no_setting,
+                      handlers_confirm_once,
                       a_call_is_tried_again_without_the_old_worker, a_restart_forgets_a_call]}].
 
 init_per_suite(Config) ->
@@ -81,6 +85,63 @@ check_caller(Options) ->
          InBlock = isolate(fun() -> value(listener, []) end),
          ?assertNot(lists:member(InBlock, ["", pid_to_list(Latest), pid_to_list(self())]))
      end || End <- [fun crash/0, fun() -> stateful:restart(), crash() end, NewPool]].
+
+each_subscriber_gets_each_message_once(Config) ->
+    ok = stateful:start(?config(kind, Config), [{replay, [subscribe]}]),
+    Subscribers = [start_subscriber() || _ <- [1, 2, 3]],
+    crash(),
+    ok = value(publish, []),
+    [?assertEqual([confirmed, event], stop_subscriber(Pid)) || Pid <- Subscribers].
+
+a_pid_among_the_arguments_gets_messages(Config) ->
+    ok = stateful:start(?config(kind, Config), [{replay, [subscribe]}]),
+    ok = value(subscribe, [#{to => self()}]),
+    ?EXPECT(confirmed),
+    crash(),
+    ?EXPECT(confirmed).
+
+handlers_confirm_once(_) ->
+    ok = stateful:start(typed, [{replay, [subscribe, announce, {post_back, 1}]}]),
+    Other = start_subscriber(),
+    ok = value(subscribe, [none]),
+    ok = value(announce, [{note, announced}]),
+    ok = value(post_back, [{note, posted}]),
+    ?EXPECT({note, announced}),
+    ?EXPECT({note, posted}),
+    crash(),
+    ok = value(post_back, [{note, last}]),
+    ?assertEqual(last, ?EXPECT({note, Note}, Note)),
+    ?assertEqual([confirmed, {note, announced}, {note, announced}], stop_subscriber(Other)).
+
+start_subscriber() ->
+    Test = self(),
+    Pid = spawn_link(fun() ->
+        Large = binary:copy(<<0>>, 100000), % its alignment shares a byte with the flags
+        Test ! {subscribed, value(subscribe, [Large])},
+        receive stop -> Test ! process_info(self(), messages) end
+    end),
+    ?EXPECT({subscribed, ok}),
+    Pid.
+
+stop_subscriber(Pid) ->
+    Pid ! stop,
+    ?EXPECT({messages, Messages}, Messages).
+
+an_exited_caller_seems_alive(Config) -> check_settings_of_task(Config, set_later_if_alive, [[1]]).
+
+a_result_like_a_failure_is_not_retried(Config) ->
+    check_settings_of_task(Config, set_and_return, [[1, false], [2, error], [3, {error, unset}]]).
+
+a_setter_that_monitors_outlives_its_caller(Config) ->
+    Calls = [[1, false], [2, error], [3, {error, noproc}], [4, raise]],
+    check_settings_of_task(Config, set_and_monitor, Calls).
+
+check_settings_of_task(Config, Function, Calls) ->
+    ok = stateful:start(?config(kind, Config), [{replay, [Function]}]),
+    {_, Monitor} = spawn_monitor(fun() -> [value(Function, Arguments) || Arguments <- Calls] end),
+    ?EXPECT({'DOWN', Monitor, _, _, normal}),
+    crash(),
+    ?assertEqual([Value || [Value | _] <- Calls], settings()).
 
 %% Records a call as if it had returned in the current worker, and then the setting 3.
 record(Call) ->

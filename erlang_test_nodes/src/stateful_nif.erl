@@ -2,6 +2,7 @@
 -module(stateful_nif).
 -export([load/1, set/1, wait/1, leak/1, leak_and_wait/2, journal/1, quit/1, touch/1, open/0, state/1]).
 -export([crash/0, access/1, relay/1, documents/0, listen/0, listener/0, set_and_confirm/2]).
+-export([set_and_return/2, set_later_if_alive/1, set_and_monitor/2, subscribe/1, publish/0]).
 
 -spec load(file:filename()) -> ok | {error, {atom(), string()}}.
 load(Path) -> erlang:load_nif(Path, 0).
@@ -12,6 +13,25 @@ set(_) -> erlang:nif_error(not_loaded).
 %% If it can't send `confirmed' to its caller, it returns Failure, or raises badarg for `raise'.
 -spec set_and_confirm(integer(), Failure) -> ok | Failure.
 set_and_confirm(_, _) -> erlang:nif_error(not_loaded).
+
+-spec set_and_return(integer(), Result) -> Result.
+set_and_return(_, _) -> erlang:nif_error(not_loaded).
+
+%% Yields, and then sets the value if its caller is alive.
+-spec set_later_if_alive(integer()) -> ok.
+set_later_if_alive(_) -> erlang:nif_error(not_loaded).
+
+%% If it can't monitor its caller, it fails like set_and_confirm/2.
+-spec set_and_monitor(integer(), Failure) -> ok | Failure.
+set_and_monitor(_, _) -> erlang:nif_error(not_loaded).
+
+%% Remembers its caller, and sends it `confirmed'.
+-spec subscribe(Ignored :: term()) -> ok.
+subscribe(_) -> erlang:nif_error(not_loaded).
+
+%% Sends `event' to each subscriber.
+-spec publish() -> ok.
+publish() -> erlang:nif_error(not_loaded).
 
 -spec wait(Path :: binary()) -> ok.
 wait(_) -> erlang:nif_error(not_loaded).

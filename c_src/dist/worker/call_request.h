@@ -4,7 +4,7 @@
 
 #include "base/bytes.h"
 
-enum { CALL_MAY_POLL = 1, CALL_MAY_MARK = 4, CALL_BUFFER_BYTES = 16 * 1024 };
+enum { CALL_MAY_POLL = 1, CALL_MAY_MARK = 4, CALL_MUTES_CALLER = 8, CALL_BUFFER_BYTES = 16 * 1024 };
 
 /* Starts zeroed. */
 struct call_request {

@@ -63,6 +63,10 @@ static void calls_start(struct call_socket *calls) {
     call_request_reset(request);
 }
 
+bool call_socket_mutes_caller(const struct call_socket *calls, uint64_t id) {
+    return calls && (calls->request.flags & CALL_MUTES_CALLER) && calls->state == CALL_RUNNING && calls->id == id;
+}
+
 /* Returns false if it is time to wait in the loop. */
 static bool calls_read(struct call_socket *calls) {
     struct call_request *request = &calls->request;

@@ -34,6 +34,8 @@ void call_socket_accept(struct call_socket *calls, int fd);
 void call_socket_on_input(struct call_socket *calls);
 /* The process of this call is about to run. Its answers don't wait for frames from before its first run. */
 void call_socket_on_run(struct call_socket *calls, uint64_t id);
+/* Whether this call is running, and its messages to its caller have to be dropped. `calls` may be NULL. */
+bool call_socket_mutes_caller(const struct call_socket *calls, uint64_t id);
 
 /* Whether this signal ends the running call. If so, pass it to call_socket_end_call. */
 bool call_socket_awaits(const struct call_socket *calls, const struct control *control);

@@ -9,7 +9,7 @@
 
 #define NIF(name) static ERL_NIF_TERM nif_##name(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 
-static ErlNifResourceType *document_type, *relay_type;
+static ErlNifResourceType *document_type, *relay_type, *watcher_type;
 static _Atomic int document_count;
 
 static ERL_NIF_TERM with_number(ErlNifEnv *env, ERL_NIF_TERM term, void (*function)(int)) {
@@ -88,6 +88,46 @@ NIF(set_and_confirm) {
     return nif_set(env, argc, argv);
 }
 
+NIF(set_and_return) {
+    nif_set(env, argc, argv);
+    return argv[1];
+}
+
+NIF(set_if_alive) {
+    ErlNifPid caller;
+    if (enif_is_current_process_alive(env) && enif_is_process_alive(env, enif_self(env, &caller)))
+        return nif_set(env, argc, argv);
+    return enif_make_atom(env, "ok");
+}
+
+NIF(set_later_if_alive) { return enif_schedule_nif(env, "set_if_alive", ERL_NIF_DIRTY_JOB_IO_BOUND, nif_set_if_alive, argc, argv); }
+
+NIF(set_and_monitor) {
+    ErlNifPid caller;
+    void *watcher = enif_alloc_resource(watcher_type, 1);
+    int error = enif_monitor_process(env, watcher, enif_self(env, &caller), NULL);
+    enif_release_resource(watcher);
+    if (error)
+        return enif_is_identical(argv[1], enif_make_atom(env, "raise")) ? enif_make_badarg(env) : argv[1];
+    return nif_set(env, argc, argv);
+}
+
+static void watcher_on_down(ErlNifEnv *env, void *watcher, ErlNifPid *pid, ErlNifMonitor *monitor) {}
+
+static ErlNifPid subscribers[STATEFUL_MAX_STATE];
+static size_t subscriber_count;
+
+NIF(subscribe) {
+    enif_send(env, enif_self(env, &subscribers[subscriber_count++]), NULL, enif_make_atom(env, "confirmed"));
+    return enif_make_atom(env, "ok");
+}
+
+NIF(publish) {
+    for (size_t i = 0; i < subscriber_count; i++)
+        enif_send(env, &subscribers[i], NULL, enif_make_atom(env, "event"));
+    return enif_make_atom(env, "ok");
+}
+
 static char listener[64];
 
 NIF(listen) {
@@ -125,7 +165,8 @@ static void relay_destroy(ErlNifEnv *env, void *janitor) {
 static int load(ErlNifEnv *env, void **data, ERL_NIF_TERM info) {
     document_type = enif_open_resource_type(env, NULL, "document", document_destroy, ERL_NIF_RT_CREATE, NULL);
     relay_type = enif_open_resource_type(env, NULL, "relay", relay_destroy, ERL_NIF_RT_CREATE, NULL);
-    return !document_type || !relay_type;
+    watcher_type = enif_open_resource_type_x(env, "watcher", &(ErlNifResourceTypeInit){.down = watcher_on_down}, ERL_NIF_RT_CREATE, NULL);
+    return !document_type || !relay_type || !watcher_type;
 }
 
 static ErlNifFunc functions[] = {
@@ -141,6 +182,11 @@ static ErlNifFunc functions[] = {
     {"documents", 0, nif_documents, 0},
     {"touch", 1, nif_touch, 0},
     {"set_and_confirm", 2, nif_set_and_confirm, 0},
+    {"set_and_return", 2, nif_set_and_return, 0},
+    {"set_later_if_alive", 1, nif_set_later_if_alive, 0},
+    {"set_and_monitor", 2, nif_set_and_monitor, 0},
+    {"subscribe", 1, nif_subscribe, 0},
+    {"publish", 0, nif_publish, 0},
     {"listen", 0, nif_listen, 0},
     {"listener", 0, nif_listener, 0},
     {"open", 0, nif_open, 0},

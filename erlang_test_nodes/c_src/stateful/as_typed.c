@@ -58,3 +58,44 @@ HM_DEF(numbers, state, (documents, documents)) {
     (void)documents;
     return (struct numbers){state, stateful_state(state)};
 }
+
+HM_DEF(term, set_and_return, (int, value), (term, result)) {
+    stateful_set(value);
+    return result;
+}
+
+HM_DEF(void, set_later_if_alive, (int, value)) {
+    if (hm_work_is_wanted())
+        stateful_set(value);
+}
+
+static hm_pid subscribers[STATEFUL_MAX_STATE];
+static size_t subscriber_count;
+static hm_node *node;
+
+HM_DEF(void, subscribe, (term, ignored)) {
+    const struct hm_function_call *call = hm_current_call();
+    (void)ignored;
+    node = hm_node_of(call->self);
+    subscribers[subscriber_count++] = call->caller;
+    hm_sendf(call->self, hm_to_pid(call->caller), "confirmed");
+}
+
+HM_DEF(void, publish) {
+    for (size_t i = 0; i < subscriber_count; i++)
+        hm_sendf(hm_current_call()->self, hm_to_pid(subscribers[i]), "event");
+}
+
+/* Sends its argument to each subscriber. */
+static enum hm_outcome announce(struct hm_function_call *call) {
+    hm_send_many(call->self, subscribers, subscriber_count, call->arguments[0]);
+    return HM_VALUE;
+}
+
+/* Posts its argument to its caller. It needs an earlier call of subscribe. */
+static enum hm_outcome post_back(struct hm_function_call *call) {
+    hm_post(node, hm_to_pid(call->caller), call->arguments[0]);
+    return HM_VALUE;
+}
+
+HM_NATIVE(HM_FUNCTION(announce, 1), HM_FUNCTION(post_back, 1, .on_pool = true))

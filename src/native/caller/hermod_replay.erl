@@ -2,7 +2,7 @@
 %% A call that changes a library's settings. It runs in one worker. If it returns, the pool records it, and every
 %% other worker repeats it before its next call (hermod_setup).
 -module(hermod_replay).
--export([is_listed/3, call/4]).
+-export([is_listed/3, call/4, failure_kind/1]).
 
 %% Returns whether an option such as `replay' names this function.
 -spec is_listed(atom(), [term()], [atom() | {atom(), arity()}]) -> boolean().
@@ -39,9 +39,20 @@ run(Child = #{claims := Claims}, Call, Request) ->
 
 run_and_record(Child, Call, Caller, Request) ->
     case hermod_call:perform(Request, fun({started, Worker, Id}) -> put(started, {Worker, Id}); (_) -> ok end) of
-        {done, {_, return, _}} = Answer -> _ = ask_pool(Child, {record, Call, Caller, get(started)}), Answer;
-        Answer -> Answer
+        {done, {_, return, Value}} = Answer ->
+            _ = ask_pool(Child, {record, Call, origin(Caller, failure_kind(Value)), get(started)}),
+            Answer;
+        Answer ->
+            Answer
     end.
+
+origin(Caller, none) -> Caller;
+origin(Caller, FailureKind) -> {Caller, FailureKind}.
+
+-spec failure_kind(Result :: term()) -> none | false | error | error_tuple.
+failure_kind({error, _}) -> error_tuple;
+failure_kind(Value) when Value =:= error; Value =:= false -> Value;
+failure_kind(_) -> none.
 
 ask_pool(#{pool := Pool}, Request) ->
     try gen_server:call(Pool, {?MODULE, Request}, infinity) catch exit:_ -> ok end.

@@ -259,9 +259,9 @@ fail_setup(_, #{pid := Pid}, Why, Setup) ->
 -spec replay(Request :: term(), workers()) -> {Reply :: term(), set_up()}.
 replay({may_record, Call}, Workers) ->
     {hermod_history:may_add(Call, history(Workers)), {[], Workers}};
-replay({record, Call, Caller, {Pid, CallId}}, Workers) ->
+replay({record, Call, Origin, {Pid, CallId}}, Workers) ->
     Id = hermod_roster:find(Pid, roster(Workers)),
-    {Result, Setup} = hermod_setup:record(Call, Caller, Id, CallId, Workers#workers.setup),
+    {Result, Setup} = hermod_setup:record(Call, Origin, Id, CallId, Workers#workers.setup),
     Text = "replay has too many repeats of equal calls, and drops the oldest; "
            "a new worker may get another state if their order matters",
     _ = [log_once(Text, Workers) || Result =:= dropped],

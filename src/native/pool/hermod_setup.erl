@@ -71,10 +71,10 @@ history(#setup{history = History}) -> History.
 
 %% Records a call that this worker has run. The worker repeats it only if another call was recorded
 %% meanwhile, so that all workers end with the same order.
--spec record(call(), Caller :: pid(), id() | undefined, CallId :: pos_integer(), setup()) ->
+-spec record(call(), hermod_history:origin(), id() | undefined, CallId :: pos_integer(), setup()) ->
           {ok | dropped, setup()}.
-record(Call, Caller, Id, CallId, Setup = #setup{history = Before, workers = Workers}) ->
-    {Result, History} = hermod_history:add(Call, Caller, Before),
+record(Call, Origin, Id, CallId, Setup = #setup{history = Before, workers = Workers}) ->
+    {Result, History} = hermod_history:add(Call, Origin, Before),
     Added = Setup#setup{history = History},
     case hermod_history:last(Before) < CallId andalso is_up_to_date(Id, Setup) of
         true ->
@@ -164,8 +164,11 @@ next(Id, After, Setup = #setup{options = #{after_start := Hook}}) ->
 run(Id, Cursor = #cursor{step = Step}, Setup = #setup{options = #{start_timeout := Ms}}) ->
     Pool = self(),
     IsShared = not is_map_key(Id, Setup#setup.blocks) andalso Id =/= Setup#setup.template,
-    Callers = [hermod_history:caller(Call, Setup#setup.history) || IsShared, {replay, Call} <- [Step]],
-    try spawn_link(fun() -> receive pinned -> hermod_setup_step:run(Pool, Step, Callers) end end) of
+    Origin = case IsShared of
+        true -> hermod_history:origin(Cursor#cursor.serial, Setup#setup.history);
+        false -> none
+    end,
+    try spawn_link(fun() -> receive pinned -> hermod_setup_step:run(Pool, Step, Origin) end end) of
         Pid ->
             hermod_pins:pin(Pid, {setup, Id}, Setup#setup.pins),
             Pid ! pinned,

@@ -6,23 +6,29 @@
 
 -type step() :: {replay, hermod_setup:call()} | {after_start, {module(), atom(), [term()]}}.
 
-%% The library sees the recorded caller, if there is one. In the VM a caller is always alive, so
-%% a call that fails for one that has exited is tried again without it.
--spec run(Pool :: pid(), step(), RecordedCaller :: [pid()]) -> ok.
-run(Pool, Step = {replay, {Function, Arguments}}, Recorded) ->
+%% The library sees the recorded caller, if there is one. It can't monitor a caller that has exited.
+%% So a call that then fails, as the original call did not, is tried again without that caller.
+-spec run(Pool :: pid(), step(), hermod_history:origin() | none) -> ok.
+run(Pool, Step = {replay, {Function, Arguments}}, Origin) ->
     Child = hermod_children:find(Pool),
-    try hermod_call:run(Child#{recorded_caller => hd(Recorded ++ [self()])}, Function, Arguments, infinity) of
+    {Caller, OriginalKind} = case Origin of
+        none -> {self(), none};
+        {_, _} -> Origin;
+        Pid -> {Pid, none}
+    end,
+    try hermod_call:run(Child#{recorded_caller => Caller}, Function, Arguments, infinity) of
         {{ok, Value}, _} ->
-            case is_failure(Value) andalso has_exited(Recorded) of
-                true -> run(Pool, Step, []);
+            Kind = hermod_replay:failure_kind(Value),
+            case Kind =/= none andalso Kind =/= OriginalKind andalso has_exited(Caller) of
+                true -> run(Pool, Step, none);
                 false -> ok
             end;
         {{error, Reason}, _} ->
             exit({?MODULE, failed, describe(Reason)})
     catch
         _:Reason ->
-            case has_exited(Recorded) of
-                true -> run(Pool, Step, []);
+            case has_exited(Caller) of
+                true -> run(Pool, Step, none);
                 false -> exit({?MODULE, raised, text("~0tp", [Reason])})
             end
     end;
@@ -34,11 +40,7 @@ run(_, {after_start, Hook = {Module, Function, Arguments}}, _) ->
         _:Reason:Stack -> fail(Hook, [describe(Reason), place(Stack)])
     end.
 
-is_failure({error, _}) -> true;
-is_failure(Value) -> Value =:= error orelse Value =:= false.
-
-has_exited([Pid]) -> node(Pid) =:= node() andalso not is_process_alive(Pid);
-has_exited([]) -> false.
+has_exited(Pid) -> node(Pid) =:= node() andalso not is_process_alive(Pid).
 
 -spec outcome(ExitReason :: term()) -> ok | timeout | {raised | failed, unicode:chardata()}.
 outcome(normal) -> ok;

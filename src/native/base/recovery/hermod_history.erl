@@ -6,16 +6,18 @@
 %% A repeat is a call that has an equal call after it. Repeats have limits of their own.
 -module(hermod_history).
 -export([new/0, mark/0, is_past_mark/2, may_add/2, add/3, forget/2, forget_from/2]).
--export([next/2, last/1, calls/1, caller/2]).
--export_type([history/0, step/0]).
+-export([next/2, last/1, calls/1, origin/2]).
+-export_type([history/0, step/0, origin/0]).
 
 -type step() :: {Function :: atom(), Arguments :: [term()]}.
 -type serial() :: pos_integer().
+%% The caller of a step. If the result looked like a failure, its kind is kept too.
+-type origin() :: pid() | {pid(), false | error | error_tuple}.
 
 -record(history, {
     steps = gb_trees:empty() :: gb_trees:tree(serial(), step()),
     serials = #{} :: #{step() => [serial(), ...]}, % of each different call, the newest first
-    callers = #{} :: #{step() => pid()},           % the latest of each different call
+    origins = #{} :: #{serial() => origin()},
     bytes = 0 :: non_neg_integer(),                % of the different calls
     repeats = gb_sets:empty() :: gb_sets:set(serial()),
     repeat_bytes = 0 :: non_neg_integer(),
@@ -41,8 +43,8 @@ is_past_mark(Serial, #history{mark = Mark}) -> Mark > 0 andalso Serial >= Mark.
 -spec calls(history()) -> [step()].
 calls(#history{steps = Steps}) -> lists:delete(?MARK, gb_trees:values(Steps)).
 
--spec caller(step(), history()) -> pid().
-caller(Call, #history{callers = Callers}) -> map_get(Call, Callers).
+-spec origin(serial(), history()) -> origin().
+origin(Serial, #history{origins = Origins}) -> map_get(Serial, Origins).
 
 -spec last(history()) -> serial() | 0.
 last(#history{last = Last}) -> Last.
@@ -66,11 +68,11 @@ may_add(Call, #history{serials = Serials, bytes = Bytes}) ->
     end.
 
 %% Returns `dropped' if the step has displaced the oldest repeats.
--spec add(step(), Caller :: pid(), history()) -> {ok | dropped, history()}.
-add(Step, Caller, History = #history{steps = Steps, callers = Callers}) ->
+-spec add(step(), origin(), history()) -> {ok | dropped, history()}.
+add(Step, Origin, History = #history{steps = Steps, origins = Origins}) ->
     Serial = erlang:unique_integer([positive, monotonic]),
     Added = History#history{steps = gb_trees:insert(Serial, Step, Steps), last = Serial,
-                            callers = Callers#{Step => Caller}},
+                            origins = Origins#{Serial => Origin}},
     trim(ok, index(Step, Serial, Added)).
 
 %% The calls before the mark are never dropped, because after_start may need them.
@@ -98,10 +100,13 @@ trim(Result, History = #history{repeats = Repeats, repeat_bytes = Bytes}) ->
 
 %% Removes one call, if it is still there.
 -spec forget(serial(), history()) -> history().
-forget(Serial, History = #history{steps = Steps}) ->
+forget(Serial, History = #history{steps = Steps, origins = Origins}) ->
     case gb_trees:take_any(Serial, Steps) of
-        {Call, Left} -> unindex(Call, Serial, History#history{steps = Left});
-        error -> History
+        {Call, Left} ->
+            Removed = History#history{steps = Left, origins = maps:remove(Serial, Origins)},
+            unindex(Call, Serial, Removed);
+        error ->
+            History
     end.
 
 %% Removes one call, and the equal calls after it.
@@ -113,8 +118,7 @@ forget_from({First, Call}, History = #history{serials = Serials}) ->
 unindex(Call, Serial, History = #history{serials = Serials, bytes = Bytes}) ->
     case lists:delete(Serial, map_get(Call, Serials)) of
         [] ->
-            History#history{serials = maps:remove(Call, Serials), bytes = Bytes - bytes(Call),
-                            callers = maps:remove(Call, History#history.callers)};
+            History#history{serials = maps:remove(Call, Serials), bytes = Bytes - bytes(Call)};
         [Newest | _] = Left -> % if the newest call goes, the one before it is no longer a repeat
             end_repeat(min(Serial, Newest), Call, History#history{serials = Serials#{Call := Left}})
     end.
