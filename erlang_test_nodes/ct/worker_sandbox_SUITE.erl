@@ -11,7 +11,7 @@ all() ->
                    the_log_names_a_replaced_folder, a_crash_names_its_line, memory_is_limited, too_little_memory_is_named,
                    threads_are_limited, the_environment_is_that_of_env, proc_self_is_the_worker, a_missing_path_is_named,
                    the_c_library_reads_its_files, a_worker_has_no_capabilities,
-                   the_log_advises_against_opening_the_cookie,
+                   the_log_advises_against_opening_the_cookie, a_thread_may_set_the_ordinary_policy,
                    info_names_the_way, a_constructor_makes_no_socket_file, other_processes_stay_closed,
                    without_both_ways, without_seccomp, below_another_listener];
         beam -> []
@@ -266,6 +266,10 @@ threads_are_limited(_) ->
     start(true),
     ?assertEqual([ok, eagain], [attempt(threads, 500), attempt(threads, 1100)]),
     logged("was denied another thread; a sandbox has at most 1024").
+
+a_thread_may_set_the_ordinary_policy(_) ->
+    start(true),
+    ?assertEqual([ok, eperm], [attempt(ordinary_policy, ""), attempt(batch_policy, "")]).
 
 the_environment_is_that_of_env(_) ->
     true = os:putenv("TEST_OF_THE_VM", "1"),

@@ -203,6 +203,12 @@ static bool sets_core_limit(const struct call *call) {
            (is_among(call, " prlimit64 ") && arguments[0] == 0 && arguments[1] == RLIMIT_CORE && !arguments[3]);
 }
 
+/* libzmq sets this policy in each thread, and aborts if that fails. The kernel never sees the call, so it grants nothing. */
+static bool sets_ordinary_policy(const struct call *call) {
+    pid_t thread = (pid_t)call->arguments[0];
+    return is_among(call, " sched_setscheduler ") && (int)call->arguments[1] == SCHED_OTHER && (thread == 0 || is_own_thread(call, thread));
+}
+
 static int answer(const struct call *call) {
     const __u64 *arguments = call->arguments, thread_flags = CLONE_THREAD | CLONE_FILES;
     if (is_among(call, " openat "))
@@ -224,7 +230,7 @@ static int answer(const struct call *call) {
         return PROCEED;
     if (!call->supervisor->is_listening && opens_listener(call))
         return answer_listener(call);
-    if (sets_core_limit(call))
+    if (sets_core_limit(call) || sets_ordinary_policy(call))
         return SUCCEED;
     if (!is_among(call, attempts))
         denials_report("was denied the system call %s; %s", call->name, rule_against(call));

@@ -121,6 +121,11 @@ static int sets_limit(int process) {
     return getrlimit(RLIMIT_NOFILE, &limit) < 0 ? -1 : prlimit(process, RLIMIT_NOFILE, &limit, NULL);
 }
 
+static int sets_policy(int policy) {
+    errno = pthread_setschedparam(pthread_self(), policy, &(struct sched_param){0});
+    return errno ? -1 : 0;
+}
+
 static int maps(int megabytes, int sharing) {
     size_t size = (size_t)megabytes << 20;
     void *memory = mmap(NULL, size, PROT_READ, sharing | MAP_ANONYMOUS, -1, 0);
@@ -210,6 +215,8 @@ static int attempt(const char *what, char *target) {
     ATTEMPT("signal_self", kill(getpid(), 0) < 0 ? -1 : syscall(SYS_tkill, syscall(SYS_gettid), 0));
     ATTEMPT("set_owner", sets_owner(number(target)));
     ATTEMPT("set_limit", sets_limit(number(target)));
+    ATTEMPT("ordinary_policy", sets_policy(SCHED_OTHER));
+    ATTEMPT("batch_policy", sets_policy(SCHED_BATCH));
     ATTEMPT("set_group", setpgid(0, 0));
     ATTEMPT("outlive", prctl(PR_SET_PDEATHSIG, 0));
     ATTEMPT("memfd", closing(memfd_create("test", 0), 0));
