@@ -280,6 +280,20 @@ defmodule MyApp.NifsTest do
     assert :hermod_packages.defaults(Pythonx.NIF) == [dependents: [:pythonx]]
   end
 
+  test "warnings of known packages pass --warnings-as-errors" do
+    with_project(fn app ->
+      for module <- [:bcrypt_nif, :bitcask_nifs, :fxml_stream] do
+        write("lib/#{module}.ex", "defmodule :#{module} do def load, do: :erlang.load_nif([], 0) end")
+      end
+
+      project(app, [{app, sandbox: true}], [])
+      output = with_hermod("mix compile --warnings-as-errors")
+      assert output =~ "bcrypt_nif: after a crash, callers wait forever"
+      assert output =~ "bitcask_nifs: after a crash, a stale lock file"
+      assert output =~ "fxml_stream: in a sandbox, a stream ends the worker"
+    end)
+  end
+
   test ":mdex stands for the package that has its NIF" do
     with_project(fn app ->
       native = [mdex_native: [path: "../mdex_native"]]

@@ -25,6 +25,8 @@
               | {plugins, Pattern :: string()}
               | {problem, string()}
               | {problem_with, App :: atom(), string()}             % applies if the project has that application
+              | {problem_in_sandbox, string()}
+              | {needs_dependent, App :: atom(), string()}
               | {one_worker, Reason :: string()}.
 
 %% Needs no process and no file, so it works in on_load while a release boots.
@@ -104,6 +106,14 @@ problem({problem, Text}, _, _) ->
     [Text];
 problem({problem_with, App, Text}, _, Apps) ->
     [Text || lists:member(App, Apps)];
+problem({problem_in_sandbox, Text}, Options, _) ->
+    [Text || proplists:get_value(sandbox, Options, false) =/= false];
+problem({needs_dependent, App, Text}, Options, _) ->
+    case proplists:get_value(dependents, Options) of
+        [] -> []; % the user has chosen to restart nothing
+        Listed when length(Listed) > 0 -> [Text || not lists:member(App, Listed)];
+        _ -> [Text]
+    end;
 problem({one_worker, Reason}, Options, _) ->
     ["a size above 1 crashes its workers, because " ++ Reason || proplists:get_value(size, Options, 1) > 1];
 problem(_, _, _) ->
@@ -149,6 +159,19 @@ all() ->
           [{default, {dependents, [{module, 'Elixir.Yex.DocServer.Worker'}]}}],
       mqtree =>
           [{default_with, ejabberd, {dependents, [ejabberd]}}],
+      ets_cache =>
+          [{default, {replay, [new_counter_nif, delete_counter_nif]}}],
+      fxml_stream =>
+          [{problem_in_sandbox,
+            "in a sandbox, a stream ends the worker unless fxml_stream:new/3 gets the option "
+            "no_gen_server"}],
+      bcrypt_nif => % a default would restart an application that users expect to keep running
+          [{needs_dependent, bcrypt,
+            "after a crash, callers wait forever unless the option dependents lists the "
+            "application bcrypt"}],
+      bitcask_nifs =>
+          [{problem, "after a crash, a stale lock file hides stored keys and blocks writes "
+                     "until the VM restarts"}],
       'Elixir.Pythonx.NIF' =>
           [{default, {dependents, [pythonx]}},
            %% With these settings the application calls init whenever it starts, and a second call would raise.

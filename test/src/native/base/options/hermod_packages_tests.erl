@@ -1,0 +1,15 @@
+-module(hermod_packages_tests).
+-include_lib("eunit/include/eunit.hrl").
+
+bcrypt_warns_without_its_dependent_test() ->
+    ?assertEqual([], hermod_packages:defaults(bcrypt_nif)),
+    ?assertMatch([_], hermod_packages:problems(bcrypt_nif, [], [])),
+    ?assertMatch([_], hermod_packages:problems(bcrypt_nif, [{dependents, [shop]}], [])),
+    ?assertEqual([], hermod_packages:problems(bcrypt_nif, [{dependents, [shop, bcrypt]}], [])),
+    ?assertEqual([], hermod_packages:problems(bcrypt_nif, [{dependents, []}], [])).
+
+xml_streams_warn_only_in_a_sandbox_test() ->
+    ?assertEqual([], hermod_packages:problems(fxml_stream, [], [])),
+    ?assertEqual([], hermod_packages:problems(fxml_stream, [{sandbox, false}], [])),
+    ?assertMatch([_], hermod_packages:problems(fxml_stream, [{sandbox, true}], [])),
+    ?assertMatch([_], hermod_packages:problems(fxml_stream, [{sandbox, [{read, ["x"]}]}], [])).
