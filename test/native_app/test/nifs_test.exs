@@ -283,7 +283,7 @@ defmodule MyApp.NifsTest do
   test "warnings of known packages pass --warnings-as-errors" do
     with_project(fn app ->
       for module <- [:bcrypt_nif, :bitcask_nifs, :fxml_stream] do
-        write("lib/#{module}.ex", "defmodule :#{module} do def load, do: :erlang.load_nif([], 0) end")
+        write("src/#{module}.erl", "-module(#{module}). -export([load/0]). load() -> erlang:load_nif([], 0).")
       end
 
       project(app, [{app, sandbox: true}], [])
