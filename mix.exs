@@ -119,7 +119,7 @@ defmodule Hermod.MixProject do
     "Native code": ~w(native nifs nif-packages rust typed callbacks building handlers native-servers erlang),
     "Native code in production":
       ~w(uploads workers sandbox isolate fork recovery deployment machines crashes),
-    "Reference for native code": ~w(native-options errors telemetry native-performance call-sockets),
+    "Reference for native code": ~w(native-options errors rules telemetry native-performance call-sockets),
     "General reference": ~w(c-api interop decisions)
   ]
 

@@ -3,7 +3,9 @@
 %% for each worker: one runs, and one waits there. So two nodes seldom offer a worker to one call.
 %%
 %% A call is `queued' here, then `placed' at a node, and then starts. A placed call is `held' once
-%% its node has turned out to be busy. It then also asks nodes that seem idle.
+%% its node has turned out to be busy. It then also asks nodes that seem idle. A call asks all
+%% nodes after a refusal, when later calls have overtaken it, or when its function needs half of
+%% its timeout.
 %%
 %% This process only tells a caller whom to ask. The caller alone permits the start, so a wrong
 %% count costs only time.
