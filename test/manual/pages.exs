@@ -113,6 +113,10 @@ defmodule Player do
   defp command({nil, printed}, line, state), do: state.terminals |> hd() |> follow(printed, {"", line, state})
   defp command({"sudo " <> _, _}, _, state), do: state
   defp command({"make test" <> _, _}, _, state), do: state
+
+  defp command({"make run ARGS=" <> arguments, printed}, line, state),
+    do: command({"hermod start " <> String.trim(arguments, "'"), printed}, line, state)
+
   defp command({"make run" <> _, printed}, line, state), do: command({"hermod start", printed}, line, state)
 
   defp command({typed, printed}, line, state) do
