@@ -372,10 +372,13 @@ $(B)/libsupport.a: $(SUPPORT_OBJS) $(B)/.supportobjs
 	$(Q)rm -f $@
 	$(Q)$(AR) rcs $@ $(filter %.o,$^)
 
+# Nothing calls this helper, so the linker would not take it from the archive.
+SELECT_CASE := $(B)/test/support/select_case.o
+
 define unit_layer
 $(B)/test/unit/$1/%_test: $(B)/test/unit/$1/%_test.o $(B)/libsupport.a $(call archives_upto,$1) $(B)/.ldflags
 	$$(call say,LINK,$$@)
-	$$(Q)$$(CC) $$(TEST_LDFLAGS) $$(if $$(filter %_oom_test,$$@),$$(WRAP_ALLOC)) -o $$@ $$< \
+	$$(Q)$$(CC) $$(TEST_LDFLAGS) $$(if $$(filter %_oom_test,$$@),$$(WRAP_ALLOC)) -o $$@ $$< $(SELECT_CASE) \
 		-Wl,--start-group $(B)/libsupport.a $(call archives_upto,$1) $(if $(filter etf,$(upto_$1)),$$(EI_LIB)) -Wl,--end-group \
 		$$(CMOCKA_LIBS) $(call needs_tls,$1) $$(EVENT_LIBS) $(call needs_crypto,$1) $$(ORACLE_LIBS) -ldl
 endef
@@ -414,7 +417,7 @@ TSAN_TESTS := $(B)/tsan/post_test $(B)/tsan/client_test $(B)/tsan/device_test
 $(B)/tsan/post_test: $(patsubst %.c,$(B)/tsan/%.o,test/unit/node/post_test.c $(TSAN_SRCS)) $(call archives_upto,node)
 $(B)/tsan/client_test: $(patsubst %.c,$(B)/tsan/%.o,test/unit/launch/client_test.c $(TSAN_SRCS) $(TSAN_CLIENT_SRCS)) $(call archives_upto,launch)
 $(B)/tsan/device_test: $(patsubst %.c,$(B)/tsan/%.o,test/unit/api/device_test.c $(TSAN_SRCS) $(TSAN_CLIENT_SRCS)) $(call archives_upto,launch)
-$(TSAN_TESTS):
+$(TSAN_TESTS): $(SELECT_CASE)
 	$(call say,LINK,$@)
 	$(Q)$(CC) $(TEST_LDFLAGS) -fsanitize=thread -o $@ -Wl,--start-group $^ $(EI_LIB) -Wl,--end-group $(CMOCKA_LIBS) $(TLS_LIBS) $(EVENT_LIBS) -ldl
 

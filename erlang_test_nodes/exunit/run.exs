@@ -27,6 +27,7 @@ end
 
 formatters = [ExUnit.CLIFormatter | if(System.get_env("RESULTS"), do: [Counts], else: [])]
 ExUnit.start(autorun: false, max_cases: 1, timeout: 120_000, colors: [enabled: false], formatters: formatters)
+Code.require_file("../../test/support/select_case.exs", __DIR__)
 Logger.configure(level: :none)
 
 # Polls until a condition holds, instead of sleeping for a fixed time.

@@ -1,5 +1,6 @@
 root? = System.cmd("id", ["-u"]) == {"0\n", 0}
 ExUnit.start(assert_receive_timeout: 60_000, exclude: if(root?, do: [], else: [:root]))
+Code.require_file("test/support/select_case.exs", System.fetch_env!("HERMOD_GIT"))
 
 defmodule HostsTest do
   use ExUnit.Case
