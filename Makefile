@@ -63,7 +63,6 @@ PROGRAM_LAYERS := base worker etf dist node otp eval api discovery launch servic
 # nif and watchdog are the programs hermod-nif and hermod-watchdog.
 LAYERS := $(PROGRAM_LAYERS) nif watchdog
 LIB_LAYERS := base etf dist node otp eval api discovery launch
-HAVE_LAYERS := $(foreach l,$(LAYERS),$(if $(wildcard c_src/$l/*.c c_src/$l/*/*.c),$l))
 
 # upto_X: the layers a file of layer X may call, itself included.
 seen :=
@@ -82,17 +81,17 @@ OTHER_PLATFORMS += c_src/worker/template_$(if $(HAS_SANDBOX),none,linux).c
 
 srcs_of = $(filter-out $(OTHER_PLATFORMS),$(wildcard c_src/$1/*.c c_src/$1/*/*.c))
 objs_of = $(patsubst %.c,$(B)/%.o,$(call srcs_of,$1))
-archives_upto = $(foreach l,$(filter $(HAVE_LAYERS),$(upto_$1)),$(B)/lib$l.a)
+archives_upto = $(foreach l,$(upto_$1),$(B)/lib$l.a)
 
-ALL_OBJS := $(foreach l,$(filter $(HAVE_LAYERS),$(PROGRAM_LAYERS)),$(call objs_of,$l))
-LIB_OBJS := $(foreach l,$(filter $(HAVE_LAYERS),$(LIB_LAYERS)),$(call objs_of,$l))
+ALL_OBJS := $(foreach l,$(PROGRAM_LAYERS),$(call objs_of,$l))
+LIB_OBJS := $(foreach l,$(LIB_LAYERS),$(call objs_of,$l))
 # hermod-nif and hermod-watchdog need only the C library, so they take just these files of base.
 PLAIN_BASE := $(filter $(addprefix %/,utf8.o $(patsubst %,platform_%.o,stdio proc macos glibc libc epoll poll)),$(call objs_of,base))
 NIF_INPUTS := $(call objs_of,nif) $(call objs_of,worker) $(PLAIN_BASE)
 WATCHDOG_INPUTS := $(call objs_of,watchdog) $(call objs_of,worker/sandbox) $(PLAIN_BASE)
 SUPPORT_OBJS := $(patsubst %.c,$(B)/%.o,$(wildcard test/support/*.c))
 UNIT_SRCS := $(filter-out $(OTHER_PLATFORMS:c_src/%.c=test/unit/%_test.c), \
-	$(foreach l,$(HAVE_LAYERS),$(wildcard test/unit/$l/*_test.c test/unit/$l/*/*_test.c)))
+	$(foreach l,$(LAYERS),$(wildcard test/unit/$l/*_test.c test/unit/$l/*/*_test.c)))
 UNIT_ALL := $(patsubst %.c,$(B)/%,$(UNIT_SRCS))
 FUZZ_SRCS := $(wildcard test/fuzz/*_fuzz.c)
 FUZZ_NAMES := $(patsubst test/fuzz/%_fuzz.c,%,$(FUZZ_SRCS))
@@ -278,11 +277,11 @@ NIF_PROGRAM := $(B)/hermod-nif
 WATCHDOG := $(B)/hermod-watchdog
 
 .PHONY: all
-all: $(if $(wildcard c_src/api/*.c),$(LIBS)) $(if $(wildcard c_src/cli/*.c),$(PROGRAM)) $(NIF_PROGRAM) $(WATCHDOG) ## build the programs and libraries in build/gcc (default)
+all: $(LIBS) $(PROGRAM) $(NIF_PROGRAM) $(WATCHDOG) ## build the programs and libraries in build/gcc (default)
 
 .PHONY: library layers
 library: $(LIBS) ## build only libhermod
-layers: $(foreach l,$(HAVE_LAYERS),$(B)/lib$l.a) ## build each layer's archive, without linking a program
+layers: $(foreach l,$(LAYERS),$(B)/lib$l.a) ## build each layer's archive, without linking a program
 
 # A change of flags rebuilds; a change of the list of files relinks. Each stamp is touched only when its text changes.
 .PHONY: FORCE
@@ -316,7 +315,7 @@ $(B)/lib$1.a: $(call objs_of,$1) $(B)/.objs_$1
 	$$(Q)rm -f $$@
 	$$(Q)$$(AR) qcs $$@ $$(filter %.o,$$^)
 endef
-$(foreach l,$(HAVE_LAYERS),$(eval $(call layer,$l)))
+$(foreach l,$(LAYERS),$(eval $(call layer,$l)))
 
 $(PROGRAM): $(ALL_OBJS) $(B)/.allobjs $(B)/.ldflags scripts/hermod.dynlist
 	$(call say,LINK,$@)
@@ -382,7 +381,7 @@ $(B)/test/unit/$1/%_test: $(B)/test/unit/$1/%_test.o $(B)/libsupport.a $(call ar
 		-Wl,--start-group $(B)/libsupport.a $(call archives_upto,$1) $(if $(filter etf,$(upto_$1)),$$(EI_LIB)) -Wl,--end-group \
 		$$(CMOCKA_LIBS) $(call needs_tls,$1) $$(EVENT_LIBS) $(call needs_crypto,$1) $$(ORACLE_LIBS) -ldl
 endef
-$(foreach l,$(HAVE_LAYERS),$(eval $(call unit_layer,$l)))
+$(foreach l,$(LAYERS),$(eval $(call unit_layer,$l)))
 .PRECIOUS: $(B)/test/%.o
 
 .PHONY: unit-build unit check
@@ -403,7 +402,7 @@ check: all ## check exported symbols, includes per layer and log ids, and run th
 	@test/checks/defaults
 	@test/checks/flush
 	@test/checks/bootstrap
-	$(if $(wildcard c_src/api/*.c),@test/checks/symbols $(B))
+	@test/checks/symbols $(B)
 
 # Only the test and the files that other threads can reach are instrumented. The rest comes from the ordinary archives.
 TSAN_SRCS := $(patsubst %,c_src/%.c,base/log base/turn $(addprefix node/,calls node post post_budget process process_api route thread))

@@ -11,7 +11,7 @@
 
 #include "etf/ids.h"
 #include "otp/bifs/bifs.h"
-#include "otp/io/client.h"
+#include <hermod/io.h>
 #include "otp/io/text.h"
 #include "otp/io/wire.h"
 

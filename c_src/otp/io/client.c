@@ -1,4 +1,5 @@
-#include "otp/io/client.h"
+/* Requests to IO devices from C processes. Nothing here waits: the answer is a message to the process that asked. */
+#include <hermod/io.h>
 
 #include "node/calls.h"
 #include "node/thread.h"
@@ -31,18 +32,4 @@ int hm_io_put_chars(hm_process *self, hm_pid device, const void *utf8, size_t si
         return HM_ENOMEM;
     io_wire_put_text(build, utf8, size);
     return send_built(self, device, build, timeout_ms, done, arg);
-}
-
-int io_client_put_chars(hm_process *self, hm_pid device, const void *utf8, size_t size, hm_call_done *done,
-                        void *arg) {
-    return hm_io_put_chars(self, device, utf8, size, -1, done, arg);
-}
-
-int io_client_format(hm_process *self, hm_pid device, hm_term format, hm_term arguments, hm_call_done *done,
-                     void *arg) {
-    hm_build *build = hm_build_new();
-    if (!build)
-        return HM_ENOMEM;
-    hm_put_format(build, "{put_chars, unicode, io_lib, format, [~t, ~t]}", format, arguments);
-    return send_built(self, device, build, -1, done, arg);
 }

@@ -81,11 +81,6 @@ static bool read_from(struct names *names, const uint8_t *at, struct hm_from *fr
     return true;
 }
 
-bool gen_from_read(struct names *names, hm_term term, struct hm_from *from) {
-    const uint8_t *end;
-    return read_from(names, term.bytes, from, &end);
-}
-
 static enum gen_kind read_request(struct names *names, hm_term message, const uint8_t *at, enum gen_kind kind,
                                   hm_term *body, struct hm_from *from) {
     const uint8_t *request;

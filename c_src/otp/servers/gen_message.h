@@ -37,8 +37,6 @@ enum gen_kind gen_message_read(struct names *names, hm_term message, hm_term *bo
 bool gen_message_is_system(hm_term message);
 /* {'EXIT', Pid, Reason}. */
 bool gen_message_read_exit(struct names *names, hm_term message, hm_pid *pid, hm_term *reason);
-/* {Pid, Tag}. */
-bool gen_from_read(struct names *names, hm_term term, struct hm_from *from);
 /* With which the caller watches the server: the tag, or its tail. false: another kind of tag, which need not be one. */
 bool gen_from_monitor(struct names *names, const struct hm_from *from, hm_ref *monitor);
 

@@ -467,8 +467,7 @@ static void free_chat(struct chat *chat) {
     if (!chat)
         return;
     hm_metrics_remove(chat->metrics);
-    if (chat->room.buckets)
-        chat_room_fini(&chat->room);
+    chat_room_fini(&chat->room);
     hm_build_free(chat->build);
     free(chat->text);
     free(chat);
@@ -498,8 +497,7 @@ static int init(hm_process *self, void *argument) {
     error = HM_ESYSTEM;
     if (getentropy(&seed, sizeof seed) != 0)
         goto fail;
-    if ((error = chat_room_init(&chat->room, seed)) != 0)
-        goto fail;
+    chat_room_init(&chat->room, seed);
     if ((error = hm_monitor_nodes(self, true, true)) != 0)
         goto fail;
     if ((error = hm_metrics_add(hm_node_of(self), metrics, METRICS, collect, chat, &chat->metrics)) != 0)

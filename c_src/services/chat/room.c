@@ -4,56 +4,34 @@
 #include <string.h>
 
 enum {
-    FIRST_BUCKETS = 16,
     /* For one node, beyond what the node itself holds back before it calls a peer busy. */
     MAX_WAITING_BYTES = 16 << 20,
 };
 
 /* FNV-1a with a secret start. */
-static uint64_t hash_key(const struct chat_room *room, const char *key, size_t size) {
+static unsigned hash_key(const struct chat_room *room, const char *key, size_t size) {
     uint64_t hash = 0xcbf29ce484222325u ^ room->seed;
     for (size_t i = 0; i < size; i++)
         hash = (hash ^ (unsigned char)key[i]) * 0x100000001b3u;
-    return hash ^ hash >> 32;
+    return (unsigned)(hash ^ hash >> 32);
 }
 
-int chat_room_init(struct chat_room *room, uint64_t seed) {
-    *room = (struct chat_room){.seed = seed, .bucket_mask = FIRST_BUCKETS - 1};
+void chat_room_init(struct chat_room *room, uint64_t seed) {
+    *room = (struct chat_room){.seed = seed};
     TAILQ_INIT(&room->users);
     TAILQ_INIT(&room->places);
-    room->buckets = calloc(FIRST_BUCKETS, sizeof *room->buckets);
-    return room->buckets ? 0 : HM_ENOMEM;
 }
 
 void chat_room_fini(struct chat_room *room) {
     struct chat_user *user;
     while ((user = TAILQ_FIRST(&room->users)))
         chat_room_remove(room, user);
-    free(room->buckets);
-}
-
-/* A table that cannot grow only gets slower. */
-static void grow(struct chat_room *room) {
-    size_t count = (room->bucket_mask + 1) * 2;
-    struct chat_user **buckets = calloc(count, sizeof *buckets);
-    if (!buckets)
-        return;
-    struct chat_user *user;
-    TAILQ_FOREACH (user, &room->users, in_room) {
-        struct chat_user **bucket = &buckets[user->hash & (count - 1)];
-        user->next_in_bucket = *bucket;
-        *bucket = user;
-    }
-    free(room->buckets);
-    room->buckets = buckets;
-    room->bucket_mask = count - 1;
 }
 
 struct chat_user *chat_room_find(const struct chat_room *room, const char *key, size_t size) {
-    uint64_t hash = hash_key(room, key, size);
-    struct chat_user *user = room->buckets[hash & room->bucket_mask];
-    while (user && (user->hash != hash || user->key_size != size || memcmp(user->key, key, size) != 0))
-        user = user->next_in_bucket;
+    unsigned hash = hash_key(room, key, size);
+    struct chat_user *user;
+    HASH_FIND_BYHASHVALUE(hh, room->by_key, key, size, hash, user);
     return user;
 }
 
@@ -96,15 +74,17 @@ struct chat_user *chat_room_add(struct chat_room *room, struct hm_text nick, str
         free(user);
         return NULL;
     }
-    *user = (struct chat_user){.place = place, .hash = hash_key(room, key.at, key.size), .kind = kind, .size = nick.size, .key_size = key.size};
+    *user = (struct chat_user){.place = place, .kind = kind, .size = nick.size, .key_size = key.size};
     memcpy(user->nick, nick.at, nick.size);
     user->nick[nick.size] = '\0';
     user->key = memcpy(user->nick + nick.size + 1, key.at, key.size);
-    if (room->user_count > room->bucket_mask)
-        grow(room);
-    struct chat_user **bucket = &room->buckets[user->hash & room->bucket_mask];
-    user->next_in_bucket = *bucket;
-    *bucket = user;
+    unsigned hash = hash_key(room, key.at, key.size);
+    HASH_ADD_KEYPTR_BYHASHVALUE(hh, room->by_key, user->key, user->key_size, hash, user);
+    if (!user->hh.tbl) {
+        release_place(room, place);
+        free(user);
+        return NULL;
+    }
     TAILQ_INSERT_TAIL(&room->users, user, in_room);
     TAILQ_INSERT_TAIL(&place->users, user, in_place);
     room->user_count++;
@@ -113,10 +93,7 @@ struct chat_user *chat_room_add(struct chat_room *room, struct hm_text nick, str
 }
 
 void chat_room_remove(struct chat_room *room, struct chat_user *user) {
-    struct chat_user **link = &room->buckets[user->hash & room->bucket_mask];
-    while (*link != user)
-        link = &(*link)->next_in_bucket;
-    *link = user->next_in_bucket;
+    HASH_DELETE(hh, room->by_key, user);
     TAILQ_REMOVE(&room->users, user, in_room);
     TAILQ_REMOVE(&user->place->users, user, in_place);
     room->user_count--;

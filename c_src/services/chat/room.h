@@ -14,6 +14,9 @@
 
 #include <sys/queue.h>
 
+#define HASH_NONFATAL_OOM 1
+#include <uthash.h>
+
 #include <hermod/term.h>
 
 /* How a nick was written; it is echoed that way. Two nicks are the same user when their keys are (hm_fold_name). */
@@ -24,9 +27,8 @@ struct chat_place;
 struct chat_user {
     TAILQ_ENTRY(chat_user) in_room;
     TAILQ_ENTRY(chat_user) in_place;
-    struct chat_user *next_in_bucket;
+    UT_hash_handle hh;
     struct chat_place *place;
-    uint64_t hash;
     enum nick_kind kind;
     size_t size, key_size;
     const char *key; /* behind the nick */
@@ -53,14 +55,13 @@ struct chat_place {
 struct chat_room {
     TAILQ_HEAD(, chat_user) users;
     TAILQ_HEAD(, chat_place) places;
-    struct chat_user **buckets;
-    size_t bucket_mask;
+    struct chat_user *by_key;
     size_t user_count;
     uint64_t seed;
 };
 
-/* seed: something that peers cannot know, so that nobody can choose nicks that share a bucket. HM_ENOMEM. */
-int chat_room_init(struct chat_room *room, uint64_t seed);
+/* seed: something that peers cannot know, so that nobody can choose nicks that share a bucket. */
+void chat_room_init(struct chat_room *room, uint64_t seed);
 void chat_room_fini(struct chat_room *room);
 
 struct chat_user *chat_room_find(const struct chat_room *room, const char *key, size_t size);

@@ -92,9 +92,6 @@ void topics_each_pid(struct topics *topics, hm_term topic, void (*each)(void *ar
 void topics_each(struct topics *topics, bool (*each)(void *arg, hm_term topic), void *arg);
 /* The same in pieces, between which topics may change: those that are there all the time are among them. *place is 0 at first. true: there is more. */
 bool topics_walk(struct topics *topics, uint32_t *place, uint32_t most, void (*each)(void *arg, hm_term topic), void *arg);
-/* Every topic of one subscriber. */
-void topics_each_of(struct topics *topics, const struct subscriber *subscriber,
-                    void (*each)(void *arg, hm_term topic, enum topic_form form), void *arg);
 
 /* Every subscriber; `each` must not change the topics. */
 void topics_each_subscriber(struct topics *topics, void (*each)(void *arg, struct subscriber *subscriber), void *arg);

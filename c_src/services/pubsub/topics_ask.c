@@ -133,16 +133,6 @@ bool topics_walk(struct topics *topics, uint32_t *place, uint32_t most, void (*e
     return *place < topics->topics.made;
 }
 
-void topics_each_of(struct topics *topics, const struct subscriber *subscriber,
-                    void (*each)(void *arg, hm_term topic, enum topic_form form), void *arg) {
-    for (uint32_t number = subscriber->first; number;) {
-        const struct subscription *subscription = subscription_at(topics, number);
-        const struct topic *topic = topic_at(topics, subscription->topic);
-        number = subscription->next;
-        each(arg, key_term(topic), topic->form);
-    }
-}
-
 void topics_each_subscriber(struct topics *topics, void (*each)(void *arg, struct subscriber *subscriber), void *arg) {
     record_index_settle(&topics->by_pid);
     for (uint32_t i = 0; i < topics->by_pid.capacity; i++)

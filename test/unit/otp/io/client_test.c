@@ -2,7 +2,7 @@
 #include "unit/otp/otp_fixture.h"
 
 #include "etf/ids.h"
-#include "otp/io/client.h"
+#include <hermod/io.h>
 
 struct outcome {
     int calls, error;
@@ -68,25 +68,12 @@ static void the_answer_comes_back(void **state) {
     struct fixture *fixture = *state;
     hm_process *self = fixture->probe.process;
     hm_pid device = start_device(fixture);
-    assert_int_equal(io_client_put_chars(self, device, "h\xc3\xa9\n", 4, on_done, &outcome), HM_OK);
+    assert_int_equal(hm_io_put_chars(self, device, "h\xc3\xa9\n", 4, -1, on_done, &outcome), HM_OK);
     expect_outcome(fixture, HM_OK, "ok");
     expect_text(fixture, "{put_chars,unicode,<<\"h\xc3\xa9\\n\"/utf8>>}");
     assert_true(LIST_EMPTY(&self->calls));
     assert_true(LIST_EMPTY(&self->aliases));
     assert_true(LIST_EMPTY(&self->watching));
-}
-
-static void formats_are_left_to_the_device(void **state) {
-    struct fixture *fixture = *state;
-    hm_pid device = start_device(fixture);
-    hm_build *build = hm_build_new();
-    hm_put_format(build, "[1, two]");
-    assert_int_equal(io_client_format(fixture->probe.process, device, ATOM_TERM("~p ~p"),
-                                      hm_build_term(build), on_done, &outcome),
-                     HM_OK);
-    hm_build_free(build);
-    expect_outcome(fixture, HM_OK, "ok");
-    expect_text(fixture, "{put_chars,unicode,io_lib,format,['~p ~p',[1,two]]}");
 }
 
 static void nobody_has_to_ask_for_the_answer(void **state) {
@@ -103,10 +90,10 @@ static void a_device_that_is_not_there_is_an_error(void **state) {
     hm_process *self = fixture->probe.process;
     hm_pid device = start_device(fixture);
     assert_int_equal(hm_io_put_chars(self, HM_NO_PID, "x", 1, -1, on_done, &outcome), HM_EINVAL);
-    assert_int_equal(io_client_put_chars(self, device, "end", 3, on_done, &outcome), HM_OK);
+    assert_int_equal(hm_io_put_chars(self, device, "end", 3, -1, on_done, &outcome), HM_OK);
     expect_outcome(fixture, HM_EEXIT, "gone");
     probe_clear(&fixture->probe);
-    assert_int_equal(io_client_put_chars(self, device, "x", 1, on_done, &outcome), HM_OK);
+    assert_int_equal(hm_io_put_chars(self, device, "x", 1, -1, on_done, &outcome), HM_OK);
     expect_outcome(fixture, HM_ENOPROC, "noproc");
     expect_nothing(fixture);
 }
@@ -125,7 +112,7 @@ static void a_stray_answer_is_an_ordinary_message(void **state) {
     hm_process *self = fixture->probe.process;
     hm_pid device = start_device(fixture);
     hm_ref ref = node_make_ref(fixture->node);
-    assert_int_equal(io_client_put_chars(self, device, "silent", 6, on_done, &outcome), HM_OK);
+    assert_int_equal(hm_io_put_chars(self, device, "silent", 6, -1, on_done, &outcome), HM_OK);
     fixture_run(fixture);
     probe_clear(&fixture->probe);
     fixture_send(fixture, hm_to_pid(self->pid), "{io_reply, ~r, ok}", &ref);
@@ -141,7 +128,6 @@ static void a_stray_answer_is_an_ordinary_message(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         TEST(the_answer_comes_back),
-        TEST(formats_are_left_to_the_device),
         TEST(nobody_has_to_ask_for_the_answer),
         TEST(a_device_that_is_not_there_is_an_error),
         TEST(a_device_that_is_silent_is_given_up),

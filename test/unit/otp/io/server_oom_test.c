@@ -2,7 +2,7 @@
 #include "unit/otp/otp_fixture.h"
 
 #include "otp/functions/erpc.h"
-#include "otp/io/client.h"
+#include <hermod/io.h>
 #include "otp/io/server.h"
 #include "support/alloc.h"
 
@@ -82,7 +82,7 @@ static void use_device(struct fixture *fixture, struct terminal *terminal) {
     hm_io_eof(terminal->server);
     hm_io_written(terminal->server);
     fixture_run(fixture);
-    io_client_put_chars(self, pid, "text", 4, NULL, NULL);
+    hm_io_put_chars(self, pid, "text", 4, -1, NULL, NULL);
     fixture_run(fixture);
 }
 

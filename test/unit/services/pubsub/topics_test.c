@@ -312,15 +312,10 @@ static bool stop_at_once(void *arg, hm_term topic) {
     return false;
 }
 
-static void count_of(void *arg, hm_term topic, enum topic_form form) {
-    (void)topic;
-    ((unsigned *)arg)[form]++;
-}
-
 static void topics_are_listed_once(void **state) {
     (void)state;
     struct topics *topics = topics_new(&ROOMY, &NO_EVENTS, NULL);
-    unsigned count = 0, of[TOPIC_FORMS] = {0};
+    unsigned count = 0;
     add(topics, "a", 1, TOPIC_PLAIN);
     add(topics, "a", 2, TOPIC_TAGGED);
     add(topics, "b", 2, TOPIC_TAGGED);
@@ -330,9 +325,6 @@ static void topics_are_listed_once(void **state) {
     count = 0;
     topics_each(topics, stop_at_once, &count);
     assert_int_equal(count, 1);
-    topics_each_of(topics, topics_subscriber(topics, pid(2)), count_of, of);
-    assert_int_equal(of[TOPIC_PLAIN], 1);
-    assert_int_equal(of[TOPIC_TAGGED], 2);
     assert_null(topics_subscriber(topics, pid(3)));
     topics_free(topics);
 }
