@@ -141,7 +141,7 @@ static void delivery_check_overload(struct target *target, int64_t now_ms) {
     for (struct reader *reader = target->readers; reader; reader = reader->hh.next)
         queue_take_for(reader, QUEUE_ALL, reader->keeps_newest ? UINT64_MAX : 0, reader_keep);
     replies_send_all(target); /* from now on, publications cannot wait for them */
-    target->overloaded_until_ms = delivery_now_ms() + RECOVERY_MS;
+    target->overloaded_until_ms = services_now_ms() + RECOVERY_MS;
 }
 
 /* A queue's memory times the time that its node needs for a megabyte. A frozen or slow node has far more than a healthy one. */
@@ -170,7 +170,7 @@ bool delivery_begin(struct delivery *delivery) {
         if (!target->is_behind)
             continue;
         if (!delivery->is_any_behind)
-            delivery->published_ms = delivery_now_ms();
+            delivery->published_ms = services_now_ms();
         delivery->is_any_behind = true;
         /* The message that resumes the target may stand behind many publications. */
         target_send_queue(target, delivery->published_ms);
@@ -266,7 +266,7 @@ enum hm_verdict delivery_reply_term(struct delivery *delivery, const struct deli
     if (!target || !target_has_work(target))
         return hm_reply_term(delivery->self, call->from, term);
     replies_add(target, call, term);
-    replies_send_due(target, delivery_now_ms());
+    replies_send_due(target, services_now_ms());
     target_wait(target);
     return HM_CONTINUE;
 }

@@ -175,7 +175,7 @@ static bool replies_keep(struct target *target, const struct reply *draft, const
         reply_free(reply);
         return false;
     }
-    reply->queued_ms = delivery_now_ms();
+    reply->queued_ms = services_now_ms();
     reply->size = term.size;
     reply->bytes = memcpy(reply + 1, term.bytes, term.size);
     STAILQ_INSERT_TAIL(&target->replies, reply, link);

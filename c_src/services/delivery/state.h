@@ -3,11 +3,11 @@
 #define HM_SERVICES_DELIVERY_STATE_H
 
 #include <sys/queue.h>
-#include <time.h>
 
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 
+#include "services/clock.h"
 #include "services/delivery/delivery.h"
 #include "services/delivery/losses.h"
 
@@ -95,12 +95,6 @@ struct delivery {
     bool is_ticking;
     bool is_any_behind; /* at the latest publication. If not, nothing waits now either */
 };
-
-static inline int64_t delivery_now_ms(void) {
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
-}
 
 static inline bool target_is_busy(const struct target *target) {
     return hm_is_busy(hm_node_of(target->delivery->self), target->node);

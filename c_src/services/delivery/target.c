@@ -144,7 +144,7 @@ void target_wait(struct target *target) {
 }
 
 void target_resume(struct target *target) {
-    if (target_send_queue(target, delivery_now_ms()) && target_flush_lagging(target))
+    if (target_send_queue(target, services_now_ms()) && target_flush_lagging(target))
         target_wait(target);
     else
         target_resume_soon(target);
