@@ -49,8 +49,8 @@ struct hm_server_class {
     enum hm_verdict (*info)(hm_process *self, hm_term message);
     enum hm_verdict (*next)(hm_process *self);    /* after hm_continue, before any other message */
     enum hm_verdict (*timeout)(hm_process *self); /* hm_set_timeout passed without a message */
-    /* Last words, with whatever reason. Frees the state: called exactly once after init succeeded, except after kill it is called too
-     * (reason killed): memory must not leak, but a killed process should do nothing else. */
+    /* Frees the state. It is called once when the process exits for any reason, if init has succeeded.
+     * After kill, the reason is killed, and the function should only free resources. */
     void (*terminate)(hm_process *self, hm_term reason);
     /* The state for sys:get_state and get_status: write exactly one term. NULL: the atom undefined. */
     void (*state)(hm_process *self, hm_build *state);
