@@ -13,7 +13,7 @@
 %% connect ([node()]), ticktime (s), family (inet6), epmd_port, subject (false: do not load it),
 %% args ([string()] appended), env ([{string(), string()}]), expect (exit: do not wait for ready),
 %% netns (the id of a process in whose network namespace it runs).
-%% hermod only: name_args (instead of the name), no_cookie, start_epmd, and command ({Program, Args}: all of it).
+%% hermod only: program (instead of $HERMOD), name_args (instead of the name), no_cookie, start_epmd, and command ({Program, Args}: all of it).
 -module(target).
 -export([kind/0, start/1, start/2, start_peer/0, start_peer/1, on/2, on/3, kill/1, sigstop/1, sigcont/1, term/1,
          shutdown/1, stop/1, started/0, await_exit/1, await_exit/2, lines/1, await_line/2, await_line/3, wait/1, wait/2,
@@ -413,4 +413,4 @@ command(hermod, Opts) ->
         ++ lists:append([["--family", "inet6"] || {family, inet6} <- maps:to_list(Opts)])
         ++ lists:append([["--load", os:getenv("TEST_SUBJECT", "subject.so")] || maps:get(subject, Opts, true)])
         ++ maps:get(args, Opts, []),
-    {hermod(), Args}.
+    {maps:get(program, Opts, hermod()), Args}.
