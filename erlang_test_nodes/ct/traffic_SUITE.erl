@@ -143,26 +143,19 @@ large_in_a_row(C) ->
         ok
     end).
 
-%% Counts the messages between a call and its answer, instead of timing them. Only Linux reports what the peer has not read, and a BEAM's TLS reads ahead.
+%% The calls make Hermod pace the stream, which still arrives whole and in order. channel_pace_test.c checks how many messages
+%% can be ahead of a reply. Here that depends on the machine's load, because a BEAM reads ahead into the mailbox.
 -spec calls_beside_a_stream([tuple()]) -> ok.
 calls_beside_a_stream(C) ->
     N = given:target(C),
-    Between = ?ON(given:peer(C), begin
+    ?ON(given:peer(C), begin
         [Streamer, Other] = [given:child(N) || _ <- [1, 2]],
         ok = given:call(Streamer, {stream, self(), ?STREAM}),
-        Counts = call_beside_stream(Other, 0, 200),
-        _ = [?assertEqual(I, receive {stream, Next} -> Next end) || I <- lists:seq(lists:sum(Counts) + 1, ?STREAM)],
-        lists:sort(Counts)
-    end),
-    ct:pal("messages before an answer: ~w", [Between]),
-    [?assert(lists:nth(length(Between) div 2 + 1, Between) < 500) || os:getenv("HERMOD_VARIANT") =/= "portable", os:getenv("TEST_TLS", "") =:= ""],
-    ok.
-
--spec call_beside_stream(pid(), non_neg_integer(), non_neg_integer()) -> [non_neg_integer()].
-call_beside_stream(_, Last, Calls) when Calls =:= 0; Last =:= ?STREAM -> [];
-call_beside_stream(Other, Last, Calls) ->
-    Now = hear_stream(gen_server:send_request(Other, {echo, Calls}), Last),
-    [Now - Last | call_beside_stream(Other, Now, Calls - 1)].
+        Call = fun(I, Last) -> hear_stream(gen_server:send_request(Other, {echo, I}), Last) end,
+        Received = lists:foldl(Call, 0, lists:seq(1, 200)),
+        _ = [?assertEqual(I, receive {stream, Next} -> Next end) || I <- lists:seq(Received + 1, ?STREAM)],
+        ok
+    end).
 
 -spec hear_stream(term(), non_neg_integer()) -> non_neg_integer().
 hear_stream(Request, Last) ->
@@ -171,7 +164,7 @@ hear_stream(Request, Last) ->
         Answer -> {reply, _} = gen_server:check_response(Answer, Request), Last
     end.
 
-%% Also counts messages. The publisher's own answer does not overtake its publications, and each subscriber gets its messages in order.
+%% Counts messages instead of timing them. The publisher's own answer does not overtake its publications, and each subscriber gets its messages in order.
 -spec a_call_passes_publications([tuple()]) -> ok.
 a_call_passes_publications(_) ->
     T = #{node := N} = target:start(#{args => ["--output-high", "1G"]}),

@@ -1,8 +1,9 @@
-/* The fragments that a BEAM on this machine gets. The system reports unread bytes only for TCP sockets. */
+/* How bulk data goes to a BEAM on this machine. The system reports unread bytes only for TCP sockets. */
 #include "unit/dist/dist_cmocka.h"
 
 #include <fcntl.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -12,6 +13,7 @@
 #include "support/between.h"
 
 enum { LARGE = 4 * PACER_BATCH, FRAGMENT_HEAD = 18, HOUR_MS = 3600 * 1000 };
+enum { STREAMER = 1, REPLIER = 2, FEW_MESSAGES = 500, ROUNDS = 20 };
 
 static int connect_beam(struct pair *pair) {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -72,9 +74,60 @@ static void a_large_message_arrives_paced_and_unpaced(void **state) {
     pair_free(pair);
 }
 
+static void send_small(struct pair *pair, uint32_t sender) {
+    static const uint8_t nil[] = {'j'};
+    assert_int_equal(side_send_name(&pair->b, sender, "me", (hm_term){nil, sizeof nil}, NULL), 0);
+}
+
+/* Sends as a process that obeys hm_has_room, and returns the number of messages. */
+static int stream_while_room(struct pair *pair) {
+    int count = 0;
+    for (; channel_has_room(pair->b.channel, side_pid(&pair->b, STREAMER)); count++)
+        send_small(pair, STREAMER);
+    channel_want_room(pair->b.channel);
+    return count;
+}
+
+/* Reads all that was sent, until the stream may go on. */
+static void read_until_room(struct pair *pair, int fd) {
+    static uint8_t bytes[PACER_BATCH];
+    const struct channel *channel = pair->b.channel;
+    while (recv(fd, bytes, sizeof bytes, 0) > 0 || channel->wants_room || output_pending(&channel->output))
+        pair_settle(pair);
+}
+
+static void a_stream_leaves_few_messages_ahead_of_replies(void **state) {
+    (void)state;
+    struct pair *pair = pair_new();
+    int fd = connect_beam(pair);
+    struct channel *channel = pair->b.channel;
+    assert_true(stream_while_room(pair) > FEW_MESSAGES);
+    send_small(pair, REPLIER);
+    pair_settle(pair);
+    assert_int_equal(channel->pacer.shared_until.ns > 0, channel->unread != NULL);
+
+    /* The connection stays shared, however slowly the test runs. */
+    channel->pacer.shared_until = mono_after_ms(mono_now(), HOUR_MS);
+    channel_want_room(channel);
+    for (int read = 0; channel->unread && read < ROUNDS; read++) {
+        read_until_room(pair, fd);
+        int unread = 0;
+        for (int attempt = 0; attempt < ROUNDS; attempt++) {
+            unread += stream_while_room(pair);
+            pair_settle(pair);
+            poll(NULL, 0, 1); /* lets the next batch become due */
+        }
+        if (read > 0) /* the pacer learns the size of the messages in the first round */
+            assert_between(unread, 1, FEW_MESSAGES);
+    }
+    close(fd);
+    pair_free(pair);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_large_message_arrives_paced_and_unpaced),
+        cmocka_unit_test(a_stream_leaves_few_messages_ahead_of_replies),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
