@@ -136,7 +136,8 @@ defmodule Hermod.MixProject do
       extras: grouped ++ others,
       groups_for_extras: groups ++ [More: others],
       groups_for_modules: ["Elixir": ~r/^Hermod/, Erlang: [:hermod, :hermod_rerun]],
-      skip_code_autolink_to: &(&1 =~ ~r/^(t:)?:?hermod_(?!rerun)/),
+      # These modules and functions have no public documentation.
+      skip_code_autolink_to: &(&1 =~ ~r/^(t:)?:?hermod_(?!rerun)/ or &1 in ~w(IEx.Broker :mnesia.kill/0)),
       assets: %{"build/reference/assets" => "."}
     ]
   end

@@ -39,7 +39,7 @@ relink = fn page, text, target ->
     file in pages or file in pictures -> "[#{text}](#{flat_name.(file)})"
     file in headers -> "[#{text}](#{c_page.(file)})"
     file == "include/hermod" -> "[#{text}](c-api.md)"
-    String.contains?(text, file) -> text
+    String.contains?(text, file) or file == String.trim(text, "`") <> "/README.md" -> text
     true -> "#{text} (`#{file}` in the repository)"
   end
 end
