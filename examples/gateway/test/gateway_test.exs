@@ -7,7 +7,7 @@ defmodule GatewayTest do
   setup do
     name = "gateway#{System.pid()}_#{System.unique_integer([:positive])}"
     path = Path.join(System.tmp_dir!(), name)
-    options = ~w(--with-parent --hidden --max-posted 64K --argument) ++ [path, name]
+    options = ~w(--with-parent --hidden --max-posted 8M --argument) ++ [path, name]
     gateway = run("gateway", options)
     [node, "is", "ready"] = String.split(next_line(gateway))
     node = String.to_atom(node)
