@@ -188,7 +188,7 @@ servers_come_back(_) ->
     {0, <<"{ok,2}\n">>} = Call("{add, 2}"),
     {0, <<"{ok,5}\n">>} = Call("{add, 3}"),
     {1, _} = Call("stop"),
-    await(maps:get(port, C), "counter was started again"),
+    await(maps:get(port, C), "counter was started again; it had exited with enough"),
     {0, <<"{ok,1}\n">>} = Call("{add, 1}"),
     port_close(maps:get(port, C)).
 

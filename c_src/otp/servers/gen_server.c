@@ -457,7 +457,7 @@ static void ended(hm_process *self, hm_term reason) {
     if (server->class->terminate)
         server->class->terminate(self, reason);
     if (server->child)
-        supervisor_on_end(server->child);
+        supervisor_on_end(server->child, reason);
     sys_debug_free(server->debug);
     free(server);
     self->state = NULL;

@@ -10,6 +10,7 @@
 #include "otp/servers/hermod_sup.h"
 
 enum { PAUSE_MS = 1000 }; /* between restarts over the intensity */
+enum { REASON_BYTES = 200 };
 
 struct waiter { /* for terminate_child */
     STAILQ_ENTRY(waiter) link;
@@ -29,6 +30,7 @@ struct child {
     bool root, own;
     bool is_starting;
     bool is_replaced; /* a fallback whose name another process has taken; it is deleted when it has exited */
+    char *reason;     /* of the last exit, printed; NULL without memory */
     struct event *timer;
     struct mono window_start;
     unsigned restarts; /* in the window */
@@ -97,7 +99,8 @@ static void on_timer(evutil_socket_t fd, short what, void *arg) {
         return;
     }
     otp_of(child->node)->counters.restarts++;
-    log_warn(&child->node->log, "supervisor.restart", "%s was started again", child->class->module);
+    log_warn(&child->node->log, "supervisor.restart", "%s was started again; it had exited with %s", child->class->module,
+             child->reason ? child->reason : "an unknown reason");
 }
 
 /* ---- terminate_child ---- */
@@ -152,7 +155,7 @@ fail:
     return HM_ENOMEM;
 }
 
-void supervisor_on_end(struct child *child) {
+void supervisor_on_end(struct child *child, hm_term reason) {
     struct mono now = mono_now();
     set_pid(child, HM_NO_PID);
     if (child->node->stopping)
@@ -161,6 +164,9 @@ void supervisor_on_end(struct child *child) {
         set_terminated(child);
         return;
     }
+    free(child->reason);
+    if (hm_term_print(reason, HM_SYNTAX_ERLANG, REASON_BYTES, &child->reason) != HM_OK)
+        child->reason = NULL;
     if (mono_ms_between(child->window_start, now) > SUPERVISOR_PERIOD_MS) {
         child->window_start = now;
         child->restarts = 0;
@@ -174,6 +180,7 @@ static void free_child(struct child *child) {
     if (child->timer)
         event_free(child->timer);
     free_waiters(child);
+    free(child->reason);
     free(child->name);
     free(child);
 }

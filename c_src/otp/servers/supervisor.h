@@ -37,7 +37,7 @@ void supervisor_set_fallback(struct hm_node *node, const char *name);
 /* The process hermod_sup: once, after the servers of the node. */
 int supervisor_start_root(struct hm_node *node);
 /* From gen_server: this child's process is ending. */
-void supervisor_on_end(struct child *child);
+void supervisor_on_end(struct child *child, hm_term reason);
 void supervisor_free(struct hm_node *node);
 
 /* What a child's parent is now; HM_NO_PID while hermod_sup is being started again. */
