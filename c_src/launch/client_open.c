@@ -108,21 +108,13 @@ static unsigned opening_take_number(int fd) {
     return 0;
 }
 
-/* The suffix that version 0.5 gave a default name. */
-static void suffix_without_domain(bool with_host, char suffix[HOST_SUFFIX_BYTES]) {
-    char host[256];
-    *suffix = '\0';
-    if (with_host)
-        snprintf(suffix, HOST_SUFFIX_BYTES, "-%.64s", short_host(host, sizeof host) == HM_OK ? host : "localhost");
-}
-
 /* Libraries that spread work over all connected nodes skip names that begin with "remsh". */
 static void opening_choose_name(struct opening *opening, char *name, size_t capacity) {
     static _Atomic unsigned unnumbered;
     char host[256] = "", suffix[HOST_SUFFIX_BYTES];
     /* A long name gets the peer's host, so this machine's whole name has to make it unique. A short name lacks only the domain. */
     if (opening->omits_domain)
-        suffix_without_domain(opening->peer.long_names, suffix);
+        host_suffix_without_domain(opening->peer.long_names, suffix);
     else
         host_suffix(opening->peer.long_names, suffix);
     if (!opening->peer.long_names && short_host(host, sizeof host) != HM_OK)
@@ -204,21 +196,13 @@ static int opening_connect(const char *peer, const struct hm_options *options, b
     return error;
 }
 
-/* The peer's list may have the default name of version 0.5. Only the handshake's text tells a refusal from other failures. */
-static bool opening_may_need_old_name(int error, const struct hm_options *options) {
-    char suffix[HOST_SUFFIX_BYTES], old_suffix[HOST_SUFFIX_BYTES];
-    if (error != HM_ENOCONNECTION || (options && options->name) || !strstr(hm_client_why(), "net_kernel:allow"))
-        return false;
-    host_suffix(true, suffix);
-    suffix_without_domain(true, old_suffix);
-    return strcmp(suffix, old_suffix) != 0;
-}
-
 int hm_client_open_lazy(const char *peer, const struct hm_options *options, hm_client **client) {
     return opening_create(peer, options, false, client);
 }
 
 int hm_client_open(const char *peer, const struct hm_options *options, hm_client **client) {
     int error = opening_connect(peer, options, false, client);
-    return opening_may_need_old_name(error, options) ? opening_connect(peer, options, true, client) : error;
+    if (host_suffix_may_be_refused(error, hm_client_why()) && !(options && options->name))
+        error = opening_connect(peer, options, true, client);
+    return error;
 }

@@ -127,6 +127,11 @@ static void on_connected(void *arg, int error, const char *text) {
     struct tool *tool = arg;
     if (tool->over)
         return;
+    if (tool->number && !tool->omits_domain && host_suffix_may_be_refused(error, text)) {
+        tool->omits_domain = true;
+        tool_finish(tool, EXIT_NO_CONNECTION);
+        return;
+    }
     if (error) {
         bool missed_epmd = error == HM_EEPMD && !tool->setup.options.no_epmd;
         tool_finish(tool, give_up(exit_code_of_connection(error), "no connection to %s: %s%s", tool->target.text,
@@ -182,10 +187,13 @@ unsigned tool_own_number(const char *command) {
 
 /* host: where the target is, for a long name. Several machines may say that they are there, so the name has
  * ours in it. Libraries that spread work over all connected nodes pass over names that begin with "remsh". */
-static void own_name(char *name, size_t capacity, const char *command, unsigned number, const char *host) {
+static void own_name(const struct tool *tool, char *name, size_t capacity, const char *command, const char *host) {
     char here[HOST_SUFFIX_BYTES];
-    host_suffix(host != NULL, here);
-    snprintf(name, capacity, "remsh-hermod-%s-%u%s%s%s", command, number, here, host ? "@" : "", host ? host : "");
+    if (tool->omits_domain)
+        host_suffix_without_domain(host != NULL, here);
+    else
+        host_suffix(host != NULL, here);
+    snprintf(name, capacity, "remsh-hermod-%s-%u%s%s%s", command, tool->number, here, host ? "@" : "", host ? host : "");
 }
 
 /* In a container, a pod or a service's shell, the variables that name the node are around the tool that asks it, too. */
@@ -209,20 +217,41 @@ static int make_node(struct tool *tool, const char *command, char *why, size_t c
     }
     bool given = settings->name || settings->sname, has_peer = tool->target.host != NULL;
     char name[NODE_NAME_BYTES];
-    unsigned number = given ? 0 : tool_own_number(command);
-    own_name(name, sizeof name, command, number,
-             has_peer && tool->target.long_names ? tool->target.host : NULL);
+    if (!given && !tool->number)
+        tool->number = tool_own_number(command);
+    own_name(tool, name, sizeof name, command, has_peer && tool->target.long_names ? tool->target.host : NULL);
     node_setup_name(setup, settings, name);
     if (!given && has_peer)
         setup->options.long_names = tool->target.long_names;
     int error = node_setup_node(setup, tool->base, &tool->node, why, capacity);
     if (error == HM_ENAME && !given) {
-        own_name(name, sizeof name, command, number, has_peer ? tool->target.host : "localhost");
+        own_name(tool, name, sizeof name, command, has_peer ? tool->target.host : "localhost");
         node_setup_name(setup, settings, name);
         setup->options.long_names = has_peer && tool->target.long_names;
         error = node_setup_node(setup, tool->base, &tool->node, why, capacity);
     }
     return error;
+}
+
+static int tool_run_node(struct tool *tool, const char *command) {
+    char why[WHY_BYTES];
+    int error = make_node(tool, command, why, sizeof why);
+    if (error)
+        return give_up(exit_code_of(error), "%s", why);
+    if (tool->target.host) {
+        tool->peer = hm_node_find(tool->node, tool->target.text);
+        if (!tool->peer)
+            return give_up(EXIT_USAGE, "\"%s\" is not a node name", tool->target.text);
+    }
+    error = hm_server_start(tool->node, &tool_class, NULL, tool, NULL);
+    if (!error)
+        error = hm_node_start(tool->node, on_ready, tool);
+    if (error)
+        return give_up(exit_code_of(error), "%s", hm_strerror(error));
+    while (!tool->over)
+        if (event_base_loop(tool->base, EVLOOP_ONCE) < 0)
+            return give_up(EXIT_FAILED, "the event loop failed");
+    return tool->code;
 }
 
 static int run(struct tool *tool, const char *command) {
@@ -254,23 +283,14 @@ static int run(struct tool *tool, const char *command) {
     event_add(tool->deadline, &timeout);
 
     setup->options.no_epmd = inherited_skips_epmd(settings, &tool->target);
-    error = make_node(tool, command, why, sizeof why);
-    if (error)
-        return give_up(exit_code_of(error), "%s", why);
-    if (tool->target.host) {
-        tool->peer = hm_node_find(tool->node, tool->target.text);
-        if (!tool->peer)
-            return give_up(EXIT_USAGE, "\"%s\" is not a node name", tool->target.text);
-    }
-    error = hm_server_start(tool->node, &tool_class, NULL, tool, NULL);
-    if (!error)
-        error = hm_node_start(tool->node, on_ready, tool);
-    if (error)
-        return give_up(exit_code_of(error), "%s", hm_strerror(error));
-    while (!tool->over)
-        if (event_base_loop(tool->base, EVLOOP_ONCE) < 0)
-            return give_up(EXIT_FAILED, "the event loop failed");
-    return tool->code;
+    int code = tool_run_node(tool, command);
+    if (!tool->omits_domain)
+        return code;
+    /* A node cannot change its name. The second one has the rest of the timeout. */
+    hm_node_free(tool->node);
+    tool->node = NULL;
+    tool->over = false;
+    return tool_run_node(tool, command);
 }
 
 static int run_and_free(struct tool *tool, const char *command) {
