@@ -5,6 +5,7 @@ It loads Hermod's shared library with ctypes. Client blocks its thread, and Asyn
 import asyncio
 import ctypes
 import json
+import re
 import select
 import sys
 import threading
@@ -19,6 +20,8 @@ HM_ELIMIT, HM_ENOCONNECTION, HM_ETIMEOUT, HM_EEXIT, HM_ESTATE = -6, -9, -11, -16
 HM_SYNTAX_JSON = 2
 TIMEOUT_MS = 5000
 MAX_MESSAGES = 1_000_000
+# JSON shows a binary that is not text as a list of bytes, or as <<...>> in a key.
+MAYBE_BYTES = re.compile(rb"\[(?![\d,]*\d{4})[\d,]+\]|<<")
 
 
 class Term(ctypes.Structure):
@@ -144,14 +147,18 @@ def encode(value: object) -> Term:
         hermod.hm_build_free(build)
 
 
-def as_json(term: Term) -> Any:
+def json_text(term: Term) -> bytes:
     text = c_char_p()
     try:
         if hermod.hm_term_print(term, HM_SYNTAX_JSON, 0, byref(text)) != 0 or text.value is None:
             raise MemoryError
-        return json.loads(text.value)
+        return text.value
     finally:
         libc.free(text)
+
+
+def as_json(term: Term) -> Any:
+    return json.loads(json_text(term))
 
 
 def decode_key(key: Term) -> Any:
@@ -187,7 +194,8 @@ def take(code: int, answer: Term) -> Any:
     """Reads an answer, and frees it. Atoms and binaries become strings, and tuples become lists."""
     try:
         check(code)
-        return decode(answer)
+        text = json_text(answer)
+        return decode(answer) if MAYBE_BYTES.search(text) else json.loads(text)  # JSON is much faster
     finally:
         hermod.hm_term_free(answer)
 
@@ -195,9 +203,8 @@ def take(code: int, answer: Term) -> Any:
 class Inbox(deque[Any]):
     """Holds values and errors until a thread or a task takes them."""
 
-    def __init__(self, subject: str = "") -> None:
+    def __init__(self) -> None:
         super().__init__()
-        self.subject = subject
         self.on_put: Callable[[], None] = lambda: None
 
     def put(self, value: object) -> None:
@@ -208,11 +215,8 @@ class Inbox(deque[Any]):
         self.on_put()
 
     def put_outcome(self, outcome: list[Any]) -> None:
-        if outcome[0] == "ok":
-            self.put(outcome[1])
-        else:
-            _, code, reason = outcome
-            self.put(HermodError(code, f"{self.subject} failed: {reason!r}" if code == HM_EEXIT else reason))
+        """Call it right after hm_client_receive, while hm_client_why explains the outcome."""
+        self.put(outcome[1] if outcome[0] == "ok" else HermodError(outcome[1]))
 
     def get(self) -> Any:
         value = self.popleft()
@@ -242,9 +246,9 @@ class Connection:
         check(hermod.hm_client_close(handle))
 
     @contextmanager
-    def started(self, subject: str, start: Callable[..., int], *arguments: object) -> Iterator[Inbox]:
+    def started(self, start: Callable[..., int], *arguments: object) -> Iterator[Inbox]:
         """Leaving the block cancels the call, for example after Ctrl-C."""
-        ref, inbox = Term(), Inbox(subject)
+        ref, inbox = Term(), Inbox()
         try:
             with self.lock:
                 check(start(self.handle, TIMEOUT_MS, ref, *arguments))
@@ -282,11 +286,11 @@ class Client(Connection):
         self.is_polled = False
 
     def rpc(self, module: str, function: str, *arguments: object) -> Any:
-        with self.started(f"{module}:{function}", hermod.hm_client_rpc_start, module.encode(), function.encode(), encode(list(arguments))) as inbox:
+        with self.started(hermod.hm_client_rpc_start, module.encode(), function.encode(), encode(list(arguments))) as inbox:
             return self.wait(inbox)
 
     def call(self, server: Atom, request: object) -> Any:
-        with self.started(str(server), hermod.hm_client_call_start, encode(server), encode(request)) as inbox:
+        with self.started(hermod.hm_client_call_start, encode(server), encode(request)) as inbox:
             return self.wait(inbox)
 
     def monitor(self, server: Atom) -> None:
@@ -334,11 +338,11 @@ class AsyncClient(Connection):
         super().close()
 
     async def rpc(self, module: str, function: str, *arguments: object) -> Any:
-        with self.started(f"{module}:{function}", hermod.hm_client_rpc_start, module.encode(), function.encode(), encode(list(arguments))) as inbox:
+        with self.started(hermod.hm_client_rpc_start, module.encode(), function.encode(), encode(list(arguments))) as inbox:
             return await self.wait(inbox, asyncio.Event())
 
     async def call(self, server: Atom, request: object) -> Any:
-        with self.started(str(server), hermod.hm_client_call_start, encode(server), encode(request)) as inbox:
+        with self.started(hermod.hm_client_call_start, encode(server), encode(request)) as inbox:
             return await self.wait(inbox, asyncio.Event())
 
     async def monitor(self, server: Atom) -> None:

@@ -1,5 +1,6 @@
 /* The messages that wait for hm_client_receive. A full inbox drops new messages, and remembers where they are missing. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "api/client/private.h"
 #include "dist/wire/left_out.h"
@@ -9,6 +10,7 @@ struct letter {
     hm_term message;
     struct gap gap; /* after this message */
     bool is_outcome;
+    char why[]; /* the text of hm_client_why for a failed call, or empty */
 };
 
 void inbox_init(struct inbox *inbox, size_t max_count, size_t max_bytes) {
@@ -34,12 +36,15 @@ void inbox_fini(struct inbox *inbox) {
     pthread_cond_destroy(&inbox->changed);
 }
 
-struct letter *letter_new(hm_term message) {
-    struct letter *letter = calloc(1, sizeof *letter);
-    if (letter && hm_term_copy(message, &letter->message) == HM_OK)
-        return letter;
-    free(letter);
-    return NULL;
+struct letter *letter_new(hm_term message, const char *why) {
+    size_t why_bytes = strlen(why) + 1;
+    struct letter *letter = calloc(1, sizeof *letter + why_bytes);
+    if (!letter || hm_term_copy(message, &letter->message) != HM_OK) {
+        free(letter);
+        return NULL;
+    }
+    memcpy(letter->why, why, why_bytes);
+    return letter;
 }
 
 void letter_free(struct letter *letter) {
@@ -93,7 +98,7 @@ void inbox_put(hm_client *client, hm_term message) {
     }
     bool is_placeholder = inbox_is_placeholder(message);
     pthread_mutex_lock(&client->lock);
-    bool is_full = !is_placeholder && !(inbox_has_room(client, message) && inbox_append(inbox, letter_new(message)));
+    bool is_full = !is_placeholder && !(inbox_has_room(client, message) && inbox_append(inbox, letter_new(message, "")));
     struct gap *gap = inbox_last_gap(inbox);
     bool is_new_gap = is_full && !gap->dropped;
     gap->dropped += dropped + (is_full || is_placeholder);
@@ -182,6 +187,9 @@ static int inbox_await(hm_client *client, int64_t timeout_ms, hm_term *message) 
         return client_explain_clash(client, client_fail(HM_ENOCONNECTION, "the connection to %s was lost", client->peer_text));
     }
     if (inbox->count) {
+        const char *why = STAILQ_FIRST(&inbox->letters)->why;
+        if (*why)
+            (void)client_fail(HM_OK, "%s", why);
         *message = inbox_take(inbox);
         return HM_OK;
     }

@@ -230,7 +230,7 @@ void inbox_flush_down(hm_client *client, hm_term ref);
 /* ---- inbox.c: any thread ---- */
 
 /* Keeps a copy of the message. Returns NULL without memory. */
-struct letter *letter_new(hm_term message);
+struct letter *letter_new(hm_term message, const char *why);
 void letter_free(struct letter *letter);
 /* Under the lock. Takes the letter, even if the inbox is full. */
 void inbox_put_outcome(hm_client *client, struct letter *letter);

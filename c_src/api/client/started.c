@@ -44,7 +44,7 @@ static struct letter *ticket_write_letter(const struct ticket *ticket, int error
         hm_put_term(build, term);
     else
         hm_put_binary(build, text, strlen(text));
-    struct letter *letter = hm_build_error(build) ? NULL : letter_new(hm_build_term(build));
+    struct letter *letter = hm_build_error(build) ? NULL : letter_new(hm_build_term(build), text);
     hm_build_free(build);
     return letter;
 }
@@ -62,7 +62,7 @@ void started_finish(struct request *request, int error) {
     hm_client *client = request->client;
     struct ticket *ticket = request->ticket;
     char text[CLIENT_WHY_BYTES] = "";
-    if (error && !request->answer.size)
+    if (error)
         client_describe(request, error, text);
     struct letter *letter = ticket_write_letter(ticket, error, request->answer, text);
     if (!letter) {

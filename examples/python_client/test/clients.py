@@ -33,6 +33,8 @@ class ClientsTest(unittest.TestCase):
 
     def test_values(self) -> None:
         self.assertEqual(self.evaluate('{"é", %{a: [<<255, 2>>]}, [255, 2]}'), ["é", {"a": ["\udcff\x02"]}, [255, 2]])
+        self.assertEqual(self.evaluate("<<255>>"), "\udcff")
+        self.assertEqual(self.evaluate("%{<<255>> => :a}"), {"\udcff": "a"})
         self.assertEqual(self.app.rpc("erlang", "binary_to_list", "\udcff\x02"), [255, 2])
         self.assertEqual(self.evaluate('[~D[2020-01-02], %{1 => nil}, [], {}, "", [1 | 2]]'), ["2020-01-02", {"1": None}, [], [], "", {"list": [1], "tail": 2}])
 
@@ -40,7 +42,11 @@ class ClientsTest(unittest.TestCase):
         with self.assertRaises(HermodError) as caught:
             self.app.rpc("erlang", "exit", Atom("bye"))
         copy = pickle.loads(pickle.dumps(caught.exception))
-        self.assertEqual((copy.code, str(copy)), (prices.HM_EEXIT, "erlang:exit failed: 'bye'"))
+        self.assertEqual((copy.code, str(copy)), (prices.HM_EEXIT, f"erlang:exit/1 on {self.app.rpc('erlang', 'node')} exited: bye"))
+
+    def test_an_error_has_its_kind_and_a_hint(self) -> None:
+        with self.assertRaisesRegex(HermodError, 'raised an error: undef; .* "Elixir."'):
+            self.app.rpc("Enum", "sum", [])
 
     def test_threads_call_at_once(self) -> None:
         self.evaluate(BARRIER)
