@@ -9,12 +9,14 @@
 %% The modules among a package's default dependents come from package_dependents/2 instead.
 -spec options(hermod_nif:listing()) -> [{atom(), term()}].
 options(Listing = {Module, _, _}) ->
-    Defaults = maps:from_list(hermod_packages:defaults(Module)),
+    Given = maps:from_list(given(Listing)),
+    Displaced = hermod_packages:displaced(Module, Given),
+    Defaults = maps:without(Displaced, maps:from_list(hermod_packages:defaults(Module))),
     Kept = case hermod_packages:dependent_modules(Module) of
         [] -> Defaults;
         _ -> maps:remove(dependents, Defaults)
     end,
-    maps:to_list(maps:merge_with(fun merge/3, Kept, maps:from_list(given(Listing)))).
+    maps:to_list(maps:merge_with(fun merge/3, Kept, Given)).
 
 merge(dependents, Default, Given) when length(Given) > 0 -> (Default -- Given) ++ Given;
 merge(_, _, Given) -> Given.

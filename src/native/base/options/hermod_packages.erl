@@ -3,7 +3,8 @@
 %% docs/native/nif-packages.md describes each entry.
 %% It is a module because a booting release needs it before it can read files.
 -module(hermod_packages).
--export([defaults/1, dependent_modules/1, plugins/1, small_calls/1, problems/3, unmatched/3, all/0]).
+-export([defaults/1, displaced/2, dependent_modules/1, plugins/1, small_calls/1]).
+-export([problems/3, unmatched/3, all/0]).
 -export([parts/1, wrappers/0, wrappers/1, replies_later/1, adapt/3, connection_pool/1]).
 -export_type([fact/0, setting/0]).
 
@@ -19,6 +20,7 @@
 -type fact() :: {default, {atom(), term()}}
               | {default_unless, [setting()], {atom(), term()}}     % applies if none of the settings exists
               | {default_with, App :: atom(), {atom(), term()}}     % applies if App is loaded
+              | {displaced_by_dependents, Key :: atom()}
               | stateless % has no resources, and no state except caches and replayed settings
               | {small_calls, AtOnce :: pos_integer()}
               | replies_later
@@ -38,6 +40,11 @@ default({default_unless, Settings, Option}) -> [Option || not lists:any(fun exis
 default({default_with, App, Option}) -> [Option || application:get_key(App, vsn) =/= undefined];
 default(stateless) -> [{size, stateless_size()}];
 default(_) -> [].
+
+%% Returns the keys of the defaults that do not apply beside the user's options.
+-spec displaced(module(), Given :: #{atom() => term()}) -> [atom()].
+displaced(Module, #{dependents := [_ | _]}) -> [Key || {displaced_by_dependents, Key} <- facts(Module)];
+displaced(_, #{}) -> [].
 
 -spec stateless_size() -> pos_integer().
 stateless_size() ->
@@ -160,7 +167,9 @@ all() ->
       mqtree =>
           [{default_with, ejabberd, {dependents, [ejabberd]}}],
       ets_cache =>
-          [{default, {replay, [new_counter_nif, delete_counter_nif]}}],
+          [{default, {replay, [new_counter_nif, delete_counter_nif]}},
+           %% Restarted caches take new counters. Beside the replayed ones, they would use up all 1024.
+           {displaced_by_dependents, replay}],
       fxml_stream =>
           [{problem_in_sandbox,
             "in a sandbox, a stream ends the worker unless fxml_stream:new/3 gets the option "
