@@ -16,7 +16,7 @@ all() ->
      an_application_that_is_away_is_said_so, other_paths_are_other_sockets, several_nodes_share_them, wrong_options_are_named,
      the_options_of_the_mount_count, a_socket_is_served_where_it_is_mounted, each_path_finds_its_socket, a_socket_that_is_away_is_not_unmounted,
      a_message_over_the_output_limit_arrives, a_transport_returns_what_websock_allows, equal_broadcasts_cross_once_each,
-     a_silent_node_is_skipped, a_drainer_closes_in_batches, a_drainer_has_a_time_limit].
+     a_silent_node_is_skipped, a_drainer_closes_in_batches, a_drainer_has_a_time_limit, a_drainer_skips_what_is_stuck].
 
 init_per_suite(C) ->
     case target:kind() of
@@ -405,6 +405,19 @@ a_drainer_has_a_time_limit(C) ->
         [{closed, 1012} = browser:next(B) || B <- Browsers],
         ?assert(erlang:monotonic_time(millisecond) - Start >= Least)
      end) || {Drainer, Least} <- [{Function, 200}, {false, 0}]].
+
+%% The application's code can block a session, and a frozen node can block a link.
+a_drainer_skips_what_is_stuck(C) ->
+    [with_drainer(C, [{shutdown, infinity}], fun(Here, Browsers, Stop) ->
+        Child = ?config(child, Here),
+        ?ON(given:peer(C), begin
+            [Link] = element(2, process_info(Child, links)) -- [whereis(kernel_safe_sup)],
+            ok = sys:suspend(Choose(Link))
+        end),
+        Stop(),
+        target:wait(fun() -> not ?ON(given:peer(C), is_process_alive(Child)) end),
+        [{closed, 1012} = browser:next(B) || B <- Browsers]
+     end) || Choose <- [fun(Link) -> hd(hermod_socket_link:sessions(Link)) end, fun(Link) -> Link end]].
 
 ended() -> receive {browser, B, closed, 1012} -> {true, B} after 0 -> false end.
 

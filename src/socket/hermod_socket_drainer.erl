@@ -8,6 +8,8 @@
 
 -type options() :: #{batch_size := pos_integer(), batch_interval := non_neg_integer(), shutdown := timeout() | brutal_kill, atom() => term()}.
 
+-define(EXIT_MS, 2000). % the wait after the last batch; a session may be stuck in the application's code
+
 %% Returns none unless the application has set `drainer'.
 -spec options(hermod_socket:config()) -> options() | none.
 options(#{socket := Socket, endpoint := Endpoint}) ->
@@ -31,7 +33,7 @@ module_options(Socket, Endpoint) ->
         error:_ -> [] % a custom transport may lack this callback, or need other options
     end.
 
-%% Returns when all sessions of these links have exited, or after the drainer's `shutdown' time.
+%% Returns soon after the last batch, and at the latest after the drainer's `shutdown' time.
 -spec drain([pid()], options()) -> ok.
 drain(_, #{shutdown := brutal_kill}) ->
     ok;
@@ -50,7 +52,8 @@ close_all(Links, Options = #{batch_size := Size}) when Size > 0 ->
     Sessions = lists:flatmap(fun hermod_socket_link:sessions/1, Links),
     Total = length(Sessions),
     close_batches(Sessions, #{total => Total, index => 1, rounds => ceil(Total / Size)}, Options),
-    lists:foreach(fun await_exit/1, Sessions).
+    Deadline = erlang:monotonic_time(millisecond) + ?EXIT_MS,
+    lists:foreach(fun(Session) -> await_exit(Session, Deadline) end, Sessions).
 
 -spec close_batches([pid()], #{atom() => non_neg_integer()}, options()) -> ok.
 close_batches([], _, _) ->
@@ -68,7 +71,7 @@ report(Progress, Options = #{batch_interval := Interval}) ->
     erlang:function_exported(telemetry, execute, 3) andalso
         telemetry:execute([phoenix, socket_drain], Progress, (maps:with([endpoint, socket, log], Options))#{interval => Interval}).
 
--spec await_exit(pid()) -> ok.
-await_exit(Pid) ->
+-spec await_exit(pid(), DeadlineMs :: integer()) -> ok.
+await_exit(Pid, Deadline) ->
     Monitor = monitor(process, Pid),
-    receive {'DOWN', Monitor, _, _, _} -> ok end.
+    receive {'DOWN', Monitor, _, _, _} -> ok after max(0, Deadline - erlang:monotonic_time(millisecond)) -> ok end.

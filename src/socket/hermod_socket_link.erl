@@ -69,10 +69,10 @@ connect(Link, Request, From) ->
 late(Link, Id) ->
     gen_server:cast(Link, {late, Id}).
 
-%% Includes the sessions that have not accepted their browser yet. A link that has exited has none.
+%% Includes the sessions that have not accepted their browser yet. A link has none if it has exited, or if a frozen node blocks it for five seconds.
 -spec sessions(pid()) -> [pid()].
 sessions(Link) ->
-    try gen_server:call(Link, sessions, infinity) catch exit:_ -> [] end.
+    try gen_server:call(Link, sessions) catch exit:_ -> [] end.
 
 -spec init({pid(), hermod_socket:config()}) -> {ok, #state{}}.
 init({Node, Config}) ->
