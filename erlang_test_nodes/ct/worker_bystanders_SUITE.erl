@@ -11,7 +11,8 @@ all() -> [Case || target:kind() =:= hermod, Case <- cases()].
 
 cases() ->
     [a_dynamic_supervisor_survives, other_callers_see_the_loss, a_dependent_reports_its_timeout,
-     an_unhandled_timeout_costs_no_restart, failing_workers_free_the_supervisor].
+     an_unhandled_timeout_costs_no_restart, failing_workers_free_the_supervisor,
+     a_sibling_waits_with_its_dependent].
 
 init_per_suite(Config) ->
     ok = code:add_pathsz(string:lexemes(os:getenv("TEST_PATHS"), ":")), % for Elixir
@@ -113,14 +114,19 @@ an_unhandled_timeout_costs_no_restart(_) ->
 
 %% ---- early starts
 
-%% The dependents wait in init/1, in an init/1 that traps exits, and in their supervisor.
-failing_workers_free_the_supervisor(_) ->
+%% Workers fail to start while the link Library is missing.
+start_removable(Dependents) ->
     Library = <<(stateful:new_path())/binary, ".so">>,
     Built = filename:absname(filename:join(filename:dirname(unruly:library()), "stateful.so")),
     ok = file:make_symlink(Built, Library),
     persistent_term:put(stateful, typed),
     {ok, _} = hermod:start_link([{name, stateful}, {load, Library}, {timeout, infinity}, {start_timeout, ?PATIENCE},
-                                 {dependents, [{module, worker_dependents_SUITE}]}]),
+                                 {dependents, Dependents}]),
+    {Built, Library}.
+
+%% The dependents wait in init/1, in an init/1 that traps exits, and in their supervisor.
+failing_workers_free_the_supervisor(_) ->
+    {Built, Library} = start_removable([{module, worker_dependents_SUITE}]),
     Open = fun() -> stateful:value(open, []) end,
     #{start := {Module, Function, Arguments}} = keeper(keeper_c),
     StartLink = fun() -> Open(), apply(Module, Function, Arguments) end,
@@ -137,3 +143,22 @@ failing_workers_free_the_supervisor(_) ->
     ok = file:make_symlink(Built, Library),
     ?EXPECT({waited, {ok, _}}),
     expect_started([keeper_a, keeper_b, keeper_c]).
+
+%% The sibling calls the store in its init/1.
+a_sibling_waits_with_its_dependent(_) ->
+    process_flag(trap_exit, true),
+    {_, Library} = start_removable([store]),
+    Server = fun(Name, Module, Argument) ->
+        #{id => Name, start => {gen_server, start_link, [{local, Name}, Module, Argument, []]}}
+    end,
+    Children = [Server(store, tree_server, false), Server(sibling, worker_trees_SUITE, {calls, store})],
+    {ok, Supervisor} = supervisor:start_link(?MODULE, {one_for_one, Children}),
+    gen_server:cast(sibling, {wait_for, store, self()}),
+    ?EXPECT(is_kept),
+    ok = file:delete(Library),
+    crash(),
+    #{loss := Loss} = hermod_children:find(stateful),
+    target:wait(fun() -> hermod_loss:is_overdue(Loss) end),
+    receive {'EXIT', Supervisor, Reason} -> ct:fail({supervisor_ended, Reason}) after 500 -> ok end,
+    exit(Supervisor, shutdown),
+    ?EXPECT({'EXIT', Supervisor, shutdown}).

@@ -29,13 +29,33 @@ watch([Start | Later] = Starts, Running, Supervisor, Context = #{loss := Loss}) 
     Starting = [Pid || hermod_loss:is_overdue(Loss), Pid <- linked_children(Supervisor) -- Running],
     case gen_server:wait_response(Start, ?CHECK_MS) of
         timeout ->
-            _ = hermod_loss:is_overdue(Loss) andalso abort(Starting, Supervisor, Context),
+            _ = hermod_loss:is_overdue(Loss) andalso not shields_siblings(Supervisor)
+                andalso abort(Starting, Supervisor, Context),
             watch(Starts, Running, Supervisor, Context);
         {reply, Reply} when element(1, Reply) =:= ok ->
             watch(Later, [element(2, Reply) | Running], Supervisor, Context);
         _ ->
             watch(Later, Running, Supervisor, Context)
     end.
+
+%% Siblings that have ended with a dependent may need it in their init/1. Without it, their restarts
+%% would end the supervisor. So the wait goes on until another exit or a stop needs the supervisor.
+-spec shields_siblings(pid()) -> boolean().
+shields_siblings(Supervisor) ->
+    Kinds = [Kind || [{parent, Parent}, {messages, Messages}] <- [process_info(Supervisor, [parent, messages])],
+                     Message <- Messages, Kind <- pending(Message, Parent)],
+    lists:usort(Kinds) =:= [loss].
+
+-spec pending(Message :: term(), Parent :: pid() | undefined) -> [stop | loss | other].
+pending({'EXIT', Parent, _}, Parent) -> [stop];
+pending({system, _, {terminate, _}}, _) -> [stop];
+pending({'EXIT', _, Reason}, _) -> [cause(Reason)];
+pending(_, _) -> [].
+
+-spec cause(ExitReason :: term()) -> loss | other.
+cause({Reason, {_, call, _}}) -> cause(Reason);
+cause(Reason) when Reason =:= {hermod, worker_lost}; Reason =:= shutdown -> loss;
+cause(_) -> other.
 
 %% A start_link function runs in the supervisor, and may call the library there.
 abort(Starting, Supervisor, #{pool := Pool}) ->
