@@ -12,7 +12,7 @@ all() -> [Case || target:kind() =:= hermod, Case <- cases()].
 cases() ->
     [a_dynamic_supervisor_survives, other_callers_see_the_loss, a_dependent_reports_its_timeout,
      an_unhandled_timeout_costs_no_restart, failing_workers_free_the_supervisor,
-     a_sibling_waits_with_its_dependent].
+     queued_requests_see_the_loss, a_sibling_waits_with_its_dependent].
 
 init_per_suite(Config) ->
     ok = code:add_pathsz(string:lexemes(os:getenv("TEST_PATHS"), ":")), % for Elixir
@@ -103,6 +103,19 @@ a_dependent_reports_its_timeout(_) ->
          ?EXPECT({'DOWN', Monitor, _, _, ?LOST}),
          expect_started([keeper_a, keeper_b])
      end || Name <- [keeper_a, keeper_b]].
+
+queued_requests_see_the_loss(_) ->
+    ok = stateful:start(typed, [{grace, 0}, {dependents, [keeper_a]}]),
+    start_keepers([keeper_a]),
+    Test = self(),
+    [begin
+         Monitor = monitor(process, keeper_a),
+         gen_server:cast(keeper_a, fun(_) -> Test ! time_out() end),
+         gen_server:cast(keeper_a, Queued),
+         ?EXPECT({error, timeout}),
+         ?assertEqual(?LOST, ?EXPECT({'DOWN', Monitor, _, _, Reason}, Reason)),
+         expect_started([keeper_a])
+     end || Queued <- [fun stateful:os_pid/1, fun(_) -> stateful:value(open, []) end]].
 
 an_unhandled_timeout_costs_no_restart(_) ->
     ok = stateful:start(typed, [{grace, 0}, {dependents, [keeper_a]}]),

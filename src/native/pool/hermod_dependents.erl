@@ -260,8 +260,9 @@ stop_entries(Entries, Crashing, Starts, State = #state{context = Context = #{los
     Barrier = hermod_dependent:hold_all([Pid || Pid <- Supervisors, lists:member(Pid, Parents)]),
     Requests = hermod_dependent:request_stops(Targets, Crashing -- Spared, starts(Starts, State), Context),
     hermod_dependent:drop_idle(Targets),
+    Waiters = [start_waiter(Pid, Loss) || Pid <- lists:usort(Replying)],
     report(asked, State),
-    await_replies(Replying),
+    lists:foreach(fun hermod_dependent:hold/1, Waiters),
     hermod_dependent_exit:signal(Spared, Supervisors),
     exit(Barrier, shutdown),
     lists:foreach(fun hermod_dependent:await_stop/1, Requests).
@@ -271,11 +272,11 @@ timed_out(Dependents, Loss) ->
                          Dependent <- Dependents, hermod_dependents_search:is_within(Pid, Dependent)].
 
 %% A server answers a system message only between two other messages.
-await_replies(Pids) ->
-    Deadline = hermod_deadline:new(?REPLY_MS),
-    lists:foreach(fun(Pid) ->
-        try sys:statistics(Pid, get, hermod_deadline:time_left(Deadline)) catch exit:_ -> ok end
-    end, Pids).
+-spec start_waiter(Replying :: pid(), hermod_loss:loss()) -> pid().
+start_waiter(Pid, Loss) ->
+    Waiter = spawn(fun() -> sys:statistics(Pid, get, ?REPLY_MS) end),
+    hermod_loss:set_waiter(Pid, Waiter, Loss),
+    Waiter.
 
 %% Only one supervisor can keep the order by itself, and only within one entry may a start follow a
 %% failed one. A connection has to stay stopped while its pool forgets it.

@@ -30,6 +30,8 @@
 -spec pass(hermod:reason() | killed, Worker :: pos_integer() | any, hermod_deadline:deadline(),
            hermod_children:child()) -> ok.
 pass(Reason, Worker, Deadline, #{pool := Pool, loss := Loss}) ->
+    _ = [await_stop(Waiter) || Reason =:= stale_handle orelse Reason =:= restarting,
+                               Waiter <- hermod_loss:take_waiter(self(), Loss)],
     case is_delayed(Reason, Loss) andalso hermod_children:find(Pool) =/= undefined of
         true ->
             Limit = if Reason =:= killed; Reason =:= busy -> infinity; true -> Deadline end,
@@ -39,6 +41,12 @@ pass(Reason, Worker, Deadline, #{pool := Pool, loss := Loss}) ->
         false ->
             ok
     end.
+
+%% A dependent that could report its timeout must not go on to fail its queued requests.
+-spec await_stop(Waiter :: pid()) -> ok.
+await_stop(Waiter) ->
+    exit(Waiter, kill),
+    timer:sleep(?MAX_MS).
 
 is_delayed(stale_handle, _) -> true;
 is_delayed(restarting, _) -> true;

@@ -3,13 +3,14 @@
 %% refused, so that they can't give old state, such as an address, to the next worker.
 %%
 %% The table holds pids, so a process that has been restarted since the loss is served.
-%% It also has two kinds of mark:
+%% It also has three kinds of mark:
 %%
 %%   {timed_out, Pid}   This caller's timeout is killing a worker, and the caller waits at the gate.
+%%   {replying, Pid}    This caller may report its timeout. It is stopped when the mark's waiter exits.
 %%   overdue            No worker serves, and starts have failed for five seconds.
 -module(hermod_loss).
 -export([new/1, add/2, clear/1, is_stopping/2]).
--export([mark/3, timed_out/1, is_overdue/1]).
+-export([mark/3, timed_out/1, is_overdue/1, set_waiter/3, take_waiter/2]).
 -export_type([loss/0, entry/0]).
 
 -type loss() :: ets:table() | none.
@@ -38,6 +39,13 @@ mark(Mark, false, Loss) -> try ets:delete(Loss, Mark) catch error:badarg -> true
 
 -spec timed_out(loss()) -> [pid()].
 timed_out(Loss) -> try lists:append(ets:match(Loss, {{timed_out, '$1'}})) catch error:badarg -> [] end.
+
+-spec set_waiter(Replying :: pid(), Waiter :: pid(), loss()) -> true.
+set_waiter(Pid, Waiter, Loss) -> try ets:insert(Loss, {{replying, Pid}, Waiter}) catch error:badarg -> true end.
+
+-spec take_waiter(Replying :: pid(), loss()) -> [pid()].
+take_waiter(_, none) -> [];
+take_waiter(Pid, Loss) -> try [Waiter || {_, Waiter} <- ets:take(Loss, {replying, Pid})] catch error:badarg -> [] end.
 
 -spec is_overdue(loss()) -> boolean().
 is_overdue(Loss) -> try ets:member(Loss, overdue) catch error:badarg -> false end.
