@@ -152,6 +152,7 @@ a_crash_right_after_a_recovery(_) ->
     target:wait(fun() -> file:delete(Path) =:= ok end),
     expect_started([keeper_a]),
     Monitor = monitor(process, keeper_a),
+    _ = sys:get_state(keeper_a), % a monitor is asynchronous, and this call follows it
     crash(),
     ok = sys:resume(Restarter),
     ?EXPECT({'DOWN', Monitor, _, _, {hermod, worker_lost}}),

@@ -335,6 +335,7 @@ pids_in_results_can_be_called(_) ->
     #{Second := [First]} = gen_server:call(Second, {echo, #{Second => [First]}}),
     ok = gen_server:stop(First),
     Monitor = monitor(process, Second),
+    alive = gen_server:call(Second, {echo, alive}), % a monitor is asynchronous, and this call follows it
     {error, _} = call(fail, [abort]),
     ?EXPECT({'DOWN', Monitor, _, _, {shutdown, {signal, sigabrt}}}).
 
