@@ -10,10 +10,12 @@
 #include "base/clock.h"
 
 enum { RETRY_FIRST_MS = 1, RETRY_LAST_MS = 512, CLOSE_STEP_MS = 500 };
+enum { CLOSE_KEPT_BYTES = 2048 }; /* with a report, less than the page that the reader of a pipe frees at once */
 
 struct log_queued {
     STAILQ_ENTRY(log_queued) next;
     unsigned long lines; /* 1, or the count that a report states */
+    enum hm_log_level level;
     size_t size;
     char text[];
 };
@@ -28,7 +30,7 @@ static bool output_try(struct log_output *output, const char *line, size_t size)
 }
 
 /* Writes or queues a line. */
-static bool output_put(struct log_output *output, const char *line, size_t size, unsigned long lines) {
+static bool output_put(struct log_output *output, enum hm_log_level level, const char *line, size_t size, unsigned long lines) {
     if (STAILQ_EMPTY(&output->queue) && output_try(output, line, size))
         return true;
     if (!output->retry || output->cause != EAGAIN || output->queued_bytes >= LOG_QUEUE_BYTES)
@@ -37,6 +39,7 @@ static bool output_put(struct log_output *output, const char *line, size_t size,
     if (!queued)
         return false;
     queued->lines = lines;
+    queued->level = level;
     queued->size = size;
     memcpy(queued->text, line, size);
     STAILQ_INSERT_TAIL(&output->queue, queued, next);
@@ -63,7 +66,7 @@ static void output_report(struct log_output *output) {
     const char *reason = output->cause == EAGAIN ? "nobody read them in time" : strerror(output->cause);
     snprintf(text, sizeof text, "%lu lines are missing here: %s", output->dropped, reason);
     size_t size = output->format(output->arg, line, sizeof line, HM_LOG_WARN, "log.dropped", text);
-    if (output_put(output, line, size, output->dropped))
+    if (output_put(output, HM_LOG_WARN, line, size, output->dropped))
         output->dropped = 0;
 }
 
@@ -106,7 +109,7 @@ void log_output_write(void *arg, enum hm_log_level level, const char *id, const 
     char line[OUTLET_LINE_BYTES];
     output_flush(output);
     size_t size = output->format(output->arg, line, sizeof line, level, id, text);
-    if (output->dropped || !output_put(output, line, size, 1))
+    if (output->dropped || !output_put(output, level, line, size, 1))
         output->dropped++;
     output_schedule(output);
 }
@@ -118,7 +121,33 @@ bool log_output_open(struct log_output *output, struct event_base *base) {
     return output->retry != NULL;
 }
 
-/* Drops the lines that the reader does not take in time. */
+/* Drops the oldest lines of this level or a less severe one, until the queue has at most CLOSE_KEPT_BYTES. */
+static void output_shorten_queue(struct log_output *output, enum hm_log_level level) {
+    struct log_queue kept = STAILQ_HEAD_INITIALIZER(kept);
+    struct log_queued *first;
+    while ((first = STAILQ_FIRST(&output->queue))) {
+        if (first->level >= level && output->queued_bytes > CLOSE_KEPT_BYTES) {
+            output->dropped += first->lines;
+            output_remove_first(output);
+        } else {
+            STAILQ_REMOVE_HEAD(&output->queue, next);
+            STAILQ_INSERT_TAIL(&kept, first, next);
+        }
+    }
+    STAILQ_CONCAT(&output->queue, &kept);
+}
+
+/* Replaces most of the queue with a report. Warnings, errors and the last lines stay, because they tell why the program stops. */
+static void output_skip_to_end(struct log_output *output) {
+    struct log_queue kept = STAILQ_HEAD_INITIALIZER(kept);
+    output_shorten_queue(output, HM_LOG_INFO);
+    output_shorten_queue(output, HM_LOG_ERROR);
+    STAILQ_CONCAT(&kept, &output->queue);
+    if (output->dropped)
+        output_report(output);
+    STAILQ_CONCAT(&output->queue, &kept);
+}
+
 static void output_drain(struct log_output *output) {
     struct mono deadline = mono_after_ms(mono_now(), CLOSE_STEP_MS);
     output_flush(output);
@@ -126,13 +155,15 @@ static void output_drain(struct log_output *output) {
         poll(NULL, 0, RETRY_FIRST_MS);
         output_flush(output);
     }
-    output_drop_queue(output);
 }
 
 void log_output_close(struct log_output *output) {
     output_drain(output);
-    if (output->dropped)
-        output_drain(output); /* for the report alone */
+    if (output->queued_bytes || output->dropped) {
+        output_skip_to_end(output);
+        output_drain(output);
+        output_drop_queue(output);
+    }
     if (output->retry)
         event_free(output->retry);
     output->retry = NULL;

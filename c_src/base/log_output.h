@@ -21,7 +21,7 @@ struct log_output {
     /* Makes a line with its newline, and returns its size. */
     size_t (*format)(void *arg, char *line, size_t capacity, enum hm_log_level level, const char *id, const char *text);
     void *arg;
-    STAILQ_HEAD(, log_queued) queue;
+    STAILQ_HEAD(log_queue, log_queued) queue;
     size_t queued_bytes;
     struct event *retry; /* NULL: there is no queue */
     int retry_ms;

@@ -105,6 +105,26 @@ static void closing_gives_up_on_a_stalled_reader(void **state) {
     assert_int_equal(it.received + it.output.dropped, 2000);
 }
 
+/* Acts as a reader that makes room only when the output has given up on the burst. */
+static size_t format_and_read(void *arg, char *line, size_t capacity, enum hm_log_level level, const char *id, const char *text) {
+    read_lines();
+    return format_padded(arg, line, capacity, level, id, text);
+}
+
+static void closing_keeps_an_error_and_the_last_line_of_a_burst(void **state) {
+    char lines[4][LINE_BYTES] = {""};
+    write_lines(1500);
+    log_output_write(&it.output, HM_LOG_ERROR, "test.error", "failed");
+    write_lines(500);
+    log_output_write(&it.output, HM_LOG_INFO, "node.stop", "stopping");
+    it.output.format = format_and_read;
+    log_output_close(&it.output);
+    assert_int_equal(read(it.pipe[0], lines, sizeof lines), 3 * LINE_BYTES);
+    assert_int_equal(strtol(lines[0], NULL, 10), it.sent - it.received);
+    assert_memory_equal(lines[1], "failed", strlen("failed"));
+    assert_memory_equal(lines[2], "stopping", strlen("stopping"));
+}
+
 static void a_closed_pipe_ends_the_retries(void **state) {
     write_lines(2000);
     close(it.pipe[0]);
@@ -120,6 +140,7 @@ int main(void) {
         cmocka_unit_test_setup_teardown(a_full_queue_is_reported_without_a_further_line, setup, teardown),
         cmocka_unit_test_setup_teardown(closing_writes_the_queue, setup, teardown),
         cmocka_unit_test_setup_teardown(closing_gives_up_on_a_stalled_reader, setup, teardown),
+        cmocka_unit_test_setup_teardown(closing_keeps_an_error_and_the_last_line_of_a_burst, setup, teardown),
         cmocka_unit_test_setup_teardown(a_closed_pipe_ends_the_retries, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
