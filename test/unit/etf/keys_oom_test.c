@@ -9,6 +9,7 @@
 
 #include "etf/check.h"
 #include "etf/secret_hash.h"
+#include "support/between.h"
 #include "support/alloc.h"
 
 enum { ROUNDS = 20000, PAIRS_MAX = 150 };
@@ -224,7 +225,7 @@ static void agrees_with_comparing_all_pairs(void **state) {
         expect_verdict(has_duplicate);
         refused += has_duplicate;
     }
-    assert_in_range(refused, ROUNDS / 3, ROUNDS * 2 / 3);
+    assert_between(refused, ROUNDS / 3, ROUNDS * 2 / 3);
 }
 
 static void the_encoding_does_not_count(void **state) {
