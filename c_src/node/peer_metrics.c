@@ -175,3 +175,7 @@ int peer_metrics_add(struct hm_node *node) {
     int error = metrics_add(&node->metrics, PEERS, PEER_METRICS, collect_peers, node, NULL);
     return error ? error : metrics_add(&node->metrics, PROCESSES, PROCESS_METRICS, collect_processes, node, NULL);
 }
+
+uint32_t hm_dropped_messages(const hm_process *process) {
+    return process->drops;
+}

@@ -29,6 +29,7 @@ static void deliver(struct hm_node *node, struct peer *peer, hm_process *process
     if (process_deliver_from(process, peer_name(peer), sender, payload, shared) == HM_OK)
         return;
     log_error(&node->log, "signal.memory", "no memory for a message of %zu bytes; it is lost", payload.size);
+    process->drops++;
     if (process->keeps_track)
         peers_cut(peer);
 }

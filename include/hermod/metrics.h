@@ -117,6 +117,11 @@ struct hm_metrics_reader {
 /* Asks every source for its samples, now. Borrows the reader. */
 HM_API void hm_metrics_read(hm_node *node, const struct hm_metrics_reader *reader);
 
+struct hm_process;
+
+/* Counts the messages to this process that found its mailbox full, or that came from another node and found no memory. The count wraps around. */
+HM_API uint32_t hm_dropped_messages(const struct hm_process *process);
+
 #ifdef __cplusplus
 }
 #endif
