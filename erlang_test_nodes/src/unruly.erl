@@ -45,10 +45,14 @@ call(Function, Arguments) -> call(Function, Arguments, 4 * ?PATIENCE).
 call(Function, Arguments, Timeout) -> hermod:call(unruly, Function, Arguments, Timeout).
 
 %% The worker sends the message `written' after the bytes, so the VM handles them before the result.
+%% The worker does not count raw bytes in the result's offset, so the result can overtake that message.
 -spec write_raw(binary(), Times :: pos_integer()) -> {ok, term()} | {error, term()}.
 write_raw(Bytes, Times) ->
     Result = call(write_raw, [Bytes, Times, self()]),
-    receive written -> Result after 0 -> Result end.
+    case Result of
+        {ok, _} -> receive written -> Result after ?PATIENCE -> error({missing, written}) end;
+        {error, _} -> receive written -> Result after 0 -> Result end
+    end.
 
 %% Returns the OS pid of the worker that takes the next call.
 -spec os_pid() -> pos_integer().
