@@ -555,6 +555,14 @@ static void take_signal(hm_process *process, struct message *signal) {
     turn_add(process->node->turn, TURN_RUN, &process->task);
 }
 
+/* Deferred messages must not keep out sys:resume/1, because nothing else makes room. */
+static bool process_has_room(hm_process *process, const struct message *message) {
+    uint32_t limit = process->node->max_mailbox;
+    if (process->mailbox.count + process->deferred_count < limit || message->kind != MESSAGE_TERM || message->always)
+        return true;
+    return process->suspended && process->mailbox.count < limit && may_pass(process, message);
+}
+
 void process_deliver(hm_process *process, struct message *message) {
     struct hm_node *node = process->node;
     if (process->ended) {
@@ -565,7 +573,7 @@ void process_deliver(hm_process *process, struct message *message) {
         take_signal(process, message);
         return;
     }
-    if (process->mailbox.count + process->deferred_count >= node->max_mailbox && message->kind == MESSAGE_TERM && !message->always) {
+    if (!process_has_room(process, message)) {
         process->drops++;
         if (node->counters.mailbox_drops++ % 100000 == 0)
             log_warn(&node->log, "process.mailbox_full",

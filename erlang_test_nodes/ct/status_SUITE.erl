@@ -173,7 +173,9 @@ mailbox_is_full(C) ->
         Full = value(metrics(P, N), hermod_process_dropped_messages_total, subject()),
         Full = value(metrics(P, N), hermod_messages_dropped_total),
         10 = value(metrics(P, N), hermod_process_mailbox_messages, subject()),
-        10 = value(metrics(P, N), hermod_limit, Limit)
+        10 = value(metrics(P, N), hermod_limit, Limit),
+        ok = ?ON(P, sys:resume({subject, N}, ?PATIENCE)),
+        target:wait(fun() -> value(metrics(P, N), hermod_process_mailbox_messages, subject()) =:= 0 end)
     end).
 
 too_many_processes(C) ->
