@@ -28,6 +28,8 @@ enum dispatch_option {
     DISPATCH_POLICY = 3,        /* mask of these */
     DISPATCH_NOT_OWN = 4,       /* not what the subscriber itself publishes */
     DISPATCH_CHOSEN = 8,        /* the subscriber chose the policy, which then applies in place of the queue */
+    DISPATCH_TAG_STEP = 0x10,
+    DISPATCH_TAG = 0xF0,        /* mask of a small counter that only the owner reads */
     DISPATCH_WEIGHT_SHIFT = 8,  /* above: how many a subscriber stands for, where limits.once */
     DISPATCH_WEIGHT_MAX = 0xFFFFFF,
 };

@@ -7,12 +7,15 @@
  * knew: a new subscriber may miss what is published elsewhere in that moment, never what is published through its own node.
  *
  * Between the services, Pid being the sender's, all as plain messages:
- *     {'$pubsub', Pid, all, [{Topic, Count}]}       so many subscribers have my topics, forget what I told before; what does not fit follows
+ *     {'$pubsub', Pid, all, [{Topic, Count}]}       so many subscribers have my topics; what does not fit follows
  *     {'$pubsub', Pid, topics, [{Topic, Count}]}    so many now; 0: none any more
  *     {'$pubsub', Pid, ask, []}                     I could not keep all: tell me all again
  *     {'$pubsub', Pid, publish, {'$pubsub', Topic, Topic, Message}, Publisher, Exclude}   for the subscribers there; Publisher a pid or [].
  *                                                   What is inside is what subscribers in C get (topics.h), as it lies there
  *     {pubsub_dropped, Topic, Count}                we could not send so many: tell your subscribers
+ *
+ * The last part of a list that began with `all` ends with the atom `complete`. Only then does the receiver remove the topics that the list
+ * did not name, so a repeated list interrupts no subscription. Releases before 0.7 skip that atom, and do not send it.
  *
  * One thread; all functions inside handlers of the owner.
  */

@@ -90,7 +90,8 @@ void topics_each_pid(struct topics *topics, hm_term topic, void (*each)(void *ar
 /* Every topic and pattern somebody is subscribed to, each once, in no order. `each` must not change the topics; false
  * ends it. */
 void topics_each(struct topics *topics, bool (*each)(void *arg, hm_term topic), void *arg);
-/* The same in pieces, between which topics may change: those that are there all the time are among them. *place is 0 at first. true: there is more. */
+/* The same in pieces, between which topics may change: those that are there all the time are among them. *place is 0 at first. true: there is more.
+ * `each` may remove one subscription to the topic that it is given. */
 bool topics_walk(struct topics *topics, uint32_t *place, uint32_t most, void (*each)(void *arg, hm_term topic), void *arg);
 
 /* Every subscriber; `each` must not change the topics. */

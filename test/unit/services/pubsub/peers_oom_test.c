@@ -9,7 +9,9 @@ enum { MAILBOX = 16 };
 struct peer {
     hm_process *process;
     bool must_announce;
+    bool has_whole_list;
     bool has_publication;
+    int64_t reached; /* the reply to its last publication, or -1 */
 };
 
 static int peer_init(hm_process *self, void *argument) {
@@ -23,6 +25,8 @@ static enum hm_verdict peer_info(hm_process *self, hm_term message) {
     struct peer *peer = hm_data(self);
     peer->must_announce |= hm_match(message, "{'$pubsub', _, ask, _}") || hm_match(message, "{'DOWN', _, _, _, _}");
     peer->has_publication |= hm_match(message, "{'$pubsub', _, publish, _, _, _}");
+    (void)hm_match(message, "{reached, ~i}", &peer->reached);
+    peer->has_whole_list |= hm_match(message, "{'$pubsub', _, all, [complete]}");
     return HM_CONTINUE;
 }
 
@@ -102,7 +106,39 @@ static void topics_survive_a_full_mailbox(void **state) {
     pair_fini(&pair);
 }
 
+static void peer_send(struct peer *peer, const char *pattern) {
+    const hm_node_name *hub = star_hub_of(hm_node_of(peer->process));
+    assert_int_equal(hm_sendf(peer->process, hm_to_name("pubsub", hub), pattern, hm_self(peer->process)), 0);
+}
+
+/* Returns the number of subscribers that the publication has reached. */
+static int64_t peer_publish(struct peer *peer, const char *topic) {
+    const hm_node_name *hub = star_hub_of(hm_node_of(peer->process));
+    peer->reached = -1;
+    hm_sendf(peer->process, hm_to_name("pubsub", hub), "{'$gen_call', {~p, reached}, {publish, ~a, hello}}", hm_self(peer->process), topic);
+    for (int64_t until = star_now_ms() + 20000; peer->reached < 0 && star_now_ms() < until;)
+        star_run_for(2);
+    return peer->reached;
+}
+
+static void a_repeated_list_interrupts_no_topic(void **state) {
+    struct pair pair;
+    pair_init(&pair);
+    peer_send(&pair.second, "{'$pubsub', ~p, all, [{early, 1}, {late, 2}, {ended, 3}, complete]}");
+    peer_send(&pair.second, "{'$pubsub', ~p, all, [{early, 1}]}");
+    assert_int_equal(peer_publish(&pair.second, "late"), 2);
+    peer_send(&pair.second, "{'$pubsub', ~p, topics, [{late, 2}, complete]}");
+    for (int64_t until = star_now_ms() + 20000; peer_publish(&pair.second, "ended") != 0;)
+        assert_true(star_now_ms() < until);
+    assert_int_equal(peer_publish(&pair.second, "early"), 1);
+    assert_int_equal(peer_publish(&pair.second, "late"), 2);
+    assert_int_equal(peer_publish(&pair.second, "news"), 1); /* the first peer's topic */
+    assert_true(pair.second.has_whole_list);
+    pair_fini(&pair);
+}
+
 int main(void) {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(topics_survive_each_failed_allocation), cmocka_unit_test(topics_survive_a_full_mailbox)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(topics_survive_each_failed_allocation), cmocka_unit_test(topics_survive_a_full_mailbox),
+                                       cmocka_unit_test(a_repeated_list_interrupts_no_topic)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
