@@ -80,6 +80,10 @@ HM_API int hm_metrics_add(hm_node *node, const struct hm_metric *metrics, size_t
                           void *arg, hm_metrics **source);
 HM_API void hm_metrics_remove(hm_metrics *source); /* NULL is allowed. Not while samples are collected */
 
+/* Adds to hermod_losses_total{id}. log_id is the id of the log line that explains the loss, and is borrowed until the node is freed.
+ * Ids beyond the first 63 are counted as "other". */
+HM_API void hm_count_lost(hm_node *node, const char *log_id, uint64_t count);
+
 /* ---- in a collect function ----------------------------------------------------------------------------------- */
 
 /* A text that ends in NUL, as a label. Borrows it. */
