@@ -3,6 +3,7 @@
 
 #include "dist/worker/call_private.h"
 #include "etf/check.h"
+#include "etf/flatten.h"
 #include "etf/tags.h"
 
 /* The caller sees the question only after the frames that the call has sent before it. Returns false if
@@ -30,6 +31,13 @@ static bool reply_receive(struct call_socket *calls) {
     }
 }
 
+static int reply_flatten(struct bytes term, uint32_t max_depth, hm_term *reply, struct block **block) {
+    int error = flatten_term(term, max_depth, block);
+    if (!error)
+        *reply = (hm_term){(*block)->at, (*block)->size};
+    return error;
+}
+
 static int reply_take(struct call_socket *calls, hm_term *reply, struct block **block) {
     static const uint8_t START[] = {'A', ETF_VERSION};
     const struct call_request *request = &calls->request;
@@ -41,9 +49,11 @@ static int reply_take(struct call_socket *calls, hm_term *reply, struct block **
         return HM_EBADTERM;
     struct bytes term = bytes_of(body.at + sizeof START, body.size - sizeof START);
     int error = check_term(term, &(struct hm_check_limits){.depth = dist->max_depth}, &term.size);
+    keep_note(&dist->keep, body.size);
+    if (error == HM_ELIMIT)
+        return reply_flatten(term, dist->max_depth, reply, block);
     if (error)
         return error;
-    keep_note(&dist->keep, body.size);
     *block = request->large ? block_hold(request->large) : block_copy(term);
     if (!*block)
         return HM_ENOMEM;
