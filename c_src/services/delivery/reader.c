@@ -148,6 +148,11 @@ void reader_clear(struct reader *reader) {
 
 /* ---- sending ---- */
 
+void reader_send(struct reader *reader, const struct delivery_message *message) {
+    if (hm_send(reader->target->delivery->self, hm_to_pid(reader->pid), message->term))
+        reader_lose(reader, message);
+}
+
 size_t reader_send_loss(struct reader *reader) {
     hm_term topic;
     uint64_t count;

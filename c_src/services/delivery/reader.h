@@ -24,6 +24,8 @@ void reader_lose_backlog(struct reader *reader);
 /* Forgets the losses and the backlog. */
 void reader_clear(struct reader *reader);
 
+/* Sends a message that was taken from the queue. Without memory, it becomes a loss. */
+void reader_send(struct reader *reader, const struct delivery_message *message);
 /* Each sends one message, and returns its bytes. 0 means that there is none, or no memory. */
 size_t reader_send_loss(struct reader *reader);
 size_t reader_send_kept(struct reader *reader);

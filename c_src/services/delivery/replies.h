@@ -1,8 +1,9 @@
 /*
  * services/delivery/replies: the replies that wait for one node's queue.
  *
- * A reply follows the publications that were queued before it. A caller must not time out behind a long burst, so the reply soon passes the queue. It still
- * follows its caller's own messages: some are sent ahead, and the rest become losses. Later publications never pass a reply to the same process.
+ * A reply follows the publications that were queued before it. A caller must not time out behind a long burst, so the reply soon passes the queue.
+ * Its caller's own messages are sent ahead if they fit into the connection. Otherwise they stay queued, except those that the reply outdates: some of these
+ * are sent ahead, and the rest become losses. Later publications never pass a reply to the same process.
  */
 #ifndef HM_SERVICES_DELIVERY_REPLIES_H
 #define HM_SERVICES_DELIVERY_REPLIES_H

@@ -2,6 +2,7 @@
  * services/delivery/target: one node with subscribers. It sends what waits, as fast as that node reads.
  *
  * The queue is sent while the connection has room (hm_has_room), so it does not make the node busy for other servers.
+ * Quiet readers, whose parts of the queue are small, get theirs first. So they do not wait for the burst of others.
  */
 #ifndef HM_SERVICES_DELIVERY_TARGET_H
 #define HM_SERVICES_DELIVERY_TARGET_H
