@@ -1,5 +1,6 @@
 /* The chat server on a hub, with users on the hub and on a peer. The peer has its own loop, so that it can stop reading. */
 #include "../star_fixture.h"
+#include "support/lost.h"
 
 enum { MAX_NICK = 8, MAX_MESSAGE = 8000, MAX_USERS = 3, QUEUE_LINES = (16 << 20) / MAX_MESSAGE, PATIENCE_MS = 60000 };
 
@@ -14,7 +15,7 @@ static struct fixture {
     hm_node *hub, *peer;
     struct client local, remote;
     bool is_frozen;
-    long said, slow_warnings;
+    long said, slow_warnings, unsent_warnings, length_warnings;
     char *reply;
 } it;
 
@@ -94,6 +95,8 @@ static void freeze_until_busy(void) {
 
 static void count_warning(void *arg, enum hm_log_level level, const char *id, const char *text) {
     it.slow_warnings += strcmp(id, "chat.slow") == 0;
+    it.unsent_warnings += strcmp(id, "chat.unsent") == 0;
+    it.length_warnings += strcmp(id, "chat.too_long") == 0;
 }
 
 static int setup(void **state) {
@@ -175,6 +178,32 @@ static void all_users_of_a_lost_node_leave(void **state) {
     assert_int_equal(it.local.departures, 2);
 }
 
+static void assert_each_line_arrives_or_is_counted(long users) {
+    RUN_UNTIL(it.unsent_warnings) {}
+    long lost = (long)lost_count(it.hub, "chat.unsent");
+    assert_true(lost > 0);
+    it.is_frozen = false;
+    RUN_UNTIL(it.remote.lines + lost >= users * it.said) {}
+    assert_int_equal(it.remote.lines + lost, users * it.said);
+}
+
+static void a_stop_reports_the_queue(void **state) {
+    unsigned char room[HM_ATOM_ROOM];
+    call(&it.remote, "connect", "cid");
+    freeze_until_busy();
+    say_lines("guest", 1500);
+    assert_int_equal(hm_exit(it.local.process, hm_whereis(it.hub, "message_server"), hm_atom_in(room, "shutdown")), 0);
+    assert_each_line_arrives_or_is_counted(2);
+}
+
+static void the_last_user_of_a_node_leaves_a_queue(void **state) {
+    freeze_until_busy();
+    say_lines("guest", 1900);
+    it.is_frozen = false;
+    call(&it.remote, "disconnect", "bob");
+    assert_each_line_arrives_or_is_counted(1);
+}
+
 static void nicks_and_users_have_exact_limits(void **state) {
     assert_string_equal(call(&it.local, "connect", "charlotte"), ":nick_not_allowed");
     assert_string_equal(call(&it.local, "connect", "caroline"), "{:ok, \"ann:bob:caroline\"}");
@@ -207,6 +236,8 @@ static void each_form_of_text_has_the_exact_limit(void **state) {
         }
     cast_text("{say, ann, [~c, {no, text}]}", "a", MAX_MESSAGE + 1);
     assert_int_equal(it.local.refusals, count);
+    assert_int_equal(lost_count(it.hub, "chat.too_long"), count);
+    assert_true(it.length_warnings > 0);
 }
 
 int main(void) {
@@ -215,6 +246,8 @@ int main(void) {
         cmocka_unit_test_setup_teardown(a_full_queue_drops_new_lines_for_its_node_alone, setup, teardown),
         cmocka_unit_test_setup_teardown(each_user_but_the_speaker_gets_a_line, setup, teardown),
         cmocka_unit_test_setup_teardown(all_users_of_a_lost_node_leave, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_stop_reports_the_queue, setup, teardown),
+        cmocka_unit_test_setup_teardown(the_last_user_of_a_node_leaves_a_queue, setup, teardown),
         cmocka_unit_test_setup_teardown(nicks_and_users_have_exact_limits, setup, teardown),
         cmocka_unit_test_setup_teardown(each_form_of_text_has_the_exact_limit, setup, teardown),
     };
