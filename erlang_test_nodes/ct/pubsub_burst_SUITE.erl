@@ -10,7 +10,6 @@
 -define(TOPIC, <<"news">>).
 -define(MIB, (1 bsl 20)).
 -define(OUTPUT_HIGH_MIB, 8).
--define(OUTPUT_MAX_MIB, 1024).
 -define(KEPT_MEMORY_MIB, 256).
 %% The copies of one such message exceed --output-high.
 -define(CROWD, 200).
@@ -25,6 +24,9 @@ all() ->
      frozen_node_beside_a_healthy_one, overload_adds_up_and_ends, losses_in_many_topics,
      no_kept_message_follows_unsubscribe, reply_takes_its_callers_messages_along,
      reply_drops_the_rest_for_its_caller, reply_drops_the_rest_for_the_named_pid, crowd_of_callers,
+     feed_during_a_pause, unsubscribe_keeps_other_topics, presence_list_keeps_other_topics,
+     quiet_subscriber_overtakes_a_burst, publisher_is_slowed_beside_another_node,
+     first_subscriber_is_announced_before_the_reply,
      queue_is_shown, stop_sends_the_queue, stop_logs_what_is_left].
 
 init_per_suite(C) ->
@@ -42,6 +44,7 @@ services(phoenix_broadcast) -> ["--phoenix-pubsub", "My.PubSub"];
 services(from_a_phoenix_node) -> ["--phoenix-pubsub", "My.PubSub"];
 services(from_a_bus) -> ["--bus", "hermes"];
 services(presence) -> ["--phoenix-presence", "MyWeb.Presence"];
+services(presence_list_keeps_other_topics) -> services(presence);
 services(_) -> [].
 
 %% ---- bursts to a node that reads
@@ -150,16 +153,27 @@ frozen_node_beside_a_healthy_one(C) ->
     assert_adds_up(Frozen, #{?TOPIC => 20}),
     assert_adds_up(Flooded, #{flood => 270}).
 
-%% The messages are small, so only the queue's age and growth can end the flood.
+%% The queue is older than a flood may be, and then grows tenfold.
+feed_during_a_pause(C) ->
+    Cluster = cluster(C),
+    Group = queue_a_burst(Cluster),
+    timer:sleep(2100),
+    publish(Cluster, ?TOPIC, lists:seq(?BURST + 1, 10 * ?BURST), ?SIZE),
+    thaw(Cluster),
+    assert_whole(Group, 10 * ?BURST).
+
+%% The queue needs little memory, so only its age and growth can end the flood.
+%% The crowd's copies grow by 800 MiB in each round.
 overload_adds_up_and_ends(C) ->
     #{hermod := Hermod} = Cluster = cluster(C),
     Group = subscribers(Cluster, slow, 3, <<"room.*">>),
+    Crowd = subscribers(Cluster, slow, 4 * ?CROWD, flood),
     freeze(Cluster),
     Rounds = flood_until_dropped(Cluster, 1),
     ?assertEqual(0, metric(Cluster, hermod_pubsub_queued_messages)),
     target:await_line(Hermod, "pubsub\\.slow"),
     thaw(Cluster),
-    Events = assert_adds_up(Group, maps:from_keys(rooms(), Rounds)),
+    Events = assert_adds_up(Group, maps:from_keys(rooms(), Rounds)) ++ assert_adds_up(Crowd, #{flood => Rounds}),
     Reported = lists:sum([Count || {dropped, _, Count} <- lists:append(Events)]),
     ?assertEqual(Reported, metric(Cluster, hermod_pubsub_dropped_total)),
     %% Overload ends after a time without losses.
@@ -167,6 +181,7 @@ overload_adds_up_and_ends(C) ->
 
 flood_until_dropped(Cluster, Round) when Round < 100 ->
     publish_to_rooms(Cluster, Round),
+    publish(Cluster, flood, [Round], ?MIB),
     timer:sleep(300),
     case metric(Cluster, hermod_pubsub_dropped_total) of
         0 -> flood_until_dropped(Cluster, Round + 1);
@@ -247,18 +262,102 @@ pass_the_queue(Cluster, Caller, Request, Subscriber) ->
     assert_reply_is_last(Caller, ok),
     assert_whole(Others, 12).
 
-%% --output-high for each caller would exceed --output-max.
+%% The callers' messages do not fit into the connection, so the replies pass them.
 crowd_of_callers(C) ->
     Cluster = cluster(C),
-    Callers = subscribers(Cluster, slow, ?CROWD, ?TOPIC),
-    Others = subscribers(Cluster, slow, 2, ?TOPIC),
-    call_behind_a_burst(Cluster, Callers, {subscriber_count, ?TOPIC}, 10),
-    target:wait(fun() -> metric(Cluster, hermod_pubsub_dropped_total) >= ?CROWD end),
-    ?assert(slow_metric(Cluster, hermod_peer_output_bytes) < ?OUTPUT_MAX_MIB * ?MIB),
+    {_, Pids} = Callers = subscribers(Cluster, slow, ?CROWD, ?TOPIC),
+    freeze(Cluster),
+    publish(Cluster, ?TOPIC, lists:seq(1, ?BURST), ?SIZE),
+    call_for(Cluster, Pids, call, {subscribe, other}),
+    await_replies_sent(Cluster),
     thaw(Cluster),
-    assert_adds_up(Callers, #{?TOPIC => 10}),
-    assert_reply_is_last(Callers, ?CROWD + 2),
-    assert_whole(Others, 10).
+    assert_whole(Callers, ?BURST),
+    Places = [length(before_reply(Events)) || Events <- await_replies(Callers)],
+    ?assertEqual([0, ?BURST], lists:usort(Places)).
+
+unsubscribe_keeps_other_topics(C) ->
+    Cluster = cluster(C),
+    {_, [Pid]} = Caller = subscribers(Cluster, slow, 1, ?TOPIC),
+    [ok] = calls(Cluster, pubsub, [{subscribe, other, Pid}]),
+    freeze(Cluster),
+    publish(Cluster, other, lists:seq(1, 12), ?MIB),
+    publish(Cluster, ?TOPIC, [13], 0),
+    call_for(Cluster, [Pid], call, {unsubscribe, ?TOPIC}),
+    await_replies_sent(Cluster),
+    thaw(Cluster),
+    [Events] = assert_adds_up(Caller, #{other => 12, ?TOPIC => 1}),
+    ?assertEqual(lists:seq(1, 12), recorder:delivered(Events)),
+    ?assert(lists:member({dropped, ?TOPIC, 1}, before_reply(Events))).
+
+%% A request for the replicas ends the merging of diffs.
+presence_list_keeps_other_topics(C) ->
+    #{publisher := Publisher, healthy := Healthy, node := Node} = Cluster = cluster(C),
+    [User] = recorder:start(Healthy, 1),
+    {Slow, [Other, Same]} = recorders(Cluster, slow, 2, ?PRESENCE, fun(Pid) -> {watch, ?TOPIC, Pid} end),
+    freeze(Cluster),
+    [calls(Cluster, ?PRESENCE, [{track, User, ?TOPIC, integer_to_binary(Number), #{message => M}}, replicas])
+     || {_, Number, _} = M <- burst_cluster:messages(?TOPIC, lists:seq(1, 12), ?MIB - 1000)],
+    ?ON(Publisher, [{?PRESENCE, Node} ! {'$gen_call', {Pid, {reply, call}}, Request}
+                    || {Pid, Request} <- [{Other, {watch, <<"other">>}}, {Same, {get_by_key, ?TOPIC, <<>>}}]]),
+    target:await_line(maps:get(hermod, Cluster), "pubsub\\.slow.*listed presences"),
+    thaw(Cluster),
+    assert_whole({Slow, [Other]}, 12),
+    assert_adds_up({Slow, [Same]}, #{?TOPIC => 12}),
+    assert_reply_is_last({Slow, [Same]}, []).
+
+%% The burst is far more than a connection holds. The quiet subscriber ends the crowd when it has
+%% the tick, so the rest of the burst is discarded.
+quiet_subscriber_overtakes_a_burst(C) ->
+    #{slow := Slow} = Cluster = cluster(C),
+    Count = fun Count(Got) -> receive {count, Pid} -> Pid ! Got; _ -> Count(Got + 1) end end,
+    [First | _] = Crowd = ?ON(Slow, [spawn(fun() -> Count(0) end) || _ <- lists:seq(1, ?CROWD)]),
+    [Result] = recorder:start(Slow, 1),
+    Quiet = ?ON(Slow, spawn(fun() ->
+        receive {ticks, _, _} -> First ! {count, self()} end,
+        receive Got -> Result ! {{reply, tick}, Got} end,
+        [exit(Pid, kill) || Pid <- Crowd]
+    end)),
+    casts(Cluster, pubsub, [{subscribe, ticks, Quiet} | [{subscribe, ?TOPIC, Pid} || Pid <- Crowd]]),
+    freeze(Cluster),
+    publish(Cluster, ?TOPIC, lists:seq(1, 200), ?SIZE),
+    publish(Cluster, ticks, [1], 0),
+    thaw(Cluster),
+    ?assertMatch([[{reply, tick, Got}]] when Got < 200, await_replies({Slow, [Result]})).
+
+%% The reply takes as much out of the queue as its call has added.
+publisher_is_slowed_beside_another_node(C) ->
+    #{node := Node, slow := Slow} = Cluster = cluster(C),
+    Other = target:start(#{args => ["--connect", atom_to_list(Node)]}),
+    try
+        #{publisher := Publisher} = Cluster,
+        target:wait(fun() -> maps:get(nodes, ?ON(Publisher, sys:get_state({pubsub, Node}))) =:= 1 end),
+        Callers = recorder:start(Slow, 1),
+        queue_a_burst(Cluster),
+        call_for(Cluster, Callers, call, {publish, ?TOPIC, hd(burst())}),
+        calls(Cluster, pubsub, [topics]),
+        target:wait(fun() -> metric(Cluster, hermod_pubsub_queued_messages) =:= ?FEW * ?BURST end)
+    after
+        target:stop(Other)
+    end.
+
+%% The caller also plays the service of another node, so it sees the order of both messages.
+first_subscriber_is_announced_before_the_reply(C) ->
+    #{healthy := Healthy, node := Node} = cluster(C),
+    ?ON(Healthy, begin
+        {pubsub, Node} ! {'$pubsub', self(), all, []},
+        [begin
+             ok = given:call({pubsub, Node}, {subscribe, Topic}),
+             receive {'$pubsub', _, topics, [{Topic, 1}]} -> ok after 0 -> error({unannounced, Topic}) end
+         end || Topic <- lists:seq(1, 20)]
+    end).
+
+%% A reply waits for at most a second. A publication sends those that are due.
+await_replies_sent(Cluster) ->
+    calls(Cluster, pubsub, [topics]),
+    timer:sleep(1000),
+    calls(Cluster, pubsub, [{publish, unused, []}]).
+
+before_reply(Events) -> lists:takewhile(fun(Event) -> element(1, Event) =/= reply end, Events).
 
 %% Returns when a reply has passed the queue. With its frame, a message is just below 1 MiB.
 call_behind_a_burst(Cluster, {_, Callers}, Request, Count) ->
@@ -365,6 +464,8 @@ assert_adds_up({Peer, Pids}, Published) ->
      end || Events <- recorder:await(Peer, Pids, IsComplete)].
 
 -spec assert_reply_is_last(group(), term()) -> ok.
-assert_reply_is_last({Peer, Pids}, Reply) ->
-    All = recorder:await(Peer, Pids, fun(Events) -> lists:keymember(reply, 1, Events) end),
-    ?assertEqual([{reply, call, Reply}], lists:usort(lists:map(fun lists:last/1, All))).
+assert_reply_is_last(Group, Reply) ->
+    ?assertEqual([{reply, call, Reply}], lists:usort(lists:map(fun lists:last/1, await_replies(Group)))).
+
+-spec await_replies(group()) -> [[recorder:event()]].
+await_replies({Peer, Pids}) -> recorder:await(Peer, Pids, fun(Events) -> lists:keymember(reply, 1, Events) end).

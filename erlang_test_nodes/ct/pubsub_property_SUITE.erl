@@ -3,8 +3,8 @@
 %%
 %% - Messages arrive in order, and only at their subscribers.
 %% - For each subscriber and topic, the delivered and the reported messages add up to the published ones.
-%% - Each call gets its reply. Without a policy, no earlier message follows that reply.
-%% - Within the queue's bounds, a subscriber without a policy that makes no call loses nothing.
+%% - Each call gets its reply. Without a policy, no message that the call outdates follows that reply.
+%% - Within the queue's bounds, a subscriber without a policy loses only what its calls outdate.
 %%
 %% The seed fixes the steps, but not their timing.
 %%
@@ -15,7 +15,8 @@
 
 -define(STEPS, 120).
 -define(SUBSCRIBERS, 12). % on each node
--define(OVERLOAD_MS, 2000). % a younger queue grows freely
+-define(OVERLOAD_MS, 30000). % a younger queue grows freely
+-define(FREEZE_MS, 2000). % longer than any reply waits
 -define(TOPICS, [<<"a.x">>, <<"a.y">>, <<"a.x.z">>, <<"b">>]).
 -define(PATTERNS, #{<<"a.*">> => [<<"a.x">>, <<"a.y">>], <<"a.>">> => [<<"a.x">>, <<"a.y">>, <<"a.x.z">>]}).
 
@@ -24,6 +25,8 @@
     peer :: map(),
     policies :: [default | drop_newest | drop_oldest], % each subscription takes one of them
     topics = [] :: [binary()],
+    options = #{} :: #{binary() => map()},
+    may_lose = [] :: [binary()], % the topics of which a call may have dropped messages
     expected = [] :: [recorder:event()], % the newest first
     has_left = false :: boolean() % it has ended its last subscription at least once
 }).
@@ -54,7 +57,7 @@ small_limits(C) ->
     rounds(C, 2, Args, fun() -> steps([freeze, thaw]) ++ [freeze, burst, call, {pause, 400}] ++ steps([freeze, thaw]) end).
 
 long_freeze(C) ->
-    rounds(C, 1, [], fun() -> [freeze] ++ steps([]) ++ [{pause, ?OVERLOAD_MS}] ++ steps([]) ++ steps([freeze, thaw]) end).
+    rounds(C, 1, [], fun() -> [freeze] ++ steps([]) ++ [{pause, ?FREEZE_MS}] ++ steps([]) ++ steps([freeze, thaw]) end).
 
 -spec rounds([{atom(), term()}], pos_integer(), [string()], fun(() -> [step()])) -> ok.
 rounds(C, DefaultRounds, Args, Plan) ->
@@ -150,26 +153,34 @@ request(subscribe, #subscriber{pid = Pid, policies = Policies, topics = Topics} 
     Topic = pick(?TOPICS ++ lists:sort(maps:keys(?PATTERNS))),
     Policy = pick(Policies),
     Options = maps:from_list([{tagged, pick([true, false])} | [{policy, Policy} || Policy =/= default]]),
-    Changed = Subscriber#subscriber{topics = lists:usort([Topic | Topics])},
-    send(pick([cast, cast, cast, call]), {subscribe, Topic, Pid, Options}, ok, Changed, Model);
+    Before = Subscriber#subscriber.options,
+    Changed = Subscriber#subscriber{topics = lists:usort([Topic | Topics]), options = Before#{Topic => Options}},
+    Outdated = [T || lists:member(Topic, Topics), maps:get(Topic, Before) =/= Options, T <- ?TOPICS],
+    send(pick([cast, cast, cast, {call, Outdated}]), {subscribe, Topic, Pid, Options}, ok, Changed, Model);
 request(unsubscribe, #subscriber{topics = []} = Subscriber, _) ->
     Subscriber;
 request(unsubscribe, #subscriber{pid = Pid, topics = Topics, has_left = HasLeft} = Subscriber, Model) ->
     Topic = pick(Topics),
     Changed = Subscriber#subscriber{topics = Topics -- [Topic], has_left = HasLeft orelse Topics =:= [Topic]},
-    send(pick([cast, call]), {unsubscribe, Topic, Pid}, ok, Changed, Model);
+    Outdated = ?TOPICS -- lists:append([maps:get(T, ?PATTERNS, [T]) || T <- Topics -- [Topic]]),
+    send(pick([cast, {call, Outdated}]), {unsubscribe, Topic, Pid}, ok, Changed, Model);
 request(call, Subscriber, Model) ->
-    send(call, {subscriber_count, unused}, 0, Subscriber, Model).
+    send({call, []}, {subscriber_count, unused}, 0, Subscriber, Model).
 
-%% A reply's tag is the number of the last message before the call.
--spec send(cast | call, tuple(), term(), #subscriber{}, #model{}) -> #subscriber{}.
+%% A reply's tag has the number of the last message before the call, and the topics that it outdates.
+-spec send(cast | {call, [binary()]}, tuple(), term(), #subscriber{}, #model{}) -> #subscriber{}.
 send(cast, Request, _, Subscriber, #model{cluster = Cluster}) ->
     burst_cluster:casts(Cluster, pubsub, [Request]),
     Subscriber;
-send(call, Request, Reply, #subscriber{pid = Pid, expected = Expected} = Subscriber, Model) ->
+send({call, Outdated}, Request, Reply, #subscriber{pid = Pid, expected = Expected} = Subscriber, Model) ->
     #model{cluster = Cluster, published = Published} = Model,
-    burst_cluster:call_for(Cluster, [Pid], Published, Request),
-    Subscriber#subscriber{expected = [{reply, Published, Reply} | Expected]}.
+    burst_cluster:call_for(Cluster, [Pid], {Published, Outdated}, Request),
+    #subscriber{options = Options, topics = Topics, may_lose = MayLose} = Subscriber,
+    %% The copies for a pattern that the subscriber has left are dropped together.
+    OfPatterns = [T || element(1, Request) =:= unsubscribe, Left <- maps:keys(Options) -- Topics,
+                       T <- maps:get(Left, ?PATTERNS, [])],
+    Subscriber#subscriber{expected = [{reply, {Published, Outdated}, Reply} | Expected],
+                          may_lose = Outdated ++ OfPatterns ++ MayLose}.
 
 %% ---- properties
 
@@ -188,8 +199,8 @@ check(#subscriber{pid = Pid, peer = Peer, policies = Policies, has_left = HasLef
     ?assertEqual([], out_of_order(only(message, Events), Expected), About),
     ?assertEqual([], only(reply, Events) -- Expected, About),
     ?assertEqual([], [Late || not HasPolicy, Late <- overtaken(Events)], About),
-    MustBeWhole = IsWithinBounds andalso not HasPolicy andalso only(reply, Expected) =:= [],
-    ?assertEqual([], [Loss || MustBeWhole, Loss <- only(dropped, Events)], About).
+    Whole = [Topic || IsWithinBounds, not HasPolicy, Topic <- ?TOPICS -- Subscriber#subscriber.may_lose],
+    ?assertEqual([], [Loss || {dropped, Topic, _} = Loss <- Events, lists:member(Topic, Whole)], About).
 
 -spec only(message | dropped | reply, [recorder:event()]) -> [recorder:event()].
 only(Kind, Events) -> [Event || Event <- Events, element(1, Event) =:= Kind].
@@ -207,8 +218,9 @@ out_of_order([Same | Messages], [Same | Expected]) -> out_of_order(Messages, Exp
 out_of_order(Messages, [_ | Expected]) -> out_of_order(Messages, Expected);
 out_of_order(Messages, []) -> lists:sublist(Messages, 1).
 
-%% The messages that follow the reply to a later call.
+%% The messages that follow the reply to a later call that outdates them.
 -spec overtaken([recorder:event()]) -> [pos_integer()].
-overtaken([{reply, Last, _} | Events]) -> [N || N <- recorder:delivered(Events), N =< Last] ++ overtaken(Events);
+overtaken([{reply, {Last, Outdated}, _} | Events]) ->
+    [N || {message, Topic, N} <- Events, N =< Last, lists:member(Topic, Outdated)] ++ overtaken(Events);
 overtaken([_ | Events]) -> overtaken(Events);
 overtaken([]) -> [].
