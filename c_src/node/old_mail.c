@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "node/registry.h"
+
 struct mail_reader {
     struct process_waiter waiter; /* must be first: callbacks receive a pointer to it */
     LIST_ENTRY(mail_reader) link;
@@ -67,4 +69,13 @@ bool old_mail_is_left(struct peer *peer, hm_pid reader) {
         if (hm_pid_equal(mark->reader, reader))
             return true;
     return false;
+}
+
+void old_mail_report_drop(struct peer *peer, hm_pid reader) {
+    struct hm_node *node = peer_node(peer);
+    const hm_process *process = process_lookup(node, reader);
+    hm_count_lost(node, "peer.no_redial", 1);
+    if (process)
+        log_write(&node->log, LOG_INFO, "peer.no_redial", "node=%s has disconnected, so a message from %s to it is dropped",
+                  hm_node_name_text(peer_name(peer)), process_label(process).text);
 }

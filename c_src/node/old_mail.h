@@ -14,5 +14,7 @@
 void old_mail_mark(struct peer *peer);
 /* Whether this process has not reached its marker yet. */
 bool old_mail_is_left(struct peer *peer, hm_pid reader);
+/* Logs and counts a message that is dropped for that reason. */
+void old_mail_report_drop(struct peer *peer, hm_pid reader);
 
 #endif

@@ -72,6 +72,8 @@ static void only_later_mail_dials(void **state) {
     fixture_tell(reader, "send");
     read_on();
     assert_int_equal(dials, 1);
+    assert_string_equal(them.node->losses.entries[0].log_id, "peer.no_redial");
+    assert_int_equal(them.node->losses.entries[0].count, 1);
 }
 
 static void a_monitor_fires_at_once(void **state) {
