@@ -149,6 +149,11 @@ void turn_leave(struct turn *turn) {
         arm(turn);
 }
 
+bool turn_run_once(struct turn *turn) {
+    run_turn(-1, 0, turn);
+    return has_work(turn);
+}
+
 bool turn_is_idle(const struct turn *turn) {
     return !turn->armed && !has_work(turn);
 }

@@ -35,6 +35,8 @@ void turn_free(struct turn *turn);
 /* Queues the task unless it is queued already (in whatever stage). */
 void turn_add(struct turn *turn, enum turn_stage stage, struct turn_task *task);
 void turn_remove(struct turn *turn, struct turn_task *task);
+/* Runs one turn without the event loop. Returns whether tasks are left. */
+bool turn_run_once(struct turn *turn);
 /* Nothing waits to run. */
 bool turn_is_idle(const struct turn *turn);
 /* Around all that a callback of the loop does: when no other is due in this round the turn runs as turn_leave, which saves the loop an

@@ -46,6 +46,7 @@ static void unsent_free_first(struct pending_list *unsent) {
 
 static void unsent_drop(struct hm_node *node, const hm_node_name *peer, struct pending_list *unsent, const char *why) {
     size_t count = unsent_count(unsent);
+    node->dist.counters.unsent += count > 0;
     if (count)
         log_warn(&node->log, "peer.unsent", "node=%s this node stops, and drops %zu %s: %s", hm_node_name_text(peer), count,
                  count == 1 ? "message" : "messages", why);
@@ -198,6 +199,7 @@ void last_messages_deliver(struct hm_node *node, struct last_messages *messages,
     struct dist dist;
     if (last_loop_open(&dist, node))
         last_loop_run(&dist, messages, deadline);
+    node->dist.counters.unsent = dist.counters.unsent;
     last_loop_close(&dist);
     while (messages) {
         struct last_messages *next = messages->next;

@@ -13,6 +13,9 @@
 int post_open(struct hm_node *node);
 /* Gives a forked process a wake-up descriptor of its own, after event_reinit. */
 bool post_reopen(struct hm_node *node);
+/* Marks the messages that are queued for this node's processes now. A mark ends when its message is in the mailbox. */
+void post_mark_local(struct hm_node *node);
+bool post_has_marked(struct hm_node *node);
 /* Refuses further messages, and sends those that are queued. This and the following functions accept a node without a queue. */
 void post_stop(struct hm_node *node);
 /* Leaves the loop, after post_stop. hm_post may be called until post_free. */

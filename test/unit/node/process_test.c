@@ -559,7 +559,7 @@ static void a_link_that_could_not_be_told_is_none(void **state) {
     struct seen seen;
     hm_process *process = fixture_process(node, &seen);
     hm_pid far = {names_intern(node->names, "far@host", 8), 1, 0, 9}, other = {far.node, 2, 0, 9};
-    node->dist.output_high = 0;
+    node->dist.output_high = node->dist.output_max = 1;
     assert_int_equal(hm_link(process, far), HM_OK); /* what waits first is taken */
     assert_int_equal(hm_link(process, other), HM_ELIMIT);
     int links = 0;
