@@ -1,0 +1,95 @@
+%% Plays one workload on fresh nodes, with Hermod or with its twin in the middle.
+-module(oracle_play).
+-include("conformance.hrl").
+-export([run/2]).
+
+-define(CONNECT_MS, 1000).
+-define(SLOW_LINK_SECONDS, 5). % what the whole workload takes on a slow link; a feed takes 4
+-define(MIN_RATE, 500000).
+-define(MIN_WINDOW, 32768).
+
+%% Returns the receivers' records, and the warnings in Hermod's log.
+run(Kind, #{path := Name, event := Event} = Load) ->
+    #{open := Open, middles := Middles, crossing := Crossing} = Path = oracle_paths:describe(Name),
+    Bytes = map_get(Crossing, Load),
+    Link = slow_link:start(max(?MIN_WINDOW, Bytes div 100)),
+    Hit = maps:get(Event, Path, none),
+    Start = fun(Role) ->
+        Epmd = [{epmd_port, slow_link:epmd_port(Link)} || Role =:= Hit, Event =/= pause],
+        fun() -> {Role, start_node(Role, Kind, Path, maps:from_list(Epmd))} end
+    end,
+    Nodes = maps:from_list(given:parallel(lists:map(Start, [source, sink | Middles]))),
+    #{source := Source, middle := #{node := Middle}, sink := Sink} = Nodes,
+    try
+        Ends = [source, sink] -- [Hit || Event =:= unconnected],
+        [?ON(map_get(End, Nodes), oracle_twin:ping(Middle)) || End <- Ends],
+        {Receivers, Send} = Open(Nodes#{link => Link}, Load),
+        Stage = Nodes#{link => Link, hit => maps:get(Hit, Nodes, none), bytes => Bytes},
+        during(Load, Stage, fun() -> ?ON(Source, send_all(Load, Send, Middle)) end),
+        ?ON(Sink, oracle_receivers:await(Load)),
+        %% Once the connections have ended, no duplicate can follow.
+        [target:stop(map_get(Role, Nodes)) || Role <- Middles],
+        ?ON(Sink, given:not_connected(Middle)),
+        {?ON(Sink, oracle_receivers:records(Receivers)), warnings(Nodes)}
+    catch
+        _:Reason:Stack -> {{failed, Reason, Stack}, warnings(Nodes)}
+    after
+        lists:foreach(fun target:kill/1, maps:values(Nodes))
+    end.
+
+%% ---- nodes
+
+start_node(Role, _, _, Options) when Role =:= source; Role =:= sink ->
+    start_beam(Options);
+start_node(_, beam, _, Options) ->
+    Twin = start_beam(Options),
+    ?ON(Twin, oracle_twin:start()),
+    Twin;
+start_node(_, hermod, #{args := Args}, Options) ->
+    Servers = filename:join(filename:dirname(os:getenv("TEST_SUBJECT")), "oracle.so"),
+    target:start(hermod, Options#{host => "localhost", subject => false, args => ["--load", Servers | Args],
+                                  env => [{"HERMOD_COOKIE", target:cookie()}]}).
+
+start_beam(Options) -> target:start_peer(Options#{host => "localhost", args => ["-connect_all", "false"]}).
+
+warnings(Nodes) ->
+    [Line || #{kind := hermod} = Node <- maps:values(Nodes), Line <- target:lines(Node),
+             re:run(Line, " (warn|error) ") =/= nomatch].
+
+%% ---- events
+
+during(#{event := none}, _, Traffic) ->
+    Traffic();
+during(#{event := pause, pause_ms := Ms}, #{hit := Node}, Traffic) ->
+    target:sigstop(Node),
+    given:parallel([fun() -> timer:sleep(Ms), target:sigcont(Node) end, Traffic]);
+during(#{event := slow_link}, Stage, Traffic) ->
+    carry_all_in(?SLOW_LINK_SECONDS, Stage),
+    Traffic();
+during(#{event := unconnected}, #{link := Link, hit := Node}, Traffic) ->
+    [] = ?ON(Node, nodes(connected)),
+    slow_link:delay_connections(Link, ?CONNECT_MS),
+    Traffic();
+during(#{event := stop}, #{middle := Middle} = Stage, Traffic) ->
+    carry_all_in(2 * ?SLOW_LINK_SECONDS, Stage),
+    Traffic(),
+    carry_all_in(1, Stage),
+    [?ON(Middle, oracle_twin:stop()) || map_get(kind, Middle) =:= beam],
+    0 = target:shutdown(Middle).
+
+carry_all_in(Seconds, #{link := Link, bytes := Bytes}) ->
+    slow_link:set_rate(Link, max(?MIN_RATE, Bytes div Seconds)).
+
+%% ---- senders, on the source
+
+%% Returns when the middle has accepted all messages.
+send_all(Load, Send, Middle) ->
+    Run = fun(Sender) ->
+        Batches = oracle_workload:batches(Load, Sender),
+        Start = erlang:monotonic_time(millisecond),
+        [begin sleep_until(Start + Ms), Send(Sender, Batch) end || {Ms, Batch} <- Batches],
+        oracle_twin:ping(Middle)
+    end,
+    given:parallel([fun() -> Run(Sender) end || Sender <- oracle_workload:senders()]).
+
+sleep_until(Ms) -> timer:sleep(max(0, Ms - erlang:monotonic_time(millisecond))).
