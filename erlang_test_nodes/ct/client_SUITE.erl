@@ -9,7 +9,7 @@ all() ->
         hermod ->
             [defaults, cookies, long_names_without_epmd, exceptions, addresses, bad_arguments,
              late_answers, output_stays_on_the_peer, mailbox, idle_and_restart, closing,
-             too_deep, a_frozen_peer, close_waits_for_reader, close_reports_unread, close_after_exit,
+             too_deep, deep_iodata, a_frozen_peer, close_waits_for_reader, close_reports_unread, close_after_exit,
              malformed_terms, lazy_open, pauses_between_attempts, first_receive, monitors, demonitor,
              one_name_for_two, commands_await_reader, stop_reports_unread, the_example,
              started_outcomes, started_while_connecting, cancel, descriptor, pauses_while_down,
@@ -247,6 +247,13 @@ mailbox(Config) ->
     {ok, true} = rpc(Client, erlang, exit, [Pid, crash]),
     {ok, {'EXIT', _, crash}} = Take(),
     {state, none, "the client's process was killed"} = rpc(Client, erlang, exit, [Pid, kill]),
+    close(Client).
+
+deep_iodata(Config) ->
+    Client = open(?config(peer, Config)),
+    Rows = lists:foldl(fun(N, Before) -> [Before, integer_to_binary(N)] end, [], lists:seq(1, 2000)),
+    {ok, Answer} = rpc(Client, erlang, binary_to_term, [term_to_binary(Rows)]),
+    ?assertEqual(iolist_to_binary(Rows), iolist_to_binary(Answer)),
     close(Client).
 
 too_deep(Config) ->

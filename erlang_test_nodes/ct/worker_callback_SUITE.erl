@@ -12,7 +12,7 @@ all() ->
                    a_void_result_stays_in_the_vm, a_callback_may_wait_for_a_busy_port,
                    misuse_is_an_error, sources_are_closed, streams_pull_and_call_back, memory_is_constant,
                    messages_come_first, handles_go_both_ways, nested_calls, nested_calls_never_deadlock,
-                   abandoned_calls_keep_the_worker, the_worker_ends_in_a_callback, limits_keep_the_worker,
+                   abandoned_calls_keep_the_worker, the_worker_ends_in_a_callback, limits_keep_the_worker, deep_iodata,
                    wrong_questions_end_the_worker, isolated_workers_call_back, a_node_has_no_callbacks, cxx];
         beam -> []
     end.
@@ -235,6 +235,15 @@ limits_keep_the_worker(_) ->
     Deep = lists:foldl(fun(_, Inner) -> {Inner, 1} end, 1, lists:seq(1, 100000)),
     ?assertError(system_limit, inside(fun() -> Deep end)),
     ?assertEqual(2, value(failures, [])).
+
+deep_iodata(_) ->
+    start([]),
+    [begin
+         Data = worker_typed_SUITE:deep_text(Levels, Last),
+         Bytes = iolist_to_binary(Data),
+         ?assertEqual(Bytes, iolist_to_binary(value(apply, [identity(), Data]))),
+         ?assertEqual(Bytes, iolist_to_binary(value(apply, [callback(fun(_) -> Data end), nil])))
+     end || Levels <- [1100, 50000], Last <- [<<>>, rand:bytes(1 bsl 17)]].
 
 wrong_questions_end_the_worker(_) ->
     start([]),
