@@ -16,6 +16,7 @@ struct level {
     const uint8_t *start;
     size_t chosen_before; /* the size of `chosen` at its start */
     uint32_t left;        /* terms, including a list's tail */
+    uint32_t lists;       /* how many lists are nested here with no other container between them */
     unsigned traits;
 };
 
@@ -106,11 +107,23 @@ static int survey_skip_deep(struct survey *survey, unsigned *traits) {
     return survey->lists.error;
 }
 
+/* A list in the place of a tail only continues the outer list. A VM pads a worker's arguments in that way. */
+static struct level level_inside(const struct level *outer, const uint8_t *start, uint32_t count, size_t chosen_before) {
+    struct level level = {.start = start, .chosen_before = chosen_before, .left = count};
+    bool is_tail = outer->lists > 0 && outer->left == 0;
+    if (start[0] == ETF_LIST)
+        level.lists = is_tail ? outer->lists : outer->lists + 1;
+    else
+        level.traits = NOT_IODATA;
+    return level;
+}
+
 /* A chosen list replaces those that were chosen inside it. */
 static void survey_leave(struct survey *survey, uint32_t depth) {
     const struct level *level = &survey->levels[depth];
     survey->levels[depth - 1].traits |= level->traits;
-    if (depth > survey->max_depth / 2 && level->traits == (HAS_TEXT | TOO_DEEP)) {
+    bool may_change = level->lists > FLATTEN_KEPT_LISTS || depth == survey->max_depth;
+    if (may_change && level->traits == (HAS_TEXT | TOO_DEEP)) {
         survey->chosen.size = level->chosen_before;
         writer_put(&survey->chosen, &level->start, sizeof level->start);
     }
@@ -131,7 +144,7 @@ static int survey_choose(struct survey *survey) {
             level->traits |= leaf_traits(at, level->left == 0);
             survey->at = view_next(at);
         } else if (depth < survey->max_depth) {
-            survey->levels[++depth] = (struct level){at, survey->chosen.size, count, at[0] == ETF_LIST ? 0 : NOT_IODATA};
+            survey->levels[++depth] = level_inside(level, at, count, survey->chosen.size);
             survey->at = first;
         } else {
             int error = survey_skip_deep(survey, &level->traits);

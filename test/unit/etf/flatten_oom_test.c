@@ -4,7 +4,7 @@
 #include "etf/flatten.h"
 #include "support/alloc.h"
 
-enum { LIMIT = CHECK_DEPTH_DEFAULT, HALF = LIMIT / 2, DEEP = 3000 };
+enum { LIMIT = CHECK_DEPTH_DEFAULT, KEPT = FLATTEN_KEPT_LISTS, DEEP = 3000 };
 
 #define LIST1 "l\0\0\0\1"
 #define LIST2 "l\0\0\0\2"
@@ -32,10 +32,10 @@ static int reset(void **state) {
     return 0;
 }
 
-/* Adds deep iodata inside `outer` containers. */
+/* Adds deep iodata directly inside `outer` lists. */
 static void put_iodata(unsigned outer) {
     NEST(sent, DEEP, LIST1, TEXT, NIL);
-    NEST(expected, outer < HALF ? HALF - outer : 0, LIST1, FLAT_TEXT, NIL);
+    NEST(expected, outer < KEPT ? KEPT - outer : 0, LIST1, FLAT_TEXT, NIL);
 }
 
 static void assert_flattened(uint32_t limit) {
@@ -52,30 +52,30 @@ static void assert_refused(uint32_t limit) {
     reset(NULL);
 }
 
-static void keeps_the_upper_half(void **state) {
+static void keeps_the_outer_lists(void **state) {
     NEST(sent, LIMIT + 1, LIST1, TEXT, NIL);
-    NEST(expected, HALF, LIST1, FLAT_TEXT, NIL);
+    NEST(expected, KEPT, LIST1, FLAT_TEXT, NIL);
     assert_flattened(LIMIT);
     NEST(sent, HM_DEPTH_MAX + 1, LIST1, TEXT, NIL);
-    NEST(expected, HM_DEPTH_MAX / 2, LIST1, FLAT_TEXT, NIL);
+    NEST(expected, KEPT, LIST1, FLAT_TEXT, NIL);
     assert_flattened(UINT32_MAX);
 }
 
 static void keeps_the_leaves_in_order(void **state) {
     NEST(sent, DEEP, LIST1, LIST2 "a\351" LIST2 "b\0\1\0\0" NIL "k\0\2hi" TEXT, NIL);
-    NEST(expected, HALF, LIST1, "l\0\0\0\4a\351b\0\1\0\0k\0\2hi" TEXT NIL, NIL);
+    NEST(expected, KEPT, LIST1, "l\0\0\0\4a\351b\0\1\0\0k\0\2hi" TEXT NIL, NIL);
     assert_flattened(LIMIT);
 }
 
 static void flattens_a_million_improper_lists(void **state) {
     enum { COUNT = 1000000 };
-    NEST(sent, HALF + COUNT, LIST1, NIL, TEXT);
-    REPEAT(expected, HALF, LIST1);
+    NEST(sent, KEPT + COUNT, LIST1, NIL, TEXT);
+    REPEAT(expected, KEPT, LIST1);
     writer_u8(&expected, 'l');
     writer_u32(&expected, COUNT);
     REPEAT(expected, COUNT, TEXT);
     REPEAT(expected, 1, NIL);
-    REPEAT(expected, HALF, TEXT);
+    REPEAT(expected, KEPT, TEXT);
     assert_flattened(LIMIT);
 }
 
@@ -88,10 +88,22 @@ static void keeps_a_neighbour_that_fits(void **state) {
     assert_flattened(LIMIT);
 }
 
+static void keeps_a_list_in_pieces(void **state) {
+    BOTH(2 * KEPT, "l\0\0\0\0" LIST1 TEXT);
+    BOTH(1, LIST1);
+    put_iodata(1);
+    BOTH(1, NIL);
+    assert_flattened(LIMIT);
+}
+
 static void finds_iodata_at_the_last_level(void **state) {
     BOTH(LIMIT - 1, LIST2);
     put_iodata(LIMIT - 1);
     BOTH(LIMIT - 1, ATOM NIL);
+    assert_flattened(LIMIT);
+    BOTH(LIMIT - 1, TUPLE1);
+    NEST(sent, DEEP, LIST1, TEXT, NIL);
+    REPEAT(expected, 1, FLAT_TEXT);
     assert_flattened(LIMIT);
     BOTH(LIMIT, TUPLE1);
     put_iodata(LIMIT);
@@ -100,16 +112,16 @@ static void finds_iodata_at_the_last_level(void **state) {
 
 static void enters_maps_records_and_large_tuples(void **state) {
     BOTH(1, "t\0\0\0\1");
-    put_iodata(1);
+    put_iodata(0);
     BOTH(1, "C\0\0\0\1\0" ATOM ATOM ATOM "i\0\0\0\1");
-    put_iodata(3);
+    put_iodata(0);
     assert_flattened(LIMIT);
 }
 
 static void corrects_the_sizes_of_funs(void **state) {
     BOTH(2, "pSIZE\0sixteen of bytes\0\0\0\0\0\0\0\1" ATOM "a\0a\0X" ATOM "\0\0\0\1\0\0\0\0\0\0\0\1");
     size_t head = sent.size / 2;
-    put_iodata(2);
+    put_iodata(0);
     for (size_t field = 1; field < 2 * head; field += head) {
         set_be32(sent.at + field, (uint32_t)(sent.size - field));
         set_be32(expected.at + field, (uint32_t)(expected.size - field));
@@ -173,10 +185,11 @@ static void reports_each_failed_allocation(void **state) {
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, reset, reset)
     const struct CMUnitTest tests[] = {
-        TEST(keeps_the_upper_half),
+        TEST(keeps_the_outer_lists),
         TEST(keeps_the_leaves_in_order),
         TEST(flattens_a_million_improper_lists),
         TEST(keeps_a_neighbour_that_fits),
+        TEST(keeps_a_list_in_pieces),
         TEST(finds_iodata_at_the_last_level),
         TEST(enters_maps_records_and_large_tuples),
         TEST(corrects_the_sizes_of_funs),
