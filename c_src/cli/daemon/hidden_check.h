@@ -1,7 +1,7 @@
 /*
- * cli/daemon/hidden_check: warns once when a hidden node that shares groups is connected to only a part of its cluster.
+ * cli/daemon/hidden_check: warns when a hidden node that shares groups is connected to only a part of its cluster.
  *
- * A few seconds after a peer has connected, a process asks that peer for its visible nodes. It connects to none of them.
+ * Every few seconds, a process asks each peer for its visible nodes. It warns once of each missing node, and connects to none of them.
  */
 #ifndef HM_CLI_DAEMON_HIDDEN_CHECK_H
 #define HM_CLI_DAEMON_HIDDEN_CHECK_H
