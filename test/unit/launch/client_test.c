@@ -14,6 +14,7 @@
 
 #include "api/client/private.h"
 #include "node/post.h"
+#include "support/lost.h"
 
 enum { THREADS = 8, CALLS = 300 };
 
@@ -32,6 +33,7 @@ static struct world {
     struct caller *_Atomic joined_by_terminate;
     _Atomic int casts, unanswered, error_in_log;
     _Atomic bool is_stalled;
+    atomic_int send_timeouts;
 } world;
 
 #define AWAIT(condition) \
@@ -78,6 +80,7 @@ static void world_make_node(void) {
 }
 
 static void world_on_log(void *arg, enum hm_log_level level, const char *id, const char *text) {
+    world.send_timeouts += strcmp(id, "server.send_timeout") == 0;
     if (world.opened && strcmp(id, "peer.down") == 0)
         world.error_in_log = hm_client_receive(world.opened, -1, NULL);
 }
@@ -285,6 +288,31 @@ static void a_timeout_holds_while_a_handler_blocks(void **state) {
     callers_expect(&caller, 1, HM_ESTATE);
 }
 
+/* The first message expires while a handler blocks the node. The second one expires while its node does not answer. */
+static void messages_that_time_out_are_counted(void **state) {
+    struct caller caller;
+    hm_build *to = hm_build_new();
+    hm_put_format(to, "{server, 'other@127.0.0.1'}");
+    hm_client_set_send_timeout(world.attached, 0);
+    hm_client_set_send_timeout(world.opened, 0);
+    world.is_stalled = true;
+    callers_start(&caller, 1, world.opened, caller_block);
+    AWAIT(world.unanswered);
+    assert_int_equal(hm_client_send_term(world.attached, hm_build_term(to), hm_build_term(to)), HM_ETIMEOUT);
+    assert_int_equal(hm_client_send_term(world.opened, hm_build_term(to), hm_build_term(to)), HM_ETIMEOUT);
+    world.is_stalled = false;
+    ask_number(world.attached, "casts");
+    AWAIT(world.send_timeouts == 1);
+    hm_client_close(atomic_exchange(&world.opened, NULL));
+    callers_expect(&caller, 1, HM_ESTATE);
+    post_break_loop(world.node);
+    pthread_join(world.thread, NULL);
+    assert_int_equal(lost_count(world.node, "server.send_timeout"), 1);
+    hm_node_free(world.node);
+    world.node = NULL;
+    hm_build_free(to);
+}
+
 static void the_nodes_thread_cannot_call(void **state) {
     assert_int_equal(ask_number(world.opened, "from_handler"), HM_ETHREAD);
     world_free_node();
@@ -335,6 +363,7 @@ int main(void) {
         WITH_WORLD(threads_open_clients_at_once),
         WITH_WORLD(closing_wakes_blocked_calls),
         WITH_WORLD(a_timeout_holds_while_a_handler_blocks),
+        WITH_WORLD(messages_that_time_out_are_counted),
         WITH_WORLD(the_nodes_thread_cannot_call),
         cmocka_unit_test(a_call_before_the_loop_runs_fails),
         WITH_WORLD(a_forked_child_gets_errors),
