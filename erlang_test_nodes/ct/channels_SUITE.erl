@@ -32,7 +32,8 @@ all() ->
      %% limits, and untrusted clients
      only_known_pages_connect, too_many_connections_are_refused, too_large_a_message_ends_its_connection, who_is_silent_is_closed, who_does_not_read_is_closed,
      frames_that_no_browser_sends, messages_that_phoenix_js_does_not_send, requests_for_something_else, other_versions_are_refused, with_a_certificate,
-     who_is_there_when_the_node_stops_comes_back, dead_connections_make_room, dead_connections_give_up_their_descriptors].
+     who_is_there_when_the_node_stops_comes_back, dead_connections_make_room, dead_connections_give_up_their_descriptors,
+     a_stop_sends_the_last_output, a_large_diff_follows_a_small_one].
 
 %% The case that needs the node `away' starts it.
 init_per_suite(C) ->
@@ -929,6 +930,35 @@ with_a_certificate(C) ->
         {error, _} = browser:connect(Port),
         {error, _} = browser:connect(Url, #{cacertfile => filename:join(Dir, "other.pem")}),
         silent(B, T)
+    end).
+
+%% The browser reads again when the node has closed its listener.
+a_stop_sends_the_last_output(C) ->
+    Dir = filename:join(target:log_dir(), target:unique("wss")),
+    Pem = filename:join(Dir, "node.pem"),
+    ok = filelib:ensure_dir(Pem),
+    ok = certificates:issue(certificates:authority(Dir, "ca"), Pem, ["localhost"]),
+    [node_with(C, ["--channels-output", "16M" | Args], fun(#{node := N} = Node, Port) ->
+        {T, Numbers} = {room(), lists:seq(1, 60)},
+        B = browser(Scheme ++ "://localhost:" ++ integer_to_list(Port) ++ "/socket", #{cacertfile => filename:join(Dir, "ca.pem"), buffer => 65536}),
+        {ok, _} = browser:join(B, T),
+        ok = sys:suspend(B),
+        ?ON(given:peer(C), [gen_server:call({pubsub, N}, {publish, T, {<<"m">>, {binary, <<I, 0:800000>>}}}) || I <- Numbers]),
+        target:term(Node),
+        target:wait(fun() -> element(1, gen_tcp:connect({127, 0, 0, 1}, Port, [{active, false}])) =:= error end),
+        ok = sys:resume(B),
+        [?HEARS(B, {T, <<"m">>, {binary, <<I, _/binary>>}}) || I <- Numbers],
+        ?HEARS(B, {closed, 1001})
+     end) || {Scheme, Args} <- [{"ws", []}, {"wss", ["--channels-cert", Pem, "--channels-key", Pem]}]].
+
+%% From 200 browsers on, a diff that closely follows another one waits for more.
+a_large_diff_follows_a_small_one(C) ->
+    node_with(C, ["--channels-output", "100K"], fun(#{node := N}, Port) ->
+        {T, Diffs} = {room(), [{binary, <<0:Size/unit:8>>} || Size <- [1, 60000]]},
+        Browsers = [browser(Port, #{}) || _ <- lists:seq(1, 200)],
+        [{ok, _} = browser:join(B, T) || B <- Browsers],
+        ?ON(given:peer(C), [gen_server:cast({pubsub, N}, {publish, T, {<<"presence_diff">>, Diff}}) || Diff <- Diffs]),
+        [?HEARS(B, {T, <<"presence_diff">>, Diff}) || B <- Browsers, Diff <- Diffs]
     end).
 
 who_is_there_when_the_node_stops_comes_back(C) ->

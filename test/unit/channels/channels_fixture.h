@@ -11,6 +11,7 @@
 #include <hermod/server.h>
 
 #include "channels/channels.h"
+#include "node/node.h"
 #include "services/services.h"
 
 enum { MAX_OUTPUT = 100000 };
@@ -95,7 +96,9 @@ static inline int world_setup(void **state) {
     options.name = "n@host";
     options.cookie = "c";
     assert_int_equal(hm_node_new(world.base, &options, &world.node, NULL, 0), 0);
+    world.node->spawn_role = ROLE_SERVICE;
     assert_int_equal(services_start(world.node, &services, why, sizeof why), 0);
+    world.node->spawn_role = ROLE_APPLICATION;
     assert_int_equal(hm_server_start(world.node, &hand_class, NULL, &world, NULL), 0);
     start_rooms(&world);
     assert_int_equal(channel_route_parse("room:*=rooms", &world.routes[0], why, sizeof why), 0);
