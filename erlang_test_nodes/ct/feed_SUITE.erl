@@ -9,7 +9,7 @@
 all() -> [{group, all}].
 groups() ->
     [{all, [parallel], [phoenix_is_followed, hermes_is_followed, pub_waits_for_a_slow_link, one_message_crosses_a_slow_link,
-                        a_stalled_link_times_out, a_hidden_node_reports_later_nodes]}].
+                        a_stalled_link_times_out, a_paused_member_delays_no_other, a_hidden_node_reports_later_nodes]}].
 
 init_per_suite(C) ->
     case target:kind() of
@@ -84,6 +84,19 @@ is_followed(Options, Scope, Start, Broadcast) ->
     [target:wait(fun() -> [1, 2, 3] =:= lists:filter(fun is_integer/1, inbox(Peer)) end) || Peer <- [First, Again]],
     [target:stop(Peer) || Peer <- [First, Again]],
     ?EXPECT({Sub, {exit_status, 3}}).
+
+a_paused_member_delays_no_other(_) ->
+    Peers = [Reading = #{node := Node}, Paused] = [member(), member()],
+    true = ?ON(Paused, net_kernel:connect_node(Node)),
+    Pub = command("{ sed -u '/^go$/Q'; seq -f %010000g 2000; } | \"$@\"", ["pub", "--text", atom_to_list(Node), "in" | ?PHOENIX]),
+    target:wait(fun() -> port_command(Pub, "probe\n"), inbox_size(Paused) > 0 end),
+    Count = fun() -> length([Line || <<Line:10000/binary>> <- element(2, process_info(whereis(inbox), messages))]) end,
+    target:sigstop(Paused),
+    port_command(Pub, "go\n"),
+    target:wait(fun() -> target:on(Reading, Count) =:= 2000 end),
+    target:sigcont(Paused),
+    target:wait(fun() -> target:on(Paused, Count) =:= 2000 end),
+    [target:stop(Peer) || Peer <- Peers].
 
 a_hidden_node_reports_later_nodes(_) ->
     Peers = [First = #{node := Node}, Early, Late] = [target:start_peer() || _ <- [1, 2, 3]],
