@@ -27,7 +27,8 @@ all() ->
      feed_during_a_pause, unsubscribe_keeps_other_topics, presence_list_keeps_other_topics,
      quiet_subscriber_overtakes_a_burst, publisher_is_slowed_beside_another_node,
      first_subscriber_is_announced_before_the_reply,
-     queue_is_shown, stop_sends_the_queue, stop_logs_what_is_left].
+     queue_is_shown, stop_sends_the_queue, stop_logs_what_is_left, nodedown_counts_the_queue,
+     restart_counts_the_subscribers].
 
 init_per_suite(C) ->
     case target:kind() of
@@ -45,6 +46,7 @@ services(from_a_phoenix_node) -> ["--phoenix-pubsub", "My.PubSub"];
 services(from_a_bus) -> ["--bus", "hermes"];
 services(presence) -> ["--phoenix-presence", "MyWeb.Presence"];
 services(presence_list_keeps_other_topics) -> services(presence);
+services(restart_counts_the_subscribers) -> services(presence) ++ services(phoenix_broadcast);
 services(_) -> [].
 
 %% ---- bursts to a node that reads
@@ -397,6 +399,27 @@ stop_logs_what_is_left(C) ->
     queue_a_burst(Cluster),
     ?assertEqual(0, target:shutdown(Hermod)),
     target:await_line(Hermod, "pubsub\\.unsent").
+
+nodedown_counts_the_queue(C) ->
+    #{publisher := Publisher, node := Node, slow := #{node := Slow}} = Cluster = cluster(C),
+    queue_a_burst(Cluster),
+    true = ?ON(Publisher, erpc:call(Node, erlang, disconnect_node, [Slow])),
+    await_losses(Cluster, "pubsub.nodedown", ?FEW * ?BURST).
+
+restart_counts_the_subscribers(C) ->
+    #{publisher := Publisher, node := Node} = Cluster = cluster(C),
+    [begin
+         recorders(Cluster, healthy, ?FEW, Service, fun(Pid) -> {Verb, ?TOPIC, Pid} end),
+         ?ON(Publisher, exit(erpc:call(Node, erlang, whereis, [Service]), kill))
+     end || {Service, Verb} <- [{pubsub, subscribe}, {?PHOENIX, subscribe}, {?PRESENCE, watch}]],
+    await_losses(Cluster, "pubsub.forgotten", 3 * ?FEW).
+
+await_losses(#{publisher := Publisher, node := Node, hermod := Hermod}, Id, Count) ->
+    target:await_line(Hermod, Id),
+    target:wait(fun() ->
+        #{hermod_losses_total := Samples} = ?ON(Publisher, erpc:call(Node, hermod, metrics, [])),
+        lists:member(#{id => list_to_binary(Id), value => Count}, Samples) orelse Samples
+    end).
 
 queue_a_burst(Cluster) ->
     Group = subscribers(Cluster, slow, ?FEW, ?TOPIC),
