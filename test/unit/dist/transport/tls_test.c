@@ -108,11 +108,38 @@ static void a_certificate_that_is_not_yet_valid_loads_with_a_warning(void **stat
     tls_free(tls);
 }
 
+static void a_key_of_any_type_must_fit_its_certificate(void **state) {
+    enum { KEYS = 4 };
+    const struct certificates *files = *state;
+    EVP_PKEY *keys[KEYS] = {EVP_EC_gen("P-256"), EVP_EC_gen("P-256"), EVP_RSA_gen(2048), EVP_PKEY_Q_keygen(NULL, NULL, "ED25519")};
+    for (int certified = 0; certified < KEYS; certified++) {
+        X509 *certificate = certificate_make(keys[certified], NULL, keys[0], NULL);
+        for (int given = 0; given < KEYS; given++) {
+            bool fits = given == certified;
+            char why[512];
+            time_t old_end = certificate_renew(files->node, 30);
+            struct tls *running = tls_with(files->node, NULL), *starting = NULL;
+            certificate_write(files->foreign, certificate, keys[given]);
+            assert_int_equal(rename(files->foreign, files->node), 0);
+            assert_int_equal(tls_expiry(running) == old_end, !fits);
+            assert_int_equal(tls_new(&running->files, false, false, &no_log, &starting, why, sizeof why), fits ? HM_OK : HM_EINVAL);
+            assert_int_equal(tls_set_client(running, files->node, files->node, why, sizeof why), fits ? HM_OK : HM_EINVAL);
+            assert_true(fits || strstr(why, "no private key for the certificate"));
+            tls_free(starting);
+            tls_free(running);
+        }
+        X509_free(certificate);
+    }
+    for (int i = 0; i < KEYS; i++)
+        EVP_PKEY_free(keys[i]);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_idle_node_warns_daily_of_each_certificate),
         cmocka_unit_test(an_unreadable_renewal_is_tried_again),
         cmocka_unit_test(a_certificate_that_is_not_yet_valid_loads_with_a_warning),
+        cmocka_unit_test(a_key_of_any_type_must_fit_its_certificate),
     };
     return cmocka_run_group_tests(tests, certificates_make, certificates_remove);
 }
