@@ -29,7 +29,7 @@ struct scale {
     size_t line_bytes; /* sizeof line while an overlong line is skipped */
 };
 
-/* Does not block. Returns false, with errno set, if the port cannot be opened. */
+/* Does not block. Returns false, with errno set, if the port cannot be opened. EBUSY means that another program has locked it. */
 bool scale_open(struct scale *scale, const char *path, scale_on_weight *on_weight, void *arg);
 void scale_close(struct scale *scale);
 

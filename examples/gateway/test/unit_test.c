@@ -1,9 +1,11 @@
 /* Tests the server and the driver without a BEAM, epmd or a network. The test plays the scale on a pseudo-terminal. */
 #include <err.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <termios.h>
 #include <unistd.h>
 
 #include <event2/event.h>
@@ -118,11 +120,47 @@ static void noise_and_late_answers_are_ignored(void) {
     close(device);
 }
 
+static void a_port_in_use_is_left_alone(void) {
+    struct scale first, second;
+    struct termios mode;
+    int total = 0;
+    int device = plug_in();
+    CHECK(scale_open(&first, ptsname(device), add_weight, &total));
+    CHECK(tcgetattr(first.fd, &mode) == 0 && cfsetspeed(&mode, B19200) == 0 && tcsetattr(first.fd, TCSANOW, &mode) == 0);
+    dprintf(device, "W 1250 S\nOK 1\n");
+    CHECK(!scale_open(&second, ptsname(device), add_weight, &total) && errno == EBUSY);
+    CHECK(tcgetattr(first.fd, &mode) == 0 && cfgetospeed(&mode) == B19200);
+    CHECK(scale_request(&first, "TARE", TIMEOUT_S * 1000) == SCALE_OK && total == 1250);
+    scale_close(&first);
+    CHECK(scale_open(&second, ptsname(device), add_weight, &total));
+    scale_close(&second);
+    close(device);
+}
+
+static void earlier_settings_are_reset(void) {
+    const tcflag_t input = IXON | IXOFF | IXANY | INPCK | IGNPAR, control = CRTSCTS | CSTOPB;
+    struct scale scale;
+    struct termios mode;
+    int device = plug_in();
+    CHECK(tcgetattr(device, &mode) == 0);
+    mode.c_iflag |= input;
+    mode.c_cflag |= control;
+    mode.c_cc[VMIN] = 0;
+    CHECK(tcsetattr(device, TCSANOW, &mode) == 0);
+    CHECK(scale_open(&scale, ptsname(device), NULL, NULL) && tcgetattr(scale.fd, &mode) == 0);
+    CHECK(!(mode.c_iflag & input) && !(mode.c_cflag & control) && cfgetispeed(&mode) == B9600);
+    CHECK(scale_read(&scale)); /* with VMIN 0, a silent scale would look unplugged */
+    scale_close(&scale);
+    close(device);
+}
+
 int main(void) {
     alarm(TIMEOUT_S); /* a test that hangs fails */
     with_server(each_caller_gets_its_own_answer);
     with_server(a_malformed_request_is_refused);
     noise_and_late_answers_are_ignored();
+    a_port_in_use_is_left_alone();
+    earlier_settings_are_reset();
     puts("ok");
     return 0;
 }
