@@ -24,24 +24,10 @@ ARITHMETIC(bor, ATOM_bor)
 ARITHMETIC(bxor, ATOM_bxor)
 ARITHMETIC(bsl, ATOM_bsl)
 ARITHMETIC(bsr, ATOM_bsr)
+ARITHMETIC(times, ATOM_times)
+ARITHMETIC(divide, ATOM_div)
+ARITHMETIC(remainder_of, ATOM_rem)
 
-/* What takes longer than a step costs more. */
-static void charge_big(struct machine *m, const value *a) {
-    if (value_is(a[0], KIND_BIG) && value_is(a[1], KIND_BIG))
-        machine_charge(m, value_size(a[0]) * value_size(a[1]) / 256);
-}
-BIF(times) {
-    charge_big(m, a);
-    return outcome(arith_binary(&m->heap, ATOM_times, a[0], a[1], result), result);
-}
-BIF(divide) {
-    charge_big(m, a);
-    return outcome(arith_binary(&m->heap, ATOM_div, a[0], a[1], result), result);
-}
-BIF(remainder_of) {
-    charge_big(m, a);
-    return outcome(arith_binary(&m->heap, ATOM_rem, a[0], a[1], result), result);
-}
 BIF(positive) {
     return outcome(arith_unary(&m->heap, ATOM_plus, a[0], result), result);
 }

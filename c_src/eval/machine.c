@@ -153,6 +153,8 @@ enum machine_status machine_run(struct machine *m, int64_t steps) {
     while (m->slice > 0) {
         machine_charge(m, 1);
         step(m);
+        machine_charge(m, m->heap.steps);
+        m->heap.steps = 0;
         if (m->heap.exhausted) {
             m->limit = "memory";
             return MACHINE_KILLED;

@@ -75,7 +75,7 @@ static int compare_floats(double a, double b, bool exact) {
                  : 0;
 }
 
-static int compare_numbers(value a, value b, bool exact) {
+static int compare_numbers(struct heap *heap, value a, value b, bool exact) {
     struct integer x, y;
     uint8_t room_x[8], room_y[8];
     if (value_is_small(a) && value_is_small(b))
@@ -92,6 +92,8 @@ static int compare_numbers(value a, value b, bool exact) {
     }
     order_integer(a, &x, room_x);
     order_integer(b, &y, room_y);
+    if (x.size == y.size)
+        heap->steps += x.size / 64;
     return number_compare_integers(&x, &y);
 }
 
@@ -199,7 +201,7 @@ static int compare(struct heap *heap, value a, value b, bool exact, unsigned dep
     if (rank != other)
         return rank < other ? -1 : 1;
     switch (rank) {
-    case RANK_NUMBER: return compare_numbers(a, b, exact);
+    case RANK_NUMBER: return compare_numbers(heap, a, b, exact);
     case RANK_ATOM: return compare_bytes(value_atom_text(heap, a), value_atom_text(heap, b));
     case RANK_REFERENCE:
     case RANK_PORT:

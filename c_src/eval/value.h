@@ -193,6 +193,7 @@ struct heap {
     size_t limit;
     struct heap_budget *budget;
     const struct atoms *atoms;
+    size_t steps;   /* work on large integers that the machine has yet to count */
     bool exhausted; /* sticks */
     bool too_deep;  /* a walk over a value gave up; the machine makes system_limit of it */
 };

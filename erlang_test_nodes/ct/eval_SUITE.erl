@@ -6,13 +6,13 @@
 all() ->
     [elixir_expressions, erlang_expressions, shell_funs, prints_on_the_callers_terminal, inspect_in_lines, spawn_monitor_reasons, spawn_link_and_kill,
      through_rpc, casts, funs_come_back, funs_travel, exit_signals, messages_from_others, timers, servers_of_the_node, errors_are_logged_by_the_caller,
-     spawned_by_name, calls_of_other_nodes, applies_in_each_other]
+     spawned_by_name, calls_of_other_nodes, applies_in_each_other, large_integers]
         ++ case target:kind() of hermod -> [{group, hermod_only}]; beam -> [] end.
 
 %% Unlike a BEAM, Hermod has limits, and has only the code that it was given.
 groups() ->
     [{hermod_only, [], [fair, endless_memory, endless_recursion, endless_steps, many_at_once, foreign_funs, forged_forms, task_supervisor,
-                        forbidden, denied]}].
+                        forbidden, denied, oversized_operands]}].
 
 init_per_suite(C) ->
     C1 = given:nodes(C, #{}),
@@ -79,6 +79,31 @@ same({error, Reason, nowhere}, {error, Reason, {erl_eval, _, _, _}}) -> true;
 same({error, Reason, {erl_eval, _, _, _}}, {error, Reason, {M, _, _, _}}) -> M =:= erl_eval;
 same({error, Reason, _}, {error, Reason, _}) -> Reason =/= undef;
 same(A, B) -> A =:= B.
+
+%% The sizes lie around the ends of bytes, and of libtommath's digits of 15, 28 and 60 bits.
+large_integers(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        Powers = [1 bsl Bits || Bits <- [1, 15, 28, 56, 60, 62, 64, 119, 120, 840, 4001]],
+        Numbers = [Sign * I || P <- Powers, I <- [P - 1, P, P + 1, P * 5 div 7], Sign <- [1, -1]],
+        Compute = shell("fun(A, Bs) -> {[{A + B, A - B, A * B, A div B, A rem B, A band B, A bor B, A bxor B} || B <- Bs],"
+                        " [{integer_to_binary(A, I), A bsl I, A bsr I} || I <- [2, 3, 10, 16, 36]], -A, bnot A} end.", []),
+        Differs = fun(A) -> Compute(A, Numbers) =/= erpc:call(N, erlang, apply, [Compute, [A, Numbers]]) end,
+        ?assertEqual([], lists:filter(Differs, [0, binary_to_integer(<<"1", (binary:copy(<<"0">>, 90))/binary>>) | Numbers])),
+        Factorial = elixir(<<"Integer.to_string(Enum.reduce(1..5000, 1, &*/2))">>),
+        ?assertEqual(Factorial(), erpc:call(N, Factorial))
+    end).
+
+%% A fun can capture a larger integer than it can compute. Operations that would take quadratic time on it are refused.
+oversized_operands(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        Bindings = [{'A', binary:decode_unsigned(binary:copy(<<7>>, 200000))}],
+        Linear = shell("fun() -> {A rem 1000, A * 0, A bsr 1599000, A bsr (1 bsl 70)} end.", Bindings),
+        ?assertEqual(Linear(), erpc:call(N, Linear)),
+        [?assertError({exception, system_limit, _}, erpc:call(N, shell(["fun() -> ", Text, " end."], Bindings)))
+         || Text <- ["A * A", "A rem (1 bsl 70)", "integer_to_binary(A)"]]
+    end).
 
 %% Bindings of the shell, and funs with several.
 shell_funs(C) ->

@@ -45,6 +45,35 @@ static void ends_at_its_steps(void **state) {
     machine_fini(&m);
 }
 
+static value integer_of_size(struct machine *m, size_t size) {
+    uint8_t bytes[8000];
+    memset(bytes, 7, size);
+    return heap_big(&m->heap, false, bytes, size);
+}
+
+static void large_integers_count_their_steps(void **state) {
+    static const struct {
+        const char *function;
+        size_t first_bytes, second_bytes; /* 0: no such argument */
+        uint64_t least_steps;
+    } CALLS[] = {
+        {"+", 8000, 1, 100},   {"-", 1, 8000, 100},    {"*", 8000, 1, 100},     {"*", 4000, 4000, 2000},
+        {"div", 8000, 1, 100}, {"rem", 8000, 1, 100},  {"div", 8000, 9, 20000}, {"band", 8000, 1, 100},
+        {"bor", 8000, 1, 100}, {"bxor", 8000, 1, 100}, {"bsl", 8000, 1, 100},   {"bsr", 8000, 1, 100},
+        {"-", 8000, 0, 100},   {"bnot", 8000, 0, 100}, {"<", 8000, 8000, 100},  {"integer_to_binary", 8000, 0, 20000},
+    };
+    for (size_t i = 0; i < sizeof CALLS / sizeof *CALLS; i++) {
+        struct machine m;
+        machine_init(&m, *state, &ROOMY, NULL);
+        value rest = CALLS[i].second_bytes ? heap_cons(&m.heap, integer_of_size(&m, CALLS[i].second_bytes), VALUE_NIL) : VALUE_NIL;
+        value arguments = heap_cons(&m.heap, integer_of_size(&m, CALLS[i].first_bytes), rest);
+        machine_call(&m, A(erlang), heap_atom(&m.heap, CALLS[i].function, strlen(CALLS[i].function)), arguments);
+        assert_int_equal(run_machine(&m), MACHINE_VALUE);
+        assert_true(m.steps >= CALLS[i].least_steps);
+        machine_fini(&m);
+    }
+}
+
 static void ends_at_its_memory(void **state) {
     struct machine m;
     struct machine_limits little = ROOMY;
@@ -213,6 +242,7 @@ int main(void) {
         cmocka_unit_test(too_deep_is_an_error),   cmocka_unit_test(collects_what_nothing_reaches),
         cmocka_unit_test(waits_for_what_matches), cmocka_unit_test(times_out),
         cmocka_unit_test(bad_forms_are_errors),   cmocka_unit_test(sorts_in_few_steps),
+        cmocka_unit_test(large_integers_count_their_steps),
     };
     return cmocka_run_group_tests(tests, setup, teardown);
 }
