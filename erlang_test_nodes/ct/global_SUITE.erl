@@ -10,7 +10,7 @@
 all() ->
     [mesh_forms, names_everywhere, names_of_any_kind, taken, two_names_for_one, re_register, unregister, registered_at_once,
      holder_dies, many_names, locks, lock_holder_dies, trans_excludes, registrar_dies, stopped_and_continued, node_killed,
-     newcomer_learns, hidden_takes_no_part, connect_all_false]
+     newcomer_learns, resolver_fails, conflict_under_rpc_rules, hidden_takes_no_part, connect_all_false]
         ++ case target:kind() of hermod -> [{group, hermod_only}]; beam -> [] end.
 
 %% junk crashes a BEAM's global, and with it the VM
@@ -308,6 +308,43 @@ newcomer_learns(C) ->
          ?assertEqual(lists:sort([{own, Own} | Before]), mesh:healthy(M, [t3 | ?ALL]))
      end) || {As, Through} <- [{"A", b1}, {"z", t1}]],
     [begin mesh:agreed(M0, Name, Pid), 'end'(M0, Pid) end || {Name, Pid} <- Before].
+
+%% The target has the smallest node name, so it settles the conflicts between two BEAM nodes that meet through it.
+resolver_fails(C) ->
+    Cases = [{error, fun(_, _, _) -> error(failed) end, kept},
+             {exit, fun(_, _, _) -> exit(failed) end, kept},
+             {killed, fun(_, _, _) -> exit(self(), kill) end, kept},
+             {throw, fun(_, _, _) -> throw(failed) end, deleted},
+             {none, fun(_, _, _) -> none end, deleted},
+             {other, fun(_, _, _) -> {'EXIT', 1, 2} end, deleted}],
+    mesh:with(m(C), [{t3, #{as => "A"}}, {b3, #{as => "e"}}, {b4, #{as => "f"}}], fun(M) ->
+        Register = fun(Role, Name, Resolve) ->
+            Pid = mesh:child(M, Role),
+            yes = mesh:run(M, Role, global, register_name, [Name, Pid, Resolve]),
+            Pid
+        end,
+        [Register(b3, Name, Resolve) || {Name, Resolve, _} <- Cases],
+        Later = [{Name, Register(b4, Name, Resolve), Fate} || {Name, Resolve, Fate} <- Cases],
+        mesh:join(M, [t3, b3]),
+        mesh:join(M, [t3, b3, b4]),
+        ?assertEqual(lists:sort([{Name, Pid} || {Name, Pid, kept} <- Later]), mesh:names(M, [t3, b3, b4]))
+    end).
+
+%% t3 settles the conflict with an rpc to t4. The loser exits as on a BEAM, which has no rules.
+conflict_under_rpc_rules(C) ->
+    Rules = case target:kind() of
+                beam -> [[]];
+                hermod -> [["--deny-rpc", "global"], ["--allow-rpc", "erlang", "--allow-rpc", "hermod"]]
+            end,
+    [mesh:with(m(C), [{t3, #{as => "A"}}, {t4, #{as => "x", args => Args}}, {t5, #{as => "y"}}], fun(M) ->
+         [Winner, Loser] = [register(M, R, contested) || R <- [t4, t5]],
+         mesh:join(M, [t3, t4]),
+         mesh:join(M, [t3, t4, t5]),
+         mesh:agreed(M, [t3, t4, t5], contested, Winner),
+         mesh:gone(M, Loser),
+         [?assertError({exception, undef, _}, mesh:run(M, t4, global, F, [contested]))
+          || Args =/= [], F <- [whereis_name, unregister_name, resolve_it]]
+     end) || Args <- Rules].
 
 %% A BEAM is in sync but lacks a node's names, as after restart_connect/3 of OTP 27.3.4 or a late new_nodes. The names come back by themselves.
 %% No node is asked for them: a BEAM answers only when no lock is set there, and then connects to nodes that have been cut off meanwhile.
