@@ -1,15 +1,18 @@
 %% The benchmark `client' compares hm_client_rpc with ei_rpc. client.c makes the calls.
+%% cancel.c measures how the cost of a cancel grows with the number of open calls.
 -module(bench_client).
--export([run/1]).
+-export([run/2]).
 
 -define(ROUND_MS, 500).
 
--spec run(node()) -> [bench_goals:miss()].
-run(Beam) ->
+-spec run(node(), node()) -> [bench_goals:miss()].
+run(Beam, Hermod) ->
     io:format("~na C program calls erlang:abs/1 on a BEAM~n"),
     case os:getenv("BENCH_CARRIER", "") of
         "" ->
-            lists:append([Row(Beam) || Row <- [fun one_thread/1, fun eight_threads/1]]);
+            Calls = lists:append([Row(Beam) || Row <- [fun one_thread/1, fun eight_threads/1]]),
+            Peers = [{"a BEAM", Beam}, {"Hermod", Hermod}],
+            Calls ++ lists:append([cancels(Name, Node) || {Name, Node} <- Peers]);
         _ ->
             io:format("  not measured, because ei has no TLS~n"),
             []
@@ -27,6 +30,14 @@ eight_threads(Beam) ->
     io:format("  8 threads, calls/s: ~b hm_client_rpc, ~b ei_rpc~n", [round(Hermod), round(Ei)]),
     bench_goals:row("8 threads: calls to those of ei_rpc", Hermod / Ei, [{target, at_least, 2.0}]).
 
+-spec cancels(string(), node()) -> [bench_goals:miss()].
+cancels(Name, Node) ->
+    Rounds = list_to_integer(os:getenv("BENCH_ROUNDS")),
+    Seconds = fun(Count) -> measure("cancel", [Node, erlang:get_cookie(), Count]) end,
+    Ratio = median([Seconds(10000) / Seconds(1000) || _ <- lists:seq(1, Rounds)]),
+    Text = "cancel 10 000 rpcs to " ++ Name ++ ": CPU to that of 1000",
+    bench_goals:row(Text, Ratio, [{limit, at_most, 15}]).
+
 %% The libraries take turns, so that other load on the machine affects both.
 -spec median_rates(node(), pos_integer()) -> {float(), float()}.
 median_rates(Beam, Threads) ->
@@ -37,8 +48,12 @@ median_rates(Beam, Threads) ->
 
 -spec rate(hermod | ei, node(), pos_integer()) -> float().
 rate(Library, Beam, Threads) ->
-    Program = filename:join(filename:dirname(code:which(?MODULE)), "client"),
-    Words = [Program, Library, Beam, erlang:get_cookie(), Threads, ?ROUND_MS],
+    measure("client", [Library, Beam, erlang:get_cookie(), Threads, ?ROUND_MS]).
+
+-spec measure(string(), [atom() | integer()]) -> float().
+measure(Name, Arguments) ->
+    Program = filename:join(filename:dirname(code:which(?MODULE)), Name),
+    Words = [Program | Arguments],
     Output = os:cmd(lists:concat(lists:join(" ", Words))),
     list_to_float(string:trim(Output)).
 

@@ -97,6 +97,8 @@ int client_explain(const hm_client *client, const struct request *request, int e
     why_name_subject(client, request, subject);
     switch (error) {
     case HM_ETIMEOUT:
+        if (is_done && request->is_dropped)
+            return client_fail(error, "the call to %s was dropped, because the server's mailbox is full", subject);
         if (atomic_load(&request->fate) == REQUEST_SENT)
             return client_fail(error, "no answer from %s within %lld ms", subject, timeout_ms);
         return client_fail(error, "nothing was sent to %s within %lld ms: %s", subject, timeout_ms, why_unsent(request));

@@ -30,6 +30,8 @@ int dns_new(struct event_base *base, const char *server, struct dns **dns);
 void dns_free(struct dns *dns);
 /* Created on first use and freed with dns. NULL without memory or file descriptors. */
 struct dns_libc *dns_libc_of(struct dns *dns);
+/* The last answers of the C library. Lends them until dns_free. */
+struct recent *dns_recent_of(struct dns *dns);
 
 /* Receives an address, or the target of an SRV record without its final dot. `text` is valid only during the call. The callback must not cancel
  * the query. */

@@ -45,6 +45,10 @@ static enum hm_verdict server_on_call(hm_process *self, hm_term request, const h
         return hm_reply(self, from, "~i", hm_client_call(world.attached, -1, NULL, "server", "1"));
     if (hm_is_atom(request, "casts"))
         return hm_reply(self, from, "~i", (int)world.casts);
+    if (hm_is_atom(request, "disconnect") && hm_disconnect(self->node, hm_origin(self)))
+        return HM_CONTINUE;
+    if (hm_is_atom(request, "shrink_mailbox"))
+        self->node->max_mailbox = 1;
     if (!hm_is_atom(request, "never"))
         return hm_reply(self, from, "~t", request);
     world.unanswered++;
@@ -353,6 +357,110 @@ static void signals_stay_with_the_program(void **state) {
     pthread_sigmask(SIG_UNBLOCK, &signals, NULL);
 }
 
+/* ---- a host that never waits ---- */
+
+static hm_client *open_without_waiting(const struct hm_options *options) {
+    hm_client *client;
+    assert_int_equal(hm_client_open_lazy("peer@127.0.0.1", options, &client), HM_OK);
+    assert_int_equal(hm_client_set_send_timeout(client, 0), HM_OK);
+    return client;
+}
+
+static void a_send_timeout_of_0_connects_without_a_request(void **state) {
+    hm_client *lazy;
+    assert_int_equal(hm_client_open_lazy("peer@127.0.0.1", &world.options, &lazy), HM_OK);
+    assert_int_equal(hm_client_register(lazy, "lazy"), HM_OK);
+    hm_client *client = open_without_waiting(&world.options);
+    AWAIT(client->has_room);
+    assert_int_equal(hm_client_call(client, -1, NULL, "server", "disconnect"), HM_ENOCONNECTION);
+    assert_int_equal(hm_client_receive(client, -1, NULL), HM_ENOCONNECTION);
+    AWAIT(client->has_room);
+    assert_int_equal(hm_client_cast(client, "server", "hello"), HM_OK);
+    assert_int_equal(ask_number(client, "casts"), 1);
+    assert_false(lazy->has_room);
+    assert_int_equal(hm_client_close(client), HM_OK);
+    assert_int_equal(hm_client_close(lazy), HM_OK);
+}
+
+static void a_failed_cast_names_the_last_failure(void **state) {
+    world.options.cookie = "wrong";
+    hm_client *client = open_without_waiting(&world.options);
+    AWAIT(hm_client_cast(client, "server", "hello") == HM_ETIMEOUT && strstr(hm_client_why(), "last attempt"));
+    assert_non_null(strstr(hm_client_why(), "cookie"));
+    assert_int_equal(hm_client_close(client), HM_OK);
+}
+
+static void one_of_two_clients_with_one_name_stops_reconnecting(void **state) {
+    world.options.name = "twin@127.0.0.1";
+    world.options.long_names = true;
+    hm_client *first = open_without_waiting(&world.options);
+    ask_number(first, "casts");
+    hm_client *second = open_without_waiting(&world.options);
+    assert_int_equal(hm_client_receive(second, -1, NULL), HM_ENOCONNECTION);
+    assert_true(LIST_EMPTY(&second->backlogs));
+    assert_int_equal(hm_client_close(second), HM_OK);
+    assert_int_equal(hm_client_close(first), HM_OK);
+}
+
+static void a_started_monitor_does_not_wait_for_a_frozen_peer(void **state) {
+    hm_term outcome, down, monitor, fired;
+    world.is_stalled = true;
+    assert_int_equal(hm_client_call_start(world.opened, -1, NULL, ATOM_TERM("server"), ATOM_TERM("never")), HM_OK);
+    AWAIT(world.unanswered);
+    hm_client *client = open_without_waiting(&world.options);
+    assert_int_equal(hm_client_monitor_start(client, -1, NULL, ATOM_TERM("nobody")), HM_OK);
+    world.is_stalled = false;
+    assert_int_equal(hm_client_receive(client, -1, &outcome), HM_OK);
+    assert_int_equal(hm_client_receive(client, -1, &down), HM_OK);
+    assert_true(hm_match(outcome, "{_, {ok, ~r}}", &monitor));
+    assert_true(hm_match(down, "{'DOWN', ~r, process, _, noproc}", &fired));
+    assert_true(hm_term_equal(monitor, fired));
+    hm_term_free(outcome);
+    hm_term_free(down);
+    assert_int_equal(hm_client_close(client), HM_OK);
+}
+
+static bool is_urgent(enum request_kind kind, int64_t timeout_ms) {
+    return request_is_urgent(&(struct request){.question = {.kind = kind, .timeout_ms = timeout_ms}});
+}
+
+static void messages_and_short_calls_get_the_short_pause(void **state) {
+    assert_true(is_urgent(REQUEST_CAST, CLIENT_SEND_TIMEOUT_MS));
+    assert_true(is_urgent(REQUEST_SEND, -1));
+    assert_true(is_urgent(REQUEST_CALL, 0));
+    assert_true(is_urgent(REQUEST_RPC, 999));
+    assert_false(is_urgent(REQUEST_RPC, 1000));
+    assert_false(is_urgent(REQUEST_CALL, -1));
+    assert_false(is_urgent(REQUEST_MONITOR, CLIENT_SEND_TIMEOUT_MS));
+}
+
+/* ---- senders and dropped calls ---- */
+
+static void a_message_has_a_sender_and_an_outcome_has_none(void **state) {
+    hm_pid sender;
+    hm_term name;
+    assert_int_equal(hm_client_cast(world.opened, "server", "hello"), HM_OK);
+    assert_int_equal(hm_client_receive_from(world.opened, -1, NULL, &sender), HM_OK);
+    assert_int_equal(hm_client_rpc(world.opened, -1, &name, "erlang", "process_info", "[~p, registered_name]", sender), HM_OK);
+    assert_true(hm_match(name, "{registered_name, server}"));
+    hm_term_free(name);
+    assert_int_equal(hm_client_call_start(world.opened, -1, NULL, ATOM_TERM("server"), ATOM_TERM("hello")), HM_OK);
+    assert_int_equal(hm_client_receive_from(world.opened, -1, NULL, &sender), HM_OK);
+    assert_null(sender.node);
+}
+
+static void a_full_mailbox_is_told_from_a_timeout(void **state) {
+    assert_int_equal(hm_client_call_start(world.opened, 20, NULL, ATOM_TERM("server"), ATOM_TERM("never")), HM_OK);
+    assert_int_equal(hm_client_receive(world.opened, -1, NULL), HM_OK);
+    assert_non_null(strstr(hm_client_why(), "within 20 ms"));
+    assert_int_equal(hm_client_call(world.opened, -1, NULL, "server", "shrink_mailbox"), HM_OK);
+    assert_int_equal(hm_client_send(world.opened, "server", "{system, {~p, tag}, suspend}", hm_client_self(world.opened)), HM_OK);
+    assert_int_equal(hm_client_receive(world.opened, -1, NULL), HM_OK);
+    assert_int_equal(hm_client_call_start(world.opened, -1, NULL, ATOM_TERM("server"), ATOM_TERM("queued")), HM_OK);
+    assert_int_equal(hm_client_call(world.opened, 60000, NULL, "server", "dropped"), HM_ETIMEOUT);
+    assert_non_null(strstr(hm_client_why(), "mailbox is full"));
+}
+
 #define WITH_WORLD(test) cmocka_unit_test_setup_teardown(test, world_start, world_stop)
 
 int main(void) {
@@ -364,6 +472,13 @@ int main(void) {
         WITH_WORLD(closing_wakes_blocked_calls),
         WITH_WORLD(a_timeout_holds_while_a_handler_blocks),
         WITH_WORLD(messages_that_time_out_are_counted),
+        WITH_WORLD(a_send_timeout_of_0_connects_without_a_request),
+        WITH_WORLD(a_failed_cast_names_the_last_failure),
+        WITH_WORLD(one_of_two_clients_with_one_name_stops_reconnecting),
+        WITH_WORLD(a_started_monitor_does_not_wait_for_a_frozen_peer),
+        cmocka_unit_test(messages_and_short_calls_get_the_short_pause),
+        WITH_WORLD(a_message_has_a_sender_and_an_outcome_has_none),
+        WITH_WORLD(a_full_mailbox_is_told_from_a_timeout),
         WITH_WORLD(the_nodes_thread_cannot_call),
         cmocka_unit_test(a_call_before_the_loop_runs_fails),
         WITH_WORLD(a_forked_child_gets_errors),
