@@ -57,11 +57,11 @@ digest(Cookie, Challenge) ->
     erlang:md5([Cookie, integer_to_list(Challenge)]).
 
 -spec init(node(), hermod_home:home(), hermod_pool:context()) -> result().
-init(Peer, Home, #{options := Options = #{setup := Setup, servers := Servers}}) ->
+init(Peer, Home, Context = #{options := #{setup := Setup}}) ->
     Syntax = case code:is_loaded('Elixir.Kernel') of false -> erlang; _ -> elixir end,
     Encoded = hermod_home:encode([0, hermod_typed, setup, [Setup, Syntax]], Home),
     Request = request(?SETUP_ID, self(), Encoded, Home),
-    {Commands, Signals} = hermod_signals:take_commands(hermod_signals:new(Peer, Home, Servers, Options)),
+    {Commands, Signals} = hermod_signals:take_commands(hermod_signals:new(Peer, Home, Context)),
     ok = net_kernel:monitor_nodes(true, [{node_type, all}]), % also reports the VM's own name
     Renaming = [{frame, name_frame()} || not hermod_home:is_current(Home)],
     {Renaming ++ [{give, Setup}, {frame, hermod_frames:with_length(Request)} | Commands], Signals}.
