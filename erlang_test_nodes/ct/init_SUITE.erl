@@ -2,10 +2,10 @@
 -module(init_SUITE).
 -include("conformance.hrl").
 -export([all/0, init_per_suite/1, end_per_suite/1]).
--export([leaves_no_zombie/1]).
+-export([leaves_no_zombie/1, a_second_signal_ends_a_hang/1]).
 
 -spec all() -> [atom()].
-all() -> [leaves_no_zombie || target:kind() =:= hermod].
+all() -> [Case || target:kind() =:= hermod, Case <- [leaves_no_zombie, a_second_signal_ends_a_hang]].
 
 -spec init_per_suite([term()]) -> [term()] | {skip, string()}.
 init_per_suite(C) ->
@@ -28,3 +28,16 @@ leaves_no_zombie(_) ->
              "exec \"$0\" start --name first@127.0.0.1 --cookie c",
     {_, Out, Err} = target:run(os:find_executable("unshare"), ["--pid", "--net", "--kill-child", "--mount-proc", "/bin/sh", "-c", Script, target:hermod()]),
     ?assertNotEqual(nomatch, binary:match(Out, <<"reaped">>), {Out, Err}).
+
+-spec a_second_signal_ends_a_hang([term()]) -> ok.
+a_second_signal_ends_a_hang(_) ->
+    Library = filename:join(filename:dirname(unruly:library()), "store.so"),
+    Log = filename:join(target:log_dir(), target:unique("hang")),
+    Script = "ip link set lo up\n"
+             "(until grep -qs 'is ready' \"$2\"; do sleep 0.1; done\n"
+             " \"$0\" cast --cookie c --timeout 30000 first@127.0.0.1 store '{block, 60000}' &\n"
+             " until grep -q store.block \"$2\"; do sleep 0.1; done\n"
+             " while kill -INT 1; do sleep 0.3; done) &\n"
+             "exec \"$0\" start --name first@127.0.0.1 --cookie c --load \"$1\" >\"$2\" 2>&1",
+    Unshare = ["--pid", "--net", "--kill-child", "--mount-proc", "/bin/sh", "-c", Script, target:hermod(), Library, Log],
+    ?assertMatch({130, _, _}, target:run(os:find_executable("unshare"), Unshare)).

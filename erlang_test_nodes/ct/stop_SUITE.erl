@@ -9,7 +9,7 @@ all() ->
         hermod ->
             [unread_casts_are_handled, a_burst_from_terminate_arrives,
              a_restarted_service_outlives_the_application, a_paused_peer_gets_its_output,
-             a_frozen_peer_is_logged];
+             a_frozen_peer_is_logged, a_blocking_server_is_named, a_second_signal_ends_a_hang];
         beam ->
             []
     end.
@@ -113,3 +113,23 @@ a_frozen_peer_is_logged(_) ->
     ?assertEqual(0, Status),
     target:await_line(Daemon, "pubsub.unsent"),
     target:await_line(Daemon, "peer.unsent").
+
+%% The node reads its clock after the first, second and fourth message of a run.
+a_blocking_server_is_named(Config) ->
+    #{node := Node} = Daemon = start(),
+    Casts = [{last_words, 0}, {last_words, 0}, {block, 1100}],
+    ?ON(given:peer(Config), [gen_server:cast({store, Node}, Cast) || Cast <- Casts]),
+    target:await_line(Daemon, "warn +server.blocked .*store .* has blocked"),
+    ?assertEqual(0, target:shutdown(Daemon)),
+    ?assertEqual(nomatch, re:run(target:lines(Daemon), "server.slow")).
+
+a_second_signal_ends_a_hang(Config) ->
+    #{node := Node} = Daemon = start(),
+    ?ON(given:peer(Config), gen_server:cast({store, Node}, {block, 60000})),
+    target:await_line(Daemon, "store.block"),
+    target:wait(fun() ->
+        target:term(Daemon),
+        timer:sleep(300), % signals within 200 ms count as one
+        re:run(target:lines(Daemon), "server.blocked .*store .* still blocks") =/= nomatch
+    end),
+    ?assertEqual(128 + 15, target:await_exit(Daemon)).

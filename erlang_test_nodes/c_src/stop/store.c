@@ -3,11 +3,13 @@
  *
  *   {row, Pid, Row}        sends {stored, Row}
  *   hold                   logs store.hold, and blocks the node until a signal comes
+ *   {block, Ms}            logs store.block, and blocks the node for that time
  *   {last_words, Count}    terminate will publish so many messages of 100 KB on the topic `status`
  */
 #include <hermod/server.h>
 #include <signal.h>
 #include <stdio.h>
+#include <time.h>
 
 static int64_t last_words;
 
@@ -21,13 +23,23 @@ static void store_hold(void) {
     pthread_sigmask(SIG_SETMASK, &before, NULL);
 }
 
+static void store_block(int64_t ms) {
+    struct timespec left = {.tv_sec = (time_t)(ms / 1000), .tv_nsec = (long)(ms % 1000 * 1000000)};
+    fputs("store.block\n", stderr);
+    while (nanosleep(&left, &left) != 0)
+        continue;
+}
+
 static enum hm_verdict store_cast(hm_process *self, hm_term request) {
     hm_term to, row;
     hm_pid pid;
+    int64_t ms;
     if (hm_match(request, "{row, ~t, ~t}", &to, &row) && hm_get_pid(hm_node_of(self), to, &pid))
         hm_sendf(self, hm_to_pid(pid), "{stored, ~t}", row);
     else if (hm_is_atom(request, "hold"))
         store_hold();
+    else if (hm_match(request, "{block, ~i}", &ms))
+        store_block(ms);
     else if (!hm_match(request, "{last_words, ~i}", &last_words))
         return HM_UNKNOWN;
     return HM_CONTINUE;
