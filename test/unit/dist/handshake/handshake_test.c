@@ -392,6 +392,8 @@ static void explains_ends_and_silence(void **state) {
         expect_challenge(f);
         handshake_closed(&f->h);
         expect_failure(f, DOWN_CLOSED, hidden ? "" : "hs.closed"); /* `hermod names HOST' */
+        assert_non_null(strstr(f->h.detail, hm_node_name_text(f->h.dist->self)));
+        assert_null(strstr(f->h.detail, "cookie"));
     }
     f->us->logged[0] = '\0';
     accept_peer(f);

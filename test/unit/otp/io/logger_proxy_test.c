@@ -28,6 +28,8 @@ static void events_of_all_shapes_are_shown(void **state) {
     expect_log(fixture, "{log, notice, \"a string\", #{pid => nobody}}", "info logger.remote a string\n");
     expect_log(fixture, "{log, info, #{label => {x, y}}, #{}}", "info logger.remote #{label => {x,y}}\n");
     expect_log(fixture, "{log, debug, [{a, 1}, {b, 2}], #{}}", "debug logger.remote [{a,1},{b,2}]\n");
+    expect_log(fixture, "{log, info, \"progress\", #{domain => [otp, sasl]}}", "debug logger.remote progress\n");
+    expect_log(fixture, "{log, error, \"crash\", #{domain => [otp, sasl]}}", "error logger.remote crash\n");
     expect_log(fixture, "{log, emergency, \"~p\", [], #{}}", "error logger.remote \"~p\" []\n");
 }
 
