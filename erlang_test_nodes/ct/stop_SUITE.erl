@@ -7,7 +7,8 @@
 all() ->
     case target:kind() of
         hermod ->
-            [unread_casts_are_handled, a_burst_from_terminate_arrives,
+            [unread_casts_are_handled, a_cast_that_has_begun_is_handled,
+             a_burst_from_terminate_arrives,
              a_restarted_service_outlives_the_application, a_paused_peer_gets_its_output,
              a_frozen_peer_is_logged, a_blocking_server_is_named, a_second_signal_ends_a_hang];
         beam ->
@@ -76,6 +77,21 @@ unread_casts_are_handled(Config) ->
     target:term(Daemon),
     ?assertEqual(Rows, heard(Peer, Listener)),
     assert_nothing_left(Daemon).
+
+%% Most of the cast is still in the sender's buffers at the signal.
+a_cast_that_has_begun_is_handled(Config) ->
+    Peer = given:peer(Config),
+    #{node := Node} = Daemon = start(),
+    Row = <<0:800000/unit:8>>,
+    ?ON(Peer, gen_server:cast({store, Node}, hold)),
+    target:await_line(Daemon, "store.hold"),
+    Listener = listen(Peer, Daemon, fun() ->
+        {Before, Self} = {sent_packets(Node), self()},
+        spawn(fun() -> gen_server:cast({store, Node}, {row, Self, Row}) end),
+        target:wait(fun() -> sent_packets(Node) > Before + 1 end)
+    end),
+    target:term(Daemon),
+    ?assert([Row] =:= heard(Peer, Listener)).
 
 %% 20 MB make the peer busy, so most of them wait in the queue of pubsub.
 a_burst_from_terminate_arrives(Config) ->
