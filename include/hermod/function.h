@@ -103,7 +103,7 @@ HM_API void hm_finishf(hm_pending *pending, enum hm_outcome outcome, const char 
  * Without rules everything exported can be called. A call that a deny rule matches is refused, whatever else there is; when there are allow
  * rules, so is one that none of them matches. A refused call is undef, as if the module did not exist, and logged as rpc.denied. The rules
  * are about functions, the built-in ones included, and not about registered servers. Closures count as functions of the module that
- * they were written in (erl_eval when typed into a shell). IEx.Broker.shell/0 needs no allow rule.
+ * they were written in (erl_eval when typed into a shell). IEx.Broker.shell/0 needs no allow rule. No rule applies to global:resolve_it/4.
  *
  * Keeps a copy. HM_EINVAL (a part is empty, or there are quotes, commas or blanks, which no name has), HM_ENOMEM.
  */
