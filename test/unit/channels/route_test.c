@@ -57,6 +57,22 @@ static void a_server_is_written_as_for_a_call(void **state) {
     }
 }
 
+static void a_socket_may_be_on_any_node(void **state) {
+    static const struct {
+        const char *text;
+        bool anywhere;
+    } cases[] = {
+        {"{My.Socket, :*}", true}, {"/admin={my_socket, '*'}", true}, {"{My.Socket, :web@host}", false}, {"{:global, :*}", false},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct channel_route route;
+        char why[256];
+        assert_int_equal(socket_route_parse(cases[i].text, &route, why, sizeof why), HM_OK);
+        assert_int_equal(route.anywhere, cases[i].anywhere);
+        channel_route_fini(&route);
+    }
+}
+
 static void what_is_wrong_is_said(void **state) {
     static const struct {
         const char *text, *why;
@@ -68,6 +84,7 @@ static void what_is_wrong_is_said(void **state) {
         {"room:*={Rooms", "is not a valid term"},
         {"room:*=\"rooms\"", "as for GenServer.call"},
         {"room:*={Rooms, :web}", "is not a node name"},
+        {"room:*={Rooms, :*}", "{:global, Name}"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct channel_route route;
@@ -83,6 +100,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_star_stands_for_the_rest),
         cmocka_unit_test(a_server_is_written_as_for_a_call),
+        cmocka_unit_test(a_socket_may_be_on_any_node),
         cmocka_unit_test(what_is_wrong_is_said),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
