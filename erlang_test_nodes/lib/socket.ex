@@ -12,7 +12,7 @@ defmodule Conformance.Endpoint do
       {"/team/:team/:_any", Conformance.Socket, auth_token: true, websocket: team},
       {"/orgs", Conformance.Socket, websocket: [path: "/org-:team/ws"]},
       {"/bare", Conformance.Socket, [websocket: [path: ""]] ++ :persistent_term.get(:mount_options, [])},
-      {"/files", Conformance.Socket, websocket: [path: "/*team"]},
+      {"/files", Conformance.Socket, websocket: [path: "/*team", fullsweep_after: 7]},
       {"/polling", Conformance.Socket, websocket: false, longpoll: true},
       {"/frames", Conformance.Frames, []}
     ]
