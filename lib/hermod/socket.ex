@@ -13,9 +13,12 @@ defmodule Hermod.Socket do
   Start Hermod on the machine that browsers connect to:
 
       $ hermod start --connect web@host --channels 0.0.0.0:4000 \\
-          --channels-socket '{MyAppWeb.UserSocket, :"web@host"}'
+          --channels-socket '{MyAppWeb.UserSocket, :*}'
 
-  Browsers then use `new Socket("ws://that-machine:4000/socket")`. The endpoint must mount the socket, as in
+  `:*` means the connected nodes that run this child.
+
+  Browsers then use `new Socket("ws://that-machine:4000/socket")`. Remove `longPollFallbackMs` from its options,
+  or the page stays disconnected after a restart of your application. The endpoint must mount the socket, as in
   `socket "/socket", MyAppWeb.UserSocket`. If a channel raises, only that channel of that browser closes.
 
   If the socket sets `:drainer`, this child closes its browsers in batches when it stops.
