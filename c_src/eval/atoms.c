@@ -2,7 +2,10 @@
 
 #include <stdlib.h>
 
+#include <hermod/hash.h>
+
 #define uthash_malloc malloc
+#define HASH_FUNCTION(key, size, hash) ((hash) = (unsigned)hm_secret_hash_bytes(key, size))
 #define HASH_NONFATAL_OOM 1
 #define uthash_nonfatal_oom(entry) ((entry)->number = -1)
 #include <uthash.h>

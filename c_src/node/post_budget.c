@@ -3,8 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <hermod/hash.h>
+
 #include "base/bytes.h"
 
+#define HASH_FUNCTION(key, size, hash) ((hash) = (unsigned)hm_secret_hash_bytes(key, size))
 #define HASH_NONFATAL_OOM 1
 #define uthash_nonfatal_oom(element) ((element)->is_lost = true)
 #include "base/hash.h"

@@ -8,12 +8,14 @@
 
 #include <string.h>
 
+#include <hermod/hash.h>
+
 #include "node/refkey.h"
 
 _Static_assert(sizeof(hm_term) != sizeof(struct refkey), "keys are told apart by their size");
 
 static inline unsigned global_table_hash(const void *key, size_t size) {
-    return size == sizeof(hm_term) ? (unsigned)hm_term_hash(*(const hm_term *)key) : refkey_hash(key);
+    return size == sizeof(hm_term) ? (unsigned)hm_secret_hash_term(*(const hm_term *)key) : refkey_hash(key);
 }
 
 static inline int global_table_differ(const void *a, const void *b, size_t size) {

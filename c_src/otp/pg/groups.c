@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <hermod/hash.h>
+
 /* The hash comes from the term, which stands in the key; keys are equal when their terms are. */
 struct pg_key {
     hm_term term;
@@ -67,8 +69,10 @@ void pg_owner_init(struct pg_owner *owner, const hm_node_name *node) {
 /* Groups with numbers are often joined and left in their order: eight of them have places side by side. */
 static struct pg_key key_of(hm_term term) {
     int64_t number;
-    uint64_t hash = hm_get_int64(term, &number) ? ((uint64_t)(number >> 3) * 0x9E3779B97F4A7C15u >> 32) + (number & 7) : hm_term_hash(term);
-    return (struct pg_key){term, hash};
+    if (!hm_get_int64(term, &number))
+        return (struct pg_key){term, hm_secret_hash_term(term)};
+    int64_t run = number >> 3;
+    return (struct pg_key){term, hm_secret_hash_bytes(&run, sizeof run) + (uint64_t)(number & 7)};
 }
 
 static struct pg_group *find(const struct pg_groups *groups, const struct pg_key *key) {

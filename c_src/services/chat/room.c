@@ -3,21 +3,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <hermod/hash.h>
+
 enum {
     /* For one node, beyond what the node itself holds back before it calls a peer busy. */
     MAX_WAITING_BYTES = 16 << 20,
 };
 
-/* FNV-1a with a secret start. */
-static unsigned hash_key(const struct chat_room *room, const char *key, size_t size) {
-    uint64_t hash = 0xcbf29ce484222325u ^ room->seed;
-    for (size_t i = 0; i < size; i++)
-        hash = (hash ^ (unsigned char)key[i]) * 0x100000001b3u;
-    return (unsigned)(hash ^ hash >> 32);
-}
-
-void chat_room_init(struct chat_room *room, uint64_t seed) {
-    *room = (struct chat_room){.seed = seed};
+void chat_room_init(struct chat_room *room) {
+    *room = (struct chat_room){0};
     TAILQ_INIT(&room->users);
     TAILQ_INIT(&room->places);
 }
@@ -29,7 +23,7 @@ void chat_room_fini(struct chat_room *room) {
 }
 
 struct chat_user *chat_room_find(const struct chat_room *room, const char *key, size_t size) {
-    unsigned hash = hash_key(room, key, size);
+    unsigned hash = (unsigned)hm_secret_hash_bytes(key, size);
     struct chat_user *user;
     HASH_FIND_BYHASHVALUE(hh, room->by_key, key, size, hash, user);
     return user;
@@ -78,7 +72,7 @@ struct chat_user *chat_room_add(struct chat_room *room, struct hm_text nick, str
     memcpy(user->nick, nick.at, nick.size);
     user->nick[nick.size] = '\0';
     user->key = memcpy(user->nick + nick.size + 1, key.at, key.size);
-    unsigned hash = hash_key(room, key.at, key.size);
+    unsigned hash = (unsigned)hm_secret_hash_bytes(key.at, key.size);
     HASH_ADD_KEYPTR_BYHASHVALUE(hh, room->by_key, user->key, user->key_size, hash, user);
     if (!user->hh.tbl) {
         release_place(room, place);

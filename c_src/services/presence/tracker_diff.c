@@ -67,7 +67,7 @@ static int put_entries(hm_build *build, struct entry *entries, uint32_t count) {
     for (uint32_t i = 0; i < count && !error; i++) {
         entries[i].place = i;
         error = read_key(&entries[i]);
-        entries[i].hash = hm_term_hash(entries[i].key);
+        entries[i].hash = hm_term_hash(entries[i].key); /* not secret: browsers see this order, and a sort needs no distinct hashes */
     }
     if (!error) {
         qsort(entries, count, sizeof *entries, by_key);

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <hermod/hash.h>
+
 /* One segment, below another. */
 struct edge {
     unsigned char *text;
@@ -92,10 +94,8 @@ bool segments_are_pattern(const struct segments *segments, int *error) {
 /* ---- edges ---- */
 
 static uint32_t hash_segment(uint32_t parent, const unsigned char *text, size_t size) {
-    uint64_t hash = 0xCBF29CE484222325u ^ parent; /* FNV-1a */
-    for (size_t i = 0; i < size; i++)
-        hash = (hash ^ text[i]) * 0x100000001B3u;
-    return (uint32_t)(hash ^ hash >> 32);
+    uint64_t key[] = {parent, hm_secret_hash_bytes(text, size)};
+    return (uint32_t)hm_secret_hash_bytes(key, sizeof key);
 }
 
 struct question {

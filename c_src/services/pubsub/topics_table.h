@@ -7,6 +7,8 @@
 #ifndef HM_SERVICES_PUBSUB_TOPICS_TABLE_H
 #define HM_SERVICES_PUBSUB_TOPICS_TABLE_H
 
+#include <hermod/hash.h>
+
 #include "services/pubsub/patterns.h"
 #include "services/pubsub/records.h"
 #include "services/pubsub/topics.h"
@@ -62,6 +64,10 @@ static inline uint32_t fold(uint64_t hash) {
     return (uint32_t)(hash >> 32);
 }
 
+static inline uint32_t topics_hash(hm_term term) {
+    return (uint32_t)hm_secret_hash_term(term);
+}
+
 static inline hm_term key_term(const struct topic *topic) {
     return (hm_term){topic->key->bytes, topic->key->size};
 }
@@ -78,7 +84,7 @@ static inline uint32_t *numbers_of(const struct topic *topic) {
     return (uint32_t *)(void *)(pids_of(topic) + topic->capacity);
 }
 
-/* These return the number of a record, or 0 if there is none. `hash` is the folded hash of the term. All forms of a topic share it, so a publication hashes
+/* These return the number of a record, or 0 if there is none. `hash` is topics_hash of the term. All forms of a topic share it, so a publication hashes
  * once. */
 uint32_t topics_find(const struct topics *topics, uint32_t hash, hm_term term, enum topic_form form);
 uint32_t topics_find_subscriber(const struct topics *topics, hm_pid pid);

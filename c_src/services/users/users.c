@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <hermod/hash.h>
+
 /* Keys are hm_terms; their hash is always given. */
 #define HASH_NONFATAL_OOM 1
 #define uthash_nonfatal_oom(element) ((element)->lost = true)
@@ -26,8 +28,7 @@ struct seen {
 
 /* The lower bits are a bucket's number. */
 static unsigned hash_of(hm_term term) {
-    uint64_t hash = hm_term_hash(term);
-    return (unsigned)(hash ^ hash >> 32);
+    return (unsigned)hm_secret_hash_term(term);
 }
 
 bool user_id(hm_term term, hm_term *id) {

@@ -8,6 +8,7 @@
 static void expect(hm_term a, hm_term b, bool equal) {
     assert_int_equal(hm_term_equal(a, b), equal);
     assert_int_equal(hm_term_equal(b, a), equal);
+    assert_int_equal(hm_secret_hash_term(a) == hm_secret_hash_term(b), equal);
     if (equal)
         assert_int_equal(hm_term_hash(a), hm_term_hash(b));
     else

@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include <hermod/hash.h>
 #include <hermod/term.h>
 
 /* A term of the text, malloc'ed. */

@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include <hermod/hash.h>
 #include <hermod/term.h>
 
 #include "etf/view.h"
@@ -110,6 +111,7 @@ static void compare_neighbours(const struct golden *golden, void *context) {
             }
             if (hm_term_equal(all[i], all[j]))
                 assert_int_equal(hm_term_hash(all[i]), hm_term_hash(all[j]));
+            assert_int_equal(hm_secret_hash_term(all[i]) == hm_secret_hash_term(all[j]), hm_term_equal(all[i], all[j]));
         }
     *(size_t *)context += count;
 }
@@ -130,6 +132,7 @@ static void use(hm_term term) {
             free(text);
     hm_get_text(term, buffer, sizeof buffer, NULL);
     hm_term_hash(term);
+    hm_secret_hash_term(term);
     assert_true(hm_term_equal(term, term));
     assert_true(view_skip(term.bytes) == term.bytes + term.size);
 }

@@ -234,6 +234,7 @@ static void the_encoding_does_not_count(void **state) {
         assert_int_equal(hm_term_copy(generate(round), &first), HM_OK);
         hm_term second = generate(round);
         assert_true(hm_term_hash(first) == hm_term_hash(second));
+        assert_true(hm_secret_hash_term(first) == hm_secret_hash_term(second));
         assert_true(has_duplicate || (hm_term_equal(first, second) && hm_term_compare(first, second) == 0));
         drop(first);
     }

@@ -32,7 +32,7 @@ static struct chat_user *find(const struct chat_room *room, const char *nick) {
 static void users_are_found_by_key(void **state) {
     (void)state;
     struct chat_room room;
-    chat_room_init(&room, 1);
+    chat_room_init(&room);
     struct chat_user *joe = chat_room_add(&room, hm_text_of("Joe"), hm_text_of("joe"), NICK_ATOM, node(1));
     assert_ptr_equal(find(&room, "joe"), joe);
     assert_null(find(&room, "Joe"));
@@ -54,7 +54,7 @@ static void thousands_of_users_on_many_nodes(void **state) {
     (void)state;
     enum { USERS = 5000, NODES = 100 };
     struct chat_room room;
-    chat_room_init(&room, 2);
+    chat_room_init(&room);
     char nick[16];
     for (unsigned i = 0; i < USERS; i++) {
         snprintf(nick, sizeof nick, "user%u", i);
@@ -79,7 +79,7 @@ static void the_list_is_in_the_order_of_arrival(void **state) {
     (void)state;
     struct chat_room room;
     size_t size;
-    chat_room_init(&room, 3);
+    chat_room_init(&room);
     char *list = chat_room_list(&room, ":", &size);
     assert_string_equal(list, "");
     free(list);
@@ -96,7 +96,7 @@ static void the_list_is_in_the_order_of_arrival(void **state) {
 static void what_waits_is_kept_in_order_and_bounded(void **state) {
     (void)state;
     struct chat_room room;
-    chat_room_init(&room, 4);
+    chat_room_init(&room);
     struct chat_place *place = add(&room, "ann", 1)->place;
     unsigned char bytes[1 << 16] = {106};
     hm_term large = {bytes, sizeof bytes}, nil = {bytes, 1};

@@ -9,7 +9,9 @@
 #include <cmocka.h>
 
 #include "services/pubsub/patterns.h"
-#include "services/pubsub/topics.h"
+#include "services/pubsub/topics_table.h"
+#include "support/between.h"
+#include "support/colliding.h"
 
 static const struct topics_limits ROOMY = {1000000, 10000000};
 static const struct topics_events NO_EVENTS = {0};
@@ -482,6 +484,49 @@ static void a_subscription_costs_at_most_a_hundred_bytes(void **state) {
     topics_free(topics);
 }
 
+/* ---- chosen topics ---- */
+
+static struct topics *colliding_topics(void) {
+    struct topics *topics = topics_new(&ROOMY, &NO_EVENTS, NULL);
+    for (unsigned i = 0; i < COLLIDING_TERMS; i++) {
+        hm_build *build = colliding_term("{room, ~t}", i);
+        assert_int_equal(topics_add(topics, hm_build_term(build), pid(1), TOPIC_PLAIN, 0), 0);
+        hm_build_free(build);
+    }
+    return topics;
+}
+
+static bool count_candidate(void *arg, uint32_t number) {
+    ++*(unsigned *)arg;
+    return false;
+}
+
+static void chosen_topics_need_few_comparisons(void **state) {
+    struct topics *topics = colliding_topics();
+    unsigned candidates = 0;
+    for (uint32_t number = 1; number <= COLLIDING_TERMS; number++)
+        record_index_find(&topics->by_term, topics_hash(key_term(topic_at(topics, number))), count_candidate, &candidates);
+    assert_between(candidates, COLLIDING_TERMS, 2 * COLLIDING_TERMS);
+    topics_free(topics);
+}
+
+static bool expect_next(void *arg, hm_term topic) {
+    hm_build *build = colliding_term("{room, ~t}", (*(unsigned *)arg)++);
+    assert_true(hm_term_equal(topic, hm_build_term(build)));
+    hm_build_free(build);
+    return true;
+}
+
+static void a_listing_does_not_show_the_order_of_hashes(void **state) {
+    struct topics *topics = colliding_topics();
+    unsigned listed = 0;
+    assert_int_equal(add(topics, "removed", 1, TOPIC_PLAIN), 0);
+    assert_int_equal(take(topics, "removed", 1), 0);
+    topics_each(topics, expect_next, &listed);
+    assert_int_equal(listed, COLLIDING_TERMS);
+    topics_free(topics);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(subscribers_hear_their_topic),
@@ -494,6 +539,8 @@ int main(void) {
         cmocka_unit_test(a_refused_subscriber_leaves_nothing),
         cmocka_unit_test(limits_hold),
         cmocka_unit_test(topics_are_listed_once),
+        cmocka_unit_test(chosen_topics_need_few_comparisons),
+        cmocka_unit_test(a_listing_does_not_show_the_order_of_hashes),
         cmocka_unit_test(random_changes_agree_with_a_list),
         cmocka_unit_test(a_walk_finds_what_stays),
         cmocka_unit_test(a_subscription_costs_at_most_a_hundred_bytes),
