@@ -33,7 +33,7 @@ all() ->
      only_known_pages_connect, too_many_connections_are_refused, too_large_a_message_ends_its_connection, who_is_silent_is_closed, who_does_not_read_is_closed,
      frames_that_no_browser_sends, messages_that_phoenix_js_does_not_send, requests_for_something_else, other_versions_are_refused, with_a_certificate,
      who_is_there_when_the_node_stops_comes_back, dead_connections_make_room, dead_connections_give_up_their_descriptors,
-     a_stop_sends_the_last_output, a_large_diff_follows_a_small_one].
+     a_burst_arrives_whole, a_given_output_limit_is_exact, a_stop_sends_the_last_output, a_large_diff_follows_a_small_one].
 
 %% The case that needs the node `away' starts it.
 init_per_suite(C) ->
@@ -932,24 +932,41 @@ with_a_certificate(C) ->
         silent(B, T)
     end).
 
-%% The browser reads again when the node has closed its listener.
-a_stop_sends_the_last_output(C) ->
+%% Calls Fun(Node, Browser, Topic) without and with TLS. The browser is suspended, and 12 MB have been broadcast to it.
+%% ssl reads 100 buffers ahead, so the buffer is small.
+behind_a_burst(C, Options, Fun) ->
     Dir = filename:join(target:log_dir(), target:unique("wss")),
     Pem = filename:join(Dir, "node.pem"),
     ok = filelib:ensure_dir(Pem),
     ok = certificates:issue(certificates:authority(Dir, "ca"), Pem, ["localhost"]),
-    [node_with(C, ["--channels-output", "16M" | Args], fun(#{node := N} = Node, Port) ->
-        {T, Numbers} = {room(), lists:seq(1, 60)},
-        B = browser(Scheme ++ "://localhost:" ++ integer_to_list(Port) ++ "/socket", #{cacertfile => filename:join(Dir, "ca.pem"), buffer => 65536}),
+    [node_with(C, Options ++ Args, fun(#{node := N} = Node, Port) ->
+        T = room(),
+        B = browser(Scheme ++ "://localhost:" ++ integer_to_list(Port) ++ "/socket", #{cacertfile => filename:join(Dir, "ca.pem"), buffer => 16384}),
         {ok, _} = browser:join(B, T),
         ok = sys:suspend(B),
-        ?ON(given:peer(C), [gen_server:call({pubsub, N}, {publish, T, {<<"m">>, {binary, <<I, 0:800000>>}}}) || I <- Numbers]),
+        ?ON(given:peer(C), [gen_server:call({pubsub, N}, {publish, T, {<<"m">>, {binary, <<I, 0:800000>>}}}) || I <- lists:seq(1, 120)]),
+        Fun(Node#{channels_port => Port}, B, T)
+     end) || {Scheme, Args} <- [{"ws", []}, {"wss", ["--channels-cert", Pem, "--channels-key", Pem]}]].
+
+reads_the_burst(B, T) ->
+    ok = sys:resume(B),
+    [?HEARS(B, {T, <<"m">>, {binary, <<I, _/binary>>}}) || I <- lists:seq(1, 120)].
+
+a_burst_arrives_whole(C) ->
+    behind_a_burst(C, [], fun(_, B, T) -> reads_the_burst(B, T), silent(B, T) end).
+
+%% 4M is also the default.
+a_given_output_limit_is_exact(C) ->
+    behind_a_burst(C, ["--channels-output", "4M"], fun(Node, _, _) -> target:await_line(Node, "channels.slow") end).
+
+%% The browser reads again when the node has closed its listener.
+a_stop_sends_the_last_output(C) ->
+    behind_a_burst(C, [], fun(#{channels_port := Port} = Node, B, T) ->
         target:term(Node),
         target:wait(fun() -> element(1, gen_tcp:connect({127, 0, 0, 1}, Port, [{active, false}])) =:= error end),
-        ok = sys:resume(B),
-        [?HEARS(B, {T, <<"m">>, {binary, <<I, _/binary>>}}) || I <- Numbers],
+        reads_the_burst(B, T),
         ?HEARS(B, {closed, 1001})
-     end) || {Scheme, Args} <- [{"ws", []}, {"wss", ["--channels-cert", Pem, "--channels-key", Pem]}]].
+    end).
 
 %% From 200 browsers on, a diff that closely follows another one waits for more.
 a_large_diff_follows_a_small_one(C) ->

@@ -34,6 +34,8 @@ table() ->
      {to_phoenix, Phoenix#{open => fun to_phoenix/2, crossing => bytes}},
      {two_nodes, #{open => fun two_nodes/2, middles => [middle, second], crossing => bytes,
                    pause => second, slow_link => second, stop => second}},
+     {browsers, #{open => fun browsers/2, args => ["--channels", "0", "--channel", "*"], crossing => bytes,
+                  max_bytes => 60000000}},
      {from_client, #{open => fun from_client/2, unconnected => sink}},
      %% Nobody can connect to a client, and closing it discards its mailbox.
      {to_client, #{open => fun to_client/2, excludes => [unconnected, stop], pause => middle}}].
@@ -169,6 +171,32 @@ subscribers(Sink, Load, Service) ->
 
 join_another_topic(Service) ->
     ok = call(Service, {subscribe, integer_to_binary(erlang:unique_integer([positive]))}).
+
+%% ---- browsers
+
+browsers(#{middle := #{node := Middle}, sink := Sink} = Nodes, Load) ->
+    Where = endpoint(Nodes, Load),
+    Receivers = receivers(Sink, Load, fun(Index) ->
+        Join = oracle_browser:open(Where),
+        lists:foreach(Join, oracle_workload:topics(Load, Index)),
+        fun() -> Join(integer_to_binary(erlang:unique_integer([positive]))) end
+    end),
+    {Receivers, each(fun(Topic, Message) ->
+        gen_server:cast({pubsub, Middle}, {publish, Topic, oracle_browser:encode(Message)})
+    end)}.
+
+%% OTP has no WebSocket server. A second twin on the sink makes the copies, so a link carries each message once.
+endpoint(#{middle := #{kind := beam} = Middle, sink := Sink}, _) ->
+    ?ON(Sink, oracle_twin:start()),
+    ?ON(Middle, target:wait(fun() -> length(pg:get_members(pubsub)) =:= 2 end)),
+    {twin, pubsub};
+endpoint(#{middle := Middle, link := Link}, #{event := Event}) ->
+    Line = target:await_line(Middle, "channels.listen ws://127"),
+    {match, [Port]} = re:run(Line, ":(\\d+)/socket", [{capture, all_but_first, list}]),
+    case lists:member(Event, [slow_link, stop]) of
+        true -> slow_link:relay(Link, list_to_integer(Port));
+        false -> list_to_integer(Port)
+    end.
 
 %% ---- what the paths share
 
