@@ -8,6 +8,8 @@
 -define(ELEMENTS, 500).
 -define(LEVELS, 90).
 -define(URL_LEVELS, 3).
+-define(CHOSEN_TOPICS, 300).
+-define(TOPICS_PER_BROWSER, 100).
 -define(SOCKET, "/socket/websocket?vsn=2.0.0").
 -define(PROXIED, "/proxied/websocket?vsn=2.0.0").
 
@@ -141,7 +143,9 @@ connections(Hermod) ->
       fun(Scale) -> Connect([?SOCKET, params(1000 div Scale, Scale * ?URL_LEVELS - 1)], "") end},
      {"headers", ?WIDER, fun(Scale) -> Connect(?PROXIED, headers(Scale * 250)) end},
      {"packets of a request", ?WIDER, fun(Scale) -> trickle(Hermod, headers(Scale * 250)) end},
-     {"topics", ?WIDER, fun(Scale) -> join_all(Hermod, names(Scale * 10)) end}].
+     {"topics", ?WIDER, fun(Scale) -> join_all(Hermod, names(Scale * 10)) end},
+     {"topics chosen to collide", ?WIDER,
+      fun(Scale) -> join_all(Hermod, bench_collisions:term_hash(<<"room:">>, Scale * ?CHOSEN_TOPICS)) end}].
 
 -spec params(pos_integer(), non_neg_integer()) -> iolist().
 params(Count, Levels) -> [["&", Name, lists:duplicate(Levels, "[element]"), "=1"] || Name <- names(Count)].
@@ -159,9 +163,13 @@ trickle(#{port := Port} = Hermod, Headers) ->
     close(Hermod, bench_websocket:open(Port, Write)).
 
 -spec join_all(hermod(), [string()]) -> ok.
+join_all(_, []) ->
+    ok;
 join_all(Hermod, Rooms) ->
+    {Own, Others} = lists:split(min(?TOPICS_PER_BROWSER, length(Rooms)), Rooms),
     Socket = open(Hermod, ?SOCKET, ""),
-    lists:foreach(fun(Room) -> join(Socket, Room, "{}") end, Rooms),
+    lists:foreach(fun(Room) -> join(Socket, Room, "{}") end, Own),
+    join_all(Hermod, Others),
     close(Hermod, Socket).
 
 -spec open(hermod(), iodata(), iodata()) -> gen_tcp:socket().
