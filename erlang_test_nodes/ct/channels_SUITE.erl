@@ -964,6 +964,7 @@ a_stop_sends_the_last_output(C) ->
     behind_a_burst(C, [], fun(#{channels_port := Port} = Node, B, T) ->
         target:term(Node),
         target:wait(fun() -> element(1, gen_tcp:connect({127, 0, 0, 1}, Port, [{active, false}])) =:= error end),
+        timer:sleep(1100), % longer than the wait for a browser without a backlog
         reads_the_burst(B, T),
         ?HEARS(B, {closed, 1001})
     end).
