@@ -8,6 +8,10 @@
 
 #include "base/bytes.h"
 
+#if __has_include(<malloc.h>)
+#include <malloc.h>
+#endif
+
 static void a_reader_cannot_leave_its_range(void **state) {
     (void)state;
     const uint8_t raw[] = {1, 0, 2, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 4, 'a', 'b'};
@@ -178,8 +182,28 @@ static void a_writer_refuses_more_than_the_address_space(void **state) {
     writer_fini(&w);
 }
 
+/* A fresh mapping would cost a page fault for each 4 KiB. */
+static void large_blocks_are_fitted_and_not_mapped_afresh(void **state) {
+    (void)state;
+#if defined(M_MMAP_THRESHOLD) && SIZE_MAX > UINT32_MAX /* with 32 bits, the threshold ends at 512 KiB */
+    enum { SIZE = (1 << 20) + 10 };
+    for (int round = 0; round < 3; round++) {
+        struct writer w;
+        writer_init(&w, SIZE_MAX);
+        assert_non_null(writer_reserve(&w, SIZE));
+        w.size = SIZE;
+        struct block *block = block_of_writer(&w);
+        assert_true(malloc_usable_size(block->at) < SIZE + (round ? 64 : SIZE / 8)); /* a mapping has whole pages */
+        block_release(block);
+    }
+#else
+    skip();
+#endif
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(large_blocks_are_fitted_and_not_mapped_afresh), /* first, while malloc has freed nothing large */
         cmocka_unit_test(a_reader_cannot_leave_its_range),
         cmocka_unit_test(a_failed_read_takes_nothing_even_when_some_is_left),
         cmocka_unit_test(a_writer_grows_to_its_cap_and_no_further),
