@@ -2,6 +2,7 @@
 /* What check lets pass can be read by everything, ei included, and what is built again from its text is the
  * same. */
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,6 +11,8 @@
 #include <hermod/term.h>
 
 #include "etf/ids.h"
+#include "etf/keys.h"
+#include "etf/lookup.h"
 #include "etf/view.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -17,6 +20,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void require(bool condition) {
     if (!condition)
         abort();
+}
+
+/* A key with a name leads to its own value, by a search and by a pattern that is long enough for an index. */
+static void find_by_name(hm_term map, hm_term key, hm_term value) {
+    char name[100], pattern[500];
+    size_t size;
+    hm_term found;
+    bool is_atom = hm_term_type(key) == HM_TYPE_ATOM;
+    if ((!is_atom && hm_term_type(key) != HM_TYPE_BINARY) || !hm_get_text(key, name, sizeof name, &size) || strlen(name) != size)
+        return;
+    require((is_atom ? hm_map_get_atom : hm_map_get_text)(map, name, &found) && found.bytes == value.bytes && found.size == value.size);
+    if (strpbrk(name, "'\"\\"))
+        return;
+    snprintf(pattern, sizeof pattern, "#{%1$c%2$s%1$c := _, %1$c%2$s%1$c := _, %1$c%2$s%1$c := _, %1$c%2$s%1$c := ~t}", is_atom ? '\'' : '"', name);
+    require(hm_match(map, pattern, &found) && found.bytes == value.bytes && found.size == value.size);
 }
 
 /* Calls every reader on this term and on those in it. */
@@ -62,6 +80,7 @@ static void walk(struct names *names, hm_term term, int depth) {
     }
     if (hm_map_begin(term, &map)) {
         while (hm_map_next(&map, &key, &value)) {
+            find_by_name(term, key, value);
             walk(names, key, depth + 1);
             walk(names, value, depth + 1);
         }
@@ -108,7 +127,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     hm_term term, copy;
     struct names *names = names_new(50);
     if (names && hm_term_check(data, size, false, NULL, &term) == 0) {
+        struct lookup_scope scope;
+        require(!keys_find_duplicate(term).size);
+        lookup_scope_open(&scope, term);
         walk(names, term, 0);
+        lookup_scope_close();
         decode_with_ei(term);
         print_and_parse(term);
         require(hm_term_equal(term, term));
