@@ -4,12 +4,13 @@
 -export([run/0]).
 -import(bench_goals, [number/1]).
 
+-define(ROLES, [server, own_main, client]).
 -define(TURNS_IN_ROUND, 3).
 %% A warm-up, and a count of instructions, do this fraction of a turn's operations.
 -define(SHORT(Count), (Count div 10)).
 -define(START_TRIES, 1200).
 
--type role() :: server | client.
+-type role() :: server | own_main | client.
 -type program() :: #{address := bench_ei_rows:address(), port := port(), os_pid := string()}.
 -type comparison() :: fun((bench_ei_rows:row(), program(), program()) -> [bench_goals:miss()]).
 
@@ -17,7 +18,7 @@
 run() ->
     case os:getenv("BENCH_CARRIER", "") of
         "" ->
-            run([{Role, Row} || Role <- [server, client], Row <- bench_ei_rows:rows(Role), is_selected(Row)]);
+            run([{Role, Row} || Role <- ?ROLES, Row <- bench_ei_rows:rows(Role), is_selected(Row)]);
         _ ->
             io:format("~nei is not measured, because it has no TLS~n"),
             []
@@ -48,7 +49,7 @@ compare(Rows, Wrap, Comparison) ->
         lists:foreach(fun stop/1, Programs),
         lists:append(Missed)
     end,
-    lists:flatmap(CompareRole, [Role || Role <- [server, client], lists:keymember(Role, 1, Rows)]).
+    lists:flatmap(CompareRole, [Role || Role <- ?ROLES, lists:keymember(Role, 1, Rows)]).
 
 -spec compare_times(bench_ei_rows:row(), program(), program()) -> [bench_goals:miss()].
 compare_times({Name, Count, _, Goals} = Row, Hermod, Ei) ->
@@ -106,20 +107,23 @@ start(Role, Library, Wrap) ->
     Name = peer:random_name(Library),
     [_, Host] = string:split(atom_to_list(node()), "@"),
     Options = [{args, ["-c", "exec " ++ Wrap(command(Role, Library))]},
-               {env, [{"NODE", Name}, {"PEER", atom_to_list(node())}]}, {line, 80}, exit_status],
+               {env, [{"NODE", Name}, {"PEER", atom_to_list(node())}, {"COOKIE", atom_to_list(erlang:get_cookie())}]},
+               {line, 80}, exit_status],
     Port = open_port({spawn_executable, "/bin/sh"}, Options),
     {os_pid, Number} = erlang:port_info(Port, os_pid),
     OsPid = integer_to_list(Number),
     ok = file:write_file(os:getenv("HOME") ++ "/started", [OsPid, $\n], [append]),
     Address = case Role of
-                  server -> await_server(Library, list_to_atom(Name ++ "@" ++ Host), Port, ?START_TRIES);
-                  client -> Port
+                  client -> Port;
+                  _ -> await_server(Library, list_to_atom(Name ++ "@" ++ Host), Port, ?START_TRIES)
               end,
     #{address => Address, port => Port, os_pid => OsPid}.
 
 -spec command(role(), hermod | ei) -> string().
 command(server, hermod) -> "\"$BENCH_PROGRAM\" start --sname $NODE --log-level error --load \"$HOME/hermod_server.so\"";
 command(server, ei) -> "\"$HOME/ei_server\" $NODE $PEER";
+command(own_main, hermod) -> "\"$HOME/own_main\" $NODE 2>\"$HOME/own_main.log\"";
+command(own_main, ei) -> command(server, ei);
 command(client, Library) -> "\"$HOME/struct_client\" " ++ atom_to_list(Library) ++ " $NODE $PEER".
 
 %% Hermod listens. The node on ei connects by itself.

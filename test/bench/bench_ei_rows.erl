@@ -15,9 +15,11 @@
 -type goals() :: #{time => number(), instructions => number()}.
 -type row() :: {Name :: atom(), OperationsInTurn :: pos_integer(), work(), goals()}.
 
--spec rows(server | client) -> [row()].
+-spec rows(server | own_main | client) -> [row()].
 rows(server) ->
-    message_rows() ++ term_rows();
+    message_rows() ++ term_rows() ++ application_rows();
+rows(own_main) ->
+    [{megabyte_own_main, 30, ask(megabyte, [], binary:copy(<<0>>, 1 bsl 20)), #{time => 1.2}}];
 rows(client) ->
     persistent_term:put(bench_structs, users()),
     [{client_structs, 10, fun fetch/2, #{time => 1.2, instructions => 0.8}}].
@@ -48,17 +50,30 @@ term_rows() ->
     TupleSum = lists:sum([Integer + Float || {row, Integer, Float} <- Tuples]),
     Row = fun(Name, Argument, Answer, Goals) -> {Name, 10, ask(Name, Argument, Answer), Goals} end,
     [{receive_structs, 10, ask(ignore, Users, ok), #{}},
-     Row(read_structs, Users, Sum, #{time => 2, instructions => 2.3}),
-     Row(match_structs, Users, Sum, #{time => 2, instructions => 2.3}),
-     Row(read_nested, Nested, Sum, #{time => 2, instructions => 2.3}),
-     Row(read_text_keys, TextKeys, Sum, #{time => 2, instructions => 3.4}),
-     Row(read_integers, Integers, lists:sum(Floats), #{instructions => 2.0}),
-     Row(read_floats, Floats, lists:sum(Floats), #{instructions => 2.8}),
-     Row(match_tuples, Tuples, TupleSum, #{instructions => 3.9}),
+     Row(read_structs, Users, Sum, #{time => 1.05, instructions => 1.15}),
+     Row(match_structs, Users, Sum, #{time => 1.3, instructions => 1.8}),
+     Row(read_nested, Nested, Sum, #{time => 1.05, instructions => 1.15}),
+     Row(read_text_keys, TextKeys, Sum, #{time => 1.2, instructions => 1.75}),
+     Row(read_integers, Integers, lists:sum(Floats), #{instructions => 1.7}),
+     Row(read_floats, Floats, lists:sum(Floats), #{instructions => 2.3}),
+     Row(match_tuples, Tuples, TupleSum, #{instructions => 2.9}),
      Row(put_structs, length(Users), Users, #{time => 1.2, instructions => 1.0}),
      Row(format_structs, length(Users), Users, #{time => 1.2, instructions => 1.8}),
      Row(format_tuples, length(Tuples), Tuples, #{instructions => 0.7}),
      Row(put_floats, length(Floats), Floats, #{instructions => 1.3})].
+
+-spec application_rows() -> [row()].
+application_rows() ->
+    Read = fun(Request, Kind) ->
+        {Data, Sum} = bench_ei_data:make(Kind),
+        ask(Request, Data, Sum)
+    end,
+    [{read_ecto, 10, Read(read_ecto, orders), #{time => 0.95, instructions => 1.05}},
+     {match_ecto, 10, Read(match_ecto, orders), #{instructions => 1.25}},
+     {read_wide, 10, Read(read_wide, samples), #{time => 0.95, instructions => 1.05}},
+     {read_json, 10, Read(read_json, events), #{time => 1.2, instructions => 1.9}},
+     {read_table, 10, Read(read_table, table), #{instructions => 3.0}},
+     {read_stamps, 50, Read(read_integers, stamps), #{instructions => 1.0}}].
 
 %% ---- the data ----
 

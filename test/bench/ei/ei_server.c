@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "records.h"
 #include "require.h"
 #include "user.h"
 
@@ -112,6 +113,37 @@ static double read_tuple(void) {
     return integer + read_real();
 }
 
+static double read_texts(void) {
+    return read_list(read_text);
+}
+
+static bool take_nil(void) {
+    char text[MAXATOMLEN];
+    return ei_decode_atom(in.buff, &position, text) == 0 && strcmp(text, "nil") == 0;
+}
+
+/* Without `hot`, gcc takes the later requests of put_answer for rare, and their readers need up to four times the instructions. */
+#define MAP_READER(name, keys, FIELDS) \
+    static __attribute__((hot, noinline)) double read_##name(void) { \
+        char key[MAXATOMLEN]; \
+        double sum = 0; \
+        for (int count = decode_header(ei_decode_map_header); count > 0; count--) { \
+            decode_##keys(key); \
+            FIELDS(READ) \
+            skip_term(); \
+        } \
+        return sum; \
+    }
+#define NIL_READER(type) static double read_##type##_or_nil(void) { return take_nil() ? 0 : read_##type(); }
+RECORD_READERS(MAP_READER, NIL_READER)
+
+static double read_table(void) {
+    double sum = 0;
+    for (int count = 2 * decode_header(ei_decode_map_header); count > 0; count--)
+        sum += read_integer();
+    return sum;
+}
+
 /* ---- building ---- */
 
 static void put_struct(long number) {
@@ -192,6 +224,16 @@ static int put_answer(erlang_pid *caller) {
         return ei_x_encode_double(&out, read_list(read_integer));
     if (strcmp(name, "match_tuples") == 0)
         return ei_x_encode_double(&out, read_list(read_tuple));
+    if (strcmp(name, "read_ecto") == 0)
+        return ei_x_encode_double(&out, read_list(read_order));
+    if (strcmp(name, "match_ecto") == 0)
+        return ei_x_encode_double(&out, read_list(read_order));
+    if (strcmp(name, "read_wide") == 0)
+        return ei_x_encode_double(&out, read_list(read_sample));
+    if (strcmp(name, "read_json") == 0)
+        return ei_x_encode_double(&out, read_list(read_event));
+    if (strcmp(name, "read_table") == 0)
+        return ei_x_encode_double(&out, read_table());
     if (strcmp(name, "put_structs") == 0 || strcmp(name, "format_structs") == 0) /* ei_x_format has no binaries */
         return put_list(put_struct);
     if (strcmp(name, "format_tuples") == 0)

@@ -2,6 +2,7 @@
 #include <hermod/hermod.h>
 #include <hermod/server.h>
 
+#include "records.h"
 #include "require.h"
 #include "user.h"
 
@@ -33,22 +34,6 @@ static double read_text(hm_term term) {
     size_t size;
     REQUIRE(hm_get_binary(term, &bytes, &size));
     return (double)size;
-}
-
-static double read_struct(hm_term user) {
-    hm_term field;
-    double sum = 0;
-#define READ_BY_ATOM(type, name) if (hm_map_get_atom(user, #name, &field)) sum += read_##type(field);
-    USER_FIELDS(READ_BY_ATOM)
-    return sum;
-}
-
-static double read_text_keys(hm_term user) {
-    hm_term field;
-    double sum = 0;
-#define READ_BY_TEXT(type, name) if (hm_map_get_text(user, #name, &field)) sum += read_##type(field);
-    USER_FIELDS(READ_BY_TEXT)
-    return sum;
 }
 
 static double match_struct(hm_term user) {
@@ -83,6 +68,60 @@ static inline double read_list(hm_term term, double (*read_element)(hm_term)) {
     for (hm_list_begin(term, &list); hm_list_next(&list, &element);)
         sum += read_element(element);
     return sum;
+}
+
+static double read_texts(hm_term list) {
+    return read_list(list, read_text);
+}
+
+#define READ_atom(type, name) if (hm_map_get_atom(map, #name, &field)) sum += read_##type(field);
+#define READ_text(type, name) if (hm_map_get_text(map, #name, &field)) sum += read_##type(field);
+#define MAP_READER(name, keys, FIELDS) \
+    static double read_##name(hm_term map) { \
+        hm_term field; \
+        double sum = 0; \
+        FIELDS(READ_##keys) \
+        return sum; \
+    }
+#define NIL_READER(type) static double read_##type##_or_nil(hm_term term) { return hm_is_atom(term, "nil") ? 0 : read_##type(term); }
+RECORD_READERS(MAP_READER, NIL_READER)
+MAP_READER(struct, atom, USER_FIELDS)
+MAP_READER(text_keys, text, USER_FIELDS)
+
+static double read_table(hm_term term) {
+    struct hm_map map;
+    hm_term key, value;
+    double sum = 0;
+    for (hm_map_begin(term, &map); hm_map_next(&map, &key, &value);)
+        sum += read_integer(key) + read_integer(value);
+    return sum;
+}
+
+static double match_decimal(hm_term term) {
+    int64_t sign, coef, exp;
+    return hm_match(term, "#{sign := ~i, coef := ~i, exp := ~i}", &sign, &coef, &exp) ? (double)(sign + coef + exp) : 0;
+}
+
+static double match_time(hm_term term) {
+    int year, month, day, hour, minute, second;
+    bool is_time = hm_match(term, "#{year := ~i, month := ~i, day := ~i, hour := ~i, minute := ~i, second := ~i}",
+                            &year, &month, &day, &hour, &minute, &second);
+    return is_time ? year + month + day + hour + minute + second : 0;
+}
+
+static double match_order(hm_term term) {
+    int64_t id, customer_id;
+    bool paid;
+    struct hm_text number, email, currency;
+    hm_term total, tax, discount, note, paid_at, inserted_at, updated_at;
+    bool is_order = hm_match(term,
+        "#{id := ~i, number := ~s, email := ~s, currency := ~s, total := ~t, tax := ~t, discount := ~t, note := ~t, "
+        "paid := ~B, paid_at := ~t, customer_id := ~i, inserted_at := ~t, updated_at := ~t}",
+        &id, &number, &email, &currency, &total, &tax, &discount, &note,
+        &paid, &paid_at, &customer_id, &inserted_at, &updated_at);
+    REQUIRE(is_order);
+    return (double)(id + customer_id + paid) + (double)(number.size + email.size + currency.size) + read_text_or_nil(note) +
+           match_decimal(total) + match_decimal(tax) + match_decimal(discount) + match_time(paid_at) + match_time(inserted_at) + match_time(updated_at);
 }
 
 /* ---- building ---- */
@@ -173,6 +212,16 @@ static enum hm_verdict on_call(hm_process *self, hm_term request, const hm_from 
         return hm_reply(self, from, "~f", read_list(argument, read_integer));
     if (hm_is_atom(name, "match_tuples"))
         return hm_reply(self, from, "~f", read_list(argument, match_tuple));
+    if (hm_is_atom(name, "read_ecto"))
+        return hm_reply(self, from, "~f", read_list(argument, read_order));
+    if (hm_is_atom(name, "match_ecto"))
+        return hm_reply(self, from, "~f", read_list(argument, match_order));
+    if (hm_is_atom(name, "read_wide"))
+        return hm_reply(self, from, "~f", read_list(argument, read_sample));
+    if (hm_is_atom(name, "read_json"))
+        return hm_reply(self, from, "~f", read_list(argument, read_event));
+    if (hm_is_atom(name, "read_table"))
+        return hm_reply(self, from, "~f", read_table(argument));
     if (hm_is_atom(name, "put_structs"))
         return hm_reply_built(self, from, build_list(argument, put_struct));
     if (hm_is_atom(name, "format_structs"))
