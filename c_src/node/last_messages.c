@@ -152,6 +152,7 @@ static bool last_loop_open(struct dist *dist, const struct hm_node *node) {
     dist->linger_us = 0;
     dist->keep = (struct keep){0};
     dist->dns = NULL;
+    dist->atoms = NULL;
     dist->base = event_base_new();
     dist->turn = dist->base ? turn_new(dist->base, TURN_BUDGET) : NULL;
     dist->alarms = dist->base ? alarms_new(dist->base) : NULL;

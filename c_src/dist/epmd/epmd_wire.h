@@ -26,6 +26,8 @@ int epmd_read_alive(struct bytes answer, uint8_t *result, uint32_t *creation);
 /* 1: *port; 0: more; HM_ENOENT: not registered; HM_EEPMD. The fields behind the port are not needed, nor
  * read. */
 int epmd_read_port(struct bytes answer, uint16_t *port);
+/* Whether that answer shows a node other than Hermod. A BEAM registers 5 as its lowest version, and every release of Hermod registers 6. */
+bool epmd_is_foreign(struct bytes answer);
 
 /* The names of an answer that is complete (epmd has closed): the first call with *rest = the whole answer. 1:
  * one name; 0: no more; HM_EEPMD. */
