@@ -62,7 +62,7 @@ bool probe_open(struct probe *probe, struct event_base *base, struct answer *out
     static const struct hm_server_class probe_class = {.module = "hermod_check", .init = probe_init_process};
     const struct settings *settings = probe->setup.settings;
     struct hm_options *options = &probe->setup.options;
-    options->hidden = options->no_eval = true;
+    options->hidden = options->no_eval = options->no_atom_cache = true;
     options->tune_peers = false;
     options->epmd_start = NULL;
     if (options->setup_ms > settings->timeout_ms)

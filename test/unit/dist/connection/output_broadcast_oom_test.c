@@ -37,14 +37,14 @@ static ssize_t sink_write(struct transport *transport, const struct iovec *parts
 static void send_copy(struct output *output, hm_pid to, size_t size) {
     uint8_t control[PID_NUMBERS];
     pid_put_numbers(&to, control + sizeof control);
-    struct outgoing message = {SENDER, bytes_of(control, sizeof control), {payload->at + 1, size}, payload};
+    struct outgoing message = {SENDER, bytes_of(control, sizeof control), {payload->at + 1, size}, payload, 0};
     if (output_message(output, &message))
         assert_int_equal(output_message(output, &message), HM_OK);
 }
 
 static bool store(struct output *output, uint64_t number, const hm_pid to[], size_t count, size_t size) {
     static const uint8_t control[PID_NUMBERS];
-    struct outgoing message = {SENDER, bytes_of(control, sizeof control), {payload->at + 1, size}, payload};
+    struct outgoing message = {SENDER, bytes_of(control, sizeof control), {payload->at + 1, size}, payload, 0};
     return output_broadcast(output, &message, number, to, count);
 }
 

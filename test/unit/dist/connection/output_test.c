@@ -77,7 +77,7 @@ static int tear_down(void **state) {
 
 /* control: a one-byte mark; payload: size bytes of `big`. */
 static void put(struct fixture *f, hm_pid sender, char mark, size_t size, struct block *shared) {
-    struct outgoing message = {sender, bytes_of(&mark, 1), {shared ? shared->at : f->big, size}, shared};
+    struct outgoing message = {sender, bytes_of(&mark, 1), {shared ? shared->at : f->big, size}, shared, 0};
     assert_int_equal(output_message(&f->output, &message), 0);
 }
 

@@ -24,6 +24,9 @@ static void check_golden(const struct golden *golden, void *context) {
         for (size_t size = 0; size < 4; size++)
             assert_int_equal(epmd_read_port(bytes_of(all.at, size), &port), 0);
         assert_int_equal(epmd_read_port(all, &port), 1);
+        assert_true(epmd_is_foreign(all));
+        assert_false(epmd_is_foreign(bytes_of(all.at, 9)));
+        assert_false(epmd_is_foreign(bytes_of("w\0\1\1M\0\0\6\0\6", 10)));
         assert_true(port > 0);
     } else if (strstr(golden->path, "port_unknown")) {
         assert_int_equal(epmd_read_port(all, &port), HM_ENOENT);

@@ -67,7 +67,7 @@ static void refuses_other_frames(void **state) {
     assert_int_equal(read_text("\x83", 1, true), HM_EBADTERM);
     assert_int_equal(read_text("\x83\x44", 2, true), HM_EBADTERM);
     assert_int_equal(read_text("\x83\x44\0", 3, true), HM_EBADTERM);       /* no control tuple */
-    assert_int_equal(read_text("\x83\x44\1\0\0h", 6, true), HM_EBADTERM);  /* atom cache */
+    assert_int_equal(read_text("\x83\x44\1\0\0h", 6, true), HM_OK);  /* the channel judges references to the atom cache */
     assert_int_equal(read_text("\x83\x43\0h", 4, true), HM_EBADTERM);
     assert_int_equal(read_text("\x83\x45\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\1\0h", 20, true), HM_EBADTERM); /* sequence 0 */
     assert_int_equal(read_text("\x83\x45\0\0\0\0\0\0\0\1\0\0\0\0\0\0\0\0\0h", 20, true), HM_EBADTERM); /* fragment 0 */
