@@ -164,11 +164,17 @@ limits_are_unchanged(C) ->
     [begin
         [#{node := Cached}, #{node := Plain}] = Targets =
             [target:start(limited_to(Limit, ["--atom-cache", Value])) || Value <- ["true", "false"]],
+        %% A BEAM does not fragment the message that opens a connection, so --max-message does not apply to it.
+        First = {echo, lists:duplicate(1000, struct(limit))},
+        ?ON(given:peer(C), assert_same(given:call(Plain, First), given:call(Cached, First))),
         ?ON(given:peer(C), with_cache(Cached, fun() ->
-            [echo(Cached, {Term, filler(largest_filler(Plain, Term, 0, 1 bsl 18))}) || Term <- Contents]
+            [?assertMatch({_, With, Without} when With >= Without, {Limit, largest_filler(Cached, Term), largest_filler(Plain, Term)})
+             || Term <- Contents]
         end)),
         lists:foreach(fun target:stop/1, Targets)
      end || Limit <- [?FRAGMENT, 200000]].
+
+largest_filler(Node, Term) -> largest_filler(Node, Term, 0, 1 bsl 18).
 
 largest_filler(_, _, Passes, Fails) when Passes + 1 =:= Fails ->
     Passes;
