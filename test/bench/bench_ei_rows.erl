@@ -28,10 +28,10 @@ rows(client) ->
 message_rows() ->
     Megabyte = binary:copy(<<0>>, 1 bsl 20),
     Call = ask(ignore, [], ok),
-    [{casts_in, 10000, fun casts/2, #{time => 0.75, instructions => 1.6}},
+    [{casts_in, 10000, fun casts/2, #{time => 0.75, instructions => 2.35}},
      {messages_out, 10000, fun stream/2, #{time => 0.75, instructions => 1.8}},
-     {fan_out, 20 * ?RECEIVERS, fun fan_out/2, #{time => 0.75, instructions => 0.45}},
-     {call, 500, Call, #{instructions => 3}},
+     {fan_out, 20 * ?RECEIVERS, fun fan_out/2, #{time => 0.75, instructions => 0.5}},
+     {call, 500, Call, #{instructions => 3.2}},
      {call_no_monitor, 500, fun unmonitored_calls/2, #{}},
      {callers, 30 * ?CALLERS, concurrently(Call), #{}},
      {callers_no_monitor, 30 * ?CALLERS, concurrently(fun unmonitored_calls/2), #{}},
@@ -50,13 +50,13 @@ term_rows() ->
     TupleSum = lists:sum([Integer + Float || {row, Integer, Float} <- Tuples]),
     Row = fun(Name, Argument, Answer, Goals) -> {Name, 10, ask(Name, Argument, Answer), Goals} end,
     [{receive_structs, 10, ask(ignore, Users, ok), #{}},
-     Row(read_structs, Users, Sum, #{time => 1.05, instructions => 1.15}),
-     Row(match_structs, Users, Sum, #{time => 1.3, instructions => 1.8}),
-     Row(read_nested, Nested, Sum, #{time => 1.05, instructions => 1.15}),
-     Row(read_text_keys, TextKeys, Sum, #{time => 1.2, instructions => 1.75}),
-     Row(read_integers, Integers, lists:sum(Floats), #{instructions => 1.7}),
-     Row(read_floats, Floats, lists:sum(Floats), #{instructions => 2.3}),
-     Row(match_tuples, Tuples, TupleSum, #{instructions => 2.9}),
+     Row(read_structs, Users, Sum, #{time => 1.05, instructions => 1.4}),
+     Row(match_structs, Users, Sum, #{time => 1.3, instructions => 2.05}),
+     Row(read_nested, Nested, Sum, #{time => 1.05, instructions => 1.4}),
+     Row(read_text_keys, TextKeys, Sum, #{time => 1.2, instructions => 1.9}),
+     Row(read_integers, Integers, lists:sum(Floats), #{instructions => 1.8}),
+     Row(read_floats, Floats, lists:sum(Floats), #{instructions => 2.5}),
+     Row(match_tuples, Tuples, TupleSum, #{instructions => 3.05}),
      Row(put_structs, length(Users), Users, #{time => 1.2, instructions => 1.0}),
      Row(format_structs, length(Users), Users, #{time => 1.2, instructions => 1.8}),
      Row(format_tuples, length(Tuples), Tuples, #{instructions => 0.7}),
@@ -68,12 +68,12 @@ application_rows() ->
         {Data, Sum} = bench_ei_data:make(Kind),
         ask(Request, Data, Sum)
     end,
-    [{read_ecto, 10, Read(read_ecto, orders), #{time => 0.95, instructions => 1.05}},
-     {match_ecto, 10, Read(match_ecto, orders), #{instructions => 1.25}},
-     {read_wide, 10, Read(read_wide, samples), #{time => 0.95, instructions => 1.05}},
-     {read_json, 10, Read(read_json, events), #{time => 1.2, instructions => 1.9}},
+    [{read_ecto, 10, Read(read_ecto, orders), #{time => 0.95, instructions => 1.25}},
+     {match_ecto, 10, Read(match_ecto, orders), #{instructions => 1.45}},
+     {read_wide, 10, Read(read_wide, samples), #{time => 0.95, instructions => 1.3}},
+     {read_json, 10, Read(read_json, events), #{time => 1.2, instructions => 2.2}},
      {read_table, 10, Read(read_table, table), #{instructions => 3.0}},
-     {read_stamps, 50, Read(read_integers, stamps), #{instructions => 1.0}}].
+     {read_stamps, 50, Read(read_integers, stamps), #{instructions => 1.05}}].
 
 %% ---- the data ----
 
