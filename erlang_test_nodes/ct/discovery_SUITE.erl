@@ -712,11 +712,13 @@ flood(_) ->
     Before = rss(T),
     {Cpu, Dials} = {cpu_ms(T), dials(T)},
     N = maps:get(node, T),
+    Connection = fun() -> ?ON(P, {N, _} = lists:keyfind(N, 1, erlang:system_info(dist_ctrl))) end,
+    First = Connection(),
     {FloodMs, _} = target:ms(fun() -> [begin
          Send(I * 5000, I * 5000 + 5000),
-         {Ms, pong} = target:ms(fun() -> ?ON(P, net_adm:ping(N)) end),
-         ?assert(Ms < 1000, Ms)
+         pong = ?ON(P, net_adm:ping(N))
      end || I <- lists:seq(1, 20)] end),
+    ?assertEqual(First, Connection()),
     CpuMs = cpu_ms(T) - Cpu,
     Dialled = dials(T) - Dials,
     ct:log("~b ms of CPU, ~b dials in ~b ms", [CpuMs, Dialled, FloodMs]),

@@ -160,10 +160,10 @@ static void comes_back_after_epmd(void **state) {
     stop_epmd(f);
     assert_true(pair_until(f->pair, is_not_up));
     ANSWER(f, "\x76\0\0\0\0\x9", false);
-    struct mono since = mono_now();
+    memset(f->request, 0, sizeof f->request);
     start_epmd(f, f->dist->epmd.port);
     assert_true(pair_until(f->pair, is_up));
-    assert_true(mono_ms_between(since, mono_now()) < 2000);
+    assert_memory_equal(f->request, "\0\x0f\x78\x12\x67\x4d\0\0\6\0\6\0\2me\0\0", 17);
     assert_int_equal(f->decided, 1);
     assert_int_equal(f->creation, 7);
     assert_string_equal(f->pair->a.logged, "epmd.lost");
