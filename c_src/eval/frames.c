@@ -117,6 +117,8 @@ static void update_map(struct machine *m, value form, const value values[]) {
         }
         machine_charge(m, value_map_size(map) / 16);
         map = map_put(&m->heap, map, values[at], values[at + 1]);
+        if (m->heap.exhausted)
+            return;
     }
     machine_value(m, map);
 }
@@ -200,6 +202,8 @@ static void next_argument(struct machine *m, struct frame frame) {
         if (m->env != frame.c && !merge_bindings(m, m->env, frame.c, &frame.d))
             return;
         frame.b = heap_cons(&m->heap, m->result, frame.b);
+        if (m->heap.exhausted) /* the arguments are lost */
+            return;
     }
     if (value_is_cons(frame.a)) {
         value next = value_head(frame.a);

@@ -50,7 +50,50 @@ static void every_allocation_may_fail(void **state) {
     }
 }
 
+/* Runs `steps` steps, and then one with at most `room_bytes` of heap. Returns false if the fun has fewer steps. */
+static bool run_out_of_heap(struct library *library, int steps, ptrdiff_t room_bytes) {
+    struct machine m;
+    bool is_busy = true;
+    machine_init(&m, library, &ROOMY, NULL);
+    machine_apply(&m, terms_read(&m.heap, fun), VALUE_NIL);
+    while (is_busy && steps-- > 0)
+        is_busy = machine_run(&m, 1) == MACHINE_BUSY;
+    if (is_busy) {
+        m.heap.limit = m.heap.used;
+        if (m.heap.end - m.heap.at > room_bytes)
+            m.heap.end = m.heap.at + room_bytes;
+        if (machine_run(&m, 1) == MACHINE_KILLED)
+            assert_string_equal(m.limit, "memory");
+    }
+    machine_fini(&m);
+    return is_busy;
+}
+
+static void exhaust_each_fun(const struct golden *golden, void *library) {
+    struct hm_list list;
+    hm_term rows, row, parts[3];
+    assert_int_equal(hm_term_check(golden->bytes, golden->size, true, NULL, &rows), HM_OK);
+    assert_true(hm_list_begin(rows, &list));
+    while (hm_list_next(&list, &row)) {
+        assert_true(hm_tuple_elements(row, 3, parts));
+        fun = parts[1];
+        for (ptrdiff_t room_bytes = 0; room_bytes <= 72; room_bytes += 24)
+            for (int steps = 0; steps < 30 && run_out_of_heap(library, steps, room_bytes); steps++)
+                continue;
+    }
+}
+
+/* The heap allocates whole chunks, so a failing malloc reaches only a few of the steps. */
+static void the_heap_may_run_out_in_every_step(void **state) {
+    struct library *library;
+    (void)state;
+    assert_int_equal(library_new(&library), HM_OK);
+    golden_each("closures", ".bin", exhaust_each_fun, library);
+    library_free(library);
+}
+
 int main(void) {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(every_allocation_may_fail)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(every_allocation_may_fail),
+                                       cmocka_unit_test(the_heap_may_run_out_in_every_step)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
