@@ -966,7 +966,8 @@ a_stop_sends_the_last_output(C) ->
         target:wait(fun() -> element(1, gen_tcp:connect({127, 0, 0, 1}, Port, [{active, false}])) =:= error end),
         timer:sleep(1100), % longer than the wait for a browser without a backlog
         reads_the_burst(B, T),
-        ?HEARS(B, {closed, 1001})
+        ?HEARS(B, {closed, 1001}),
+        ?assertEqual(0, target:await_exit(Node))
     end).
 
 %% From 200 browsers on, a diff that closely follows another one waits for more.

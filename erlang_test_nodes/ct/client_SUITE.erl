@@ -616,6 +616,7 @@ stop_reports_unread(_) ->
     target:sigstop(Peer),
     target:term(Daemon),
     target:await_line(Daemon, "peer.unsent .* may be lost"),
+    0 = target:await_exit(Daemon),
     target:kill(Peer).
 
 the_example(Config) ->

@@ -91,7 +91,8 @@ a_cast_that_has_begun_is_handled(Config) ->
         target:wait(fun() -> sent_packets(Node) > Before + 1 end)
     end),
     target:term(Daemon),
-    ?assert([Row] =:= heard(Peer, Listener)).
+    ?assert([Row] =:= heard(Peer, Listener)),
+    ?assertEqual(0, target:await_exit(Daemon)).
 
 %% 20 MB make the peer busy, so most of them wait in the queue of pubsub.
 a_burst_from_terminate_arrives(Config) ->
@@ -108,7 +109,8 @@ a_restarted_service_outlives_the_application(Config) ->
     target:await_line(Daemon, "supervisor.restart"),
     Listener = await_last_words(Peer, Daemon, 1),
     target:term(Daemon),
-    ?assertEqual([1], heard(Peer, Listener)).
+    ?assertEqual([1], heard(Peer, Listener)),
+    ?assertEqual(0, target:await_exit(Daemon)).
 
 a_paused_peer_gets_its_output(Config) ->
     {Peer, Daemon} = {given:peer(Config), start()},
