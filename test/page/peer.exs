@@ -1,4 +1,5 @@
-# A BEAM node that gives the status page something to show: group members, subscribers, presences, users, a chat, and traffic. Some names are hostile.
+# A BEAM node that gives the status page something to show: group members, subscribers, presences, users, a chat, and traffic.
+# In the role "hostile", it adds only names that look like HTML.
 [target, role] = System.argv()
 node = String.to_atom(target)
 true = Node.connect(node)
@@ -9,19 +10,24 @@ idle = fn -> spawn(fn -> Process.sleep(:infinity) end) end
 if role == "main" do
   for _ <- 1..5, do: :pg.join({:worker, :thumbnails}, idle.())
   for _ <- 1..2, do: :pg.join({:worker, :mail}, idle.())
-  :pg.join("<img src=x onerror=alert(1)>", idle.())
 
-  for {topic, count} <- [{"room:lobby", 12}, {"room:42", 3}, {"orders.*", 2}, {"</script><script>document.title='owned'</script>", 1}],
+  for {topic, count} <- [{"room:lobby", 12}, {"room:42", 3}, {"orders.*", 2}],
       _ <- 1..count,
       do: :ok = GenServer.call({:pubsub, node}, {:subscribe, topic, idle.()})
 
-  for {user, topic} <- [{"ann", "room:lobby"}, {"bob", "room:lobby"}, {"carol", "room:42"}, {"<b>eve</b>", "room:42"}],
+  for {user, topic} <- [{"ann", "room:lobby"}, {"bob", "room:lobby"}, {"carol", "room:42"}],
       do: {:ok, _} = GenServer.call({MyAppWeb.Presence, node}, {:track, idle.(), topic, user, %{}})
 
   GenServer.cast({:user_list, node}, {:add_user, %{id: 1, name: "Ann"}})
-  GenServer.cast({:user_list, node}, {:add_user, %{id: 2, name: "<script>alert(1)</script>"}})
   {:ok, _} = GenServer.call({:message_server, node}, {:connect, "ann"})
   {:ok, _} = GenServer.call({:message_server, node}, {:connect, "bob"})
+end
+
+if role == "hostile" do
+  :pg.join("<img src=x onerror=alert(1)>", idle.())
+  :ok = GenServer.call({:pubsub, node}, {:subscribe, "</script><script>document.title='owned'</script>", idle.()})
+  {:ok, _} = GenServer.call({MyAppWeb.Presence, node}, {:track, idle.(), "room:42", "<b>eve</b>", %{}})
+  GenServer.cast({:user_list, node}, {:add_user, %{id: 2, name: "<script>alert(1)</script>"}})
 end
 
 IO.puts("loaded")
