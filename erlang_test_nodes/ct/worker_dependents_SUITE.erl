@@ -23,7 +23,7 @@ cases() ->
      dependents_start_after_the_set_up, dependents_start_after_the_servers,
      a_suspended_supervisor_stays_suspended, a_failed_start_holds_back_only_later_entries,
      an_included_application_is_named, a_reload_waits_for_suspended_dependents,
-     an_upgrade_that_suspends_first, an_upgrade_that_loads_first,
+     an_upgrade_that_suspends_first, an_upgrade_that_loads_first, an_upgrade_with_a_slow_search,
      defaults_follow_crashes_and_restarts, defaults_restart_after_the_drain,
      defaults_follow_a_draining_worker, options_change_the_defaults].
 
@@ -375,12 +375,19 @@ an_upgrade_that_suspends_first(_) -> upgrade([suspend, reload, pause, change, re
 
 an_upgrade_that_loads_first(_) -> upgrade([reload, pause, suspend, pause, change, resume]).
 
+an_upgrade_with_a_slow_search(_) -> upgrade([suspend, reload, change, delay_search, resume]).
+
+delay_search() ->
+    ok = sys:suspend(restarter()),
+    {ok, _} = timer:apply_after(200, sys, resume, [restarter()]).
+
 %% OTP's release handler runs these instructions of a relup.
 upgrade(Steps) ->
     Old = start_upgradable(),
     Instructions = #{suspend => {suspend, [tree_server]}, reload => {apply, {stateful, reload, []}},
                      pause => {apply, {timer, sleep, [100]}}, resume => {resume, [tree_server]},
-                     change => {code_change, up, [{tree_server, []}]}},
+                     change => {code_change, up, [{tree_server, []}]},
+                     delay_search => {apply, {?MODULE, delay_search, []}}},
     Alive = {apply, {erlang, apply, [fun() -> true = lists:all(fun erlang:is_process_alive/1, Old) end, []]}},
     Script = [point_of_no_return | [map_get(Step, Instructions) || Step <- Steps]] ++ [Alive],
     ?assertMatch({ok, _}, release_handler_1:eval_script(Script, [], [], [], [])),

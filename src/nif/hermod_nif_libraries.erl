@@ -85,7 +85,7 @@ retire(Old = #{listing := {Module, _, _}, pool := Pool}, New) ->
                     spawn(fun() -> hermod_nif_start:stop(Old) end);
                 Pids ->
                     persistent_term:put({?MODULE, previous, Module}, Pool),
-                    spawn(fun() -> await_upgrade(Pids), Lose(), hermod_nif_start:stop(Old) end)
+                    spawn(fun() -> await_upgrade(Pids), Lose(), await_stop_requests(Next), hermod_nif_start:stop(Old) end)
             end;
         _ ->
             spawn(fun() -> hermod_nif_start:stop(Old) end)
@@ -94,6 +94,10 @@ retire(Old = #{listing := {Module, _, _}, pool := Pool}, New) ->
 await_upgrade(Pids) ->
     lists:any(fun is_upgrading/1, Pids) andalso timer:sleep(?UPGRADE_POLL_MS) =:= ok
         andalso await_upgrade(Pids).
+
+%% The old pool's errors do not wait at the new pool's gate. So the old pool serves until that gate opens.
+await_stop_requests(Pool) ->
+    [hermod_gate:pass(stale_handle, any, infinity, Child) || #{} = Child <- [hermod_children:find(Pool)]].
 
 %% Returns true for a process that is suspended, or runs the script of an upgrade.
 is_upgrading(Pid) ->
