@@ -12,7 +12,9 @@ all() -> [Case || target:kind() =:= hermod, Case <- cases()].
 cases() ->
     [a_dynamic_supervisor_survives, other_callers_see_the_loss, a_dependent_reports_its_timeout,
      an_unhandled_timeout_costs_no_restart, failing_workers_free_the_supervisor,
-     queued_requests_see_the_loss, a_sibling_waits_with_its_dependent].
+     queued_requests_see_the_loss, a_sibling_waits_with_its_dependent,
+     callers_restart_under_a_busy_supervisor, callers_restart_after_a_crash_in_a_start,
+     a_timeout_is_reported_under_a_busy_supervisor].
 
 init_per_suite(Config) ->
     ok = code:add_pathsz(string:lexemes(os:getenv("TEST_PATHS"), ":")), % for Elixir
@@ -26,7 +28,7 @@ end_per_testcase(Case, Config) -> worker_dependents_SUITE:end_per_testcase(Case,
 start_store() ->
     process_flag(trap_exit, true),
     ok = stateful:start(typed, [{dependents, [store]}]),
-    supervise([#{id => store, start => {gen_server, start_link, [{local, store}, tree_server, false, []]}}]).
+    supervise([server(store, tree_server, false)]).
 
 init({Strategy, Children}) -> {ok, {#{strategy => Strategy, intensity => 3, period => 3600}, Children}}.
 
@@ -86,6 +88,62 @@ other_callers_see_the_loss(_) ->
     true = erlang:suspend_process(Silent),
     ?assertEqual(?LOST, crash_under(Sessions)).
 
+%% Keeps the supervisor busy until Hermod has asked it to stop a child.
+occupy(Supervisor) ->
+    Test = self(),
+    Start = fun() -> Test ! busy, await_stop_request(self()), ignore end,
+    Slow = #{id => slow, start => {erlang, apply, [Start, []]}, restart => temporary},
+    spawn_link(supervisor, start_child, [Supervisor, Slow]),
+    ?EXPECT(busy).
+
+await_stop_request(Supervisor) ->
+    target:wait(fun() ->
+        {messages, Messages} = process_info(Supervisor, messages),
+        [Id || {'$gen_call', _, {terminate_child, Id}} <- Messages] =/= []
+    end).
+
+server(Name, Module, Argument) ->
+    #{id => Name, start => {gen_server, start_link, [{local, Name}, Module, Argument, []]}}.
+
+%% The sibling calls the store in its init/1. The first crash makes the store known.
+callers_restart_under_a_busy_supervisor(_) ->
+    process_flag(trap_exit, true),
+    ok = stateful:start(typed, [{dependents, [store]}]),
+    Sibling = (server(sibling, worker_trees_SUITE, {calls, store}))#{restart => transient},
+    Children = [server(store, tree_server, false), Sibling],
+    {ok, Supervisor} = supervisor:start_link(?MODULE, {one_for_one, Children}),
+    put({supervisor, Supervisor}, true),
+    ?assertEqual(?LOST, crash_under([])),
+    Old = whereis(sibling),
+    occupy(Supervisor),
+    ?assertEqual(?LOST, crash_under([Old])),
+    expect_children(2, [Old], Supervisor),
+    ?assertEqual(pong, gen_server:call(sibling, ping)).
+
+%% The worker crashes again while keeper_a starts. By then the store has a caller.
+callers_restart_after_a_crash_in_a_start(_) ->
+    process_flag(trap_exit, true),
+    ok = stateful:start(typed, [{dependents, [store, keeper_a]}]),
+    Test = self(),
+    Crash = worker_dependents_SUITE:at_calls([2], fun() ->
+        Test ! {starting, self()},
+        ?EXPECT(go),
+        {error, _} = stateful:call(quit, [3])
+    end),
+    Open = fun() -> Crash(), stateful:value(open, []) end,
+    supervise([server(store, tree_server, false), keeper(keeper_a, Open)]),
+    expect_started([keeper_a]),
+    {Supervisor, [Session]} = sessions(one_for_one, [transient]),
+    crash(),
+    Starting = ?EXPECT({starting, Pid}, Pid),
+    gen_server:cast(Session, {wait_for, store, self()}),
+    ?EXPECT(is_kept),
+    Starting ! go,
+    expect_children(1, [Session], Supervisor),
+    ?assertEqual(pong, gen_server:call(hd(children(Supervisor)), ping)),
+    expect_started([keeper_a]),
+    worker_dependents_SUITE:await_recovery().
+
 %% ---- timeouts
 
 time_out() -> hermod:call(stateful, wait, [stateful:new_path()], 500).
@@ -103,6 +161,18 @@ a_dependent_reports_its_timeout(_) ->
          ?EXPECT({'DOWN', Monitor, _, _, ?LOST}),
          expect_started([keeper_a, keeper_b])
      end || Name <- [keeper_a, keeper_b]].
+
+a_timeout_is_reported_under_a_busy_supervisor(_) ->
+    ok = stateful:start(typed, [{grace, 0}, {dependents, [keeper_a]}]),
+    Supervisor = start_keepers([keeper_a]),
+    crash(),
+    expect_started([keeper_a]),
+    worker_dependents_SUITE:await_recovery(),
+    occupy(Supervisor),
+    Test = self(),
+    gen_server:cast(keeper_a, fun(_) -> Test ! time_out() end),
+    ?EXPECT({error, timeout}),
+    worker_dependents_SUITE:expect_started_once([keeper_a]).
 
 queued_requests_see_the_loss(_) ->
     ok = stateful:start(typed, [{grace, 0}, {dependents, [keeper_a]}]),
@@ -161,10 +231,7 @@ failing_workers_free_the_supervisor(_) ->
 a_sibling_waits_with_its_dependent(_) ->
     process_flag(trap_exit, true),
     {_, Library} = start_removable([store]),
-    Server = fun(Name, Module, Argument) ->
-        #{id => Name, start => {gen_server, start_link, [{local, Name}, Module, Argument, []]}}
-    end,
-    Children = [Server(store, tree_server, false), Server(sibling, worker_trees_SUITE, {calls, store})],
+    Children = [server(store, tree_server, false), server(sibling, worker_trees_SUITE, {calls, store})],
     {ok, Supervisor} = supervisor:start_link(?MODULE, {one_for_one, Children}),
     gen_server:cast(sibling, {wait_for, store, self()}),
     ?EXPECT(is_kept),

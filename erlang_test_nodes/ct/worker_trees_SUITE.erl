@@ -47,7 +47,7 @@ check(Way, Seed) ->
         verify(Plan, Top, Before),
         []
     catch
-        Class:Why:Stack -> [{seed, Seed, Plan, Class, Why, hd(Stack)}]
+        Class:Why:Stack -> [{seed, Seed, Plan, Class, Why, Stack}]
     after
         exit(Top, shutdown),
         target:wait(fun() -> not is_process_alive(Top) end),

@@ -3,42 +3,63 @@
 -module(hermod_dependent).
 -export([running/1, prepare_stop/1, request_stops/4, await_stop/1, start/1, drop_idle/1]).
 -export([barrier/0, hold/1, hold_all/1, supervisors/1]).
--export([stop_children/1, children/1, master/1, applications/1, is_vm_stopping/0]).
--export_type([target/0, starts/0]).
+-export([stop_children/2, when_free/2, children/1, master/1, applications/1, is_vm_stopping/0]).
+-export_type([target/0, starts/0, running/0, action/0]).
 
 -type target() :: {child, Supervisor :: pid(), Id :: term()} | {application, atom()}.
 %% When the starts are requested: right behind the stops, behind them and the exit of a process, or
 %% by a later call of start/1.
 -type starts() :: at_once | {behind, pid()} | later.
+%% The targets that nobody has stopped, each with its entries for hermod_loss.
+-type running() :: #{target() => [hermod_loss:entry()]}.
+-type action() :: fun((running()) -> term()).
 
 -define(CHECK_OUT_MS, 200).
 
-%% Returns the targets that nobody has stopped, each with its entries for hermod_loss.
--spec running([target()]) -> #{target() => [hermod_loss:entry()]}.
+-spec running([target()]) -> running().
 running(Targets) ->
-    Supervisors = supervisors(Targets),
-    Children = [{{child, Supervisor, Id}, [Pid || is_pid(Pid)]}
-                || Supervisor <- Supervisors,
-                   {Id, Pid, _, _} <- children(Supervisor),
-                   Pid =/= undefined],
+    Children = await_running(lists:map(fun request_listing/1, supervisors(Targets)), Targets),
     Applications = [{Target, [Target]} || Target = {application, App} <- Targets,
                                           lists:keymember(App, 1, applications(running))],
-    maps:with(Targets, maps:from_list(Children ++ Applications)).
+    maps:merge(Children, maps:from_list(Applications)).
 
-%% Requests the stops of the children among the targets, before it waits for any supervisor.
-%% Returns those that were running, like running/1.
--spec stop_children([target()]) -> #{target() => [hermod_loss:entry()]}.
-stop_children(Targets) ->
+%% Stops the children among the targets. It requests all stops before it waits for any supervisor.
+%% Action runs as in when_free/2. Returns the children that were running.
+-spec stop_children([target()], action()) -> running().
+stop_children(Targets, Action) ->
     Children = [Target || Target = {child, _, _} <- Targets],
-    Supervisors = supervisors(Children),
-    Listings = [{Pid, gen_server:send_request(Pid, which_children)} || Pid <- Supervisors],
-    _ = [tell(Supervisor, {terminate_child, Id}) || {child, Supervisor, Id} <- Children],
+    Barrier = when_free(Children, Action),
+    Listings = lists:map(fun request_listing/1, supervisors(Children)),
+    Requests = lists:map(fun request_stop/1, Children),
+    exit(Barrier, shutdown),
+    lists:foreach(fun await_stop/1, Requests),
+    await_running(Listings, Children).
+
+%% Runs Action for each supervisor of the targets, when that supervisor is free and the returned
+%% barrier has exited. The supervisor reads no later message until Action has returned.
+-spec when_free([target()], action()) -> Barrier :: pid().
+when_free(Targets, Action) ->
+    Supervisors = supervisors(Targets),
+    Barrier = hold_all(Supervisors),
+    _ = [proc_lib:start(erlang, apply, [fun run_when_free/3, [Supervisor, Targets, Action]])
+         || Supervisor <- Supervisors],
+    Barrier.
+
+run_when_free(Supervisor, Targets, Action) ->
+    Listing = request_listing(Supervisor),
+    _ = request_hold(Supervisor, self()),
+    proc_lib:init_ack(ok),
+    Action(await_running([Listing], Targets)).
+
+request_listing(Supervisor) -> {Supervisor, gen_server:send_request(Supervisor, which_children)}.
+
+await_running(Listings, Targets) ->
     Running = [{{child, Supervisor, Id}, [Pid || is_pid(Pid)]}
                || {Supervisor, Listing} <- Listings,
                   {reply, Listed} <- [gen_server:receive_response(Listing, infinity)],
                   {Id, Pid, _, _} <- Listed,
                   Pid =/= undefined],
-    maps:with(Children, maps:from_list(Running)).
+    maps:with(Targets, maps:from_list(Running)).
 
 %% Notes the type of an application, and that the exit of its present master is expected.
 -spec prepare_stop(target()) -> ok.

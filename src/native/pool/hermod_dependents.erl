@@ -208,42 +208,41 @@ take_latest_loss({lost, _, _, Earlier} = Lost) ->
         Lost
     end.
 
-%% A sibling stops as its supervisor would stop it. A connection has no callers of its own.
 %% Restarted lists the entries that have already been stopped and started for this loss.
-lose({lost, Request, Starts, Callers}, Restarted, State = #state{context = #{loss := Loss}}) ->
-    {Running, Taken} = take_lost(Request, Callers, Restarted, State),
-    Entries = Taken#state.taken -- Restarted,
-    hermod_loss:add(lists:append(maps:values(maps:with(targets(Entries), Running))), Loss),
-    Crashing = [Pid || {Name, Target} <- Entries, not is_sibling(Name), not is_connection(Target),
-                       Pid <- maps:get(Target, Running, []), is_pid(Pid)],
-    stop_entries(Entries, Crashing, Starts, Taken),
+lose({lost, _, Starts, _} = Lost, Restarted, State) ->
+    {Running, AlsoRestarted, Taken} = take_lost(Lost, Restarted, State),
+    Entries = Taken#state.taken -- (Restarted ++ AlsoRestarted),
+    lists:foreach(fun hermod_dependent:await_stop/1, request_stops(Entries, Running, Starts, Taken)),
     report(stopped, Taken),
     Taken.
 
 %% Like take/3. A supervisor that is starting a slow child delays the search, and the dependents
 %% would crash meanwhile. So another process then stops those that earlier searches have found.
-take_lost(Request, Callers, Restarted, State = #state{context = #{loss := Loss}}) ->
+%% Also returns the entries whose starts that process has requested.
+take_lost({lost, Request, Starts, Callers}, Restarted, State) ->
     Known = unique(State#state.taken ++ State#state.found),
+    Early = State#state{taken = Known},
     Self = self(),
-    Backup = spawn_link(fun() -> Self ! {self(), stop_unless_searched(Known -- Restarted, Loss)} end),
+    Backup = spawn_link(fun() -> Self ! {self(), stop_unless_searched(Known -- Restarted, Starts, Early)} end),
     {Running, Searched = #state{taken = Taken}} = take(Request, Callers, State),
     Backup ! searched,
-    All = receive
-        {Backup, []} -> Taken;
-        {Backup, Stopped} -> in_order_of(Known, Stopped ++ Taken);
-        {'EXIT', Backup, _} -> Taken
-    end,
-    {Running, Searched#state{taken = All, stopped = All}}.
+    Stopped = receive {Backup, Entries} -> Entries; {'EXIT', Backup, _} -> [] end,
+    All = if Stopped =:= [] -> Taken; true -> in_order_of(Known, Stopped ++ Taken) end,
+    {Running, restarted(Stopped, Starts, Early), Searched#state{taken = All, stopped = All}}.
 
-stop_unless_searched(Known, Loss) ->
+%% State still has the previous request, so these stops do not open the gate.
+stop_unless_searched(Known, Starts, State) ->
     receive
         searched -> []
     after ?SEARCH_MS ->
         Targets = [Target || not hermod_dependent:is_vm_stopping(), {_, Target} <- Known],
-        Running = hermod_dependent:stop_children(lists:reverse(Targets)),
-        hermod_loss:add(lists:append(maps:values(Running)), Loss),
-        [Entry || Entry = {_, Target} <- Known, is_map_key(Target, Running)]
+        Stop = fun(Running) -> request_stops(only_running(Known, Running), Running, Starts, State) end,
+        only_running(Known, hermod_dependent:stop_children(lists:reverse(Targets), Stop))
     end.
+
+only_running(Entries, Running) -> [Entry || Entry = {_, Target} <- Entries, is_map_key(Target, Running)].
+
+restarted(Entries, Starts, State) -> [Entry || starts(Starts, State) =/= later, Entry <- Entries].
 
 in_order_of(Known, Entries) ->
     unique([Entry || Entry <- Known, lists:member(Entry, Entries)] ++ Entries).
@@ -252,8 +251,10 @@ unique(Entries) -> lists:uniq(fun({_, Target}) -> Target end, Entries).
 
 %% A process whose call has timed out may still report that. Its dependent's supervisor is held
 %% meanwhile, so it costs no restart if it crashes instead.
-stop_entries(Entries, Crashing, Starts, State = #state{context = Context = #{loss := Loss}}) ->
+request_stops(Entries, Running, Starts, State = #state{context = Context = #{loss := Loss}}) ->
     Targets = targets(Entries),
+    hermod_loss:add(lists:append(maps:values(maps:with(Targets, Running))), Loss),
+    Crashing = crashing(Entries, Running),
     {Replying, Spared} = lists:unzip(timed_out(Crashing, Loss)),
     Supervisors = hermod_dependent:supervisors(Targets),
     Parents = lists:flatmap(fun hermod_dependents_search:supervisor/1, Spared),
@@ -265,7 +266,12 @@ stop_entries(Entries, Crashing, Starts, State = #state{context = Context = #{los
     lists:foreach(fun hermod_dependent:hold/1, Waiters),
     hermod_dependent_exit:signal(Spared, Supervisors),
     exit(Barrier, shutdown),
-    lists:foreach(fun hermod_dependent:await_stop/1, Requests).
+    Requests.
+
+%% A sibling stops as its supervisor would stop it. A connection has no callers of its own.
+crashing(Entries, Running) ->
+    [Pid || {Name, Target} <- Entries, not is_sibling(Name), not is_connection(Target),
+            Pid <- maps:get(Target, Running, []), is_pid(Pid)].
 
 timed_out(Dependents, Loss) ->
     [{Pid, Dependent} || Pid <- hermod_loss:timed_out(Loss), hermod_dependent_exit:is_exposed(Pid),
@@ -356,9 +362,9 @@ lose_after_step(Step, First, State = #state{taken = Taken}) ->
         {'DOWN', Step, _, _, _} -> lose(take_latest_loss(First), [], State)
     after ?SEARCH_MS ->
         {lost, Request, Starts, _} = Lost = take_latest_loss(First),
-        stop_entries(Taken, [], Starts, State#state{request = Request}),
+        stop_behind_step(Starts, State#state{request = Request}),
         receive {'DOWN', Step, _, _, _} -> ok end,
-        Restarted = [Entry || starts(Starts, State) =/= later, Entry <- Taken],
+        Restarted = restarted(Taken, Starts, State),
         %% The supervisor answers this only after the queued starts, which may crash the worker again.
         {_, Starting} = spawn_monitor(hermod_dependent, running, [targets(Restarted)]),
         receive
@@ -366,6 +372,16 @@ lose_after_step(Step, First, State = #state{taken = Taken}) ->
             {lost, _, _, _} = Again -> lose_after_step(Starting, Again, State)
         end
     end.
+
+%% The step's supervisor tells the pids only when it is free, so their exit signals have to wait for that.
+stop_behind_step(Starts, State = #state{taken = Taken}) ->
+    Targets = targets(Taken),
+    Supervisors = hermod_dependent:supervisors(Targets),
+    Signal = fun(Running) -> hermod_dependent_exit:signal(crashing(Taken, Running), Supervisors) end,
+    Barrier = hermod_dependent:when_free(Targets, Signal),
+    Requests = request_stops(Taken, #{}, Starts, State),
+    exit(Barrier, shutdown),
+    lists:foreach(fun hermod_dependent:await_stop/1, Requests).
 
 -spec run_step(fun(() -> ok | {error, term()})) -> no_return().
 run_step(Action) ->
