@@ -12,6 +12,8 @@ _Thread_local struct pattern_trouble pattern_trouble;
 /* Elixir's maps, atoms, keywords and module names fail at one of these characters. */
 static const char *pattern_hint(const struct pattern *pattern) {
     const char *at = pattern->at;
+    if (strncmp(at, "__struct__", 10) == 0 || (at != pattern->whole && strncmp(at, "_struct__", 9) == 0))
+        return " (quote the atom: '__struct__')";
     bool is_mark = at != pattern->whole && *at && at[-1] == '~';
     bool is_elixir = *at == '%' || (*at == ':' && at[1] != '=') || (*at >= 'A' && *at <= 'Z');
     return is_elixir && !is_mark ? " (use Erlang's syntax without variables: ok, 'Elixir.Name', #{a := _} to match, #{a => 1} to build)" : "";
@@ -29,6 +31,14 @@ void pattern_fail(struct pattern *pattern, const char *expected) {
     }
     pattern->failed = true;
     pattern->at = "";
+}
+
+void pattern_fail_argument(struct pattern *pattern, const char *expected) {
+    if (pattern->failed)
+        return;
+    char text[80];
+    snprintf(text, sizeof text, "%s for ~%c", expected, pattern->at[-1]);
+    pattern_fail(pattern, text);
 }
 
 void pattern_fail_character(struct pattern *pattern, char expected) {

@@ -40,6 +40,8 @@ enum { PATTERN_TEXT_MAX = 1020 }; /* quoted atoms and texts, in bytes */
 #define PATTERN_MARKS "one of a b B c f i p r s t u"
 
 __attribute__((cold)) void pattern_fail(struct pattern *pattern, const char *expected);
+/* The placeholder that was just read has no argument, or one of the wrong type. */
+__attribute__((cold)) void pattern_fail_argument(struct pattern *pattern, const char *expected);
 
 static inline void pattern_skip_space(struct pattern *pattern) {
     static const bool is_space[256] = {[' '] = true, ['\n'] = true, ['\t'] = true};

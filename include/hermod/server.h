@@ -68,7 +68,7 @@ struct hm_start {
 };
 
 /* Starts a server: registers the name, then calls init (on this stack). Borrows the class for ever, keeps a copy of the name; start and pid
- * may be NULL. HM_ETAKEN, HM_ENAME, HM_ELIMIT (max_processes), HM_ENOMEM, or what init gave. */
+ * may be NULL. HM_EINVAL (no module), HM_ETAKEN, HM_ENAME, HM_ELIMIT (max_processes), HM_ENOMEM, or what init gave. */
 HM_API int hm_server_start(hm_node *node, const struct hm_server_class *server_class, const struct hm_start *start,
                            void *argument, hm_pid *pid);
 

@@ -147,15 +147,20 @@ static void what_is_wrong_fails_and_says_where(void **state) {
     hm_build_reset(build);
     hm_put_format(build, "{~i, ~i}", 1);
     assert_int_equal(hm_build_error(build), HM_EINVAL);
-    EXPECT_TROUBLE("an argument more");
+    EXPECT_TROUBLE("expected an argument for ~i at \"}\"");
     hm_build_reset(build);
     hm_put_format(build, "~s", 5);
     assert_int_equal(hm_build_error(build), HM_EINVAL);
-    EXPECT_TROUBLE("a text");
+    EXPECT_TROUBLE("expected a string for ~s");
+    hm_build_reset(build);
+    hm_put_format(build, "#{__struct__ => a}");
+    EXPECT_TROUBLE("quote the atom: '__struct__'");
     hm_build_reset(build);
     hm_put_format(build, "{ok, 5}");
     assert_false(hm_match(hm_build_term(build), "{ok, ~s}", &number));
-    EXPECT_TROUBLE("a pointer of another type");
+    EXPECT_TROUBLE("expected a struct hm_text * for ~s");
+    assert_false(hm_match(hm_build_term(build), "{ok, ~p}", &number));
+    EXPECT_TROUBLE("expected an hm_term * for ~p");
     assert_false(hm_match(hm_build_term(build), "{ok, ~x}", &number));
     EXPECT_TROUBLE("{ok, ~x}");
 }
