@@ -4,7 +4,7 @@
 -export([box/1, number/1, keep/1, kept/0, release/0, watch/2, unwatch/1, select/3, write/1, send_from_thread/3, steps/2, wait_at_gate/1, open_gate/0,
          echo/1, facts/2, time_ns/0, many_keys/0, print/1, encode/1, encode_new_box/2, return_box/0, decode_safely/1, os_pid/0, has_cookie/0, overflow/0,
          last_destroyed/0, block_destructors/1, wait_on_cpu/1, echo_at_gate/2, endless/1, store/3,
-         calls_of_thread/0, echo_through_int/1, cpu_us/0, can_allocate/1, sleep/1, append_digit/1, digits/0, buffer_line/1]).
+         calls_of_thread/0, echo_through_int/1, can_allocate/1, sleep/1, append_digit/1, digits/0, buffer_line/1]).
 
 -spec load(file:filename(), term()) -> ok | {error, {atom(), string()}}.
 load(Path, Info) -> erlang:load_nif(Path, Info).
@@ -125,9 +125,6 @@ calls_of_thread() -> erlang:nif_error(not_loaded).
 
 -spec echo_through_int(term()) -> term().
 echo_through_int(_) -> erlang:nif_error(not_loaded).
-
--spec cpu_us() -> term().
-cpu_us() -> erlang:nif_error(not_loaded).
 
 -spec can_allocate(term()) -> term().
 can_allocate(_) -> erlang:nif_error(not_loaded).

@@ -406,10 +406,6 @@ NIF(os_pid) {
     return enif_make_int(env, getpid());
 }
 
-NIF(cpu_us) {
-    return enif_make_long(env, clock());
-}
-
 NIF(can_allocate) {
     unsigned long size;
     void *memory = enif_get_ulong(env, argv[0], &size) ? enif_alloc(size) : NULL;
@@ -527,7 +523,6 @@ static ErlNifFunc functions[] = {
     {"endless", 1, endless, 0},
     {"calls_of_thread", 0, calls_of_thread, ERL_NIF_DIRTY_JOB_CPU_BOUND},
     {"echo_through_int", 1, echo_through_int, 0},
-    {"cpu_us", 0, cpu_us, 0},
     {"can_allocate", 1, can_allocate, 0},
     {"sleep", 1, sleep_ms, ERL_NIF_DIRTY_JOB_IO_BOUND},
     {"store", 3, store, 0},
