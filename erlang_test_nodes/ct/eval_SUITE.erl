@@ -94,15 +94,23 @@ large_integers(C) ->
         ?assertEqual(Factorial(), erpc:call(N, Factorial))
     end).
 
-%% A fun can capture a larger integer than it can compute. Operations that would take quadratic time on it are refused.
+%% A fun can capture a larger integer than it can compute. Too large a result is refused, and so is text beyond 256K.
 oversized_operands(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
         Bindings = [{'A', binary:decode_unsigned(binary:copy(<<7>>, 200000))}],
         Linear = shell("fun() -> {A rem 1000, A * 0, A bsr 1599000, A bsr (1 bsl 70)} end.", Bindings),
         ?assertEqual(Linear(), erpc:call(N, Linear)),
-        [?assertError({exception, system_limit, _}, erpc:call(N, shell(["fun() -> ", Text, " end."], Bindings)))
-         || Text <- ["A * A", "A rem (1 bsl 70)", "integer_to_binary(A)"]]
+        _ = rand:seed(exsss, 1),
+        Random = fun(Bytes) -> binary:decode_unsigned(rand:bytes(Bytes)) end,
+        Large = [{'A', Random(70000)}, {'Bs', [1 bsl 70 | lists:map(Random, [9, 16, 479, 481, 8000])]},
+                 {'Minus', -Random(70000)}, {'Near', Random(69000)}],
+        Long = shell("fun() -> {[{A rem B, Minus rem B, A rem -B, (A bsr 559000) rem B} || B <- Bs], A div Near, Minus div Near,"
+                     " integer_to_binary(A, 32)} end.", Large),
+        ?assert(Long() =:= erpc:call(N, Long)),
+        Huge = [{'A', Random(300000)}],
+        [?assertError({exception, system_limit, _}, erpc:call(N, shell(["fun() -> ", Text, " end."], Huge)))
+         || Text <- ["A * A", "A div (1 bsl 70)", "integer_to_binary(A)"]]
     end).
 
 %% Bindings of the shell, and funs with several.
