@@ -12,7 +12,7 @@ _Thread_local struct pattern_trouble pattern_trouble;
 /* Elixir's maps, atoms, keywords and module names fail at one of these characters. */
 static const char *pattern_hint(const struct pattern *pattern) {
     const char *at = pattern->at;
-    if (strncmp(at, "__struct__", 10) == 0 || (at != pattern->whole && strncmp(at, "_struct__", 9) == 0))
+    if (strncmp(at, "__struct__", 10) == 0)
         return " (quote the atom: '__struct__')";
     bool is_mark = at != pattern->whole && *at && at[-1] == '~';
     bool is_elixir = *at == '%' || (*at == ':' && at[1] != '=') || (*at >= 'A' && *at <= 'Z');

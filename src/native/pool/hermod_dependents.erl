@@ -221,14 +221,14 @@ lose({lost, _, Starts, _} = Lost, Restarted, State) ->
 %% Also returns the entries whose starts that process has requested.
 take_lost({lost, Request, Starts, Callers}, Restarted, State) ->
     Known = unique(State#state.taken ++ State#state.found),
-    Early = State#state{taken = Known},
+    Unsearched = State#state{taken = Known},
     Self = self(),
-    Backup = spawn_link(fun() -> Self ! {self(), stop_unless_searched(Known -- Restarted, Starts, Early)} end),
+    Backup = spawn_link(fun() -> Self ! {self(), stop_unless_searched(Known -- Restarted, Starts, Unsearched)} end),
     {Running, Searched = #state{taken = Taken}} = take(Request, Callers, State),
     Backup ! searched,
     Stopped = receive {Backup, Entries} -> Entries; {'EXIT', Backup, _} -> [] end,
     All = if Stopped =:= [] -> Taken; true -> in_order_of(Known, Stopped ++ Taken) end,
-    {Running, restarted(Stopped, Starts, Early), Searched#state{taken = All, stopped = All}}.
+    {Running, restarted(Stopped, Starts, Unsearched), Searched#state{taken = All, stopped = All}}.
 
 %% State still has the previous request, so these stops do not open the gate.
 stop_unless_searched(Known, Starts, State) ->
@@ -373,7 +373,7 @@ lose_after_step(Step, First, State = #state{taken = Taken}) ->
         end
     end.
 
-%% The step's supervisor tells the pids only when it is free, so their exit signals have to wait for that.
+%% The step's supervisor lists its children only when it is free, so their exit signals wait for that.
 stop_behind_step(Starts, State = #state{taken = Taken}) ->
     Targets = targets(Taken),
     Supervisors = hermod_dependent:supervisors(Targets),

@@ -156,6 +156,10 @@ static void what_is_wrong_fails_and_says_where(void **state) {
     hm_put_format(build, "#{__struct__ => a}");
     EXPECT_TROUBLE("quote the atom: '__struct__'");
     hm_build_reset(build);
+    hm_put_format(build, "#{a => 1}");
+    assert_false(hm_match(hm_build_term(build), "#{__struct__ := a}"));
+    EXPECT_TROUBLE("quote the atom: '__struct__'");
+    hm_build_reset(build);
     hm_put_format(build, "{ok, 5}");
     assert_false(hm_match(hm_build_term(build), "{ok, ~s}", &number));
     EXPECT_TROUBLE("expected a struct hm_text * for ~s");
