@@ -1,7 +1,7 @@
 [
   inputs: [
     "{mix,.formatter}.exs",
-    "lib/**/*.ex",
+    "{c_src,lib}/**/*.ex",
     "scripts/*.exs",
     "test/{bench,checks,hosts,lib,native_app,manual,rustler}/**/*.{ex,exs}"
   ],

@@ -9,7 +9,7 @@
 #include "eval/machine.h"
 
 extern const struct bif_row bif_operators[], bif_terms[], bif_lists[], bif_sort[], bif_text[], bif_control[],
-    bif_processes[];
+    bif_processes[], bif_shell[];
 /* All of them; NULL at the end. */
 extern const struct bif_row *const bif_tables[];
 

@@ -196,6 +196,7 @@ struct heap {
     size_t steps;   /* work on large integers that the machine has yet to count */
     bool exhausted; /* sticks */
     bool too_deep;  /* a walk over a value gave up; the machine makes system_limit of it */
+    bool in_shell;  /* as in its process; it decides which functions its funs can call */
 };
 
 /* The deepest nesting that is walked (compared, encoded): deeper values can be made, but not sent. */

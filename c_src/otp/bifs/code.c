@@ -4,13 +4,17 @@
 #include "etf/view.h"
 #include "otp/bifs/bifs.h"
 #include "otp/functions/module.h"
+#include "otp/functions/terminal.h"
 
 static enum mfa_outcome bif_ensure_loaded(struct mfa_call *call) {
     struct module wanted;
     hm_term module = call->arguments[0];
     if (hm_term_type(module) != HM_TYPE_ATOM)
         return mfa_error(call, "function_clause");
-    hm_put_format(call->result, module_find(call->node, &wanted, module) ? "{module, ~t}" : "{error, nofile}", module);
+    if (module_find(call->node, &wanted, module))
+        hm_put_format(call->result, "{module, ~t}", module);
+    else if (!terminal_ensure_loaded(call->self, module, call->result))
+        hm_put_format(call->result, "{error, nofile}");
     return MFA_VALUE;
 }
 

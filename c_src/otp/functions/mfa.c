@@ -6,6 +6,7 @@
 #include "otp/functions/access.h"
 #include "otp/functions/libraries.h"
 #include "otp/functions/module.h"
+#include "otp/functions/terminal.h"
 
 enum { STACK_ARGUMENTS = 8 * 1024 }; /* bytes of them in a stack; of a binary, Elixir prints 4096 characters */
 
@@ -149,7 +150,7 @@ enum mfa_outcome mfa_apply(hm_process *self, hm_term module, hm_term function, h
         }
     }
     const struct mfa_entry *entry = mfa_find(self->node, module, function, arity);
-    bool allowed = access_allows(self, module, function);
+    bool allowed = terminal_is_exempt(self, module, function, list) || access_allows(self, module, function);
     if (!entry && allowed && module_has_info(self->node, module, function, arity) &&
         read_arguments(list, (unsigned)arity, &arguments))
         return tell_module_info(self->node, module, function, list, arity, arguments.term, result);
