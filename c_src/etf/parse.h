@@ -2,7 +2,8 @@
  * etf/parse: text to terms; behind hm_term_parse.
  *
  * parse.c has the terms, parse_words.c what they are made of (errors, quoted text, numbers), parse_bits.c
- * <<...>>. The text comes from a person: messages name the place, and say what was expected there. It may
+ * <<...>>, parse_calendar.c dates and times.
+ * The text comes from a person: messages name the place, and say what was expected there. It may
  * also come from a stranger: nesting and the size of numbers are limited. Never called for bytes from a peer.
  * Functions return false after parse_fail (or without memory: `error`), and everything then unwinds.
  */
@@ -11,6 +12,8 @@
 
 #include "base/bytes.h"
 #include <hermod/term.h>
+
+enum { PARSE_DEPTH = 1024 }; /* as check accepts by default */
 
 struct parser {
     const char *text, *at; /* valid UTF-8, terminated */
@@ -63,5 +66,8 @@ bool parse_uint(struct parser *p, uint64_t max, uint64_t *value);
 
 /* <<...>>, after the <<. */
 bool parse_bits(struct parser *p);
+
+/* ~D[...], ~T[...], ~N[...] or ~U[...], at the ~. Any other sigil fails. */
+bool parse_calendar(struct parser *p);
 
 #endif

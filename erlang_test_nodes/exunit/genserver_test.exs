@@ -22,6 +22,18 @@ defmodule GenServerTest do
     end
   end
 
+  test "hermod cast reads dates and times as Elixir does", %{node: node} do
+    printed = [~D[2000-02-29], ~D[-0004-02-29], ~D[9999-12-31], ~T[00:00:00], ~T[23:59:59.000001], ~T[03:04:05.0],
+               ~N[1969-12-31 23:59:59], %{~D[2024-01-02] => "text"}, [at: ~U[2024-02-29 03:04:05.120Z]]]
+    text = "{#{inspect(printed)}, ~U[2024-01-02T03:04:05Z], ~T[03:04:05.123456789]}"
+    {expected, []} = Code.eval_string(text)
+    {:ok, pid} = GenServer.call({:subject, node}, {:spawn, :dates, false})
+
+    arguments = Enum.map(["cast", "--cookie", :target.cookie(), node, "dates", text], &to_charlist/1)
+    assert {0, "", ""} = :target.run(:target.hermod(), arguments, %{})
+    assert GenServer.call(pid, :events) === [cast: expected]
+  end
+
   test "a name that is not there exits with noproc", %{node: node} do
     assert {:noproc, {GenServer, :call, [{:nobody, ^node}, :x, 5000]}} = catch_exit(GenServer.call({:nobody, node}, :x))
   end
