@@ -17,9 +17,9 @@ all() -> [{group, tools}] ++ case target:kind() of hermod -> [{group, start}]; b
 groups() ->
     [{tools, [], [ping, ping_fails, call_erlang, call_elixir, call_json, call_large, call_names, call_noproc, call_timeout,
                   call_exit, call_no_connection, wrong_cookie, usage, cast, send, names, names_without_epmd, cookie_from_environment,
-                  cookie_from_file, long_names, tools_are_hidden, many_at_once, help, stray_word]},
+                  cookie_from_file, long_names, tools_are_hidden, many_at_once, help, stray_word, ambiguous_terms]},
      %% hermod only
-     {start, [], [ready_line, terminal_hints, cookie_is_made, open_cookie_is_refused, bad_names, name_in_use, no_epmd_to_use,
+     {start, [], [ambiguous_lines, ready_line, terminal_hints, cookie_is_made, open_cookie_is_refused, bad_names, name_in_use, no_epmd_to_use,
                   starts_epmd, fixed_port, port_range_and_address, without_epmd, any_port_without_epmd, restarted_at_once, config_file, signals, hangup, terminal_closed, idle_options, load_fails, without_service,
                   connects_to_others_only]}].
 
@@ -148,6 +148,33 @@ send(C) ->
     Sub = ?ON(given:peer(C), given:child(N, send_here)),
     {?FINE, "", ""} = hermod(["send", node_of(C), "send_here", "{hello, [1]}"]),
     [{info, {hello, [1]}}] = ?ON(given:peer(C), given:call(Sub, events)).
+
+%% Runs a shell's line on a terminal. Returns how often its output names --elixir.
+elixir_hints(Node, Line) ->
+    Env = [{"HERMOD", target:hermod()}, {"HERMOD_COOKIE", target:cookie()},
+           {"NODE", atom_to_list(Node)}],
+    {?FINE, Out, _} = target:run(os:find_executable("script"), ["-qfec", Line, "/dev/null"],
+                                 #{env => Env}),
+    length(binary:matches(Out, <<"--elixir">>)).
+
+ambiguous_terms(C) ->
+    N = given:target(C),
+    Sub = ?ON(given:peer(C), given:child(N, pasted)),
+    Hints = fun(Arguments) -> elixir_hints(N, "\"$HERMOD\" " ++ Arguments) end,
+    1 = Hints("cast $NODE pasted '\"a\"'"),
+    1 = Hints("send $NODE pasted \"'b'\""),
+    1 = Hints("call $NODE subject \"{'echo', 1}\""),
+    0 = Hints("send --erlang $NODE pasted '\"c\"'"),
+    0 = Hints("send --elixir $NODE pasted '\"d\"'"),
+    0 = Hints("send $NODE pasted '[1, nil]'"),
+    0 = Hints("send $NODE pasted '{e, \"f\"}'"),
+    {?FINE, "", ""} = hermod(["send", node_of(C), "pasted", "\"g\""]),
+    Events = ?ON(given:peer(C), given:call(Sub, events)),
+    ["a", b, "c", <<"d">>, [1, nil], {e, "f"}, "g"] = [Term || {_, Term} <- Events].
+
+ambiguous_lines(C) ->
+    Line = "printf '1\\n\"a\"\\n\"b\"\\n' | \"$HERMOD\" pub $NODE news",
+    1 = elixir_hints(given:target(C), Line).
 
 names(C) ->
     [Name, _] = string:split(node_of(C), "@"),
