@@ -18,9 +18,9 @@ struct cells {
     const uint8_t *made_at;
 };
 
-static inline const uint8_t **cells_make(struct cells *cells, uint8_t tag, uint8_t value) {
+static inline const uint8_t **cells_make(struct cells *cells, uint8_t tag, uint8_t byte) {
     cells->made[0] = tag;
-    cells->made[1] = value;
+    cells->made[1] = byte;
     cells->made_at = cells->made;
     return &cells->made_at;
 }

@@ -107,12 +107,15 @@ static int survey_skip_deep(struct survey *survey, unsigned *traits) {
     return survey->lists.error;
 }
 
-/* A list in the place of a tail only continues the outer list. A VM pads a worker's arguments in that way. */
+static bool level_is_at_tail(const struct level *level) {
+    return level->lists > 0 && level->left == 0;
+}
+
+/* An empty piece in the place of a tail only continues the outer list. A VM pads a worker's arguments in that way. */
 static struct level level_inside(const struct level *outer, const uint8_t *start, uint32_t count, size_t chosen_before) {
     struct level level = {.start = start, .chosen_before = chosen_before, .left = count};
-    bool is_tail = outer->lists > 0 && outer->left == 0;
     if (start[0] == ETF_LIST)
-        level.lists = is_tail ? outer->lists : outer->lists + 1;
+        level.lists = level_is_at_tail(outer) ? outer->lists : outer->lists + 1;
     else
         level.traits = NOT_IODATA;
     return level;
@@ -143,6 +146,9 @@ static int survey_choose(struct survey *survey) {
         if (!first) {
             level->traits |= leaf_traits(at, level->left == 0);
             survey->at = view_next(at);
+        } else if (at[0] == ETF_LIST && count > 1 && level_is_at_tail(level)) { /* the next piece, as in etf/check */
+            level->left = count;
+            survey->at = first;
         } else if (depth < survey->max_depth) {
             survey->levels[++depth] = level_inside(level, at, count, survey->chosen.size);
             survey->at = first;

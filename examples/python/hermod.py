@@ -88,6 +88,15 @@ class _Reader(io.BytesIO):
         except UnicodeDecodeError:
             return data
 
+    def elements(self, count):
+        items = []
+        while True:  # ei writes a list in pieces, each in the tail of the previous one
+            items += [self.term() for _ in range(count)]
+            if self.number(1) != 108:
+                self.seek(-1, io.SEEK_CUR)
+                return items + self.term()
+            count = self.number(4)
+
     def term(self):
         begin = self.tell()
         try:
@@ -109,7 +118,7 @@ _DECODE = {  # tag: (size of the number after the tag, function that decodes the
     105: (4, lambda r, n: tuple([r.term() for _ in range(n)])),
     106: (0, lambda r, n: []),
     107: (2, lambda r, n: list(r.read(n))),
-    108: (4, lambda r, n: [r.term() for _ in range(n)] + r.term()),
+    108: (4, _Reader.elements),
     109: (4, lambda r, n: r.binary(n)),
     110: (1, lambda r, n: (-1) ** r.number(1) * r.number(n, "little")),
     111: (4, lambda r, n: (-1) ** r.number(1) * r.number(n, "little")),

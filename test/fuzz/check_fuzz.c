@@ -94,11 +94,12 @@ static void walk(struct names *names, hm_term term, int depth) {
     }
 }
 
-/* ei on what check accepted; it knows no records. */
+/* ei on what check accepted; it knows no records. ei_skip_term recurses for each piece of a list, so it gets no large term. */
 static void decode_with_ei(hm_term term) {
+    enum { MAX_SKIPPED_BYTES = 128 * 1024 };
     int index = 0, type, type_size;
     require(ei_get_type((const char *)term.bytes, &index, &type, &type_size) == 0);
-    if (memchr(term.bytes, ETF_RECORD, term.size))
+    if (term.size > MAX_SKIPPED_BYTES || memchr(term.bytes, ETF_RECORD, term.size))
         return;
     require(ei_skip_term((const char *)term.bytes, &index) == 0);
     require((size_t)index == term.size);

@@ -41,6 +41,11 @@ defmodule HermodTest do
     end
   end
 
+  test "a list that ei has written in pieces is one list", %{node: node} do
+    code = ~S"hermod._Term.of(hermod.Term(b'l\0\0\0\1a\7' * 9000 + b'j')).read() == [7] * 9000"
+    assert :erpc.call(node, Terms, :made, [code])
+  end
+
   test "who wants bytes gets bytes", %{node: node} do
     assert :erpc.call(node, :bytes, :shown, ["text"]) == "b'text'"
     assert GenServer.call({:terms, node}, "text") == "b'text'"

@@ -96,6 +96,15 @@ static void keeps_a_list_in_pieces(void **state) {
     assert_flattened(LIMIT);
 }
 
+static void keeps_a_long_list_from_ei(void **state) {
+    BOTH(DEEP, LIST1 TUPLE1 ATOM);
+    BOTH(1, LIST1);
+    put_iodata(1);
+    BOTH(DEEP, LIST1 TEXT);
+    BOTH(1, NIL);
+    assert_flattened(LIMIT);
+}
+
 static void finds_iodata_at_the_last_level(void **state) {
     BOTH(LIMIT - 1, LIST2);
     put_iodata(LIMIT - 1);
@@ -190,6 +199,7 @@ int main(void) {
         TEST(flattens_a_million_improper_lists),
         TEST(keeps_a_neighbour_that_fits),
         TEST(keeps_a_list_in_pieces),
+        TEST(keeps_a_long_list_from_ei),
         TEST(finds_iodata_at_the_last_level),
         TEST(enters_maps_records_and_large_tuples),
         TEST(corrects_the_sizes_of_funs),
