@@ -1,3 +1,7 @@
+#include "base/error.h"
+
+#include <stdio.h>
+
 #include <hermod/error.h>
 
 /* A public function in base: every layer says its errors with it, and api is above all of them. */
@@ -24,4 +28,12 @@ HM_API const char *hm_strerror(int error) {
     case HM_ETHREAD: return "another thread runs the node; use hm_post";
     }
     return "unknown error";
+}
+
+/* HM_ENOMEM is -1, which C functions also return for any other failure. */
+struct error_description error_describe(int error) {
+    struct error_description description;
+    const char *meaning = error == HM_ENOMEM ? "an unspecified failure, or out of memory" : hm_strerror(error);
+    snprintf(description.text, sizeof description.text, "%s (%d)", meaning, error);
+    return description;
 }
