@@ -51,8 +51,16 @@ evaluate([{call, _, {atom, _, f}, []} | Forms], _) ->
     evaluate(Forms, #{});
 evaluate([{call, _, {atom, _, f}, [{var, _, Name}]} | Forms], Variables) ->
     evaluate(Forms, maps:remove(Name, Variables));
-evaluate(Forms, Variables) ->
-    try hermod_shell_session:run(make_fun(Forms, Variables)) of
+evaluate([First | Others], Variables) ->
+    {Before, FromForget} = lists:splitwith(fun({call, _, {atom, _, f}, _}) -> false; (_) -> true end, Others),
+    case run_on_hermod([First | Before], Variables) of
+        {ok, {_, Next}} when FromForget =/= [] -> evaluate(FromForget, Next);
+        Outcome -> Outcome
+    end.
+
+-spec run_on_hermod([form()], variables()) -> hermod_shell_session:outcome().
+run_on_hermod(Forms, Variables) ->
+    try hermod_shell_session:run(fun() -> make_fun(Forms, Variables) end) of
         {ok, #{'the value' := Value} = New} -> {ok, {Value, maps:merge(Variables, maps:remove('the value', New))}};
         Failure -> Failure
     catch

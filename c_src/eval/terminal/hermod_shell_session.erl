@@ -19,8 +19,11 @@ open(Hermod) ->
     io:format("Your input runs on ~ts, a Hermod node with a part of the standard library. "
               "Press Ctrl+C twice to leave.~n", [Hermod]).
 
--spec run(fun(() -> term())) -> outcome().
-run(Input) ->
+%% A terminal without a name of its own does not reconnect by itself. It then gets a new name, which the input may contain.
+-spec run(Compile :: fun(() -> fun(() -> term()))) -> outcome().
+run(Compile) ->
+    _ = net_kernel:connect_node(get({?MODULE, node})),
+    Input = Compile(),
     case evaluator(erase(?MODULE)) of
         #evaluator{pid = Pid, tag = Tag} = Evaluator ->
             Pid ! {Tag, input, Input},
@@ -38,7 +41,7 @@ evaluator(Last) ->
             io:format("** ~ts~n", [explain_exit(Reason)]),
             evaluator(undefined);
         {'EXIT', _, Reason} when Reason =/= interrupt, Reason =/= normal ->
-            exit(Reason);
+            close();
         _ ->
             evaluator(Last)
     after 0 ->
@@ -79,16 +82,22 @@ await(#evaluator{pid = Pid, monitor = Monitor, tag = Tag} = Evaluator, Outcome) 
         {'EXIT', Terminal, interrupt} ->
             exit(Pid, kill),
             {refused, explain_exit(interrupt)};
-        {'EXIT', Terminal, Reason} ->
-            exit(Reason)
+        {'EXIT', Terminal, _} ->
+            close()
     end.
+
+%% The shells would catch an exit/1.
+-spec close() -> no_return().
+close() ->
+    exit(self(), kill),
+    receive after infinity -> ok end.
 
 -spec classify(outcome()) -> outcome().
 classify({error, undef, [{elixir_module, _, _, _} | _]}) ->
     {refused, "Hermod cannot load modules. Use an anonymous function."};
 classify({error, undef, [{Module, Function, Arguments, _} | _]}) when is_list(Arguments) ->
     {undef, Module, Function, length(Arguments)};
-classify({error, undef, [{Module, Function, Arity, _} | _]}) ->
+classify({error, undef, [{Module, Function, Arity, _} | _]}) when Module =/= erl_eval ->
     {undef, Module, Function, Arity};
 classify({error, function_clause, [{erl_eval, expr, [Form], _} | _]}) when tuple_size(Form) > 0 ->
     {refused, io_lib:format("Hermod cannot evaluate an expression of the kind ~tw.", [element(1, Form)])};
