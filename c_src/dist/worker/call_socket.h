@@ -32,6 +32,8 @@ const hm_node_name *call_socket_new_vm_name(const struct call_socket *calls);
 void call_socket_accept(struct call_socket *calls, int fd);
 /* The connection has handled more input, which a request may be waiting for. */
 void call_socket_on_input(struct call_socket *calls);
+/* Whether the connection has handled the VM's frames up to this offset. */
+bool call_socket_has_read(const struct call_socket *calls, uint64_t offset);
 /* The process of this call is about to run. Its answers don't wait for frames from before its first run. */
 void call_socket_on_run(struct call_socket *calls, uint64_t id);
 /* Whether this call is running, and its messages to its caller have to be dropped. `calls` may be NULL. */
