@@ -33,7 +33,8 @@ all() ->
      only_known_pages_connect, too_many_connections_are_refused, too_large_a_message_ends_its_connection, who_is_silent_is_closed, who_does_not_read_is_closed,
      frames_that_no_browser_sends, messages_that_phoenix_js_does_not_send, requests_for_something_else, other_versions_are_refused, with_a_certificate,
      who_is_there_when_the_node_stops_comes_back, dead_connections_make_room, dead_connections_give_up_their_descriptors,
-     a_burst_arrives_whole, a_given_output_limit_is_exact, a_stop_sends_the_last_output, a_large_diff_follows_a_small_one].
+     a_burst_arrives_whole, a_given_output_limit_is_exact, a_stop_sends_the_last_output, a_stop_leaves_a_stuck_browser,
+     a_large_diff_follows_a_small_one].
 
 %% The case that needs the node `away' starts it.
 init_per_suite(C) ->
@@ -968,6 +969,19 @@ a_stop_sends_the_last_output(C) ->
         reads_the_burst(B, T),
         ?HEARS(B, {closed, 1001}),
         ?assertEqual(0, target:await_exit(Node))
+    end).
+
+%% TCP's fifth retry comes after six seconds. A stop that waited would take its whole five seconds.
+a_stop_leaves_a_stuck_browser(C) ->
+    node_with(C, [], fun(#{node := N} = Node, Port) ->
+        {T, B} = {room(), browser(Port, #{buffer => 16384})},
+        {ok, _} = browser:join(B, T),
+        ok = sys:suspend(B),
+        ?ON(given:peer(C), [gen_server:call({pubsub, N}, {publish, T, {<<"m">>, {binary, <<0:800000>>}}}) || _ <- lists:seq(1, 20)]),
+        Sockets = "ss -tni 'sport = :" ++ integer_to_list(Port) ++ "'",
+        target:wait(fun() -> timer:sleep(500), re:run(os:cmd(Sockets), "backoff:[5-9]") =/= nomatch end, 2 * ?PATIENCE),
+        ?assertMatch({Ms, 0} when Ms < 5000, target:ms(fun() -> target:shutdown(Node) end)),
+        target:await_line(Node, "channels.unsent")
     end).
 
 %% From 200 browsers on, a diff that closely follows another one waits for more.
