@@ -179,6 +179,27 @@ static void a_binary_changes_its_owner(void **state) {
     assert_true(enif_inspect_binary(env, part, &seen) && seen.data == binary.data + 100 && enif_is_identical(part, filled(env, 'y', 100)));
 }
 
+static void fill_with_text_and_nul(unsigned char *bytes, size_t size) {
+    memset(bytes, 'x', size);
+    bytes[size] = 0;
+}
+
+/* Only AddressSanitizer notices a missing byte outside of the arena. */
+static void a_nul_may_follow_a_new_binary(void **state) {
+    for (size_t size = 0; size <= 130; size++) {
+        ERL_NIF_TERM made;
+        fill_with_text_and_nul(enif_make_new_binary(env, size, &made), size);
+        assert_true(enif_is_binary(env, made));
+
+        ErlNifBinary owned;
+        assert_true(enif_alloc_binary(size / 2, &owned));
+        fill_with_text_and_nul(owned.data, owned.size);
+        assert_true(enif_realloc_binary(&owned, size));
+        fill_with_text_and_nul(owned.data, owned.size);
+        assert_true(enif_is_identical(made, enif_make_binary(env, &owned)));
+    }
+}
+
 static void terms_hold_resources(void **state) {
     ERL_NIF_TERM handle = DECODE(HANDLE(0, 7));
     assert_true(term_resource(handle) == &resource && !term_resource(DECODE(HANDLE(0, 8))));
@@ -314,6 +335,7 @@ int main(void) {
         cmocka_unit_test_teardown(threads_get_the_same_atoms, reset),
         cmocka_unit_test_teardown(texts_have_an_encoding, reset),
         cmocka_unit_test_teardown(a_binary_changes_its_owner, reset),
+        cmocka_unit_test_teardown(a_nul_may_follow_a_new_binary, reset),
         cmocka_unit_test_teardown(terms_hold_resources, reset),
         cmocka_unit_test_teardown(maps_are_persistent, reset),
         cmocka_unit_test_teardown(a_depth_of_a_million_works, reset),
