@@ -1,7 +1,7 @@
 %% Runs c_src/stateful as a NIF library or as typed functions, behind one interface.
 -module(stateful).
 -export([start/2, stop/0, info/0, restart/0, call/2, value/2, os_pid/0, os_pid/1, settings/0]).
--export([start_link/2, make_known/1, reload/0]).
+-export([start_link/2, make_known/1, reload/0, restarter/0, search_dependents/0]).
 -export([name/0, megabytes_of_limit/0, new_path/0]).
 -export_type([kind/0]).
 
@@ -57,6 +57,22 @@ make_known(Modules) ->
 
 -spec reload() -> ok.
 reload() -> stateful_nif:load(built("stateful_nif")).
+
+%% Returns the process that stops and starts the dependents.
+-spec restarter() -> pid().
+restarter() ->
+    {links, Links} = process_info(hermod_children:where(name()), links),
+    [Pid] = [Pid || Pid <- Links, is_pid(Pid), {hermod_dependents, _, _} <- [proc_lib:initial_call(Pid)]],
+    Pid.
+
+%% Runs the search that follows a second after boot.
+-spec search_dependents() -> ok.
+search_dependents() ->
+    restarter() ! check,
+    _ = sys:get_state(restarter(), ?PATIENCE),
+    #{loss := Loss} = hermod_children:find(name()),
+    [_ | _] = hermod_loss:found(Loss),
+    ok.
 
 built(File) -> filename:join(filename:dirname(unruly:library()), File).
 
