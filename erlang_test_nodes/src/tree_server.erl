@@ -16,9 +16,13 @@ handle_call({keep, Test}, _, Document) ->
     Test ! is_kept,
     {noreply, Document}.
 
--spec handle_cast({hang, Path :: binary()} | spin, reference()) -> {noreply, reference()}.
+-spec handle_cast({hang, Path :: binary()} | {hang, binary(), timeout()} | spin, reference()) ->
+          {noreply, reference()}.
 handle_cast({hang, Path}, Document) ->
     stateful:value(wait, [Path]),
+    {noreply, Document};
+handle_cast({hang, Path, Timeout}, Document) ->
+    {ok, _} = hermod:call(stateful, wait, [Path], Timeout),
     {noreply, Document};
 handle_cast(spin, Document) ->
     stateful:os_pid(Document),
