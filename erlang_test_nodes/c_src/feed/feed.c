@@ -6,7 +6,14 @@
 
 static const struct hm_server_class device = {.module = "device"};
 static int64_t digits;
+static hm_pid feed_pid;
 static char ballast[160 << 20];
+
+static int on_init(hm_process *self, void *arg) {
+    (void)arg;
+    feed_pid = hm_self(self);
+    return HM_OK;
+}
 
 static enum hm_verdict on_call(hm_process *self, hm_term request, const hm_from *from) {
     if (hm_is_atom(request, "start_link")) {
@@ -15,6 +22,8 @@ static enum hm_verdict on_call(hm_process *self, hm_term request, const hm_from 
             abort();
         return hm_reply(self, from, "{ok, ~p}", pid);
     }
+    if (hm_is_atom(request, "self"))
+        return hm_reply(self, from, "~p", hm_self(self));
     if (hm_is_atom(request, "crash"))
         _exit(3);
     return hm_reply(self, from, "~i", digits);
@@ -33,6 +42,24 @@ static enum hm_verdict on_cast(hm_process *self, hm_term message) {
     return HM_CONTINUE;
 }
 
-static const struct hm_server_class feed = {.module = "feed", .call = on_call, .cast = on_cast};
+static const struct hm_server_class feed = {.module = "feed", .init = on_init, .call = on_call, .cast = on_cast};
 
-HM_NATIVE(HM_SERVER("feed", feed))
+static enum hm_outcome open_device(struct hm_function_call *call) {
+    hm_pid pid;
+    if (hm_server_start(hm_node_of(call->self), &device, NULL, NULL, &pid))
+        abort();
+    hm_put_format(call->result, "~p", pid);
+    return HM_VALUE;
+}
+
+static enum hm_outcome get_server(struct hm_function_call *call) {
+    hm_put_format(call->result, "~p", feed_pid);
+    return HM_VALUE;
+}
+
+static enum hm_outcome get_digits(struct hm_function_call *call) {
+    hm_put_format(call->result, "~i", digits);
+    return HM_VALUE;
+}
+
+HM_NATIVE(HM_SERVER("feed", feed), HM_FUNCTION(open_device, 0), HM_FUNCTION(get_server, 0), HM_FUNCTION(get_digits, 0))
