@@ -6,7 +6,7 @@
 %% {Receivers, Send}. Each sender then runs Send(Sender, [{Topic, Message}]) on the source.
 -module(oracle_paths).
 -include("conformance.hrl").
--export([names/0, describe/1]).
+-export([names/0, finishing/0, describe/1]).
 
 -define(PHOENIX, 'Elixir.Phoenix.PubSub').
 -define(MY_PUBSUB, 'Elixir.My.PubSub').
@@ -15,6 +15,7 @@
 
 defaults() ->
     #{middles => [middle],
+      program => daemon,        % or hm_main, or worker
       args => [],               % only to turn a service on
       excludes => [],           % choices that make no sense on this path
       max_bytes => 200000000,   % a documented bound on the messages, each counted once
@@ -38,7 +39,18 @@ table() ->
                   max_bytes => 60000000}},
      {from_client, #{open => fun from_client/2, unconnected => sink}},
      %% Nobody can connect to a client, and closing it discards its mailbox.
-     {to_client, #{open => fun to_client/2, excludes => [unconnected, stop], pause => middle}}].
+     {to_client, #{open => fun to_client/2, excludes => [unconnected, stop], pause => middle}}
+     | finishing_table()].
+
+%% These servers call hm_finish_at_stop, and still have work when the stop begins.
+finishing_table() ->
+    Stop = #{excludes => [none, pause, slow_link, unconnected]},
+    [{export, Stop#{open => fun export/2}},
+     {calls, Stop#{open => fun calls/2}},
+     {hm_main, Stop#{open => fun export/2, program => hm_main}},
+     {worker, Stop#{open => fun worker/2, program => worker}}].
+
+finishing() -> [Name || {Name, _} <- finishing_table()].
 
 names() -> [Name || {Name, _} <- table()].
 
@@ -46,11 +58,15 @@ describe(Name) -> maps:merge(defaults(), proplists:get_value(Name, table())).
 
 %% ---- C servers
 
+cast(Nodes, Load) -> forward(Nodes, Load, fun(Role) -> Role end).
+
+worker(Nodes, Load) -> forward(Nodes, Load, fun(Role) -> {finishing, Role} end).
+
 %% Each receiver has a C server, which passes on what it gets.
-cast(#{middle := #{node := Middle}, sink := Sink}, #{event := Event, copies := Copies} = Load) ->
+forward(#{middle := #{node := Middle}, sink := Sink}, #{event := Event, copies := Copies} = Load, Wrap) ->
     WorkUs = case Event of stop -> ?WORK_AT_A_STOP_US div Copies; _ -> 0 end,
     Receivers = receivers(Sink, Load, fun(_) ->
-        put(server, start_server(Middle, {forwarder, self(), WorkUs})),
+        put(server, start_server(Middle, Wrap({forwarder, self(), WorkUs}))),
         fun() -> ok = call(get(server), call_back) end
     end),
     Servers = ?ON(Sink, [Server || Pid <- Receivers,
@@ -60,9 +76,14 @@ cast(#{middle := #{node := Middle}, sink := Sink}, #{event := Event, copies := C
     end)}.
 
 %% Before a stop the senders don't ask for room, so that their messages wait in the node.
-send(#{middle := #{node := Middle}} = Nodes, #{event := Event} = Load) ->
-    Call = fun() -> ok = call({oracle, Middle}, call_back) end,
-    send_batches(Nodes, Load, {sender, Event =/= stop}, Call).
+send(Nodes, #{event := Event} = Load) ->
+    send_batches(Nodes, Load, {sender, Event =/= stop}, call_back(Nodes)).
+
+export(Nodes, Load) -> send_batches(Nodes, Load, {finishing, {exporter, false}}, call_back(Nodes)).
+
+calls(Nodes, Load) -> send_batches(Nodes, Load, {finishing, {exporter, true}}, call_back(Nodes)).
+
+call_back(#{middle := #{node := Middle}}) -> fun() -> ok = call({oracle, Middle}, call_back) end.
 
 %% Each client is a node of its own inside the middle's OS process. A stop closes it.
 from_client(#{sink := #{node := Sink}} = Nodes, #{event := Event} = Load) ->
@@ -82,7 +103,11 @@ send_batches(#{source := Source, middle := #{node := Middle}, sink := Sink}, Loa
     Servers = ?ON(Source, [start_server(Middle, Role) || _ <- oracle_workload:senders()]),
     {Receivers, fun(Sender, Batch) ->
         Addressed = [{audience(Load, Topic, Receivers), Message} || {Topic, Message} <- Batch],
-        ok = call(lists:nth(Sender, Servers), {send, Addressed})
+        Server = lists:nth(Sender, Servers),
+        case Role of
+            {finishing, _} -> gen_server:cast(Server, {export, Addressed});
+            _ -> ok = call(Server, {send, Addressed})
+        end
     end}.
 
 pg(#{middle := #{node := Middle}, sink := Sink}, Load) ->

@@ -45,16 +45,40 @@ start_node(_, beam, _, Options) ->
     Twin = start_beam(Options),
     ?ON(Twin, oracle_twin:start()),
     Twin;
-start_node(_, hermod, #{args := Args}, Options) ->
-    Servers = filename:join(filename:dirname(os:getenv("TEST_SUBJECT")), "oracle.so"),
-    target:start(hermod, Options#{host => "localhost", subject => false, args => ["--load", Servers | Args],
-                                  env => [{"HERMOD_COOKIE", target:cookie()}]}).
+start_node(_, hermod, #{program := daemon, args := Args}, Options) ->
+    target:start(hermod, Options#{host => "localhost", subject => false, args => ["--load", library() | Args],
+                                  env => [{"HERMOD_COOKIE", target:cookie()}]});
+start_node(_, hermod, #{program := hm_main}, Options) ->
+    Program = filename:join(os:getenv("HERMOD_BUILD", filename:dirname(target:hermod())), "module_main"),
+    Name = target:unique("main"),
+    Node = Name ++ "@localhost",
+    Args = ["--sname", Node, "--cookie", target:cookie(), "--start-epmd", "false"],
+    Main = target:start(hermod, Options#{name => Name, command => {Program, Args}, expect => exit,
+                                         env => [{"TEST_MODULE", library()}]}),
+    target:await_line(Main, " is ready"),
+    Main#{node => list_to_atom(Node)};
+%% The default `shutdown' leaves the servers one second, which a busy machine can use up.
+start_node(_, hermod, #{program := worker}, Options) ->
+    Host = start_beam(Options),
+    Child = [{name, native}, {load, library()}, {servers, [oracle]}, {start_timeout, ?PATIENCE},
+             {shutdown, 5 * ?PATIENCE}],
+    ?ON(Host, unruly:load_application()),
+    {ok, _} = ?ON(Host, supervisor:start_child(kernel_safe_sup, hermod:child_spec(Child))),
+    Host#{child => native}.
+
+library() -> filename:join(filename:dirname(os:getenv("TEST_SUBJECT")), "oracle.so").
+
+stop_middle(#{child := Child} = Host) ->
+    ok = ?ON(Host, supervisor:terminate_child(kernel_safe_sup, Child));
+stop_middle(#{kind := Kind} = Middle) ->
+    [?ON(Middle, oracle_twin:stop()) || Kind =:= beam],
+    0 = target:shutdown(Middle).
 
 start_beam(Options) -> target:start_peer(Options#{host => "localhost", args => ["-connect_all", "false"]}).
 
 warnings(Nodes) ->
     [Line || #{kind := hermod} = Node <- maps:values(Nodes), Line <- target:lines(Node),
-             re:run(Line, " (warn|error) ") =/= nomatch].
+             re:run(Line, "(^| )(warn|error) ") =/= nomatch].
 
 %% ---- events
 
@@ -74,8 +98,7 @@ during(#{event := stop}, #{middle := Middle} = Stage, Traffic) ->
     carry_all_in(2 * ?SLOW_LINK_SECONDS, Stage),
     Traffic(),
     carry_all_in(1, Stage),
-    [?ON(Middle, oracle_twin:stop()) || map_get(kind, Middle) =:= beam],
-    0 = target:shutdown(Middle).
+    stop_middle(Middle).
 
 carry_all_in(Seconds, #{link := Link, bytes := Bytes}) ->
     slow_link:set_rate(Link, max(?MIN_RATE, Bytes div Seconds)).

@@ -1,6 +1,6 @@
 %% The scenarios of oracle_SUITE. A scenario is a list with one choice from each row of rows/0.
 -module(oracle_scenario).
--export([all/0, covering/1, format/1, parse/1]).
+-export([all/0, covering/2, format/1, parse/1]).
 
 rows() ->
     [oracle_paths:names(),
@@ -17,9 +17,10 @@ is_allowed([Path | Choices]) ->
     #{excludes := Excluded} = oracle_paths:describe(Path),
     Choices -- Excluded =:= Choices.
 
-%% Returns a few scenarios that together have every allowed pair of choices.
-covering(Seed) ->
-    Shuffled = lists:sort([{erlang:phash2({Seed, Scenario}), Scenario} || Scenario <- all()]),
+%% Returns a few scenarios that together have every pair of choices that these paths allow.
+covering(Paths, Seed) ->
+    Allowed = [Scenario || [Path | _] = Scenario <- all(), lists:member(Path, Paths)],
+    Shuffled = lists:sort([{erlang:phash2({Seed, Scenario}), Scenario} || Scenario <- Allowed]),
     cover([{Scenario, pairs(Scenario)} || {_, Scenario} <- Shuffled]).
 
 %% Each candidate comes with its pairs that are still missing.

@@ -10,6 +10,9 @@
 %%   {client, Node, IsLazy}     the same. In C, a thread sends through an hm_client.
 %%                              call {pass_on, Count} returns {ok, Pid}. That pid receives Count
 %%                              such lists, and sends their messages
+%%   {exporter, MakesCalls}     cast {export, [{Pids, Message}]} sends these. It calls the receivers' node
+%%                              before every hundredth copy, or else asks for room
+%%   {finishing, Role}          that role, which traps exits. In C, it calls hm_finish_at_stop
 -module(oracle_twin).
 -behaviour(gen_server).
 -export([start/0, stop/0, ping/1]).
@@ -17,6 +20,7 @@
 
 -define(PHOENIX, 'Elixir.Phoenix.PubSub').
 -define(ADAPTER, 'Elixir.My.PubSub.Adapter').
+-define(COPIES_PER_CALL, 100).
 
 start() ->
     [{ok, _} = pg:start(Scope) || Scope <- [pg, ?PHOENIX]],
@@ -25,13 +29,21 @@ start() ->
     ok.
 
 %% Each server handles the messages that it has, as under a supervisor.
+%% Those that trap exits get their parent's exit signal.
 stop() ->
     Servers = [P || P <- processes(), proc_lib:translate_initial_call(P) =:= {?MODULE, init, 1}],
-    lists:foreach(fun gen_server:stop/1, Servers).
+    Children = [P || P <- Servers, process_info(P, trap_exit) =:= {trap_exit, true}],
+    Monitors = [monitor(process, Child) || Child <- Children],
+    [gen_server:stop(Server, shutdown, infinity) || Server <- Servers -- Children],
+    [receive {'DOWN', Monitor, _, _, _} -> ok end || Monitor <- Monitors],
+    ok.
 
 %% Returns when the node has read what this process has sent to it.
 ping(Node) -> yes = gen_server:call({net_kernel, Node}, {is_auth, node()}, infinity).
 
+init({finishing, Role}) ->
+    process_flag(trap_exit, true),
+    init(Role);
 init(Role) ->
     case Role of
         pubsub -> pg:join(pubsub, self());
@@ -41,6 +53,8 @@ init(Role) ->
     end,
     {ok, #{role => Role, topics => #{}, users => #{}}}.
 
+handle_call({start, {finishing, _} = Role}, _, State) ->
+    {reply, gen_server:start_link(?MODULE, Role, []), State};
 handle_call({start, Role}, _, State) ->
     {reply, gen_server:start(?MODULE, Role, []), State};
 handle_call(call_back, {Pid, _}, State) ->
@@ -65,6 +79,13 @@ handle_call({connect, Nick}, {Pid, _}, #{users := Users} = State) ->
 
 handle_cast({forward, Message}, #{role := {forwarder, Pid, _}} = State) ->
     Pid ! Message,
+    {noreply, State};
+handle_cast({export, Batch}, #{role := {exporter, MakesCalls}} = State) ->
+    Send = fun({Number, {Pid, Message}}) ->
+        [ping(node(Pid)) || MakesCalls, Number rem ?COPIES_PER_CALL =:= 1],
+        Pid ! Message
+    end,
+    lists:foreach(Send, lists:enumerate([{Pid, Message} || {Pids, Message} <- Batch, Pid <- Pids])),
     {noreply, State};
 handle_cast({pg_send, Group, Message}, State) ->
     send(pg:get_members(Group), Message),

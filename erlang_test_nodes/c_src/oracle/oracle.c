@@ -8,6 +8,14 @@
 #include <hermod/client.h>
 #include <hermod/pg.h>
 
+enum { COPIES_PER_CALL = 100, CALL_MS = 60000 };
+
+/* A batch that was cast, and is not completely sent. */
+struct order {
+    hm_term batch;
+    struct order *next;
+};
+
 struct server {
     hm_pid receiver;
     uint32_t work_us;
@@ -21,6 +29,10 @@ struct server {
     hm_term pid;
     bool has_copy, asks_for_room;
     int error; /* of the client */
+
+    struct order *orders; /* the first is being sent */
+    bool makes_calls;
+    unsigned permitted; /* copies that may go before the next call */
 };
 
 static const struct hm_server_class server_class;
@@ -101,6 +113,66 @@ static enum hm_verdict batches_received(hm_process *self, void *arg) {
     return HM_CONTINUE;
 }
 
+/* ---- orders, which continue during a stop ---- */
+
+static enum hm_verdict orders_send(hm_process *self, void *arg);
+
+static void order_begin(struct server *server) {
+    if (server->orders && hm_list_begin(server->orders->batch, &server->entries))
+        batch_advance(server);
+}
+
+static void order_remove(struct server *server) {
+    struct order *order = server->orders;
+    server->orders = order->next;
+    hm_term_free(order->batch);
+    free(order);
+}
+
+static enum hm_verdict orders_permit(hm_process *self, void *arg, int error, hm_term reply) {
+    struct server *server = arg;
+    (void)reply;
+    server->permitted = COPIES_PER_CALL;
+    return error ? hm_stop(self, "no_reply") : orders_send(self, server);
+}
+
+static enum hm_verdict orders_send(hm_process *self, void *arg) {
+    struct server *server = arg;
+    for (hm_pid to; server->has_copy;) {
+        if (!hm_get_pid(hm_node_of(self), server->pid, &to))
+            return hm_stop(self, "badarg");
+        if (server->makes_calls && !server->permitted) {
+            int error = hm_callf(self, hm_to_name("net_kernel", to.node), CALL_MS, orders_permit, server, "{is_auth, oracle}");
+            return error ? hm_stop(self, "no_memory") : HM_CONTINUE;
+        }
+        if (server->makes_calls)
+            server->permitted--;
+        else if (!hm_has_room(self, to.node))
+            return hm_when_room(self, to.node, orders_send, server) == HM_OK ? HM_CONTINUE : hm_stop(self, "no_memory");
+        hm_send(self, hm_to_pid(to), server->message);
+        batch_advance(server);
+        if (!server->has_copy) {
+            order_remove(server);
+            order_begin(server);
+        }
+    }
+    return HM_CONTINUE;
+}
+
+static enum hm_verdict order_add(hm_process *self, hm_term batch) {
+    struct server *server = hm_data(self);
+    struct order **last = &server->orders;
+    while (*last)
+        last = &(*last)->next;
+    *last = calloc(1, sizeof **last);
+    if (!*last || hm_term_copy(batch, &(*last)->batch) != HM_OK)
+        return hm_stop(self, "no_memory");
+    if (server->has_copy)
+        return HM_CONTINUE;
+    order_begin(server);
+    return orders_send(self, server);
+}
+
 /* ---- the server ---- */
 
 static int server_take_role(hm_process *self, struct server *server, hm_term role) {
@@ -108,6 +180,12 @@ static int server_take_role(hm_process *self, struct server *server, hm_term rol
     hm_term term;
     size_t size;
     bool is_lazy;
+    if (hm_match(role, "{finishing, ~t}", &term)) {
+        hm_finish_at_stop(self, true);
+        role = term;
+    }
+    if (hm_match(role, "{exporter, ~B}", &server->makes_calls))
+        return HM_OK;
     if (hm_match(role, "{forwarder, ~p, ~u}", &term, &server->work_us))
         return hm_get_pid(hm_node_of(self), term, &server->receiver) ? HM_OK : HM_EINVAL;
     if (hm_match(role, "{client, ~t, ~B}", &term, &is_lazy) && hm_get_text(term, peer, sizeof peer, &size))
@@ -167,7 +245,9 @@ static void server_work(uint32_t us) {
 
 static enum hm_verdict server_cast(hm_process *self, hm_term request) {
     const struct server *server = hm_data(self);
-    hm_term group, message;
+    hm_term group, message, batch;
+    if (hm_match(request, "{export, ~t}", &batch))
+        return order_add(self, batch);
     if (hm_match(request, "{pg_send, ~t, ~t}", &group, &message)) {
         hm_pg_send(self, NULL, group, HM_PG_ALL, message);
         return HM_CONTINUE;
@@ -184,6 +264,8 @@ static void server_terminate(hm_process *self, hm_term reason) {
     (void)reason;
     hm_client_close(server->client);
     batch_free(server);
+    while (server->orders)
+        order_remove(server);
     free(server);
 }
 
