@@ -1,10 +1,12 @@
 /* layer: dist
  * Messages with atom cache references. Each has a length of two bytes, the size of its pieces, and then a distribution header from its count on.
- * A message must expand to the same bytes whole, in pieces, and after we have packed it again. */
+ * A message must expand to the same bytes whole, in pieces, and after we have packed it again.
+ * The short paths for payloads and control tuples must agree with the general ones, or decline. */
 #include <assert.h>
 #include <stdlib.h>
 
 #include "dist/wire/atoms_out.h"
+#include "dist/wire/control.h"
 #include "dist/wire/expansion.h"
 #include "etf/check.h"
 
@@ -90,6 +92,48 @@ static void compare(const struct header_atoms *atoms, struct bytes terms, size_t
     writer_fini(&capped.bytes);
 }
 
+static void compare_short_payload(const struct header_atoms *atoms, struct bytes payload, uint32_t max_depth) {
+    uint8_t room[SHORT_ROOM];
+    struct expanded expanded = expansion_short(atoms, payload, max_depth, room);
+    if (!expanded.size)
+        return;
+    struct bytes bytes = bytes_of(room, expanded.size);
+    struct outcome general = expand(atoms, payload, SIZE_MAX, ANY_SIZE);
+    size_t size = 0;
+    assert(has_bytes(&general, bytes));
+    int error = check_term(bytes, &(struct hm_check_limits){.depth = max_depth}, &size);
+    assert(!expanded.is_checked || (!error && size == bytes.size));
+    writer_fini(&general.bytes);
+}
+
+/* Returns the size of the control tuple, or 0. */
+static size_t compare_short_control(const struct header_atoms *atoms, struct bytes terms) {
+    struct names *names = names_new(16);
+    struct control hot, cold;
+    size_t size = control_hot_decode_packed(terms, atoms, names, &hot);
+    if (size) {
+        struct outcome general = expand(atoms, bytes_of(terms.at, size), SIZE_MAX, ANY_SIZE);
+        hm_term tuple = {general.bytes.at, general.bytes.size}, reason = {0};
+        if (general.error || !is_term(bytes_of(tuple.bytes, tuple.size)) || control_decode(tuple, names, &cold, &reason))
+            abort();
+        assert(hot.kind == cold.kind && hot.op == cold.op && hot.id == cold.id && reason.size == 0);
+        assert(hm_pid_equal(hot.from, cold.from) && hm_pid_equal(hot.to, cold.to));
+        assert(hm_ref_equal(&hot.ref, &cold.ref) && bytes_equal(hot.name, cold.name));
+        writer_fini(&general.bytes);
+    }
+    names_free(names);
+    return size;
+}
+
+static void compare_short(const struct header_atoms *atoms, struct bytes terms, uint32_t max_depth) {
+    if (!atoms->are_valid || !terms.size || terms.size > SHORT_FRAME)
+        return;
+    struct block *copy = block_copy(terms);
+    size_t size = compare_short_control(atoms, block_bytes(copy));
+    compare_short_payload(atoms, bytes_of(copy->at + size, copy->size - size), max_depth);
+    block_release(copy);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     struct reader r = reader_of(bytes_of(data, size));
     struct atoms_in *cache = NULL;
@@ -101,6 +145,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         if (atoms_in_read(&cache, count, &rest, &atoms))
             break;
         compare(&atoms, rest, piece_size);
+        compare_short(&atoms, rest, (uint32_t)piece_size);
     }
     atoms_in_free(cache);
     return 0;

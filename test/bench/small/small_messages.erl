@@ -1,0 +1,106 @@
+%% Counts the node's instructions for small messages, and compares them with the recorded counts. ./run starts it.
+-module(small_messages).
+-export([main/1, start_user/2]).
+
+-define(HERMOD, hermod@localhost).
+-define(TEXT, <<"hello, is anybody there? I have a question">>).
+-define(DATA, {data, <<0:800>>}).
+-define(PATIENCE, 120000).
+-define(BURST, 1000).
+-define(MAX_ROUNDS, 8).
+
+%% {Name, RecordedCount, Operations, Prepare}. Prepare takes the number of operations, and returns the work.
+rows() ->
+    [{"a cast of a burst", 1340, 10000, fun casts/1},
+     {"five kinds of cast from 64 senders", 1870, 9600, fun mixed_casts/1},
+     {"one of 64 callers", 6430, 1920, fun calls/1},
+     {"a cast to message_handler", 3600, 3000, fun lines/1},
+     {"say to three nodes", 7680, 2000, fun chat/1},
+     {"publish to one subscriber", 3640, 4000, fun publications/1}].
+
+main([Program]) ->
+    Start = "'" ++ Program ++ "' start --sname hermod@localhost --with-parent --load ./server.so 2>log",
+    Port = open_port({spawn, "env LD_PRELOAD=./clock.so " ++ bench_instructions:command(Start)}, [exit_status]),
+    {os_pid, OsPid} = erlang:port_info(Port, os_pid),
+    {data, _ReadyLine} = receive {Port, Event} -> Event after ?PATIENCE -> timeout end,
+    Misses = lists:flatmap(fun(Row) -> judge(Row, integer_to_list(OsPid)) end, rows()),
+    port_command(Port, "k"),
+    halt(bench_goals:summary(Misses)).
+
+judge({Name, Recorded, Operations, Prepare}, OsPid) ->
+    Work = Prepare(Operations),
+    Work(),
+    Count = fun() -> bench_instructions:count(OsPid, Work) div Operations end,
+    Limit = Recorded * 1.1,
+    bench_goals:row(Name, lowest(Count, Count(), Limit, 2), [{limit, at_most, Limit}]).
+
+%% A busy machine makes the batches smaller. So a count over the limit gets further rounds.
+lowest(Count, Before, Limit, Round) ->
+    case min(Before, Count()) of
+        Lowest when Lowest =< Limit; Round =:= ?MAX_ROUNDS -> Lowest;
+        Lowest -> lowest(Count, Lowest, Limit, Round + 1)
+    end.
+
+%% ---- the work
+
+casts(Count) -> all_arrive(Count, fun() -> times(Count, fun() -> cast(bench, ?DATA) end) end).
+
+mixed_casts(Count) ->
+    Kinds = {?DATA, {move, 3, 4.5}, tick, {put, #{id => 7, name => ?TEXT, active => true}}, {watch, self()}},
+    all_arrive(Count, crowd(Count, fun() -> cast(bench, element(rand:uniform(5), Kinds)), erlang:yield() end)).
+
+calls(Count) -> crowd(Count, fun() -> ok = call(bench, {ignore, []}) end).
+
+lines(Count) ->
+    fun() ->
+        times(Count, fun() -> cast(message_handler, {message, <<"jane">>, ?TEXT}) end),
+        sys:get_state({message_handler, ?HERMOD}, ?PATIENCE)
+    end.
+
+chat(Count) ->
+    [begin
+         Options = #{name => Name, host => "localhost", wait_boot => ?PATIENCE, args => ["-hidden", "-start_epmd", "false"]},
+         {ok, _, Node} = peer:start(Options),
+         {ok, _} = erpc:call(Node, ?MODULE, start_user, [atom_to_binary(Name), self()])
+     end || Name <- [ann, bob, eve]],
+    bursts(Count, fun() -> cast(message_server, {say, <<"jane">>, ?TEXT}) end, 3).
+
+start_user(Nick, Owner) ->
+    register(message_handler, listener({'$gen_cast', {message, <<"jane">>, ?TEXT}}, Owner)),
+    call(message_server, {connect, Nick}).
+
+publications(Count) ->
+    ok = call(pubsub, {subscribe, <<"room:1:1000">>, listener(?DATA, self())}),
+    bursts(Count, fun() -> cast(pubsub, {publish, <<"room:1:1000">>, ?DATA}) end, 1).
+
+%% ---- helpers
+
+call(Server, Request) -> gen_server:call({Server, ?HERMOD}, Request, ?PATIENCE).
+cast(Server, Request) -> gen_server:cast({Server, ?HERMOD}, Request).
+
+times(0, _) -> ok;
+times(Count, Fun) -> Fun(), times(Count - 1, Fun).
+
+all_arrive(Count, Send) ->
+    fun() ->
+        Total = call(bench, {casts, []}) + Count,
+        Send(),
+        Total = call(bench, {casts, []})
+    end.
+
+crowd(Count, Fun) ->
+    fun() ->
+        Started = [spawn_monitor(fun() -> rand:seed(exsss, Seed), times(Count div 64, Fun) end) || Seed <- lists:seq(1, 64)],
+        [receive {'DOWN', Monitor, _, _, Reason} -> normal = Reason end || {_, Monitor} <- Started]
+    end.
+
+bursts(Count, Send, Listeners) ->
+    Await = fun() -> receive heard -> ok after ?PATIENCE -> error(messages_are_missing) end end,
+    fun() -> times(Count div ?BURST, fun() -> times(?BURST, Send), times(Listeners, Await) end) end.
+
+listener(Message, Owner) ->
+    spawn(fun Listen() ->
+        times(?BURST, fun() -> receive Message -> ok end end),
+        Owner ! heard,
+        Listen()
+    end).
