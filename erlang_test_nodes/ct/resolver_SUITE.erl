@@ -4,12 +4,13 @@
 -include("conformance.hrl").
 -export([all/0, init_per_suite/1, end_per_suite/1]).
 -export([name_server/1, hosts/1, own_host/1, domain/1, no_domain/1, failing_domain/1, search_dot/1, ndots/1, slow_server/1, slow_discovery/1]).
--export([accepts_while_looking_up/1]).
+-export([accepts_while_looking_up/1, short_service/1, a_full_name_is_never_searched/1, listed_node_returns/1, shared_alias/1]).
 
 -define(HERE, {a, [{127, 0, 0, 1}]}).
 
 -spec all() -> [atom()].
-all() -> [name_server, hosts, own_host, domain, no_domain, failing_domain, search_dot, ndots, slow_server, slow_discovery, accepts_while_looking_up].
+all() -> [name_server, hosts, own_host, domain, no_domain, failing_domain, search_dot, ndots, slow_server, slow_discovery, accepts_while_looking_up,
+          short_service, a_full_name_is_never_searched, listed_node_returns, shared_alias].
 
 -spec init_per_suite([term()]) -> [term()] | {skip, string()}.
 init_per_suite(C) ->
@@ -67,6 +68,56 @@ accepts_while_looking_up(_) ->
     [target:stop(X) || X <- [T, P]],
     Dns ! stop,
     ok.
+
+%% "shop" is a top-level domain too, so it exists without addresses.
+short_service(_) ->
+    Answers = fun("shop") -> {a, []}; (Name) when Name =:= "shop.svc.test"; Name =:= "web.svc.test" -> ?HERE; (_) -> nxdomain end,
+    [begin
+         #{name := Name} = P = target:start_peer(#{long => true, host => "127.0.0.1"}),
+         connects(P, "search office.test svc.test\noptions ndots:5\n", Answers, discover(Service ++ ",basename=" ++ Name))
+     end || Service <- ["web", "shop"]].
+
+%% The service is scaled to no pods.
+a_full_name_is_never_searched(_) ->
+    {Dns, T} = discover_with(fun(_) -> ?HERE end, "search wild.test\n", "app.test,basename=nobody,interval=0.1"),
+    target:await_line(T, "dial_failed"),
+    Test = self(),
+    Dns ! {go, fun(Name) -> Test ! {asked, Name}, nxdomain end},
+    ?assertEqual(["app.test"], lists:usort([?EXPECT({asked, Name}, Name) || _ <- lists:seq(1, 8)])),
+    Dns ! stop,
+    target:stop(T).
+
+%% With doubling pauses, seven attempts take over 15 s.
+listed_node_returns(_) ->
+    {Test, Name} = {self(), target:unique("pod")},
+    Answers = fun("app.test") -> {srv, ["pod.test"]}; (_) -> Test ! looked_up, ?HERE end,
+    {Dns, T} = discover_with(Answers, "search .\n", "app.test,srv=true,interval=30,basename=" ++ Name),
+    target:await_line(T, "dial_failed"),
+    FirstLookUp = given:mailbox(),
+    target:wait(fun() -> length([Line || Line <- target:lines(T), string:find(Line, "dial_failed") =/= nomatch]) >= 7 end, 15000),
+    ?assertEqual(FirstLookUp, given:mailbox()),
+    P = target:start_peer(#{name => Name, long => true, host => "pod.test"}),
+    target:await_line(T, "peer.up"),
+    Dns ! stop,
+    [target:stop(X) || X <- [T, P]].
+
+discover(Spec) -> ["--name", target:unique("t") ++ "@127.0.0.1", "--discover", "dns:" ++ Spec].
+
+discover_with(Answers, Settings, Spec) ->
+    {Dns, Server} = serve(Answers),
+    Args = ["start", "--cookie", target:cookie(), "--log-level", "debug" | discover(Spec)],
+    {Dns, target:start(hermod, #{command => on_machine(files(Server ++ Settings, "127.0.0.1 localhost\n"), Args)})}.
+
+%% Both nodes have the same port, so only the address tells them apart. A block list comes first.
+shared_alias(_) ->
+    Blocked = [["0.0.0.0 ads", integer_to_list(N), ".example\n"] || N <- lists:seq(1, 100000)],
+    Files = files(nobody(), [Blocked, "127.0.2.1 web1 web # web2\r\n\n  127.0.2.2\tWEB2 web"]),
+    Port = integer_to_list(target:free_port()),
+    Start = fun(N) -> ["start", "--sname", "app@web" ++ N, "--listen", "127.0.2." ++ N, "--no-epmd", "--port", Port, "--cookie", target:cookie()] end,
+    Ts = [target:start(hermod, #{command => on_machine(Files, Start(N))}) || N <- ["1", "2"]],
+    {Program, Args} = on_machine(Files, ["ping", "--dial-port", Port, "--cookie", target:cookie(), "app@web2"]),
+    ?assertMatch({0, _, _}, target:run(Program, Args)),
+    [target:stop(T) || T <- Ts].
 
 -spec found(string(), string(), term()) -> ok.
 found(Host, Settings, Answers) ->

@@ -2,7 +2,7 @@
  * dist/lookup/dns: queries this machine's DNS servers, or a given one, without blocking the loop.
  *
  * It uses c-ares. libevent's resolver reads resolv.conf and hosts only once and supports neither TCP nor SRV records, and the C library has no
- * portable call for records. No answer is cached, and no search list is used; dist/lookup/dns_libc.h looks up host names. Each query goes to the
+ * portable call for records. No answer is cached. dist/lookup/dns_libc.h looks up host names. Each query goes to the
  * servers that /etc/resolv.conf lists at that time. If an answer is too large for a datagram, the query is repeated over TCP. If that fails, the
  * truncated answer is used, and the outcome says so. One thread.
  */
@@ -41,6 +41,8 @@ typedef void dns_done(void *arg, enum dns_outcome outcome);
 /* Starts a query, and copies `name`. Never calls back before it returns. Calls `each` for the records, and then `done`, which ends the query.
  * Returns NULL if allocation fails. */
 struct dns_ask *dns_ask_open(struct dns *dns, const char *name, enum dns_type type, dns_each *each, dns_done *done, void *arg);
+/* Makes the query try the domains of /etc/resolv.conf too. Call it right after dns_ask_open. */
+void dns_ask_use_search_list(struct dns_ask *ask);
 void dns_ask_cancel(struct dns_ask *ask); /* NULL is allowed */
 
 bool dns_is_name(const char *name);

@@ -27,6 +27,13 @@ struct addresses {
     union address at[ADDRESSES_MAX];
 };
 
+/* One host's last answer, which may be empty. */
+struct host_answer {
+    struct addresses addresses;
+    struct mono expiry; /* 0: none */
+    int64_t lifetime_ms;
+};
+
 struct dns;
 struct resolve;
 
@@ -35,6 +42,8 @@ typedef void resolve_done(void *arg, const struct addresses *addresses);
 
 /* Never calls back before it returns; NULL without memory. Over when it has called back. */
 struct resolve *resolve_open(struct dist *dist, const char *host, resolve_done *done, void *arg);
+/* Takes that answer until it expires, and then renews it. Call it right after resolve_open. Borrows the answer until the end of the look-up. */
+void resolve_reuse(struct resolve *resolve, struct host_answer *answer);
 void resolve_cancel(struct resolve *resolve); /* NULL is allowed */
 
 /* What stands behind the @ when nobody says it: this machine's name without its domain, or with it. HM_ESYSTEM with errno; HM_ENAME: it has no domain, and
