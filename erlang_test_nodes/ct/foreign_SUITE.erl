@@ -73,7 +73,7 @@ form_of_atoms(Socket, Self) ->
 
 real_peers_echo_structs(C) ->
     [_ | _] = Programs = filelib:wildcard(filename:join(os:getenv("TEST_PEERS"), "*")),
-    Results = [{filename:basename(Program), Direction, catch count_wrong_echoes(C, Program, Direction)}
+    Results = [{filename:basename(Program), Direction, count_wrong_echoes(C, Program, Direction)}
                || Program <- Programs, Direction <- [dials, accepts]],
     ?assertEqual([], [Result || {_, _, Wrong} = Result <- Results, Wrong =/= 0]).
 
@@ -88,6 +88,7 @@ count_wrong_echoes(C, Program, Direction) ->
     end),
     Peer = target:start(hermod, #{command => {Program, [Name, target:cookie(), atom_to_list(Hub), atom_to_list(Direction)]}, expect => exit}),
     try ?ON(given:peer(C), length(Structs -- gen_server:call(Collector, Structs, ?PATIENCE)))
+    catch exit:{Reason, _} -> {Reason, target:lines(Peer)}
     after
         target:kill(Peer),
         ?ON(given:peer(C), begin exit(Collector, kill), given:gone(Collector) end)
