@@ -44,6 +44,7 @@ struct topics {
     uint32_t gone, gone_count; /* subscribers that have left and still have subscriptions: the last one, and through next_gone the others */
     size_t room;               /* bytes allocated for all members */
     uint64_t topics_refused, subscriptions_refused;
+    bool has_had_literal; /* until then, a publication does not look for TOPIC_LITERAL */
 };
 
 static inline struct topic *topic_at(const struct topics *topics, uint32_t number) {
