@@ -27,6 +27,9 @@ void keep_init(struct keep *keep, struct alarms *alarms, size_t idle, size_t bus
 /* Releases memory as after a long idle period. Call it before the alarms are freed. */
 void keep_fini(struct keep *keep);
 
+/* Returns freed memory to the system now, also during heavy traffic. */
+void keep_give_back(const struct keep *keep);
+
 void keep_begin(struct keep *keep);
 /* Records that this many bytes were received or sent. */
 static inline void keep_note(struct keep *keep, size_t bytes) {

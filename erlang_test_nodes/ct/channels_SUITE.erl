@@ -28,7 +28,7 @@ all() ->
      all_who_joined_hear_in_order_and_once, a_phoenix_application_is_heard, what_was_broadcast_before_the_end_is_heard, one_can_be_left_out,
      what_is_no_json_is_not_sent, who_comes_and_goes_is_heard, what_is_no_json_hides_nobody_else, many_come_at_once, who_waits_for_the_list_is_spared_changes,
      who_comes_while_one_joins_is_known, pubsub_may_be_killed, phoenix_pubsub_may_be_killed,
-     a_topic_is_no_pattern, two_hundred_browsers_hear_the_same,
+     a_topic_is_no_pattern, a_wildcard_changes_nothing_for_others, borrowed_memory_returns, two_hundred_browsers_hear_the_same,
      %% limits, and untrusted clients
      only_known_pages_connect, too_many_connections_are_refused, too_large_a_message_ends_its_connection, who_is_silent_is_closed, who_does_not_read_is_closed,
      frames_that_no_browser_sends, messages_that_phoenix_js_does_not_send, requests_for_something_else, other_versions_are_refused, with_a_certificate,
@@ -708,6 +708,33 @@ a_topic_is_no_pattern(C) ->
          ?HEARS(B, {Like, <<"own">>, _}),
          browser:close(B)
      end || Like <- [<<"room:*">>, <<"room:>">>, <<"room:*:a">>]].
+
+a_wildcard_changes_nothing_for_others(C) ->
+    T = room(),
+    {Reader, _} = joined(C, T),
+    Others = [{element(1, joined(C, Like)), Like} || Like <- [<<"room:*">>, <<"room:>">>, <<"room:>:x">>]],
+    [begin endpoint(C, Like, <<"own">>, #{}), ?HEARS(B, {Like, <<"own">>, _}) end || {B, Like} <- Others],
+    [endpoint(C, T, Event, #{}) || Event <- [<<"first">>, <<"second">>]],
+    ?assertMatch([{T, <<"first">>, _}, {T, <<"second">>, _}], [browser:next(Reader) || _ <- [1, 2]]),
+    ?assertEqual(nomatch, re:run(target:lines(?config(target, C)), "no_memory")).
+
+%% The second browser keeps borrowing, and its memory lies above that of the first. With this tick time, the node itself does not trim.
+borrowed_memory_returns(C) ->
+    [node_with(C, ["--net-ticktime", "600"], fun(#{node := N, ospid := OsPid}, Port) ->
+        Stall = fun(Count) ->
+            {T, B} = {room(), browser(Port, #{buffer => 16384})},
+            {ok, _} = browser:join(B, T),
+            ok = sys:suspend(B),
+            ?ON(given:peer(C), [gen_server:call({pubsub, N}, {publish, T, {<<"m">>, {binary, <<0:400000>>}}}) || _ <- lists:seq(1, Count)]),
+            B
+        end,
+        ResidentKb = fun() -> list_to_integer(string:trim(os:cmd("ps -o rss= -p " ++ integer_to_list(OsPid)))) end,
+        [First, Second] = lists:map(Stall, [1000, 250]),
+        Peak = ResidentKb(),
+        exit(First, kill),
+        target:wait(fun() -> ResidentKb() < Peak - 30000 end),
+        exit(Second, kill)
+     end) || not unruly:is_sanitized(), os:getenv("HERMOD_VARIANT") =/= "portable"].
 
 two_hundred_browsers_hear_the_same(C) ->
     T = room(),

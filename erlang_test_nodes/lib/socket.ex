@@ -13,6 +13,7 @@ defmodule Conformance.Endpoint do
       {"/orgs", Conformance.Socket, websocket: [path: "/org-:team/ws"]},
       {"/bare", Conformance.Socket, [websocket: [path: ""]] ++ :persistent_term.get(:mount_options, [])},
       {"/files", Conformance.Socket, websocket: [path: "/*team", fullsweep_after: 7]},
+      {"/compressed", Conformance.Socket, websocket: [compress: true]},
       {"/polling", Conformance.Socket, websocket: false, longpoll: true},
       {"/frames", Conformance.Frames, []}
     ]
