@@ -35,6 +35,17 @@ defmodule Plug.Conn.Query do
   def decode(query), do: query |> :uri_string.dissect_query() |> Map.new()
 end
 
+defmodule Plug.RewriteOn do
+  @moduledoc false
+
+  @spec init(atom() | [atom()]) :: [atom()]
+  def init(headers), do: List.wrap(headers)
+
+  @spec call(map(), [atom()]) :: map()
+  def call(conn, [:x_forwarded_proto]),
+    do: if({"x-forwarded-proto", "https"} in conn.req_headers, do: %{conn | scheme: :https}, else: conn)
+end
+
 defmodule Phoenix.Socket.Transport do
   @moduledoc false
 
@@ -48,6 +59,7 @@ defmodule Phoenix.Socket.Transport do
   @spec check_origin(map(), module(), module(), keyword(), (map() -> map())) :: map()
   def check_origin(conn, _socket, _endpoint, options, sender) do
     {origin, allowed} = {header(conn, "origin"), options[:check_origin]}
+    allowed = if allowed == :conn, do: [info(:uri, conn, [])], else: allowed
     if origin && allowed && origin not in allowed, do: %{sender.(conn) | halted: true}, else: conn
   end
 
@@ -56,6 +68,7 @@ defmodule Phoenix.Socket.Transport do
     do: Map.new(keys, &{&1, info(&1, conn, options)})
 
   defp info(:peer_data, %{adapter: {adapter, request}}, _), do: adapter.get_peer_data(request)
+  defp info(:uri, conn, _), do: "#{conn.scheme}://#{conn.host}:#{conn.port}"
   defp info(:auth_token, conn, _), do: conn.private.phoenix_transport_auth_token
   defp info(:protocols, conn, _), do: header(conn, "sec-websocket-protocol")
   defp info(:session, _, options), do: if(options[:check_csrf] == false, do: "unchecked")

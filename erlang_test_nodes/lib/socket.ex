@@ -14,10 +14,15 @@ defmodule Conformance.Endpoint do
       {"/bare", Conformance.Socket, [websocket: [path: ""]] ++ :persistent_term.get(:mount_options, [])},
       {"/files", Conformance.Socket, websocket: [path: "/*team", fullsweep_after: 7]},
       {"/compressed", Conformance.Socket, websocket: [compress: true]},
+      {"/live", Conformance.Socket, websocket: [check_origin: :conn, connect_info: [:uri]]},
       {"/polling", Conformance.Socket, websocket: false, longpoll: true},
       {"/frames", Conformance.Frames, []}
     ]
   end
+
+  # Raises unless a test has set the key, as an endpoint without this function does.
+  @spec config(atom()) :: term()
+  def config(key), do: :persistent_term.get(key)
 
   def start_link, do: Registry.start_link(keys: :duplicate, name: @registry, partitions: 4)
   def subscribe(topic, how), do: {:ok, _} = Registry.register(@registry, topic, how)

@@ -4,7 +4,7 @@
 %%   connect(Where, Options) -> {ok, Browser} | {error, {Status, Body}} | {error, Reason}
 %%                                         Where: a port of this machine, or what is given to `new Socket', "ws://host:port/socket", wss with cacertfile.
 %%                                         Options: params (#{Name => Text}), auth_token, vsn; origin, of the page; buffer, bytes that it reads ahead;
-%%                                         transport, instead of "/websocket"; cookie
+%%                                         transport, instead of "/websocket"; cookie; headers, further lines of the request
 %%   join(Browser, Topic, Payload) -> {ok, Response} | {error, Response}
 %%                                         joining again opens a second channel, as after a join that timed out
 %%   push(Browser, Topic, Event, Payload)  the same
@@ -111,6 +111,7 @@ request(#{host := Host, port := Port, path := Path}, Key, Options) ->
     ["GET ", Path, maps:get(transport, Options, "/websocket"), "?", Params, "vsn=", maps:get(vsn, Options, "2.0.0"), " HTTP/1.1\r\nHost: ", Host, $:, integer_to_list(Port),
      "\r\nConnection: keep-alive, Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ", Key, "\r\n",
      [["Cookie: ", Cookie, "\r\n"] || {cookie, Cookie} <- maps:to_list(Options)],
+     [[Line, "\r\n"] || Line <- maps:get(headers, Options, [])],
      [["Origin: ", Page, "\r\n"] || {origin, Page} <- maps:to_list(Options)],
      [["Sec-WebSocket-Protocol: phoenix, base64url.bearer.phx.", base64url(Token), "\r\n"] || {auth_token, Token} <- maps:to_list(Options)], "\r\n"].
 
