@@ -86,6 +86,11 @@ defmodule Conformance.Socket do
   """
   alias Conformance.Endpoint
 
+  def connect(%{params: %{"link" => names} = params} = info) do
+    for name <- String.split(names), do: Process.link(Process.whereis(String.to_atom(name)))
+    connect(%{info | params: Map.delete(params, "link")})
+  end
+
   def connect(%{params: %{"token" => "bad"}}), do: :error
   def connect(%{params: %{"token" => "crash"}}), do: raise("connect")
 
@@ -128,6 +133,7 @@ defmodule Conformance.Socket do
     {:reply, :ok, {:text, frame}, put_in(state.channels[topic], pid)}
   end
 
+  def handle_info({:stop, reason}, state), do: {:stop, reason, state}
   def handle_info({:socket_push, kind, frame}, state), do: {:push, {kind, frame}, state}
 
   def handle_info({:broadcast, %{event: "disconnect", payload: %{code: code}}}, state),
