@@ -18,7 +18,7 @@ defmodule Hermod.Socket do
   `:*` means the connected nodes that run this child.
 
   Browsers then use `new Socket("ws://that-machine:4000/socket")`. Remove `longPollFallbackMs` from its options,
-  or the page stays disconnected after a restart of your application. The endpoint must mount the socket, as in
+  unless [a proxy](channels.md#behind-nginx) sends long polling to Phoenix. The endpoint must mount the socket, as in
   `socket "/socket", MyAppWeb.UserSocket`. If a channel raises, only that channel of that browser closes.
 
   If the socket sets `:drainer`, this child closes its browsers in batches when it stops.

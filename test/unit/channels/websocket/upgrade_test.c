@@ -101,6 +101,7 @@ static void mistakes_are_explained(void **state) {
         {404, "GET / HTTP/1.1\r\nHost: a\r\n\r\n", "/socket/websocket"},
         {404, "GET / HTTP/1.0\r\n\r\n", "new Socket("},
         {404, "GET /socket/longpoll?vsn=2.0.0 HTTP/1.1\r\nHost: a\r\n\r\n", "phoenix.js"},
+        {404, "GET /live/longpoll HTTP/1.1\r\nHost: a\r\n\r\n", "only /live/websocket"},
         {404, "GET /?/websocket HTTP/1.1\r\nHost: a\r\n\r\n", "phoenix.js"},
         {404, "GET websocket HTTP/1.1\r\nHost: a\r\n\r\n", "phoenix.js"},
         {405, "POST /socket/websocket HTTP/1.1\r\nHost: a\r\n" REST "\r\n", "Allow: GET\r\n"},
