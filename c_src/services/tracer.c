@@ -58,7 +58,7 @@ static bool is_too_slow(hm_process *self, const struct session *session, const s
     const hm_node_name *there = !session->has_handler ? session->owner.node
                                 : session->handler.node ? session->handler.node
                                                         : session->handler_node;
-    if (!hm_is_busy(hm_node_of(self), there) || hm_trace_stop(hm_node_of(self), event->trace))
+    if (!hm_is_busy_for(self, there) || hm_trace_stop(hm_node_of(self), event->trace))
         return false;
     hm_log(self, HM_LOG_WARN, "trace.slow", "%s does not read what it traces: trace %llu is stopped", hm_node_name_text(there),
            (unsigned long long)event->trace);

@@ -64,7 +64,7 @@ static void publish_reading(hm_process *self, hm_term reading) {
     if (hm_pg_get_members(gateway->node, SCOPE, hm_build_term(gateway->group), &subscribers, &count) != HM_OK)
         return;
     for (size_t i = 0; i < count; i++)
-        if (!hm_is_busy(gateway->node, subscribers[i].node))
+        if (!hm_is_busy_for(self, subscribers[i].node))
             hm_send(self, hm_to_pid(subscribers[i]), reading);
     free(subscribers);
 }

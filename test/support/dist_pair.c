@@ -75,7 +75,7 @@ static void on_room(void *arg, struct channel *channel) {
     (void)channel;
 }
 
-static const struct channel_events events = {on_name, cookie, on_proved, on_up, on_control, on_busy, on_down, NULL, on_room, NULL};
+static const struct channel_events events = {on_name, cookie, on_proved, on_up, on_control, on_busy, on_down, NULL, on_room, NULL, NULL};
 
 static void write_log(void *arg, enum log_level level, const char *id, const char *text) {
     struct side *side = arg;

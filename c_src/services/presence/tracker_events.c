@@ -56,7 +56,7 @@ static bool on_send(void *arg, struct hm_text name, hm_term message) {
     struct tracker_process *server = shard->server;
     struct search search = {.name = name};
     hm_nodes(hm_node_of(server->self), HM_NODES_CONNECTED, look_at, &search);
-    if (!search.found || hm_is_busy(hm_node_of(server->self), search.found))
+    if (!search.found || hm_is_busy_for(server->self, search.found))
         return false;
     hm_term forward = put_forward(shard, message);
     int error = hm_build_error(server->out);

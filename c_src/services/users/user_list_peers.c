@@ -75,7 +75,7 @@ static void flush_syncs(struct user_list *users) {
         return;
     }
     TAILQ_FOREACH (place, &users->places, next)
-        if (is_due(place) && !hm_is_busy(hm_node_of(users->self), place->node) &&
+        if (is_due(place) && !hm_is_busy_for(users->self, place->node) &&
             hm_cast(users->self, hm_to_name(USER_LIST, place->node), hm_build_term(users->scratch)) == 0)
             place->owed = false;
 }
@@ -215,7 +215,7 @@ static bool on_send(void *arg, const char *name, hm_term list, hm_term message) 
     hm_node *node = hm_node_of(users->self);
     const struct place *place = places_find_name(&users->places, (struct hm_text){name, strlen(name)});
     hm_pid pid;
-    if (!place || hm_is_busy(node, place->node))
+    if (!place || hm_is_busy_for(users->self, place->node))
         return false;
     if (!list.size)
         return hm_cast(users->self, hm_to_name(USER_BELL, place->node), message) == 0;

@@ -82,6 +82,8 @@ static void send_small(struct pair *pair, uint32_t sender) {
 /* Sends as a process that obeys hm_has_room, and returns the number of messages. */
 static int stream_while_room(struct pair *pair) {
     int count = 0;
+    channel_note_stream(pair->b.channel, side_pid(&pair->b, STREAMER));
+    channel_permit_room(pair->b.channel, side_pid(&pair->b, STREAMER));
     for (; channel_has_room(pair->b.channel, side_pid(&pair->b, STREAMER)); count++)
         send_small(pair, STREAMER);
     channel_want_room(pair->b.channel);

@@ -1,0 +1,53 @@
+/*
+ * dist/flow/share: counts what the senders that obey backpressure add to a connection which others keep full.
+ *
+ * All senders that ask the same question have one share. So their number does not matter to a peer that reads nothing. A share recovers by half of the
+ * bytes that the peer reads.
+ *
+ * A sender that may go on gets a permit. It lasts until the connection's next flush, or until another sender gets one. Only what is sent with a permit
+ * uses a share, so a server that has asked once does not spend the share on its later replies.
+ *
+ * Owned by one channel. It does no I/O, and channel_pace.c compares the counts with their limits.
+ */
+#ifndef HM_DIST_SHARE_H
+#define HM_DIST_SHARE_H
+
+#include <hermod/term.h>
+
+struct permit {
+    hm_pid sender;
+    bool is_open;
+    bool for_room, for_busy; /* the shares that it uses */
+    bool was_full;           /* only the share gave room */
+    bool has_sent;
+    size_t pending_bytes; /* of the connection, after its latest message */
+};
+
+struct shares {
+    struct permit permit;
+    size_t room_bytes, busy_bytes; /* used by those who ask hm_has_room, and hm_is_busy_for */
+};
+
+/* Call it after each queued message. pending_bytes includes that message. */
+static inline void shares_note_queued(struct shares *shares, const hm_pid *sender, size_t pending_bytes) {
+    struct permit *permit = &shares->permit;
+    if (!permit->is_open)
+        return;
+    if (sender->id == permit->sender.id) {
+        size_t size = pending_bytes > permit->pending_bytes ? pending_bytes - permit->pending_bytes : 0; /* a worker also writes between two flushes */
+        permit->has_sent = true;
+        if (permit->for_room)
+            shares->room_bytes += size;
+        if (permit->for_busy)
+            shares->busy_bytes += size;
+    }
+    permit->pending_bytes = pending_bytes;
+}
+
+/* Returns how much of a share is still used after a write. */
+static inline size_t share_after_write(size_t used_bytes, size_t written_bytes, size_t max_bytes) {
+    size_t left = used_bytes > written_bytes / 2 ? used_bytes - written_bytes / 2 : 0;
+    return left < max_bytes ? left : max_bytes;
+}
+
+#endif
