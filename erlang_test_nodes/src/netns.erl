@@ -1,12 +1,14 @@
 %% The hosts of a test: network namespaces, joined by a bridge in one more namespace, and isolated from the machine's own network.
-%% A host exists only while its epmd runs, so nothing is left behind. Needs root, `unshare', `nsenter' and `ip'.
+%% A host exists only while its epmd runs, so nothing is left behind. Needs root, `unshare', `nsenter', `ip' and `tc'.
 %%
 %%   start(N) -> {ok, Net} | {skip, Why}      hosts 1 to N; stop(Net)
 %%   place(Net, I)                            options for target:start/2: that host's namespace, address and epmd
 %%   default_routes(Net)                      gives each host a default route, without which it cannot send to 255.255.255.255
 %%   drop(Net, Pairs), pass(Net, Pairs)       silently drops the packets from host I to host J; lets them pass again
+%%   limit(Net, I, Rate)                      limits what host I sends to a rate of `tc', such as "40mbit"
+%%   check_limit() -> ok | {skip, Why}        whether this machine allows that
 -module(netns).
--export([start/1, stop/1, place/2, drop/2, pass/2, default_routes/1]).
+-export([start/1, stop/1, place/2, drop/2, pass/2, default_routes/1, limit/3, check_limit/0]).
 
 -define(PATIENCE, 30000).
 
@@ -44,6 +46,16 @@ place(#{hosts := Hosts, epmd_port := Port}, I) ->
     #{netns => Pid, host => address(I), long => true, epmd_port => Port}.
 
 default_routes(#{hosts := Hosts}) -> [in(H, "ip route add default dev eth0") || H <- maps:values(Hosts)], ok.
+
+check_limit() ->
+    Script = "ip link add br0 type bridge && tc qdisc add dev br0 root tbf burst 128k limit 512k rate 1mbit",
+    case target:run("/bin/sh", ["-c", "unshare -n sh -c \"$0\"", Script]) of
+        {0, _, _} -> ok;
+        {_, _, Err} -> {skip, "a slow link cannot be made here: " ++ string:trim(binary_to_list(Err))}
+    end.
+
+limit(#{hosts := Hosts}, I, Rate) ->
+    in(map_get(I, Hosts), ["tc qdisc replace dev eth0 root tbf burst 128k limit 512k rate ", Rate]).
 
 drop(Net, Pairs) -> route(Net, "add", Pairs).
 pass(Net, Pairs) -> route(Net, "del", Pairs).

@@ -7,16 +7,26 @@
 -define(SLOW_LINK_SECONDS, 5). % what the whole workload takes on a slow link; a feed takes 4
 -define(MIN_RATE, 500000).
 -define(MIN_WINDOW, 32768).
+-define(MIDDLE_HOST, 1).
+-define(SINK_HOST, 2).
 
 %% Returns the receivers' records, and the warnings in Hermod's log.
-run(Kind, #{path := Name, event := Event} = Load) ->
+%% With a neighbour, the sink is on another host, because Hermod paces its writes to a local peer.
+run(Kind, #{neighbour := alone} = Load) ->
+    run(Kind, Load, none);
+run(Kind, Load) ->
+    {ok, Net} = netns:start(2),
+    try run(Kind, Load, Net) after netns:stop(Net) end.
+
+run(Kind, #{path := Name, event := Event} = Load, Net) ->
     #{open := Open, middles := Middles, crossing := Crossing} = Path = oracle_paths:describe(Name),
     Bytes = map_get(Crossing, Load),
     Link = slow_link:start(max(?MIN_WINDOW, Bytes div 100)),
     Hit = maps:get(Event, Path, none),
     Start = fun(Role) ->
         Epmd = [{epmd_port, slow_link:epmd_port(Link)} || Role =:= Hit, Event =/= pause],
-        fun() -> {Role, start_node(Role, Kind, Path, maps:from_list(Epmd))} end
+        Options = maps:merge(maps:from_list(Epmd), place(Net, Role)),
+        fun() -> {Role, start_node(Role, Kind, Path, Options)} end
     end,
     Nodes = maps:from_list(given:parallel(lists:map(Start, [source, sink | Middles]))),
     #{source := Source, middle := #{node := Middle}, sink := Sink} = Nodes,
@@ -24,7 +34,7 @@ run(Kind, #{path := Name, event := Event} = Load) ->
         Ends = [source, sink] -- [Hit || Event =:= unconnected],
         [?ON(map_get(End, Nodes), oracle_twin:ping(Middle)) || End <- Ends],
         {Receivers, Send} = Open(Nodes#{link => Link}, Load),
-        Stage = Nodes#{link => Link, hit => maps:get(Hit, Nodes, none), bytes => Bytes},
+        Stage = Nodes#{link => Link, net => Net, hit => maps:get(Hit, Nodes, none), bytes => Bytes},
         during(Load, Stage, fun() -> ?ON(Source, send_all(Load, Send, Middle)) end),
         ?ON(Sink, oracle_receivers:await(Load)),
         %% Once the connections have ended, no duplicate can follow.
@@ -39,6 +49,10 @@ run(Kind, #{path := Name, event := Event} = Load) ->
 
 %% ---- nodes
 
+place(none, _) -> #{host => "localhost"};
+place(Net, sink) -> netns:place(Net, ?SINK_HOST);
+place(Net, _) -> netns:place(Net, ?MIDDLE_HOST).
+
 start_node(Role, _, _, Options) when Role =:= source; Role =:= sink ->
     start_beam(Options);
 start_node(_, beam, _, Options) ->
@@ -46,7 +60,7 @@ start_node(_, beam, _, Options) ->
     ?ON(Twin, oracle_twin:start()),
     Twin;
 start_node(_, hermod, #{program := daemon, args := Args}, Options) ->
-    target:start(hermod, Options#{host => "localhost", subject => false, args => ["--load", library() | Args],
+    target:start(hermod, Options#{subject => false, args => ["--load", library() | Args],
                                   env => [{"HERMOD_COOKIE", target:cookie()}]});
 start_node(_, hermod, #{program := hm_main}, Options) ->
     Program = filename:join(os:getenv("HERMOD_BUILD", filename:dirname(target:hermod())), "module_main"),
@@ -74,7 +88,7 @@ stop_middle(#{kind := Kind} = Middle) ->
     [?ON(Middle, oracle_twin:stop()) || Kind =:= beam],
     0 = target:shutdown(Middle).
 
-start_beam(Options) -> target:start_peer(Options#{host => "localhost", args => ["-connect_all", "false"]}).
+start_beam(Options) -> target:start_peer(Options#{args => ["-connect_all", "false"]}).
 
 warnings(Nodes) ->
     [Line || #{kind := hermod} = Node <- maps:values(Nodes), Line <- target:lines(Node),
@@ -82,6 +96,16 @@ warnings(Nodes) ->
 
 %% ---- events
 
+during(#{neighbour := Kind} = Load, Stage, Traffic) when Kind =/= alone ->
+    #{net := Net, middle := #{node := Middle}, sink := Sink} = Stage,
+    netns:limit(Net, ?MIDDLE_HOST, "100mbit"),
+    Neighbour = ?ON(Sink, oracle_neighbour:start(Kind, Middle)),
+    Sender = spawn(Traffic), % a starved sender never returns
+    IsWhole = ?ON(Sink, oracle_receivers:await(Load)) =:= ok,
+    exit(Sender, kill),
+    IsWhole orelse error({starved_by, Kind}),
+    netns:limit(Net, ?MIDDLE_HOST, "1gbit"),
+    ?ON(Sink, oracle_neighbour:stop(Neighbour));
 during(#{event := none}, _, Traffic) ->
     Traffic();
 during(#{event := pause, pause_ms := Ms}, #{hit := Node}, Traffic) ->

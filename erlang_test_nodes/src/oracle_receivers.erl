@@ -12,14 +12,14 @@ start(#{crowd := Crowd} = Load, Join) ->
     records(Pids),
     Pids.
 
-%% Returns when all copies have arrived, or none has for a long time.
+%% Returns `ok' when all copies have arrived, or `timeout' when none has for a long time.
 await(#{copies := Copies} = Load) ->
     Before = arrived(),
     try Before < Copies andalso target:wait(fun() -> arrived() > Before end) of
         true -> await(Load);
         false -> ok
     catch
-        error:{never_became_true, _} -> ok
+        error:{never_became_true, _} -> timeout
     end.
 
 arrived() -> counters:get(persistent_term:get(?MODULE), 1).

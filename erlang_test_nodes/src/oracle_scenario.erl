@@ -1,13 +1,14 @@
 %% The scenarios of oracle_SUITE. A scenario is a list with one choice from each row of rows/0.
 -module(oracle_scenario).
--export([all/0, covering/2, format/1, parse/1]).
+-export([all/0, covering/3, format/1, parse/1]).
 
 rows() ->
     [oracle_paths:names(),
      [tuple, struct, iodata, large],
      [one, hundreds, callers],
      [burst, feed, two_bursts],
-     [none, pause, slow_link, unconnected, stop]].
+     [none, pause, slow_link, unconnected, stop],
+     [alone, downloads, stream]].
 
 all() ->
     Extend = fun(Row, Tails) -> [[Choice | Tail] || Choice <- Row, Tail <- Tails] end,
@@ -15,13 +16,22 @@ all() ->
 
 is_allowed([Path | Choices]) ->
     #{excludes := Excluded} = oracle_paths:describe(Path),
-    Choices -- Excluded =:= Choices.
+    Choices -- Excluded =:= Choices andalso suits_neighbour(Path, Choices).
+
+%% A neighbour runs beside a light feed that uses the middle's own connection to the sink.
+suits_neighbour(_, [_, _, _, _, alone]) ->
+    true;
+suits_neighbour(Path, [Data, one, feed, slow_link, _]) when Data =/= large ->
+    lists:member(Path, [cast, send, pg, chat, pubsub, from_phoenix, to_phoenix]);
+suits_neighbour(_, _) ->
+    false.
 
 %% Returns a few scenarios that together have every pair of choices that these paths allow.
-covering(Paths, Seed) ->
-    Allowed = [Scenario || [Path | _] = Scenario <- all(), lists:member(Path, Paths)],
-    Shuffled = lists:sort([{erlang:phash2({Seed, Scenario}), Scenario} || Scenario <- Allowed]),
-    cover([{Scenario, pairs(Scenario)} || {_, Scenario} <- Shuffled]).
+covering(Paths, Excluded, Seed) ->
+    Allowed = [Scenario || [Path | _] = Scenario <- all(), lists:member(Path, Paths),
+                           Scenario -- Excluded =:= Scenario],
+    Shuffled = lists:sort([{erlang:phash2({Seed, Scenario -- [alone]}), Scenario} || Scenario <- Allowed]),
+    cover([{Scenario, pairs(Scenario -- [alone])} || {_, Scenario} <- Shuffled]).
 
 %% Each candidate comes with its pairs that are still missing.
 cover(Candidates) ->

@@ -4,6 +4,8 @@
 %%   call {start, Role}               starts an unnamed server, and returns {ok, Pid}
 %%   call call_back                   calls the caller's node
 %%   cast {pg_send, Group, Message}   sends to the group's members
+%%   cast {fetch, Pid, Size}          sends a binary of that size
+%%   cast {stream, Pid, Size}         keeps sending such binaries. In C, it asks for room
 %%
 %%   {forwarder, Pid, WorkUs}   cast {forward, Message} goes to Pid. In C, it takes WorkUs
 %%   {sender, AsksForRoom}      call {send, [{Pids, Message}]} returns when all is sent
@@ -87,6 +89,12 @@ handle_cast({export, Batch}, #{role := {exporter, MakesCalls}} = State) ->
     end,
     lists:foreach(Send, lists:enumerate([{Pid, Message} || {Pids, Message} <- Batch, Pid <- Pids])),
     {noreply, State};
+handle_cast({fetch, Pid, Size}, State) ->
+    Pid ! <<0:Size/unit:8>>,
+    {noreply, State};
+handle_cast({stream, Pid, Size} = Request, State) ->
+    gen_server:cast(self(), Request),
+    handle_cast({fetch, Pid, Size}, State);
 handle_cast({pg_send, Group, Message}, State) ->
     send(pg:get_members(Group), Message),
     {noreply, State};

@@ -19,6 +19,7 @@ struct order {
 struct server {
     hm_pid receiver;
     uint32_t work_us;
+    size_t binary_bytes; /* of a neighbour's messages */
     hm_client *client;
     uint64_t to_receive; /* batches that the client still waits for */
 
@@ -173,6 +174,31 @@ static enum hm_verdict order_add(hm_process *self, hm_term batch) {
     return orders_send(self, server);
 }
 
+/* ---- neighbours ---- */
+
+static enum hm_verdict neighbour_send(hm_process *self, void *arg) {
+    const struct server *server = arg;
+    char *zeros = calloc(1, server->binary_bytes);
+    if (!zeros)
+        abort();
+    hm_sendf(self, hm_to_pid(server->receiver), "~b", zeros, server->binary_bytes);
+    free(zeros);
+    return HM_CONTINUE;
+}
+
+static enum hm_verdict neighbour_stream(hm_process *self, void *arg) {
+    struct server *server = arg;
+    while (hm_has_room(self, server->receiver.node))
+        neighbour_send(self, server);
+    return hm_when_room(self, server->receiver.node, neighbour_stream, server) == HM_OK ? HM_CONTINUE : hm_stop(self, "no_memory");
+}
+
+static enum hm_verdict neighbour_start(hm_process *self, hm_peer_ready *send, hm_term pid, size_t size) {
+    struct server *server = hm_data(self);
+    server->binary_bytes = size;
+    return hm_get_pid(hm_node_of(self), pid, &server->receiver) ? send(self, server) : hm_stop(self, "badarg");
+}
+
 /* ---- the server ---- */
 
 static int server_take_role(hm_process *self, struct server *server, hm_term role) {
@@ -245,7 +271,12 @@ static void server_work(uint32_t us) {
 
 static enum hm_verdict server_cast(hm_process *self, hm_term request) {
     const struct server *server = hm_data(self);
-    hm_term group, message, batch;
+    hm_term group, message, batch, pid;
+    uint32_t size;
+    if (hm_match(request, "{fetch, ~p, ~u}", &pid, &size))
+        return neighbour_start(self, neighbour_send, pid, size);
+    if (hm_match(request, "{stream, ~p, ~u}", &pid, &size))
+        return neighbour_start(self, neighbour_stream, pid, size);
     if (hm_match(request, "{export, ~t}", &batch))
         return order_add(self, batch);
     if (hm_match(request, "{pg_send, ~t, ~t}", &group, &message)) {
