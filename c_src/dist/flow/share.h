@@ -21,15 +21,17 @@ struct permit {
     bool was_full;           /* only the share gave room */
     bool has_sent;
     size_t pending_bytes; /* of the connection, after its latest message */
+    size_t wire_bytes;    /* the same for the wire lane */
 };
 
 struct shares {
     struct permit permit;
     size_t room_bytes, busy_bytes; /* used by those who ask hm_has_room, and hm_is_busy_for */
+    size_t overtaking_bytes;       /* as busy_bytes, but only what went to the wire lane */
 };
 
-/* Call it after each queued message. pending_bytes includes that message. */
-static inline void shares_note_queued(struct shares *shares, const hm_pid *sender, size_t pending_bytes) {
+/* Call it after each queued message. The two sizes include that message. */
+static inline void shares_note_queued(struct shares *shares, const hm_pid *sender, size_t pending_bytes, size_t wire_bytes) {
     struct permit *permit = &shares->permit;
     if (!permit->is_open)
         return;
@@ -38,10 +40,13 @@ static inline void shares_note_queued(struct shares *shares, const hm_pid *sende
         permit->has_sent = true;
         if (permit->for_room)
             shares->room_bytes += size;
-        if (permit->for_busy)
+        if (permit->for_busy) {
             shares->busy_bytes += size;
+            shares->overtaking_bytes += wire_bytes > permit->wire_bytes ? size : 0;
+        }
     }
     permit->pending_bytes = pending_bytes;
+    permit->wire_bytes = wire_bytes;
 }
 
 /* Returns how much of a share is still used after a write. */

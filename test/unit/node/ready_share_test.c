@@ -259,6 +259,34 @@ static void the_share_does_not_keep_a_node_busy(void **state) {
     streams_stop(streams);
 }
 
+static enum hm_verdict expect_short_flood(hm_process *self, void *arg) {
+    const struct stream *flood = arg;
+    assert_true(flood->sent * flood->size < 2 * LOW);
+    return count_call(self, NULL);
+}
+
+static void a_flood_yields_to_a_sender_that_waits_for_its_backlog(void **state) {
+    struct stream flood = {.process = new_process(), .size = 2 * KB};
+    (void)state;
+    assert_int_equal(hm_when_ready_for(freeze_during_a_download(), them.peer, expect_short_flood, &flood), HM_OK);
+    assert_int_equal(hm_when_ready_for(flood.process, them.peer, stream_until_busy, &flood), HM_OK);
+    while (!calls)
+        read_some();
+    process_exit(flood.process, ATOM_TERM("normal"));
+}
+
+static void a_flood_that_polls_leaves_half_to_a_download(void **state) {
+    (void)state;
+    hm_process *flood = new_process();
+    const struct output *output = &peer_channel(peers_find(them.node, them.peer))->output;
+    size_t sent_bytes = 0;
+    them.node->dist.output_high = DOWNLOAD - MB;
+    for (freeze_during_a_download(); output->bulk_bytes > LOW; read_some())
+        for (; !hm_is_busy_for(flood, them.peer); sent_bytes += 2 * KB)
+            send_bytes(flood, 2 * KB);
+    assert_in_range(sent_bytes, LOW, DOWNLOAD + 2 * LOW);
+}
+
 static void the_waits_of_one_process_keep_their_order(void **state) {
     (void)state;
     hm_process *sender = new_process();
@@ -287,6 +315,8 @@ int main(void) {
         TEST(a_producer_that_shares_memory_is_held_back),
         TEST(streams_take_turns),
         TEST(the_share_does_not_keep_a_node_busy),
+        TEST(a_flood_yields_to_a_sender_that_waits_for_its_backlog),
+        TEST(a_flood_that_polls_leaves_half_to_a_download),
         TEST(the_waits_of_one_process_keep_their_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
