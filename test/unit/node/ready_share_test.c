@@ -1,6 +1,7 @@
 /* Several senders on one connection: who may go on beside the backlog of others, and in which order those that wait are called. */
 #include "neighbour_fixture.h"
 #include "node/post.h"
+#include "support/between.h"
 
 enum { KB = 1024, MB = 1024 * KB, HIGH = 2 * MB, LOW = MB, DOWNLOAD = 6 * MB, FRAME = 100 * KB, CROWD = 3000, STREAMS = 3 };
 
@@ -284,7 +285,7 @@ static void a_flood_that_polls_leaves_half_to_a_download(void **state) {
     for (freeze_during_a_download(); output->bulk_bytes > LOW; read_some())
         for (; !hm_is_busy_for(flood, them.peer); sent_bytes += 2 * KB)
             send_bytes(flood, 2 * KB);
-    assert_in_range(sent_bytes, LOW, DOWNLOAD + 2 * LOW);
+    assert_between(sent_bytes, LOW, DOWNLOAD + 2 * LOW);
 }
 
 static void the_waits_of_one_process_keep_their_order(void **state) {
