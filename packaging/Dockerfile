@@ -4,7 +4,7 @@
 FROM docker.io/library/debian:bookworm-slim AS build
 # Extra packages for the build. ccache is used if it is installed
 ARG PACKAGES=
-RUN apt-get update && apt-get install -y --no-install-recommends make $PACKAGES
+RUN apt-get update && apt-get install -y --no-install-recommends make zlib1g-dev $PACKAGES
 WORKDIR /src
 COPY scripts/bootstrap scripts/check-beam scripts/
 RUN scripts/bootstrap run
