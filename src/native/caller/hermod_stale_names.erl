@@ -2,47 +2,54 @@
 %% Frees the names of a lost worker's proxies for `after_start'. Those proxies exit only after the
 %% set-up (hermod_server_names), but the set-up may give their names to the pids that it gets.
 %%
-%% Clients get `noproc' from a free name. So the names stay until the set-up gets its first pid.
+%% A send to a free name raises. So only the names that the last set-up has registered are freed,
+%% and only when this set-up gets its first pid.
 -module(hermod_stale_names).
--export([begin_set_up/1, free/0]).
+-export([begin_set_up/1, free/0, end_set_up/1]).
+-export_type([registration/0]).
+
+-type registration() :: {local, atom(), pid()} | {global, term(), pid()}.
 
 %% Marks the calling process as the one that runs `after_start'.
 -spec begin_set_up(Pool :: pid()) -> ok.
 begin_set_up(Pool) ->
-    put(?MODULE, Pool),
+    put(?MODULE, {pool, Pool}),
     ok.
 
 %% Called for each result that has a pid of the worker.
 -spec free() -> ok.
 free() ->
-    case erase(?MODULE) of
-        undefined -> ok;
-        Pool -> free(lists:filter(fun is_unlinked/1, held_proxies(Pool)))
+    case get(?MODULE) of
+        {pool, Pool} ->
+            Before = registrations(),
+            put(?MODULE, {before, Before}),
+            lists:foreach(fun free/1, [Stale || {_, _, Proxy} = Stale <- stale(Pool), lists:member(Stale, Before), is_unlinked(Proxy)]);
+        _ ->
+            ok
     end.
 
--spec free([pid()]) -> ok.
-free([]) ->
-    ok;
-free(Proxies) ->
-    lists:foreach(fun free_local_name/1, Proxies),
-    Stale = maps:from_keys(Proxies, true),
-    Global = [Name || is_pid(whereis(global_name_server)), Name <- global:registered_names(),
-                      is_map_key(global:whereis_name(Name), Stale)],
-    lists:foreach(fun global:unregister_name/1, Global).
+%% Tells the pool which names this set-up has registered.
+-spec end_set_up(Pool :: pid()) -> ok.
+end_set_up(Pool) ->
+    _ = [Pool ! {hermod_server_names, {registered, registrations() -- Before}} || {before, Before} <- [erase(?MODULE)]],
+    ok.
 
--spec free_local_name(pid()) -> boolean().
-free_local_name(Proxy) ->
-    case process_info(Proxy, registered_name) of
-        {registered_name, Name} -> try unregister(Name) catch error:badarg -> false end;
-        _ -> false
-    end.
+-spec registrations() -> [registration()].
+registrations() ->
+    Local = [{local, Name, whereis(Name)} || Name <- registered()],
+    Global = [{global, Name, global:whereis_name(Name)} || is_pid(whereis(global_name_server)), Name <- global:registered_names()],
+    [Registration || {_, _, Pid} = Registration <- Local ++ Global, is_pid(Pid)].
 
--spec held_proxies(Pool :: pid()) -> [pid()].
-held_proxies(Pool) ->
+-spec free(registration()) -> term().
+free({local, Name, _}) -> try unregister(Name) catch error:badarg -> false end;
+free({global, Name, _}) -> global:unregister_name(Name).
+
+-spec stale(Pool :: pid()) -> [registration()].
+stale(Pool) ->
     Alias = monitor(process, Pool, [{alias, reply_demonitor}]),
-    Pool ! {hermod_server_names, {list_held, Alias}},
+    Pool ! {hermod_server_names, {list_stale, Alias}},
     receive
-        {Alias, Proxies} -> Proxies;
+        {Alias, Registrations} -> Registrations;
         {'DOWN', Alias, _, _, _} -> []
     end.
 
