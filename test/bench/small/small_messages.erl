@@ -11,12 +11,12 @@
 
 %% {Name, RecordedCount, Operations, Prepare}. Prepare takes the number of operations, and returns the work.
 rows() ->
-    [{"a cast of a burst", 1340, 10000, fun casts/1},
-     {"five kinds of cast from 64 senders", 1870, 9600, fun mixed_casts/1},
-     {"one of 64 callers", 6430, 1920, fun calls/1},
-     {"a cast to message_handler", 3600, 3000, fun lines/1},
-     {"say to three nodes", 7680, 2000, fun chat/1},
-     {"publish to one subscriber", 3640, 4000, fun publications/1}].
+    [{"a cast of a burst", 1370, 10000, fun casts/1},
+     {"five kinds of cast from 64 senders", 1900, 9600, fun mixed_casts/1},
+     {"one of 64 callers", 6410, 1920, fun calls/1},
+     {"a cast to message_handler", 3460, 3000, fun lines/1},
+     {"say to three nodes", 7820, 2000, fun chat/1},
+     {"publish to one subscriber", 3740, 4000, fun publications/1}].
 
 main([Program]) ->
     Start = "'" ++ Program ++ "' start --sname hermod@localhost --with-parent --load ./server.so 2>log",
