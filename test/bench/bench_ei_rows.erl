@@ -28,10 +28,10 @@ rows(client) ->
 message_rows() ->
     Megabyte = binary:copy(<<0>>, 1 bsl 20),
     Call = ask(ignore, [], ok),
-    [{casts_in, 10000, fun casts/2, #{time => 0.75, instructions => 2.35}},
+    [{casts_in, 10000, fun casts/2, #{time => 0.75, instructions => 1.25}},
      {messages_out, 10000, fun stream/2, #{time => 0.75, instructions => 1.8}},
-     {fan_out, 20 * ?RECEIVERS, fun fan_out/2, #{time => 0.75, instructions => 0.5}},
-     {call, 500, Call, #{instructions => 3.2}},
+     {fan_out, 20 * ?RECEIVERS, fun fan_out/2, #{time => 0.75, instructions => 0.45}},
+     {call, 500, Call, #{instructions => 2.3}},
      {call_no_monitor, 500, fun unmonitored_calls/2, #{}},
      {callers, 30 * ?CALLERS, concurrently(Call), #{}},
      {callers_no_monitor, 30 * ?CALLERS, concurrently(fun unmonitored_calls/2), #{}},
