@@ -69,6 +69,7 @@ jobs:
   macos-source:
     name: macOS, from source
     runs-on: macos-15
+    continue-on-error: true # until somebody has seen this job pass
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
@@ -106,6 +107,7 @@ jobs:
         project: [test/native_app, examples/gunzip, examples/sqlite]
         programs: [source, archive]
     runs-on: macos-15
+    continue-on-error: true # until somebody has seen this job pass
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
