@@ -604,16 +604,19 @@ elixir() -> [
 %% Expressions for the Erlang shell, as far as this release can parse them.
 erlang() ->
     Release = list_to_integer(erlang:system_info(otp_release)),
-    erlang_25() ++ lists:append([E || {Since, E} <- [{26, erlang_26()}, {28, erlang_28()}], Release >= Since]).
+    erlang_25() ++ lists:append([E || {Since, E} <- [{26, erlang_26()}, {27, erlang_27()}, {28, erlang_28()}], Release >= Since]).
 
 erlang_26() -> [
     <<"#{K => V * 2 || K := V <- #{a => 1, b => 2}, V > 1}."/utf8>>,
     <<"lists:sort([{K, V} || K := V <- #{a => 1, b => 2}])."/utf8>>,
     <<"#{X => X * X || X <- [1, 2]}."/utf8>>,
-    <<"#{X => Y || X <- [1, 2], <<Y>> <= <<3, 4>>}."/utf8>>,
+    <<"#{{X, Y} => Y || X <- [1, 2], <<Y>> <= <<3, 4>>}."/utf8>>,
     <<"[K || {_, K} := 1 <- #{{a, b} => 1, c => 1}]."/utf8>>,
     <<"[K || K := _ <- [a]]."/utf8>>
 ].
+
+%% The last value of a repeated key wins. OTP 26's erl_eval differs from its compiler here, so it is no oracle.
+erlang_27() -> [<<"#{X => Y || X <- [1, 2], <<Y>> <= <<3, 4>>}."/utf8>>].
 
 erlang_28() -> [
     <<"[X || {ok, X} <:- [{ok, 1}, {ok, 2}]]."/utf8>>,
