@@ -17,7 +17,7 @@
 #
 # For other pages, the node of `make run` runs from the beginning. If they start no iex, they get one that is
 # connected to that node, with the node's name in `node`. `hermod start` without a name replaces that node. A
-# command that is still running is stopped when it is typed again. Their `iex -S mix` serves only its page.
+# command that is still running is stopped when it is typed again.
 #
 # `...` matches anything. Pids, references, times, ports and amounts may differ from the page, and `vm` stands
 # for this machine. `make run` only starts the node. `make test` and lines with sudo are skipped.
@@ -39,7 +39,7 @@ defmodule Player do
     texts = Enum.map(pages, &read(Path.join(tree, &1)))
     blocks = Enum.map(texts, &Page.blocks/1)
     native? = String.starts_with?(hd(pages), "docs/native/")
-    if native? or hd(texts) =~ "\n$ iex -S mix", do: Project.create(tree, Enum.concat(blocks))
+    if native?, do: Project.create(tree, Enum.concat(blocks))
 
     state = %{page: hd(pages), native?: native?, terminals: [], running: %{}, shell: nil, status: 0, steps: 0}
     state = if native?, do: state, else: command({"hermod start", ""}, 1, state)
@@ -124,7 +124,7 @@ defmodule Player do
 
     if typed =~ @goes_on do
       state = again(typed, step, state)
-      terminal = Terminal.open("exec " <> typed, folder(typed, state))
+      terminal = Terminal.open("exec " <> typed, folder(state))
 
       state = %{
         state
@@ -138,7 +138,7 @@ defmodule Player do
         true -> follow(terminal, printed, {typed, line, state})
       end
     else
-      terminal = Terminal.open(typed, folder(typed, state))
+      terminal = Terminal.open(typed, folder(state))
 
       wait(terminal, step, printed, fn {text, status} ->
         status == state.status and Printed.all?(printed, text)
@@ -248,8 +248,7 @@ defmodule Player do
     Terminal.signal(terminal, "KILL")
   end
 
-  defp folder(typed, state),
-    do: if(state.native? or typed == "iex -S mix", do: Project.folder(), else: File.cwd!())
+  defp folder(state), do: if(state.native?, do: Project.folder(), else: File.cwd!())
 
   defp write(file, lines) do
     file |> Path.dirname() |> File.mkdir_p!()
