@@ -1,8 +1,8 @@
 /*
  * dist/flow/share: counts what the senders that obey backpressure add to a connection which others keep full.
  *
- * All senders that ask the same question have one share. So their number does not matter to a peer that reads nothing. A share recovers by half of the
- * bytes that the peer reads.
+ * All senders that ask the same question have one share. So their number does not matter to a peer that reads nothing. A share recovers by a part of the
+ * bytes that the peer reads. The part for hm_has_room is small, because a stream can wait, and a live feed beside it may need most of the link.
  *
  * A sender that may go on gets a permit. It lasts until the connection's next flush, or until another sender gets one. Only what is sent with a permit
  * uses a share, so a server that has asked once does not spend the share on its later replies.
@@ -13,6 +13,8 @@
 #define HM_DIST_SHARE_H
 
 #include <hermod/term.h>
+
+enum { BUSY_SHARE_DIVISOR = 2, ROOM_SHARE_DIVISOR = 16 };
 
 struct permit {
     hm_pid sender;
@@ -50,8 +52,8 @@ static inline void shares_note_queued(struct shares *shares, const hm_pid *sende
 }
 
 /* Returns how much of a share is still used after a write. */
-static inline size_t share_after_write(size_t used_bytes, size_t written_bytes, size_t max_bytes) {
-    size_t left = used_bytes > written_bytes / 2 ? used_bytes - written_bytes / 2 : 0;
+static inline size_t share_after_write(size_t used_bytes, size_t recovered_bytes, size_t max_bytes) {
+    size_t left = used_bytes > recovered_bytes ? used_bytes - recovered_bytes : 0;
     return left < max_bytes ? left : max_bytes;
 }
 

@@ -1,5 +1,6 @@
 /* Several senders on one connection: who may go on beside the backlog of others, and in which order those that wait are called. */
 #include "neighbour_fixture.h"
+#include "node/pool.h"
 #include "node/post.h"
 #include "support/between.h"
 
@@ -27,6 +28,8 @@ static int setup(void **state) {
 
 static int teardown(void **state) {
     (void)state;
+    pool_free(them.node->pool);
+    them.node->pool = NULL;
     post_stop(them.node);
     post_close(them.node);
     post_free(them.node);
@@ -159,7 +162,16 @@ static void nobody_passes_near_the_output_limit(void **state) {
 
 /* ---- producers that send through others ---- */
 
-enum route { BY_MESSAGE, BY_POST, BY_NEW_PROCESS, ROUTES };
+enum route { BY_MESSAGE, BY_POST, BY_JOB, BY_NEW_PROCESS, ROUTES };
+
+static void read_chunk(void *arg) {
+    (void)arg;
+}
+
+static enum hm_verdict drop_chunk(hm_process *self, void *arg) {
+    (void)self, (void)arg;
+    return HM_CONTINUE;
+}
 
 /* It sends a small message itself, so only the delegation tells it from a light feed. */
 static enum hm_verdict delegate(hm_process *self, void *helper) {
@@ -169,6 +181,8 @@ static enum hm_verdict delegate(hm_process *self, void *helper) {
         assert_int_equal(hm_sendf(self, hm_to_pid(hm_self(helper)), "frame"), HM_OK);
     else if (calls == BY_POST)
         assert_int_equal(hm_post(them.node, hm_to_name("somebody", them.peer), ATOM_TERM("frame")), HM_OK);
+    else if (calls == BY_JOB)
+        assert_int_equal(hm_work(self, read_chunk, drop_chunk, NULL), HM_OK);
     else
         new_process();
     assert_false(hm_has_room(self, them.peer));
@@ -197,6 +211,18 @@ static void a_producer_that_shares_memory_is_held_back(void **state) {
     assert_int_equal(hm_when_room(camera, them.peer, count_call, NULL), HM_OK);
     while (!calls)
         read_some();
+}
+
+static void a_stream_that_sends_later_makes_no_node_busy(void **state) {
+    (void)state;
+    hm_process *stream = new_process();
+    event_del(&them.other.channel->read_event);
+    while (hm_has_room(stream, them.peer)) {
+        send_bytes(stream, 100);
+        neighbours_settle();
+        send_bytes(stream, 30 * KB);
+        assert_false(hm_is_busy(them.node, them.peer));
+    }
 }
 
 /* ---- turns ---- */
@@ -247,6 +273,17 @@ static void streams_take_turns(void **state) {
     expect_turns(NULL, 20 * KB);
     expect_turns(NULL, 3 * FRAME);
     expect_turns(new_process(), 20 * KB);
+}
+
+static void a_stream_leaves_most_of_the_link_to_a_feed(void **state) {
+    (void)state;
+    struct stream stream = {.process = new_process(), .size = 2 * KB};
+    const struct output *output = &peer_channel(peers_find(them.node, them.peer))->output;
+    freeze_during_a_download();
+    for (stream_with_room(stream.process, &stream); output->bulk_bytes > LOW;)
+        read_some();
+    process_exit(stream.process, ATOM_TERM("normal"));
+    assert_between(stream.sent * stream.size, ROOM_BYTES, ROOM_BYTES + DOWNLOAD / 10);
 }
 
 static void the_share_does_not_keep_a_node_busy(void **state) {
@@ -314,7 +351,9 @@ int main(void) {
         TEST(nobody_passes_near_the_output_limit),
         TEST(a_producer_that_delegates_is_held_back),
         TEST(a_producer_that_shares_memory_is_held_back),
+        TEST(a_stream_that_sends_later_makes_no_node_busy),
         TEST(streams_take_turns),
+        TEST(a_stream_leaves_most_of_the_link_to_a_feed),
         TEST(the_share_does_not_keep_a_node_busy),
         TEST(a_flood_yields_to_a_sender_that_waits_for_its_backlog),
         TEST(a_flood_that_polls_leaves_half_to_a_download),
