@@ -5,12 +5,13 @@
 -export([all/0, init_per_suite/1, end_per_suite/1]).
 -export([name_server/1, hosts/1, own_host/1, domain/1, no_domain/1, failing_domain/1, search_dot/1, ndots/1, slow_server/1, slow_discovery/1]).
 -export([accepts_while_looking_up/1, short_service/1, a_full_name_is_never_searched/1, listed_node_returns/1, shared_alias/1]).
+-export([a_cold_start_searches_no_full_name/1, a_late_address_is_found/1]).
 
 -define(HERE, {a, [{127, 0, 0, 1}]}).
 
 -spec all() -> [atom()].
 all() -> [name_server, hosts, own_host, domain, no_domain, failing_domain, search_dot, ndots, slow_server, slow_discovery, accepts_while_looking_up,
-          short_service, a_full_name_is_never_searched, listed_node_returns, shared_alias].
+          short_service, a_full_name_is_never_searched, listed_node_returns, shared_alias, a_cold_start_searches_no_full_name, a_late_address_is_found].
 
 -spec init_per_suite([term()]) -> [term()] | {skip, string()}.
 init_per_suite(C) ->
@@ -87,6 +88,23 @@ a_full_name_is_never_searched(_) ->
     Dns ! stop,
     target:stop(T).
 
+a_cold_start_searches_no_full_name(_) ->
+    Test = self(),
+    {Dns, T} = discover_with(fun(Name) -> Test ! {asked, Name}, nxdomain end, "search wild.test\n", "app.prod.svc.test,basename=nobody,interval=0.1"),
+    ?assertEqual(["app.prod.svc.test"], lists:usort([?EXPECT({asked, "app" ++ _ = Name}, Name) || _ <- lists:seq(1, 8)])),
+    Dns ! stop,
+    target:stop(T).
+
+a_late_address_is_found(_) ->
+    #{name := Name} = P = target:start_peer(#{long => true, host => "pod.test"}),
+    Answers = fun(Address) -> fun("app.test") -> {srv, ["pod.test"]}; (_) -> Address end end,
+    {Dns, T} = discover_with(Answers(nxdomain), "search .\n", "app.test,srv=true,interval=30,basename=" ++ Name),
+    target:await_line(T, "dial_failed"),
+    Dns ! {go, Answers(?HERE)},
+    ?assertMatch({Ms, _} when Ms < 20000, target:ms(fun() -> target:await_line(T, "peer.up") end)),
+    Dns ! stop,
+    [target:stop(X) || X <- [T, P]].
+
 %% With doubling pauses, seven attempts take over 15 s.
 listed_node_returns(_) ->
     {Test, Name} = {self(), target:unique("pod")},
@@ -111,7 +129,7 @@ discover_with(Answers, Settings, Spec) ->
 %% Both nodes have the same port, so only the address tells them apart. A block list comes first.
 shared_alias(_) ->
     Blocked = [["0.0.0.0 ads", integer_to_list(N), ".example\n"] || N <- lists:seq(1, 100000)],
-    Files = files(nobody(), [Blocked, "127.0.2.1 web1 web # web2\r\n\n  127.0.2.2\tWEB2 web"]),
+    Files = files(nobody(), [Blocked, "127.0.2.1 web1 web # web2\r\n\n  127.000.002.002\tWEB2 web"]),
     Port = integer_to_list(target:free_port()),
     Start = fun(N) -> ["start", "--sname", "app@web" ++ N, "--listen", "127.0.2." ++ N, "--no-epmd", "--port", Port, "--cookie", target:cookie()] end,
     Ts = [target:start(hermod, #{command => on_machine(Files, Start(N))}) || N <- ["1", "2"]],

@@ -1,13 +1,15 @@
 /* Reads /etc/hosts. Newer releases of c-ares index the whole file for each look-up, and mix the addresses of lines that share an alias. */
 #include "dist/lookup/dns.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 struct hosts_entry {
-    const char *address, *canonical_name;
+    char *address;
+    const char *canonical_name;
 };
 
 /* Returns whether the line has the name. The entry points into the line. */
@@ -22,6 +24,16 @@ static bool hosts_read_line(char *line, const char *wanted, struct hosts_entry *
     return name != NULL;
 }
 
+/* Turns 010.000.000.001 into 10.0.0.1, which inet_pton accepts. */
+static const char *hosts_strip_zeros(char *address) {
+    char *end = address;
+    for (const char *at = address; *at; at++)
+        if (*at != '0' || !isdigit((unsigned char)at[1]) || (end > address && end[-1] != '.'))
+            *end++ = *at;
+    *end = '\0';
+    return address;
+}
+
 static void hosts_search(const char *wanted, bool wants_name, dns_each *each, void *arg) {
     FILE *file = fopen("/etc/hosts", "re");
     char *line = NULL;
@@ -31,7 +43,7 @@ static void hosts_search(const char *wanted, bool wants_name, dns_each *each, vo
     for (size_t capacity = 0; getline(&line, &capacity, file) > 0;) {
         if (!hosts_read_line(line, wanted, &entry))
             continue;
-        each(arg, wants_name ? entry.canonical_name : entry.address);
+        each(arg, wants_name ? entry.canonical_name : hosts_strip_zeros(entry.address));
         if (wants_name)
             break;
     }

@@ -32,6 +32,7 @@ struct host_answer {
     struct addresses addresses;
     struct mono expiry; /* 0: none */
     int64_t lifetime_ms;
+    int64_t empty_ms; /* the lifetime of the last answer, if that was empty */
 };
 
 struct dns;
