@@ -37,7 +37,7 @@ ways(all, Messages, Calls) -> ways(main, Messages, Calls) ++ [{Way, Calls} || Wa
 rows(Way, Bytes) ->
     LeastRate = case {Way, Bytes} of {messages_in, 16 bsl 20} -> 0.3; _ -> 0.5 end,
     Beside = case Way of
-                 messages_out when Bytes =< 100 -> [{limit, at_most, 2.5}]; % a BEAM's figure varies more than thirtyfold
+                 messages_out when Bytes =< 16 bsl 10 -> [{limit, at_most, 2.5}]; % a BEAM's figure varies more than tenfold
                  messages_out -> [{limit, at_most, 0.25}];
                  _ when Way =:= answers; Way =:= results -> [{limit, at_most, 1.6}];
                  _ -> []
@@ -47,7 +47,7 @@ rows(Way, Bytes) ->
      {beside_us, "us p50 of small calls beside them", Beside},
      {beside, "that to alone", []},
      {rate_beside, "MB/s beside those", []},
-     {rare_us, "us p50 of a small call now and then", []},
+     {rare_us, "us p50 of a small call now and then", [{limit, at_most, 0.25} || Way =:= messages_out]},
      {elsewhere_us, "and of one to an idle node", []}].
 
 -spec title(way()) -> string().
