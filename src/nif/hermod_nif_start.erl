@@ -119,7 +119,14 @@ explain({error, Reason}) -> failure(load_failed, "the worker cannot be started: 
 %% Also logs the failure, because many packages discard the error of load_nif and blame the C compiler.
 own_failure(Format, Arguments) ->
     logger:error("hermod: " ++ Format, Arguments),
+    _ = code:get_mode() =:= embedded andalso element(1, init:get_status()) =:= starting andalso flush_log(),
     failure(load_failed, Format, Arguments).
+
+%% A release whose boot fails can halt before its log is written. OTP 26 then says only `terminating'.
+-spec flush_log() -> ok.
+flush_log() ->
+    Flush = fun(Id) -> try logger_std_h:filesync(Id) catch exit:_ -> ok end end,
+    lists:foreach(Flush, [Id || #{id := Id, module := logger_std_h} <- logger:get_handler_config()]).
 
 failure(Reason, Format, Arguments) ->
     {error, {Reason, unicode:characters_to_list(io_lib:format(Format, Arguments))}}.
