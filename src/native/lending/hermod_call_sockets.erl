@@ -141,7 +141,7 @@ close(Number, Reason, Sockets) ->
 
 -spec close_all(sockets()) -> ok.
 close_all(Sockets) ->
-    lists:foreach(fun(#{owner := Owner}) -> exit(Owner, shutdown) end, of_worker(all, Sockets)).
+    lists:foreach(fun(#{owner := Owner}) -> unlink(Owner), exit(Owner, shutdown) end, of_worker(all, Sockets)).
 
 %% Offers the open sockets of these workers and classes, and withdraws all other offers.
 -spec offer(hermod_claims:choice(), offers(), sockets()) -> sockets().
