@@ -9,11 +9,12 @@
 main(Suites) ->
     Logs = filename:join(target:log_dir(), "ct"),
     ok = filelib:ensure_dir(filename:join(Logs, "x")),
-    Only = case os:getenv("TEST_CASE", "") of "" -> []; C -> [{testcase, [list_to_atom(N) || N <- string:tokens(C, ",")]}] end,
-    Group = case os:getenv("TEST_GROUP", "") of "" -> []; G -> [{group, list_to_atom(G)}] end,
+    Only = [{Option, [list_to_atom(Name) || Name <- string:lexemes(Names, ",")]}
+            || {Option, Variable} <- [{testcase, "TEST_CASE"}, {group, "TEST_GROUP"}],
+               Names <- [os:getenv(Variable, "")], Names =/= ""],
     Result = ct:run_test([{dir, os:getenv("TEST_EBIN")}, {suite, Suites}, {logdir, Logs}, {auto_compile, false},
                           {ct_hooks, [?MODULE]}, {verbosity, 50}]
-                         ++ counts:handlers() ++ Only ++ Group),
+                         ++ counts:handlers() ++ Only),
     case Result of
         {Ok, Failed, {Skipped, AutoSkipped}} ->
             io:format("~nCommon Test, ~p: ~p passed, ~p failed, ~p skipped, ~p because something else failed~n",
