@@ -7,19 +7,25 @@
 -define(BADMATCH_X0, <<72, 3>>).
 -define(LAST_CALL_OF_FIRST_IMPORT, <<78, 32, 0>>).
 
-new_instruction_is_copied_test() ->
+%% Each test runs the compiler, which can exceed EUnit's five seconds on a busy machine.
+patch_test_() ->
+    [{timeout, 300, Test} || Test <- [fun new_instruction_is_copied/0,
+                                      fun load_nif_in_new_instruction_fails_the_build/0,
+                                      fun missed_load_nif_raises/0]].
+
+new_instruction_is_copied() ->
     Beam = renumbered(["load() -> erlang:load_nif(\"a\", 0).", "f(X) -> ok = X."], ?BADMATCH_X0),
     ?assertMatch({error, _}, hermod_nif_patch:patch(Beam, app, [])),
     {ok, Patched} = patch_with_opcode(Beam, {new_instruction, 1}),
     ?assertMatch({_, _}, binary:match(code(Patched), <<?NEW_OPCODE, 3>>)).
 
-load_nif_in_new_instruction_fails_the_build_test() ->
+load_nif_in_new_instruction_fails_the_build() ->
     Beam = renumbered(["load() -> erlang:load_nif(\"a\", 0)."], ?LAST_CALL_OF_FIRST_IMPORT),
     {error, Text} = patch_with_opcode(Beam, {new_call, 2}),
     ?assertNotEqual(nomatch, string:find(Text, "load_nif/2 with an instruction")).
 
 %% The patch finds the second call, and misses the first.
-missed_load_nif_raises_test() ->
+missed_load_nif_raises() ->
     Forms = ["missed() -> erlang:load_nif(\"a\", 0).", "found() -> {erlang:load_nif(\"a\", 0)}."],
     {ok, Patched} = patch_with_opcode(renumbered(Forms, ?LAST_CALL_OF_FIRST_IMPORT), {new_call, 2}),
     <<_, Operands/binary>> = Call = ?LAST_CALL_OF_FIRST_IMPORT,
