@@ -160,6 +160,7 @@ try_packages() ->
     ok = file:rename(Old, New),
     true = code:replace_path(pkg, New ++ "/ebin"),
     ok = hermod:restart(pkg),
+    target:wait(fun() -> not unruly:runs(OsPid) end),
     ?assertNotEqual(OsPid, probe_nif:os_pid()),
     ?assertEqual(0, hermod:isolate(unruly, fun() -> call(typed, alive, []) end)).
 

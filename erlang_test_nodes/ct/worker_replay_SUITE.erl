@@ -223,6 +223,7 @@ a_restart_forgets_a_call(Config) ->
     start(Config, []),
     record({set, [no_number]}),
     stateful:restart(),
+    logged("set/1 has raised.*forgotten"),
     ?assertNot(is_recorded({set, [no_number]})).
 
 assert_forgotten(Call, Why) ->
