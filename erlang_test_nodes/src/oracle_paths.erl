@@ -132,8 +132,26 @@ chat(#{middle := #{node := Middle}, sink := Sink}, Load) ->
         {ok, _} = call(Chat, Connect),
         fun() -> nick_in_use = call(Chat, Connect) end
     end),
+    ?ON(Sink, skip_join_notices(Chat, length(Receivers))),
     ?ON(Sink, register(message_handler, spawn(fun() -> deal(list_to_tuple(Receivers), #{}) end))),
     {Receivers, each(fun(_, Message) -> gen_server:cast(Chat, {say, <<"feed">>, to_text(Message)}) end)}.
+
+%% The notices of 300 joins are megabytes, for which a slow link's rate does not allow.
+%% They have arrived when every user has a later line.
+skip_join_notices(Chat, Users) ->
+    register(message_handler, self()),
+    gen_server:cast(Chat, {say, <<"host">>, <<"welcome">>}),
+    await_welcomes(Users),
+    unregister(message_handler).
+
+await_welcomes(0) ->
+    ok;
+await_welcomes(Count) ->
+    receive
+        {'$gen_cast', {message, <<"host">>, <<"welcome">>}} -> await_welcomes(Count - 1);
+        {'$gen_cast', {message, _, <<"* ", _HasJoined/binary>>}} -> await_welcomes(Count)
+    after ?PATIENCE -> error({missing_welcomes, Count})
+    end.
 
 %% A copy does not name its user. So the first copy of a message goes to the first receiver, and so on.
 deal(Receivers, Dealt) ->
@@ -142,9 +160,7 @@ deal(Receivers, Dealt) ->
             {Sender, Number, _} = Message = from_text(Text),
             Count = maps:get({Sender, Number}, Dealt, 0),
             element(1 + Count rem tuple_size(Receivers), Receivers) ! Message,
-            deal(Receivers, Dealt#{{Sender, Number} => Count + 1});
-        {'$gen_cast', {message, _, <<"* ", _HasJoined/binary>>}} ->
-            deal(Receivers, Dealt)
+            deal(Receivers, Dealt#{{Sender, Number} => Count + 1})
     end.
 
 to_text({_, _, Data} = Message) when is_tuple(Data) -> binary:encode_hex(term_to_binary(Message));
