@@ -29,7 +29,7 @@ static bool unfinished_is_own_server(const hm_process *process) {
 
 static void unfinished_init(struct unfinished *work, hm_process *process) {
     work->process = process;
-    work->advice = unfinished_is_own_server(process) && !process->suspended ? "; see hm_finish_at_stop" : "";
+    work->advice = unfinished_is_own_server(process) && !process->suspended && !process->finishes ? "; see hm_finish_at_stop" : "";
     work->messages = unfinished_count_mail(process, &process->mailbox.list) + unfinished_count_mail(process, &process->deferred);
     snprintf(work->subject, sizeof work->subject, "%s (class %s)", process_label(process).text, process_class_name(process));
 }
