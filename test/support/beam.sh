@@ -1,5 +1,7 @@
 # shellcheck shell=bash
-# What the runners of tests on a BEAM share. They source this file.
+# What the runners of tests on a BEAM share. They source this file before they change HOME or the current folder.
+
+PATH=$("${BASH_SOURCE[0]%/*}/beam-path")
 
 # Schedulers that spin while they wait would take the processors from the tests beside them.
 unset ERL_LIBS ERL_FLAGS ERL_ZFLAGS ERL_EPMD_ADDRESS XDG_CONFIG_HOME HERMOD_COOKIE
