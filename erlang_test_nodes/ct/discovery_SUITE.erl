@@ -365,6 +365,12 @@ dns_no_room(_) ->
     [target:stop(X) || X <- [T, P]].
 
 dns_ipv6(_) ->
+    case gen_tcp:listen(0, [inet6, {ip, {0, 0, 0, 0, 0, 0, 0, 1}}]) of
+        {ok, Listener} -> gen_tcp:close(Listener), dns_finds_ipv6_peer();
+        {error, _} -> {skip, "no IPv6 here"}
+    end.
+
+dns_finds_ipv6_peer() ->
     {Dns, Server} = dns_server:start(),
     Name = target:unique("app"),
     P = target:start_peer(#{name => Name, long => true, host => "::1", family => inet6}),

@@ -57,7 +57,10 @@ static void what_a_peer_has_not_read_is_known(void **state) {
     struct sockaddr_in6 address = {.sin6_family = AF_INET6, .sin6_addr = IN6ADDR_ANY_INIT};
     socklen_t size = sizeof address;
     size_t count = 0;
-    int listener = socket(AF_INET6, SOCK_STREAM, 0), from = socket(AF_INET, SOCK_STREAM, 0);
+    int listener = socket(AF_INET6, SOCK_STREAM, 0);
+    if (listener < 0)
+        skip(); /* the kernel has no IPv6 */
+    int from = socket(AF_INET, SOCK_STREAM, 0);
     assert_int_equal(bind(listener, (void *)&address, size) | listen(listener, 1) | getsockname(listener, (void *)&address, &size), 0);
     const struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = address.sin6_port, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     assert_int_equal(connect(from, (const void *)&to, sizeof to), 0);
