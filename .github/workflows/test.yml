@@ -57,7 +57,7 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
-      - run: sudo apt update && sudo apt install --yes make elixir
+      - run: sudo apt update; sudo apt install --yes make elixir
       - name: make run
         run: |
           make run >node.log 2>&1 &
