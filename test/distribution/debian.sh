@@ -1,7 +1,7 @@
 # Functions that create Debian root folders and run commands in them. The scripts in this folder source this file, and print messages with say.
 #
 # debootstrap creates each root once, in ~/.cache/hermod/debian. You can remove a root whenever nothing runs in it. A command sees a copy of the root, has its
-# own mounts and process ids, and leaves nothing behind. It shares the machine's ccache, or the one in $ccache_folder.
+# own mounts, host name and process ids, and leaves nothing behind. It shares the machine's ccache, or the one in $ccache_folder.
 # shellcheck shell=bash
 
 cache=${HERMOD_DEBIAN_DIR:-${XDG_CACHE_HOME:-${HOME:-/root}/.cache}/hermod/debian}
@@ -26,7 +26,7 @@ debian_mirror() {
 debian_check() {
     [ "$(id -u)" -eq 0 ] || not_here 'this needs root: debootstrap and chroot do'
     command -v debootstrap >/dev/null || not_here 'this needs debootstrap: scripts/bootstrap test-all installs it'
-    unshare --mount --pid --fork true 2>/dev/null || not_here 'this needs mount and pid namespaces, which this machine does not allow'
+    unshare --mount --uts --pid --fork true 2>/dev/null || not_here 'this needs mount, UTS and pid namespaces, which this machine does not allow'
     mirror=${HERMOD_DEBIAN_MIRROR:-$(debian_mirror)}
     [ -n "$mirror" ] || not_here 'apt has no mirror of Debian here: name one with HERMOD_DEBIAN_MIRROR'
 }
@@ -56,7 +56,7 @@ debian_folder() {
 # Runs a command in a temporary copy of the root: debian_run FOLDER SHARED COMMAND...
 # SHARED is mounted at /mnt. If $keep is set and the command succeeds, the copy is kept under that path.
 debian_run() {
-    unshare --mount --pid --fork --kill-child -- bash -c '
+    unshare --mount --uts --pid --fork --kill-child -- bash -c '
         set -e
         lower=$1 shared=$2 keep=$3 ccache_folder=$4
         shift 4
