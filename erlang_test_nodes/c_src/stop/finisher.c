@@ -11,7 +11,7 @@
  *   {jobs, Count, Ms}             hm_work; terminate waits for these
  *   endless_job                   runs while it is wanted
  *   {terminate, Ms}               terminate will take that long
- *   {last_words, Pid}             terminate will send 20 MB
+ *   {last_words, Pid, Count}      terminate will send that many messages of 10 KB
  */
 #include <fcntl.h>
 #include <stdatomic.h>
@@ -27,7 +27,7 @@ static const char FILLER[10000];
 static int journal = -1;
 static hm_pid partner, heir;
 static hm_from *parked;
-static int64_t done, count, timeout_ms, terminate_ms, job_ms, job_count;
+static int64_t done, count, timeout_ms, terminate_ms, job_ms, job_count, last_count;
 static atomic_int jobs_run;
 
 static void spend(int64_t ms) {
@@ -98,7 +98,7 @@ static enum hm_verdict finisher_set_up(hm_process *self, hm_term request) {
         hm_trap_exit(self, true);
     else if (hm_is_atom(request, "neighbour"))
         hm_server_start(hm_node_of(self), &neighbour, NULL, NULL, NULL);
-    else if (hm_match(request, "{last_words, ~t}", &pid))
+    else if (hm_match(request, "{last_words, ~t, ~i}", &pid, &last_count))
         hm_get_pid(hm_node_of(self), pid, &heir);
     else if (!hm_match(request, "{terminate, ~i}", &terminate_ms))
         return hm_stop(self, "badarg");
@@ -150,7 +150,7 @@ static void finisher_terminate(hm_process *self, hm_term reason) {
     if (parked)
         hm_reply(self, parked, "ok");
     hm_from_free(parked);
-    for (int i = 0; heir.node && i < 2000; i++)
+    for (int64_t i = 0; i < last_count; i++)
         hm_sendf(self, hm_to_pid(heir), "~b", FILLER, sizeof FILLER);
     dprintf(journal, "terminate\n");
 }
