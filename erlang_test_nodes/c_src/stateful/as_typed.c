@@ -69,6 +69,16 @@ HM_DEF(void, set_later_if_alive, (int, value)) {
         stateful_set(value);
 }
 
+/* State without a handle: how often each part of an application has started in this worker. */
+static int starts[4];
+
+HM_DEF(numbers, start_part, (int, part)) {
+    starts[part]++;
+    return (struct numbers){starts, sizeof starts / sizeof *starts};
+}
+
+HM_DEF(numbers, starts) { return (struct numbers){starts, sizeof starts / sizeof *starts}; }
+
 static hm_pid subscribers[STATEFUL_MAX_STATE];
 static size_t subscriber_count;
 static hm_node *node;

@@ -3,7 +3,7 @@
 -module(hermod_dependent).
 -export([running/1, prepare_stop/1, request_stops/4, await_stop/1, start/1, drop_idle/1]).
 -export([barrier/0, hold/1, hold_all/1, supervisors/1]).
--export([stop_children/2, when_free/2, children/1, master/1, applications/1, is_vm_stopping/0]).
+-export([stop_children/4, when_free/2, children/1, master/1, applications/1, is_vm_stopping/0]).
 -export_type([target/0, starts/0, running/0, action/0]).
 
 -type target() :: {child, Supervisor :: pid(), Id :: term()} | {application, atom()}.
@@ -23,15 +23,17 @@ running(Targets) ->
                                           lists:keymember(App, 1, applications(running))],
     maps:merge(Children, maps:from_list(Applications)).
 
-%% Stops the children among the targets. It requests all stops before it waits for any supervisor.
-%% Action runs as in when_free/2. Returns the children that were running.
--spec stop_children([target()], action()) -> running().
-stop_children(Targets, Action) ->
+%% Stops the children among the targets, except the spared ones. It requests all stops, and calls
+%% Queued, before it waits for any supervisor. Action runs as in when_free/2.
+%% Returns the children that were running.
+-spec stop_children([target()], Spared :: [target()], action(), Queued :: fun(() -> ok)) -> running().
+stop_children(Targets, Spared, Action, Queued) ->
     Children = [Target || Target = {child, _, _} <- Targets],
     Barrier = when_free(Children, Action),
     Listings = lists:map(fun request_listing/1, supervisors(Children)),
-    Requests = lists:map(fun request_stop/1, Children),
+    Requests = lists:map(fun request_stop/1, Children -- Spared),
     exit(Barrier, shutdown),
+    Queued(),
     lists:foreach(fun await_stop/1, Requests),
     await_running(Listings, Children).
 

@@ -6,18 +6,23 @@
 %%                error now, they would use up max_restarts.
 %%   a worker     Its handles are stale, but it has not exited yet. A caller that opened its
 %%                database again would find the file locked.
+%%
+%% A third cause delays only a start's call that has waited through a loss (hermod_restart):
+%%
+%%   stops        The requests to stop the dependents are not yet in their supervisors' mailboxes.
 -module(hermod_gate).
--export([pass/4]).
+-export([pass/4, await_stops/1]).
 -export([new/0, close/2, open/2, handle/2]).
 -export_type([gate/0, event/0]).
 
--type cause() :: dependents | Worker :: pos_integer().
+-type cause() :: dependents | stops | Worker :: pos_integer().
 -type event() :: {{hermod:reason() | killed, Worker :: pos_integer() | any}, ReplyTo :: reference()}
+               | {stops, ReplyTo :: reference()}
                | {expired, cause(), reference()}.
 
 -record(gate, {
     causes = #{} :: #{cause() => reference()},
-    held = [] :: [{Worker :: pos_integer() | any, ReplyTo :: reference()}]
+    held = [] :: [{WaitsFor :: [cause() | any], ReplyTo :: reference()}]
 }).
 -opaque gate() :: #gate{}.
 
@@ -41,6 +46,12 @@ pass(Reason, Worker, Deadline, #{pool := Pool, loss := Loss}) ->
         false ->
             ok
     end.
+
+-spec await_stops(hermod_children:child()) -> ok.
+await_stops(#{pool := Pool}) ->
+    Alias = hermod_children:request(Pool, ?MODULE, stops),
+    _ = hermod_children:await(Alias, hermod_deadline:new(?MAX_MS)),
+    ok.
 
 %% A dependent that could report its timeout must not go on to fail its queued requests.
 -spec await_stop(Waiter :: pid()) -> ok.
@@ -77,16 +88,20 @@ open(Cause, #gate{causes = Causes, held = Held}) ->
 
 -spec handle(event(), gate()) -> gate().
 handle({{_, Worker}, Alias}, Gate) ->
-    admit({Worker, Alias}, Gate);
+    admit({[dependents, Worker], Alias}, Gate);
+handle({stops, Alias}, Gate) ->
+    admit({[stops], Alias}, Gate);
 handle({expired, Cause, Ref}, Gate = #gate{causes = Causes}) ->
     case Causes of
         #{Cause := Ref} -> open(Cause, Gate);
         #{} -> Gate
     end.
 
-admit({Worker, _} = Caller, Gate = #gate{causes = Causes, held = Held})
-        when is_map_key(dependents, Causes); is_map_key(Worker, Causes) ->
-    Gate#gate{held = [Caller | Held]};
-admit({_, Alias}, Gate) ->
-    Alias ! {Alias, open},
-    Gate.
+admit({WaitsFor, Alias} = Caller, Gate = #gate{causes = Causes, held = Held}) ->
+    case lists:any(fun(Cause) -> is_map_key(Cause, Causes) end, WaitsFor) of
+        true ->
+            Gate#gate{held = [Caller | Held]};
+        false ->
+            Alias ! {Alias, open},
+            Gate
+    end.

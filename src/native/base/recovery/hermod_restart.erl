@@ -1,25 +1,29 @@
 %% @private
 %% Recognizes a dependent that its supervisor restarts while a cancelled call has its grace period.
 %% That happens when the dependent crashes on a timeout. Its worker can't answer yet, and each failed
-%% start would cost another restart. So two rules apply to a call of such a start that has to wait:
+%% start would cost another restart. So three rules apply to a call of such a start that has to wait:
 %%
 %%   1. The worker's loss does not refuse it, if it is the first call of its process.
 %%   2. If the start has already failed, the call waits beyond a short timeout. The first attempt
 %%      keeps its timeout, because init/1 may rescue `busy'.
+%%   3. After the loss, the call runs only when Hermod's stops are queued, and when earlier dependents
+%%      that restart in the same way have started.
 %%
 %% OTP does not say why a process starts, so this module reads private function names in backtraces.
-%% If those change, neither rule applies, and worker_trees_SUITE fails.
+%% If those change, no rule applies, and worker_trees_SUITE fails.
 -module(hermod_restart).
--export([role/1, attempt/4, extend/2, restore/2]).
+-export([role/1, attempt/4, extend/2, earlier_starts/2, await_starts/1, hold/2, restore/2]).
 -export_type([role/0, attempt/0, question/0]).
 
 %% A supervisor makes the calls of a start_link function.
 -type role() :: new_caller | supervisor | other.
 -type attempt() :: first | repeated.
 %% Asks the pool whether a call has its grace period, and this process may be starting a dependent.
--type question() :: {{starts_in_grace, pid()}, ReplyTo :: reference()}.
+%% Or it asks for the dependents of earlier entries that have used no lost worker.
+-type question() :: {{starts_in_grace | earlier_fresh, pid()}, ReplyTo :: reference()}.
 
 -define(WAIT_MS, 4000). % below the default timeout of the processes that call the dependent
+-define(POLL_MS, 5).
 
 %% Classifies the calling process, before it claims a socket. Every call runs this.
 -spec role(hermod_children:child()) -> role().
@@ -83,6 +87,33 @@ extend(repeated, Call = #{kind := call, timeout := Timeout}) when Timeout < ?WAI
     Call#{timeout := ?WAIT_MS, deadline := hermod_deadline:new(?WAIT_MS)};
 extend(_, Call) ->
     Call.
+
+%% Returns the dependents of earlier entries that are still in such a start.
+-spec earlier_starts(Owner :: pid(), hermod_children:child()) -> [pid()].
+earlier_starts(Owner, #{pool := Pool}) ->
+    Alias = hermod_children:request(Pool, hermod_gate, {earlier_fresh, Owner}),
+    case hermod_children:await(Alias, hermod_deadline:new(?WAIT_MS)) of
+        Pids when is_list(Pids) -> [Pid || Pid <- Pids, read_attempt(Pid) =/= none];
+        _ -> []
+    end.
+
+-spec await_starts([pid()]) -> ok.
+await_starts(Pids) -> await_starts(Pids, hermod_deadline:new(?WAIT_MS)).
+
+-spec await_starts([pid()], hermod_deadline:deadline()) -> ok.
+await_starts(Pids, Deadline) ->
+    IsStarting = lists:any(fun(Pid) -> starter(Pid) =/= undefined end, Pids),
+    case IsStarting andalso hermod_deadline:time_left(Deadline) > 0 of
+        true -> timer:sleep(?POLL_MS), await_starts(Pids, Deadline);
+        false -> ok
+    end.
+
+%% Runs Wait without using up the call's time.
+-spec hold(Wait :: fun(() -> ok), hermod_call_info:call()) -> hermod_call_info:call().
+hold(Wait, Call = #{deadline := Deadline}) ->
+    LeftMs = hermod_deadline:time_left(Deadline),
+    ok = Wait(),
+    Call#{deadline := hermod_deadline:new(LeftMs)}.
 
 %% Returns the call as it runs. The function gets no more than the call's own timeout.
 -spec restore(timeout(), hermod_call_info:call()) -> hermod_call_info:call().
