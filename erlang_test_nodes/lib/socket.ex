@@ -54,6 +54,21 @@ defmodule Conformance.Endpoint do
   end
 end
 
+defmodule Conformance.PhoenixEndpoint do
+  @moduledoc """
+  The same endpoint, with a further callback of `Phoenix.Endpoint` that all real endpoints have.
+  """
+
+  @spec __sockets__() :: [tuple()]
+  defdelegate __sockets__, to: Conformance.Endpoint
+
+  @spec config(atom()) :: term()
+  defdelegate config(key), to: Conformance.Endpoint
+
+  @spec config_change(keyword(), [atom()]) :: :ok
+  def config_change(_changed, _removed), do: :ok
+end
+
 defmodule Conformance.Frames do
   @moduledoc """
   A `Phoenix.Socket.Transport` of an application's own, which returns all that WebSock allows.
@@ -96,7 +111,11 @@ defmodule Conformance.Socket do
 
   def connect(%{params: %{"token" => "slow"} = params} = info) do
     Process.register(self(), :slow_connect)
-    receive do: (:go_on -> connect(%{info | params: Map.delete(params, "token")}))
+
+    receive do
+      :go_on -> connect(%{info | params: Map.delete(params, "token")})
+      :refuse -> :error
+    end
   end
 
   def connect(%{params: params, connect_info: info, options: options}) do
