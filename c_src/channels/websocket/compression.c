@@ -1,0 +1,87 @@
+#include "channels/websocket/compression.h"
+
+#include "channels/websocket/deflate.h"
+#include "channels/websocket/outbox.h"
+
+enum {
+    MIN_BYTES = 256,            /* a shorter frame gains too little; control frames are shorter */
+    MAX_BYTES = 1024 * 1024,    /* a longer one would stall the node */
+    BURST_MS = 100,             /* how far compression may be ahead of its half of the time */
+    OVERLOAD_MS = 1000,         /* long, so that a lasting burst leaves most of the time for its backlog */
+    BEHIND_BYTES = 1024 * 1024, /* takes 300 kbit/s almost the 30 s that phoenix.js waits for a heartbeat's reply */
+};
+
+/* ---- time ---- */
+
+void compression_charge(struct websocket_family *family, struct mono start) {
+    struct mono now = mono_now();
+    struct mono repaid = family->compression_repaid.ns > start.ns ? family->compression_repaid : start;
+    repaid.ns += 2 * (now.ns - start.ns);
+    if (mono_ms_between(now, repaid) >= BURST_MS) {
+        family->overload_end = mono_after_ms(now, OVERLOAD_MS);
+        repaid = now;
+    }
+    family->compression_repaid = repaid;
+}
+
+static bool compression_is_overloaded(const struct websocket_family *family) {
+    return mono_now().ns < family->overload_end.ns;
+}
+
+/* ---- frames ---- */
+
+/* The frame has at least MIN_BYTES, so its length takes two or eight further bytes. */
+static struct bytes frame_payload(const struct block *frame) {
+    enum { LONG_LENGTH = 127 };
+    size_t head = frame->at[1] == LONG_LENGTH ? 10 : 4;
+    return bytes_of(frame->at + head, frame->size - head);
+}
+
+/* Returns the frame itself if it does not shrink, or without memory. */
+static struct block *frame_compress(struct block *frame) {
+    enum { OPCODE = 0x0f, BINARY = 2, RSV1 = 0x40 };
+    struct bytes payload = frame_payload(frame);
+    struct writer out;
+    writer_init(&out, payload.size);
+    int error = deflate_compress(payload, &out);
+    struct block *compressed = error ? NULL : websocket_frame((frame->at[0] & OPCODE) == BINARY, bytes_of(out.at, out.size));
+    writer_fini(&out);
+    if (!compressed)
+        return block_hold(frame);
+    compressed->at[0] |= RSV1;
+    return compressed;
+}
+
+static bool frame_barely_shrinks(struct compression_frame *frame) {
+    if (!frame->is_sampled)
+        frame->barely_shrinks = deflate_barely_shrinks(frame_payload(frame->plain));
+    frame->is_sampled = true;
+    return frame->barely_shrinks;
+}
+
+static bool compression_skips(struct websocket *socket, struct compression_frame *frame) {
+    if (!compression_is_overloaded(socket->family) || !outbox_can_exempt(socket))
+        return false;
+    bool bytes_matter = frame->recipients >= COMPRESSION_MANY || outbox_unreceived_bytes(socket) >= BEHIND_BYTES;
+    return !bytes_matter || frame_barely_shrinks(frame);
+}
+
+void compression_send(struct websocket *socket, struct compression_frame *frame) {
+    if (!socket->deflates || socket->end || frame->plain->size < MIN_BYTES || frame->plain->size > MAX_BYTES) {
+        websocket_send(socket, frame->plain);
+    } else if (frame->compressed) {
+        websocket_send(socket, frame->compressed);
+    } else if (compression_skips(socket, frame)) {
+        websocket_send_uncompressed(socket, frame->plain);
+    } else {
+        struct mono start = mono_now();
+        frame->compressed = frame_compress(frame->plain);
+        compression_charge(socket->family, start);
+        websocket_send(socket, frame->compressed);
+    }
+}
+
+void compression_frame_fini(struct compression_frame *frame) {
+    block_release(frame->plain);
+    block_release(frame->compressed);
+}

@@ -1,0 +1,37 @@
+/*
+ * channels/websocket/compression: decides whether a browser with permessage-deflate gets a frame compressed.
+ *
+ * All browsers wait while the node compresses. Compression may take half of the node's time, plus a short burst. Beyond that the node is overloaded
+ * for a second, and sends frames uncompressed (RFC 7692, section 6). These stay compressed even then:
+ *
+ *   - a frame that shrinks well, if it has many recipients or its browser is behind
+ *   - a frame for a browser that has no room for it (channels/websocket/outbox)
+ *
+ * One thread.
+ */
+#ifndef HM_CHANNELS_WEBSOCKET_COMPRESSION_H
+#define HM_CHANNELS_WEBSOCKET_COMPRESSION_H
+
+#include "channels/websocket/server.h"
+
+struct websocket_family;
+
+/* For this many recipients, compressing a frame takes about as long as writing its uncompressed copies. */
+enum { COMPRESSION_MANY = 16 };
+
+/* A frame for any number of browsers. It is sampled and compressed at most once. The caller sets the first two fields, and zeroes the others. */
+struct compression_frame {
+    struct block *plain; /* takes it */
+    size_t recipients;   /* need not be counted beyond COMPRESSION_MANY */
+    struct block *compressed;
+    bool is_sampled, barely_shrinks;
+};
+
+/* As websocket_send. */
+void compression_send(struct websocket *socket, struct compression_frame *frame);
+void compression_frame_fini(struct compression_frame *frame);
+
+/* Records that the node has compressed from start until now. */
+void compression_charge(struct websocket_family *family, struct mono start);
+
+#endif
