@@ -5,8 +5,21 @@ defmodule Bench.Channel do
 
   def join(_topic, _payload, socket), do: {:ok, socket}
 
+  def handle_in("echo", _payload, socket), do: {:reply, :ok, socket}
+
+  # Twenty pushes within a second.
+  def handle_in("burst", %{"of" => kind}, socket) do
+    for n <- 0..19, do: Process.send_after(self(), {:push, kind}, n * 50)
+    {:noreply, socket}
+  end
+
   def handle_in(event, payload, socket) do
     broadcast_from!(socket, event, payload)
+    {:noreply, socket}
+  end
+
+  def handle_info({:push, kind}, socket) do
+    push(socket, "news", {:binary, :persistent_term.get({Bench, kind})})
     {:noreply, socket}
   end
 end
@@ -77,6 +90,8 @@ defmodule Bench do
   # Serves until standard input ends. Each line of it asks for broadcasts.
   def main(port) do
     Logger.configure(level: :warning)
+    :persistent_term.put({Bench, "random bytes"}, :rand.bytes(100_000))
+    :persistent_term.put({Bench, "HTML"}, html(100_000))
 
     Application.put_env(:bench, Bench.Endpoint,
       adapter: Bandit.PhoenixAdapter,
@@ -112,6 +127,15 @@ defmodule Bench do
         stock: :erlang.phash2({id, seed}, 100)
       }
     end
+  end
+
+  defp html(size) do
+    rows =
+      for %{id: id, name: name, price: price, stock: stock} <- products(2000, 0), into: "" do
+        ~s(<tr><td><a href="/products/#{id}">#{name}</a></td><td>#{price}</td><td>#{stock}</td></tr>)
+      end
+
+    binary_part(rows, 0, size)
   end
 
   defp payload(size, "bytes", _n), do: %{text: String.duplicate("x", size)}
