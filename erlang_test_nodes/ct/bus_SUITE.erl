@@ -253,7 +253,7 @@ to_the_shell(C, Option, Publish) ->
     Before = [target:on(P, fun() -> target:wait(fun() -> Members() =/= [] end), whereis(Scope) end) || P <- Peers],
     [target:on(P, fun() -> Publish(<<"another">>, no), Publish(T, node()) end) || P <- Peers],
     {0, Out, <<>>} = receive {'DOWN', Ref, process, _, {ended, Result}} -> Result end,
-    ?assertEqual(lists:sort(Nodes), lists:sort([binary_to_atom(L) || L <- string:lexemes(Out, "\n")])),
+    ?assertEqual(lists:sort(Nodes), lists:sort([binary_to_atom(L) || L <- string:lexemes(Out, "'\n")])),
     ?assertEqual(Before, [target:on(P, fun() -> target:wait(fun() -> Members() =:= [] end), whereis(Scope) end) || P <- Peers]).
 
 stalled_reader(C) -> dropped_and_counted(unread(C, 100, "")).

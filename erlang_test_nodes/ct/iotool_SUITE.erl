@@ -61,10 +61,13 @@ define_eval() ->
     {module, evaluate} = code:load_binary(evaluate, "evaluate.erl", Bin),
     ok.
 
+%% A node's name has quotes if its host has a hyphen.
+printed(Node) -> lists:flatten(io_lib:format("~w~n", [Node])).
+
 rpc_target(C) ->
     Node = atom_to_list(given:target(C)),
     {?FINE, Out, ""} = hermod(["rpc", Node, "erlang", "node"]),
-    Out = Node ++ "\n",
+    Out = printed(given:target(C)),
     {?FINE, Out, ""} = hermod(["rpc", Node, "erlang:node"]),
     {?FINE, "3\n", ""} = hermod(["rpc", Node, ":erlang.length", "[[:a, :b, :c]]"]),
     {?FINE, ":undefined\n", ""} = hermod(["rpc", Node, ":erlang", "whereis", "[:nobody]"]).
@@ -262,7 +265,7 @@ asks_again_when_the_node_dials_an_earlier_command(C) ->
         pass_on(In, Out)
     end),
     {Status, Out, _} = hermod(["rpc", "--dial-port", integer_to_list(Port), peer(C), "erlang", "node"]),
-    {?FINE, Out} = {Status, peer(C) ++ "\n"},
+    {?FINE, Out} = {Status, printed(list_to_atom(peer(C)))},
     gen_tcp:close(L).
 
 pass_on(A, B) ->

@@ -243,7 +243,7 @@ tools_speak_it_too(C) ->
     end).
 
 tool_ping(#{node := Node}, Args) ->
-    {Status, _, Text} = target:run(target:hermod(), ["ping", atom_to_list(Node), "--cookie", target:cookie() | Args]),
+    {Status, _, Text} = target:run(target:hermod(), ["ping", atom_to_list(Node), "--timeout", integer_to_list(?PATIENCE), "--cookie", target:cookie() | Args]),
     {Status, Text}.
 
 tool_is_refused(Node, Args, Expected) ->
