@@ -173,11 +173,11 @@ bool member_change(struct global_member *m, hm_pid from, const struct global_mes
     }
 }
 
-/* A name came with the news of its node, and a first attempt to connect there failed: as long as more follow the name stays, or
- * this node would be the only one without it. (OTP deletes it.) */
+/* A name came with the news of its node, and an attempt to connect there failed. The name stays while that node may still connect, or
+ * this node would be the only one without it. (OTP deletes it.) A new monitor would dial, so the name has none meanwhile. */
 static bool is_being_reached(const struct global_member *m, const struct global_name *name) {
     const struct other *other = other_find(m, name->pid.node);
-    return other && !other->up && other->reaching && other->known != NOT_KNOWN;
+    return other && !other->up && (other->reaching || other->awaited_ms) && other->known != NOT_KNOWN;
 }
 
 static void monitor_again(struct global_member *m, struct global_name *name) {
@@ -187,11 +187,21 @@ static void monitor_again(struct global_member *m, struct global_name *name) {
     if (copied) {
         hm_pid pid = name->pid;
         const hm_node_name *external = name->external;
-        global_names_remove(&m->names, name);
+        changes_delete(m, name);
         keep_name(m, copy, pid, method, external);
     }
     term_drop(&copy);
     term_drop(&method);
+}
+
+void changes_monitor_node(struct global_member *m, const hm_node_name *node) {
+    struct global_name *name = m->names.refs;
+    for (size_t left = m->names.count; left > 0; left--) { /* monitor_again moves a name to the end */
+        struct global_name *next = name->by_ref.next;
+        if (name->pid.node == node)
+            monitor_again(m, name);
+        name = next;
+    }
 }
 
 void changes_on_down(struct global_member *m, const hm_ref *ref) {
@@ -200,7 +210,7 @@ void changes_on_down(struct global_member *m, const hm_ref *ref) {
         remove_holder(m, holder, true);
     struct global_name *name = global_names_find_ref(&m->names, ref);
     if (name && is_being_reached(m, name))
-        monitor_again(m, name);
+        other_find(m, name->pid.node)->has_unmonitored_names = true;
     else if (name)
         changes_delete(m, name);
 }
