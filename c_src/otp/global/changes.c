@@ -146,6 +146,13 @@ static void remove_holder(struct global_member *m, struct global_holder *holder,
     }
 }
 
+void changes_unlock_node(struct global_member *m, const hm_node_name *node) {
+    struct global_holder *holder, *next;
+    HASH_ITER(hh, m->locks.refs, holder, next)
+        if (holder->pid.node == node)
+            remove_holder(m, holder, true);
+}
+
 static void del_lock(struct global_member *m, hm_pid from, const struct global_message *message) {
     struct global_lock *lock = global_locks_find(&m->locks, message->resource);
     if (!lock || !hm_term_equal(lock->requester, message->requester))

@@ -6,6 +6,7 @@
 
 #include "etf/ids.h"
 #include "node/monitors.h"
+#include "node/node_watches.h"
 #include "node/peers.h"
 #include "node/timers.h"
 #include "otp/global/member.h"
@@ -386,6 +387,8 @@ static int on_init(hm_process *self, void *argument) {
         if (error == HM_OK)
             error = hm_monitor_nodes(self, true, false);
     }
+    if (error == HM_OK) /* these messages have a third element */
+        error = node_watches_subscribe(self, WATCH_HIDDEN | WATCH_WITH_TYPE | (node->hidden ? WATCH_VISIBLE : 0));
     if (error == HM_OK) {
         hm_set_data(self, global);
         return HM_OK;
@@ -460,6 +463,11 @@ static enum hm_verdict on_info(hm_process *self, hm_term message) {
     } else if (hm_match(message, "{nodedown, ~a}", &node)) {
         if (node_of(self, node))
             global_member_nodedown(global->member, node_of(self, node));
+    } else if (hm_match(message, "{nodeup, _, _}")) {
+        return HM_CONTINUE;
+    } else if (hm_match(message, "{nodedown, ~a, _}", &node)) {
+        if (node_of(self, node))
+            global_member_hidden_down(global->member, node_of(self, node));
     } else if (hm_match(message, "{'DOWN', ~t, process, _, _}", &ref_term)) {
         if (ref_decode(self->node->names, ref_term, &ref))
             global_member_down(global->member, &ref);
