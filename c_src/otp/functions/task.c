@@ -151,7 +151,7 @@ static void ended(hm_process *self, hm_term reason) {
     self->state = NULL;
 }
 
-static const struct process_class task_class = {.module = "Elixir.Task.Supervised", .receive = receive, .ended = ended};
+static const struct process_class task_class = {.module = "Elixir.Task.Supervised", .receive = receive, .ended = ended, .runs_one_call = true};
 
 /* ---- start ---- */
 

@@ -51,7 +51,7 @@ static void ended(hm_process *self, hm_term reason) {
     free(worker);
 }
 
-static const struct process_class worker_class = {.module = "rpc", .receive = receive, .ended = ended};
+static const struct process_class worker_class = {.module = "rpc", .receive = receive, .ended = ended, .runs_one_call = true};
 
 int worker_start(hm_process *server, const struct worker_caller *caller, hm_pid leader, const hm_term mfa[3], worker_on_end *on_end,
                  void *arg) {

@@ -32,7 +32,7 @@ int supervisor_start(struct hm_node *node, const struct hm_server_class *class, 
 /* Whether a server of this class is kept running under this name, also while it is being started again. */
 bool supervisor_keeps(const struct hm_node *node, const struct hm_server_class *class, const char *name);
 /* Makes the child with this name the node's fallback server. When another process registers the name, that succeeds, and the
- * fallback exits with the reason shutdown and is not restarted. */
+ * fallback exits with the reason shutdown. It returns when a fun or a shell lets go of the name. A server or a client replaces it for good. */
 void supervisor_set_fallback(struct hm_node *node, const char *name);
 /* The process hermod_sup: once, after the servers of the node. */
 int supervisor_start_root(struct hm_node *node);
