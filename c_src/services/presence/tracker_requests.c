@@ -20,6 +20,15 @@ struct tracked_process *tracker_find_process(const struct tracker_process *serve
     return tracked;
 }
 
+void tracker_report_lost(const struct tracker_process *server) {
+    const struct tracker *tracker = server->tracker;
+    for (const struct tracked_process *tracked = server->tracked; tracked && tracker->on_presence_lost; tracked = tracked->hh.next) {
+        const struct tracked_key *key = &tracked->key;
+        hm_pid pid = {.node = key->node, .id = key->id, .serial = key->serial, .creation = key->creation};
+        tracker->on_presence_lost(hm_node_of(server->self), tracker, pid);
+    }
+}
+
 static int hold_tracked(struct tracker_process *server, hm_pid pid) {
     struct tracked_process *tracked = tracker_find_process(server, pid);
     if (tracked)
