@@ -5,13 +5,14 @@
 -export([all/0, init_per_suite/1, end_per_suite/1]).
 -export([name_server/1, hosts/1, own_host/1, domain/1, no_domain/1, failing_domain/1, search_dot/1, ndots/1, slow_server/1, slow_discovery/1]).
 -export([accepts_while_looking_up/1, short_service/1, a_full_name_is_never_searched/1, listed_node_returns/1, shared_alias/1]).
--export([a_cold_start_searches_no_full_name/1, a_late_address_is_found/1]).
+-export([a_cold_start_searches_no_full_name/1, a_late_address_is_found/1, a_refused_short_name_gets_advice/1]).
 
 -define(HERE, {a, [{127, 0, 0, 1}]}).
 
 -spec all() -> [atom()].
 all() -> [name_server, hosts, own_host, domain, no_domain, failing_domain, search_dot, ndots, slow_server, slow_discovery, accepts_while_looking_up,
-          short_service, a_full_name_is_never_searched, listed_node_returns, shared_alias, a_cold_start_searches_no_full_name, a_late_address_is_found].
+          short_service, a_full_name_is_never_searched, listed_node_returns, shared_alias, a_cold_start_searches_no_full_name, a_late_address_is_found,
+          a_refused_short_name_gets_advice].
 
 -spec init_per_suite([term()]) -> [term()] | {skip, string()}.
 init_per_suite(C) ->
@@ -77,6 +78,15 @@ short_service(_) ->
          #{name := Name} = P = target:start_peer(#{long => true, host => "127.0.0.1"}),
          connects(P, "search office.test svc.test\noptions ndots:5\n", Answers, discover(Service ++ ",basename=" ++ Name))
      end || Service <- ["web", "shop"]].
+
+%% A search would find a stranger under the wildcard domain.
+a_refused_short_name_gets_advice(_) ->
+    Test = self(),
+    {Dns, T} = discover_with(fun(Name) -> Test ! {asked, Name}, servfail end, "search wild.test\n", "web,basename=nobody,interval=0.1"),
+    target:await_line(T, "discovery.dns .*give the service's full name"),
+    ?assertEqual(["web"], lists:usort([?EXPECT({asked, "web" ++ _ = Name}, Name) || _ <- lists:seq(1, 8)])),
+    Dns ! stop,
+    target:stop(T).
 
 %% The service is scaled to no pods.
 a_full_name_is_never_searched(_) ->
