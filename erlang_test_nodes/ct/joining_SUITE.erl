@@ -4,6 +4,8 @@
 -export([all/0, groups/0]).
 -export([one_port/1, cannot_dial/1, refuses_certificates/1, unreachable_both_ways/1, two_hermods_apart/1, own_ticks_too_short/1,
          short_ticks/1, short_ticks_with_messages/1, named_nodes_are_tried_often/1, changing_names/1, pattern_mistakes/1]).
+-export([keeps_names_of_awaited_member/1, standby_leaves_name_to_awaited_member/1, standby_takes_over_from_awaited_member/1,
+         forgets_names_of_abandoned_member/1]).
 
 -type config() :: [term()].
 -type handle() :: map().
@@ -13,8 +15,10 @@ all() -> [{group, hermod_only} || target:kind() =:= hermod].
 
 -spec groups() -> [{atom(), [atom()], [atom() | {group, atom()}]}].
 groups() ->
-    [{hermod_only, [], [{group, settings}, {group, time}]},
+    [{hermod_only, [], [{group, settings}, {group, names}, {group, time}]},
      {settings, [parallel], [one_port, cannot_dial, refuses_certificates, unreachable_both_ways, changing_names, pattern_mistakes]},
+     {names, [parallel], [keeps_names_of_awaited_member, standby_leaves_name_to_awaited_member, standby_takes_over_from_awaited_member,
+                          forgets_names_of_abandoned_member]},
      {time, [parallel], [two_hermods_apart, own_ticks_too_short, short_ticks, short_ticks_with_messages, named_nodes_are_tried_often]}].
 
 %% ---- connections that fail
@@ -76,6 +80,76 @@ two_hermods_apart(_) ->
     target:await_line(U, "global.leave"),
     sees(A, [T]),
     stop([T, U, A]).
+
+%% ---- the names of a member that Hermod cannot dial
+
+-spec keeps_names_of_awaited_member(config()) -> ok.
+keeps_names_of_awaited_member(_) ->
+    {A, B, T, Leader} = await_member(["--setup-time", "60"]),
+    let_connect(A, B, T),
+    ?assertEqual(Leader, leader(A, T)),
+    ?assertEqual(no, register_chat(A, T, leader)),
+    ?ON(B, exit(Leader, kill)),
+    target:wait(fun() -> leader(A, T) =:= undefined end),
+    stop([T, A, B]).
+
+-spec standby_leaves_name_to_awaited_member(config()) -> ok.
+standby_leaves_name_to_awaited_member(_) ->
+    {A, B, T, Leader} = await_member(["--setup-time", "60", "--register-global", "leader=user_list"]),
+    let_connect(A, B, T),
+    target:await_line(T, "global.(standby|name) leader"),
+    yes = register_chat(A, T, later), % Hermod makes one change at a time
+    ?assertEqual([Leader, Leader, Leader], [leader(A, X) || X <- [A, B, T]]),
+    stop([T, A, B]).
+
+-spec standby_takes_over_from_awaited_member(config()) -> ok.
+standby_takes_over_from_awaited_member(_) ->
+    {A, B, T, _} = await_member(["--register-global", "leader=user_list"]),
+    target:kill(B),
+    Standby = ?ON(A, erpc:call(name(T), erlang, whereis, [user_list])),
+    target:wait(fun() -> leader(A, A) =:= Standby end),
+    stop([T, A]).
+
+-spec forgets_names_of_abandoned_member(config()) -> ok.
+forgets_names_of_abandoned_member(_) ->
+    {A, B, T, _} = await_member(["--setup-time", "3"]),
+    Observer = target:start_peer(#{long => true, host => "127.0.0.1", hidden => true}),
+    target:wait(fun() -> leader(Observer, T) =:= undefined end),
+    stop([T, A, B, Observer]).
+
+%% B holds the name `leader'. It does not listen on the address in its name, so Hermod has to wait until B connects.
+-spec await_member([string()]) -> {handle(), handle(), handle(), pid()}.
+await_member(Args) ->
+    Here = #{long => true, host => "127.0.0.1"},
+    A = target:start_peer(Here),
+    B = target:start_peer(Here#{host := "127.0.0.2", args => ["-kernel", "inet_dist_use_interface", "{127,0,0,1}"]}),
+    Leader = ?ON(B, begin
+        true = net_kernel:connect_node(name(A)),
+        given:settled(name(A)),
+        Pid = given:idle(),
+        yes = global:register_name(leader, Pid),
+        ok = sys:suspend(net_kernel),
+        Pid
+    end),
+    T = target:start(Here#{connect => [name(A)], args => Args}),
+    target:await_line(T, "global.unreachable"),
+    {A, B, T, Leader}.
+
+-spec let_connect(handle(), handle(), handle()) -> ok.
+let_connect(A, B, T) ->
+    ok = ?ON(B, sys:resume(net_kernel)),
+    sees(B, [A, T]),
+    ?ON(B, given:settled(name(T))).
+
+-spec leader(Via :: handle(), handle()) -> pid() | undefined.
+leader(Via, X) -> ?ON(Via, erpc:call(name(X), global, whereis_name, [leader])).
+
+-spec register_chat(Via :: handle(), handle(), atom()) -> yes | no.
+register_chat(Via, T, Name) ->
+    ?ON(Via, begin
+        Chat = erpc:call(name(T), erlang, whereis, [message_server]),
+        erpc:call(name(T), global, register_name, [Name, Chat])
+    end).
 
 %% ---- ticks
 
