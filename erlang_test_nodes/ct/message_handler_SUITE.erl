@@ -8,7 +8,10 @@ all() ->
         beam -> [];
         hermod -> [logs_nick_and_text, text_stays_text, flood_is_limited, is_supervised,
                    burst_is_shown_whole, dropped_lines_are_reported, stop_reports_dropped_lines,
-                   can_be_left_out, loaded_code_has_the_name, loaded_code_takes_the_name_later]
+                   can_be_left_out, loaded_code_has_the_name, loaded_code_takes_the_name_later,
+                   returns_after_a_fun, returns_after_unregister, returns_after_a_shell,
+                   a_fun_keeps_the_name, stays_down_after_terminate_child,
+                   loaded_code_replaces_it_for_good, loaded_code_replaces_it_after_a_fun]
     end.
 
 init_per_suite(C) -> [{peer1, target:start_peer()} | C].
@@ -21,6 +24,8 @@ options(can_be_left_out) -> #{args => ["--without", "message_handler"]};
 options(loaded_code_has_the_name) ->
     #{subject => false, args => ["--load", os:getenv("TEST_SUBJECT") ++ ":message_handler"]};
 options(loaded_code_takes_the_name_later) -> #{};
+options(loaded_code_replaces_it_for_good) -> #{};
+options(loaded_code_replaces_it_after_a_fun) -> #{};
 options(_) -> #{subject => false}.
 
 daemon(C) -> proplists:get_value(daemon, C).
@@ -125,3 +130,91 @@ loaded_code_takes_the_name_later(C) ->
         end),
         ?assertEqual(Subject, where(handler(C)))
     end).
+
+-spec loaded_code_replaces_it_for_good([tuple()]) -> term().
+loaded_code_replaces_it_for_good(C) ->
+    {_, Node} = handler(C),
+    ?ON(given:peer(C), begin
+        {ok, Server} = given:call(Node, {spawn, message_handler, false}),
+        ok = gen_server:stop(Server)
+    end),
+    stays_away(C).
+
+-spec loaded_code_replaces_it_after_a_fun([tuple()]) -> term().
+loaded_code_replaces_it_after_a_fun(C) ->
+    returns_after_a_fun(C),
+    loaded_code_replaces_it_for_good(C).
+
+%% ---- funs and shells borrow the name
+
+-spec returns_after_a_fun([tuple()]) -> term().
+returns_after_a_fun(C) ->
+    true = evaluate(C, "register(message_handler, self())"),
+    is_back(C).
+
+-spec returns_after_unregister([tuple()]) -> term().
+returns_after_unregister(C) ->
+    Borrower = borrow(C),
+    ?ON(given:peer(C), Borrower ! unregister),
+    target:wait(fun() -> ?ON(given:peer(C), where(handler(C))) =/= Borrower end),
+    is_back(C),
+    ?assert(?ON(given:peer(C), erpc:call(node(Borrower), erlang, is_process_alive, [Borrower]))).
+
+-spec returns_after_a_shell([tuple()]) -> term().
+returns_after_a_shell(C) ->
+    {_, Node} = handler(C),
+    Name = target:unique("terminal") ++ "@" ++ target:host(),
+    Shell = terminal:with(["erl", "-sname", Name, "-remsh", atom_to_list(Node)], fun(Terminal) ->
+        terminal:keys(Terminal, "", terminal:prompt()),
+        ?assertEqual(<<"true">>, terminal:enter(Terminal, "register(message_handler, self()).")),
+        ?ON(given:peer(C), where(handler(C)))
+    end),
+    ?ON(given:peer(C), given:gone(Shell)),
+    is_back(C).
+
+%% The supervisor pauses for a second at most.
+-spec a_fun_keeps_the_name([tuple()]) -> term().
+a_fun_keeps_the_name(C) ->
+    Borrower = borrow(C),
+    timer:sleep(1500),
+    ?assertEqual(Borrower, ?ON(given:peer(C), where(handler(C)))),
+    ?assertEqual([], captures(C, "(supervisor.failed)")).
+
+-spec stays_down_after_terminate_child([tuple()]) -> term().
+stays_down_after_terminate_child(C) ->
+    {_, Node} = handler(C),
+    Supervise = fun(Request) -> ?ON(given:peer(C), supervisor:Request({hermod_sup, Node}, message_handler)) end,
+    Borrower = borrow(C),
+    ok = Supervise(terminate_child),
+    ?ON(given:peer(C), begin exit(Borrower, kill), given:gone(Borrower) end),
+    stays_away(C),
+    true = evaluate(C, "register(message_handler, self())"),
+    stays_away(C),
+    {ok, _} = Supervise(restart_child),
+    is_back(C).
+
+%% Returns a process that has the name, until it receives `unregister'.
+-spec borrow([tuple()]) -> pid().
+borrow(C) ->
+    {_, Node} = handler(C),
+    Fun = given:shell_fun("register(message_handler, self()),"
+                          "receive unregister -> unregister(message_handler) end, timer:sleep(infinity)"),
+    Borrower = ?ON(given:peer(C), spawn(Node, Fun)),
+    target:wait(fun() -> ?ON(given:peer(C), where(handler(C))) =:= Borrower end),
+    Borrower.
+
+-spec evaluate([tuple()], string()) -> term().
+evaluate(C, Body) ->
+    {_, Node} = handler(C),
+    ?ON(given:peer(C), erpc:call(Node, given:shell_fun(Body))).
+
+-spec is_back([tuple()]) -> term().
+is_back(C) ->
+    target:wait(fun() -> is_pid(?ON(given:peer(C), where(handler(C)))) end),
+    expect_line(C, <<"jane">>, <<"back">>, "jane: back").
+
+%% The handler would return at once.
+-spec stays_away([tuple()]) -> ok.
+stays_away(C) ->
+    timer:sleep(300),
+    ?assertEqual(undefined, ?ON(given:peer(C), where(handler(C)))).

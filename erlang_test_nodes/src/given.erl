@@ -4,7 +4,7 @@
 -compile({no_auto_import, [nodes/1, nodes/2]}).
 -export([nodes/1, nodes/2, no_nodes/1, parallel/1, target/1, peer/1, peer/2, kind_of/1]).
 -export([call/2, call/3, child/1, child/2, linked_child/1, gone/1, mailbox/0, visible/1, not_connected/1, reporting/1,
-         ended/1, ended/2, idle/0, death/1, watch/1, arrived/3, settled/1]).
+         ended/1, ended/2, idle/0, death/1, watch/1, arrived/3, settled/1, shell_fun/1]).
 
 %% ---- in the driver
 
@@ -90,3 +90,11 @@ not_connected(Node) -> target:wait(fun() -> not lists:member(Node, erlang:nodes(
 settled(Node) ->
     ok = global:sync(),
     global:trans({global, self()}, fun() -> ok end, [node(), Node]).
+
+%% Hermod runs only the funs that a shell makes.
+-spec shell_fun(unicode:chardata()) -> fun(() -> term()).
+shell_fun(Body) ->
+    {ok, Tokens, _} = erl_scan:string(lists:flatten(["fun() -> ", Body, " end."])),
+    {ok, [Expression]} = erl_parse:parse_exprs(Tokens),
+    {value, Fun, _} = erl_eval:expr(Expression, []),
+    Fun.
