@@ -6,6 +6,7 @@
 
 -define(PUBSUB, 'Elixir.MyApp.PubSub').
 -define(PRESENCE, 'Elixir.MyAppWeb.Presence').
+-define(OTHER_PRESENCE, 'Elixir.MyAppWeb.Other').
 -define(PERIODS, ",broadcast_period=50,max_silent_periods=4,down_period=1500,permdown_period=10000").
 -define(REPLICA, #{period => 50, silent => 4, down => 1500, permdown => 10000}).
 
@@ -28,6 +29,8 @@ all() ->
      all_who_joined_hear_in_order_and_once, a_phoenix_application_is_heard, what_was_broadcast_before_the_end_is_heard, one_can_be_left_out,
      what_is_no_json_is_not_sent, who_comes_and_goes_is_heard, what_is_no_json_hides_nobody_else, many_come_at_once, who_waits_for_the_list_is_spared_changes,
      who_comes_while_one_joins_is_known, pubsub_may_be_killed, phoenix_pubsub_may_be_killed,
+     a_listed_channel_joins_again_after_its_tracker, a_tracked_channel_joins_again_after_its_tracker, other_channels_outlive_a_tracker,
+     a_channel_waits_for_its_tracker, a_join_during_a_trackers_restart_is_repeated, a_new_list_follows_a_restarted_pubsub,
      a_topic_is_no_pattern, a_wildcard_changes_nothing_for_others, borrowed_memory_returns, two_hundred_browsers_hear_the_same,
      %% limits, and untrusted clients
      only_known_pages_connect, too_many_connections_are_refused, too_large_a_message_ends_its_connection, who_is_silent_is_closed, who_does_not_read_is_closed,
@@ -656,17 +659,130 @@ phoenix_pubsub_may_be_killed(C) -> may_be_killed(C, ?PUBSUB, fun endpoint/4).
 may_be_killed(C, Name, Publish) ->
     {T, N} = {room(), given:target(C)},
     {B, Pid} = joined(C, T),
-    ?ON(given:peer(C), begin
-        Old = erpc:call(N, erlang, whereis, [Name]),
-        exit(Old, kill),
-        target:wait(fun() -> New = erpc:call(N, erlang, whereis, [Name]), is_pid(New) andalso New =/= Old end),
-        member()
-    end),
+    kill_service(C, N, Name),
+    ?ON(given:peer(C), member()),
     target:wait(fun() -> Publish(C, T, <<"again">>, #{}), receive {browser, B, T, <<"again">>, _} -> true after 50 -> false end end),
     Publish(C, T, <<"last">>, #{}),
     (fun Next() -> case browser:next(B) of {T, <<"again">>, _} -> Next(); Last -> ?assertMatch({T, <<"last">>, _}, Last) end end)(),
     silent(B, T),
     ?assertEqual(here, ?ON(given:peer(C), rooms:fate(rooms, Pid))).
+
+%% ---- a tracker restarts
+
+%% Ann is still connected, so she is present again. Bob's presence has ended with the tracker.
+a_listed_channel_joins_again_after_its_tracker(C) ->
+    with_trackers(C, fun(N, Port) ->
+        T = room(C, fun({join, Topic, _, #{channel_pid := Pid}}) -> track(N, ?PRESENCE, Pid, Topic, <<"ann">>), list_presences(Pid) end),
+        ?ON(given:peer(C), track(N, ?PRESENCE, given:idle(), T, <<"bob">>)),
+        {B, _} = joined(C, Port, T),
+        ?assertEqual([<<"ann">>, <<"bob">>], next_list(B, T)),
+        Watched = room(C, fun({join, _, _, #{channel_pid := Pid}}) -> list_presences(Pid) end),
+        {Watcher, _} = joined(C, Port, Watched),
+        ?assertEqual([], next_list(Watcher, Watched)),
+        kill_service(C, N, ?PRESENCE),
+        join_again(B, T),
+        ?assertEqual([<<"ann">>], next_list(B, T)),
+        join_again(Watcher, Watched)
+    end).
+
+%% The server does not send push_presence.
+a_tracked_channel_joins_again_after_its_tracker(C) ->
+    with_trackers(C, fun(N, Port) ->
+        T = room(C, fun({join, Topic, _, #{channel_pid := Pid}}) -> track(N, ?PRESENCE, Pid, Topic, <<"ann">>) end),
+        {B, _} = joined(C, Port, T),
+        ok = ?ON(given:peer(C), gen_server:stop({?PRESENCE, N})),
+        join_again(B, T),
+        ?assertMatch([{<<"ann">>, _}], ?ON(given:peer(C), given:call({?PRESENCE, N}, {list, T})))
+    end).
+
+other_channels_outlive_a_tracker(C) ->
+    with_trackers(C, fun(N, Port) ->
+        [{Plain, PlainTopic}, {Other, OtherTopic}, {Lost, LostTopic}] = [{browser(Port, #{}), room()} || _ <- [1, 2, 3]],
+        [{ok, _} = browser:join(B, T) || {B, T} <- [{Plain, PlainTopic}, {Other, OtherTopic}, {Lost, LostTopic}]],
+        [OtherPid, LostPid] = [channel(C, T) || T <- [OtherTopic, LostTopic]],
+        ?ON(given:peer(C), begin
+            track(N, ?PRESENCE, LostPid, <<"elsewhere">>, <<"ann">>),
+            track(N, ?OTHER_PRESENCE, OtherPid, <<"elsewhere">>, <<"bob">>),
+            OtherPid ! {push_presence, ?OTHER_PRESENCE}
+        end),
+        ?assertEqual([], next_list(Other, OtherTopic)),
+        kill_service(C, N, ?PRESENCE),
+        join_again(Lost, LostTopic),
+        silent(Plain, PlainTopic),
+        silent(Other, OtherTopic),
+        kill_service(C, N, ?PUBSUB),
+        silent(Plain, PlainTopic)
+    end).
+
+%% The server could not track an earlier join.
+a_channel_waits_for_its_tracker(C) ->
+    with_trackers(C, fun(N, Port) ->
+        T = room(),
+        {B, Pid} = joined(C, Port, T),
+        ?ON(given:peer(C), track(N, ?PRESENCE, Pid, <<"elsewhere">>, <<"ann">>)),
+        ok = ?ON(given:peer(C), supervisor:terminate_child({hermod_sup, N}, ?PRESENCE)),
+        silent(B, T),
+        {ok, _} = ?ON(given:peer(C), supervisor:restart_child({hermod_sup, N}, ?PRESENCE)),
+        join_again(B, T)
+    end).
+
+a_join_during_a_trackers_restart_is_repeated(C) ->
+    with_trackers(C, fun(N, Port) ->
+        T = room(C, fun({join, Topic, _, #{channel_pid := Pid}}) -> track(N, ?PRESENCE, Pid, Topic, <<"ann">>), later end),
+        B = browser(Port, #{}),
+        browser:cast(B, T, <<"phx_join">>, #{}),
+        ?ON(given:peer(C), target:wait(fun() -> rooms:asked(rooms, T) =/= [] end)),
+        kill_service(C, N, ?PRESENCE),
+        ?ON(given:peer(C), begin
+            ok = rooms:answer(rooms, T, ok),
+            rooms:serve(rooms, T, fun({join, Topic, _, #{channel_pid := Pid}}) -> track(N, ?PRESENCE, Pid, Topic, <<"ann">>) end)
+        end),
+        join_again(B, T),
+        ?assertMatch([{<<"ann">>, _}], ?ON(given:peer(C), given:call({?PRESENCE, N}, {list, T})))
+    end).
+
+%% Bob's presence_diff is lost, because Phoenix.PubSub carries it.
+a_new_list_follows_a_restarted_pubsub(C) ->
+    with_trackers(C, fun(N, Port) ->
+        T = room(C, fun({join, _, _, #{channel_pid := Pid}}) -> list_presences(Pid) end),
+        {B, _} = joined(C, Port, T),
+        ?assertEqual([], next_list(B, T)),
+        ?ON(given:peer(C), begin
+            ok = supervisor:terminate_child({hermod_sup, N}, ?PUBSUB),
+            track(N, ?PRESENCE, given:idle(), T, <<"bob">>),
+            {ok, _} = supervisor:restart_child({hermod_sup, N}, ?PUBSUB)
+        end),
+        ?assertEqual([<<"bob">>], next_list(B, T))
+    end).
+
+%% The node is hidden, so that the suite's own node does not join it.
+with_trackers(C, Fun) ->
+    Args = ["--hidden", "--phoenix-presence", "MyAppWeb.Presence", "--phoenix-presence", "MyAppWeb.Other,pubsub=MyApp.PubSub"],
+    node_with(C, Args, fun(#{node := N}, Port) -> Fun(N, Port) end).
+
+track(N, Tracker, Pid, T, Name) ->
+    {ok, _} = given:call({Tracker, N}, {track, Pid, T, Name, #{}}),
+    ok.
+
+list_presences(Pid) ->
+    Pid ! {push_presence, ?PRESENCE},
+    ok.
+
+%% Returns when the service is back.
+kill_service(C, N, Name) ->
+    ?ON(given:peer(C), begin
+        Old = erpc:call(N, erlang, whereis, [Name]),
+        exit(Old, kill),
+        target:wait(fun() -> New = erpc:call(N, erlang, whereis, [Name]), is_pid(New) andalso New =/= Old end)
+    end).
+
+next_list(B, T) -> ?EXPECT({browser, B, T, <<"presence_state">>, Presences}, lists:sort(maps:keys(Presences))).
+
+join_again(B, T) ->
+    ?EXPECT({browser, B, T, <<"phx_error">>, _}),
+    {ok, _} = browser:join(B, T).
+
+%% ---- further broadcasts
 
 %% Phoenix's broadcast_from.
 one_can_be_left_out(C) ->
