@@ -4,7 +4,7 @@
 %%
 %%   start(Kind, Opts) -> Node handle     start_peer(Opts) -> a BEAM node (whatever the target)
 %%   on(Peer, Fun)                        run Fun on a BEAM node, its result or exception here
-%%   kill/sigstop/sigcont/term            signals
+%%   kill/sigstop/sigcont/term/hangup     signals
 %%   shutdown(T)                          sends SIGTERM and returns the exit status; stop(T) stops the node quickly
 %%   await_exit(T), lines(T), await_line(T, Regex)
 %%   started()                            every handle that a start has given so far
@@ -15,7 +15,7 @@
 %% netns (the id of a process in whose network namespace it runs).
 %% hermod only: program (instead of $HERMOD), name_args (instead of the name), no_cookie, start_epmd, and command ({Program, Args}: all of it).
 -module(target).
--export([kind/0, start/1, start/2, start_peer/0, start_peer/1, on/2, on/3, kill/1, sigstop/1, sigcont/1, term/1,
+-export([kind/0, start/1, start/2, start_peer/0, start_peer/1, on/2, on/3, kill/1, sigstop/1, sigcont/1, term/1, hangup/1,
          shutdown/1, stop/1, started/0, await_exit/1, await_exit/2, lines/1, await_line/2, await_line/3, wait/1, wait/2,
          unique/1, cookie/0, epmd_port/0, hermod/0, host/0, start_epmd/0, start_epmd/1, stop_epmd/1, epmd_names/0, epmd_names/1, listen_port/1, free_port/0, log_dir/0,
          run/2, run/3, ms/1]).
@@ -78,6 +78,8 @@ kill(T) ->
     ok.
 sigcont(T) -> signal(T, "CONT").
 term(T) -> signal(T, "TERM").
+-spec hangup(map()) -> ok.
+hangup(T) -> signal(T, "HUP").
 
 %% The signal wakes one thread. The others keep running until that one has been scheduled.
 sigstop(#{ospid := Pid} = T) ->

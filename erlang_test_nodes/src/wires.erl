@@ -7,6 +7,7 @@
 %%   cut(W, Pairs)              closes the connections between these names, all at once, and lets none come up
 %%   silence(W, Pairs)          they stay open, and nothing passes any more, as when packets are lost
 %%   heal(W, Pairs)             undoes both; what was silenced passes now
+%%   restart_epmd(W)            closes every registration, so that the nodes have to register again
 %%   trap(W, Fun) -> Trap       halts the connection at the first message for which Fun(From, To, Kind) is true, once
 %%   trapped(Trap) -> {Held, From, To, Kind}    waits for it;  untrap(Trap): no longer
 %%   release(Held, pass | close)                it goes on, with the message; or the connection ends and the message is lost
@@ -19,7 +20,7 @@
 %%
 %% In the handshake the proxy takes two capabilities away, the atom cache and fragments, so that a frame is two plain terms.
 -module(wires).
--export([start/0, stop/1, plug/2, cut/2, silence/2, heal/2, trap/2, trapped/1, trapped/2, untrap/1, release/2, seen/1, told/1]).
+-export([start/0, stop/1, plug/2, cut/2, silence/2, heal/2, restart_epmd/1, trap/2, trapped/1, trapped/2, untrap/1, release/2, seen/1, told/1]).
 
 -define(PATIENCE, 30000).
 -define(SEEN, 5000).
@@ -35,6 +36,8 @@ plug(W, Name) -> ask(W, {plug, Name}).
 cut(W, Pairs) -> ask(W, {bad, cut, sorted(Pairs)}).
 silence(W, Pairs) -> ask(W, {bad, silent, sorted(Pairs)}).
 heal(W, Pairs) -> ask(W, {heal, sorted(Pairs)}).
+-spec restart_epmd(pid()) -> ok.
+restart_epmd(W) -> ask(W, restart_epmd).
 seen(W) -> ask(W, seen).
 told(W) -> ask(W, told).
 trap(W, Fun) -> {W, ask(W, {trap, self(), Fun})}.
@@ -118,6 +121,9 @@ asked({look_up, From, To}, S = #{plugs := Plugs, bad := Bad, links := Links}) ->
             {Port, S#{links := Links#{{From, To} => Port}}};
         _ -> {none, S}
     end;
+asked(restart_epmd, S = #{plugs := Plugs}) ->
+    [exit(By, kill) || #{by := By} <- maps:values(Plugs), is_pid(By)],
+    {ok, S#{plugs := maps:map(fun(_, Plug) -> Plug#{real := none, by := none} end, Plugs)}};
 asked({real, To}, S = #{plugs := Plugs}) -> {maps:get(real, maps:get(To, Plugs)), S};
 asked(names, S = #{plugs := Plugs}) -> {[{N, P} || {N, #{real := P}} <- maps:to_list(Plugs), P =/= none], S};
 asked({bad, How, Pairs}, S = #{bad := Bad, conns := Conns}) ->
