@@ -1,9 +1,10 @@
-%% A lock of `global' ends with the connection that asked for it. A BEAM may keep such a lock, so only Hermod is tested.
+%% A lock of `global' ends with the connection that asked for it. BEAMs among themselves may keep such a lock.
 %% A suspended global_name_server stands for the backlog after a pause of the machine.
 -module(global_locks_SUITE).
 -include("conformance.hrl").
 -export([all/0, groups/0]).
 -export([visible_peer/1, hidden_peer/1, hidden_target/1, two_targets_agree_after_a_pause/1,
+         a_beam_rejoins_after_a_pause/1,
          hidden_peer_leaves_quietly/1, hidden_target_is_left_quietly/1]).
 
 -type config() :: [term()].
@@ -20,6 +21,7 @@ all() -> [{group, hermod_only} || target:kind() =:= hermod].
 -spec groups() -> [{atom(), [atom()], [atom()]}].
 groups() ->
     [{hermod_only, [], [visible_peer, hidden_peer, hidden_target, two_targets_agree_after_a_pause,
+                        a_beam_rejoins_after_a_pause,
                         hidden_peer_leaves_quietly, hidden_target_is_left_quietly]}].
 
 %% ---- requests that outlive their connection
@@ -51,24 +53,32 @@ only_the_new_lock_stays(Roles) ->
     ?assertEqual([{old, true}, {new, false}], [{Lock, is_free(Mesh, Lock)} || Lock <- [old, new]]),
     mesh:stop(Mesh).
 
-%% Here the stale lock is global's own, so no name could change any more.
 -spec two_targets_agree_after_a_pause(config()) -> ok.
-two_targets_agree_after_a_pause(_) ->
-    Mesh = mesh:start([t1, t2]),
-    mesh:join(Mesh, [t1, t2]),
-    target:wait(fun() -> lists:all(fun(Role) -> is_free(Mesh, Role, global) end, [t1, t2]) end),
+two_targets_agree_after_a_pause(_) -> agree_after_a_pause(t2).
+
+%% The BEAM grants the old request, so Hermod has to withdraw it.
+-spec a_beam_rejoins_after_a_pause(config()) -> ok.
+a_beam_rejoins_after_a_pause(_) -> agree_after_a_pause(b1).
+
+%% The stale lock is global's own, so no name could change any more.
+-spec agree_after_a_pause(atom()) -> ok.
+agree_after_a_pause(Paused) ->
+    Mesh = mesh:start([t1, Paused]),
+    mesh:join(Mesh, [t1, Paused]),
+    target:wait(fun() -> lists:all(fun(Role) -> is_free(Mesh, Role, global) end, [t1, Paused]) end),
     Holder = mesh:child(Mesh, t1),
-    suspend_global(Mesh, t2),
+    suspend_global(Mesh, Paused),
     Trap = wires:trap(mesh:wires(Mesh), fun(_, _, Kind) -> Kind =:= set_lock end),
     ?ON(mesh:control(Mesh), erpc:cast(node(Holder), global, register_name, [leader, Holder])),
     {Held, _, _, _} = wires:trapped(Trap),
     wires:release(Held, pass),
-    {ok, read} = mesh:ask(Mesh, t1, {call, {subject, mesh:node_of(Mesh, t2)}, {echo, read}, ?PATIENCE}),
-    true = mesh:run(Mesh, t1, erlang, disconnect_node, [mesh:node_of(Mesh, t2)]),
-    target:wait(fun() -> mesh:connect(Mesh, t1, t2) end),
-    {ok, again} = mesh:ask(Mesh, t1, {call, {subject, mesh:node_of(Mesh, t2)}, {echo, again}, ?PATIENCE}),
-    resume_global(Mesh, t2),
+    {ok, read} = mesh:ask(Mesh, t1, {call, {subject, mesh:node_of(Mesh, Paused)}, {echo, read}, ?PATIENCE}),
+    true = mesh:run(Mesh, t1, erlang, disconnect_node, [mesh:node_of(Mesh, Paused)]),
+    target:wait(fun() -> mesh:connect(Mesh, t1, Paused) end),
+    {ok, again} = mesh:ask(Mesh, t1, {call, {subject, mesh:node_of(Mesh, Paused)}, {echo, again}, ?PATIENCE}),
+    resume_global(Mesh, Paused),
     mesh:agreed(Mesh, leader, Holder),
+    mesh:healthy(Mesh, [t1, Paused]),
     mesh:stop(Mesh).
 
 %% ---- hidden connections take no other part in global

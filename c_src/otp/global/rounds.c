@@ -64,8 +64,8 @@ bool rounds_answer(struct global_member *m, uint64_t token, const hm_node_name *
 
 /* ---- set_lock with 0 retries ---- */
 
-static void call_lock(struct global_member *m, struct round *round, enum global_actor actor, const char *what,
-                      hm_term requester, struct node_list nodes) {
+void round_call_lock(struct global_member *m, struct round *round, enum global_actor actor, const char *what,
+                     hm_term requester, struct node_list nodes) {
     hm_build *build = hm_build_new();
     if (build)
         hm_put_format(build, "{~a, {global, ~t}}", what, requester);
@@ -88,7 +88,7 @@ static void call_unlock(struct global_member *m, struct round *round, enum globa
     for (unsigned i = 0; i < nodes.count; i++)
         if (m->ports->is_connected(m->arg, nodes.at[i]))
             connected.at[connected.count++] = nodes.at[i];
-    call_lock(m, round, actor, "del_lock", requester, connected);
+    round_call_lock(m, round, actor, "del_lock", requester, connected);
     free(connected.at);
 }
 
@@ -107,8 +107,10 @@ void lock_try_begin(struct global_member *m, struct lock_try *try, enum global_a
     /* When this node would refuse, the others need not be asked. */
     if (nodes.count > 1 && has_self(m, nodes) && !global_locks_allow(&m->locks, m->global_atom, requester))
         return;
+    for (unsigned i = 0; i < nodes.count; i++)
+        unanswered_supersede(m, nodes.at[i], actor, requester);
     try->stage = TRY_SETS;
-    call_lock(m, &try->round, actor, "set_lock", requester, nodes);
+    round_call_lock(m, &try->round, actor, "set_lock", requester, nodes);
 }
 
 /* No answer counts as a refusal: a node that is known and cannot be reached right now would miss what the lock is for. It answers soon, or is
@@ -134,6 +136,9 @@ bool lock_try_over(struct global_member *m, struct lock_try *try, enum global_ac
     if (m->failed)
         return false;
     if (try->stage == TRY_SETS && !try->round.waiting) {
+        for (unsigned i = 0; i < try->round.count; i++)
+            if (try->round.answers[i] == ROUND_NONE)
+                unanswered_add(m, try->round.nodes[i], actor, requester);
         try->result = all_granted(&try->round);
         if (!try->result && try->round.count > 1)
             take_back(m, try, actor, requester);
