@@ -89,6 +89,7 @@ play_until_failure([{Seed, Steps} = Storm | Rest] = Storms, Before, Counts) ->
         {_, {#{mesh := Mesh}, Faults}} ->
             io:format(user, "seed ~b failed on ~s~n  TEST_SEED=~b TEST_STEPS=\"~w\"~n  ~P~n",
                       [Seed, mesh:name_of(Mesh, t1), Seed, Steps, Faults, 60]),
+            [print_global(Mesh, Role) || Role <- ?VISIBLE],
             lists:foreach(fun target:kill/1, target:started()),
             wires:stop(mesh:wires(Mesh)),
             Storms
@@ -107,6 +108,15 @@ play({Seed, Steps}, #{mesh := Mesh} = Before, Counts) ->
     catch Class:Reason:Stack ->
         {Before, [{Class, {Reason, Stack}}]}
     end.
+
+%% Shows who waits for whom. Only a BEAM lists its locks.
+-spec print_global(map(), storm_cluster:role()) -> ok.
+print_global(Mesh, Role) ->
+    State = (catch mesh:run(Mesh, Role, global, info, [])),
+    Locks = (catch ?ON(mesh:control(Mesh), [{Id, [node(Pid) || {Pid, _} <- Holders]}
+        || #{kind := beam, node := Node} <- [mesh:target_of(Mesh, Role)],
+           {Id, _, Holders} <- erpc:call(Node, ets, tab2list, [global_locks], ?PATIENCE)])),
+    io:format(user, "  global on ~s: ~W~n    locks: ~W~n", [Role, State, 40, Locks, 20]).
 
 -spec connections(cluster()) -> [{storm_cluster:role(), {node(), port()}}].
 connections(#{mesh := Mesh}) ->

@@ -33,6 +33,7 @@ start(Ports, TickSeconds) ->
     Beams = #{mesh => Mesh, kind => target:kind(), nodes => Nodes, ports => Ports},
     mesh:join(Mesh, ?BEAMS),
     lists:foreach(fun(Role) -> start_application(Beams, Role) end, ?BEAMS),
+    await_members(Mesh),
     Cluster = lists:foldl(fun add_target/2, Beams, ?TARGETS),
     [?ON(mesh:control(Mesh), storm_page:open_all(Cluster)) || target:kind() =:= hermod],
     Cluster.
@@ -41,8 +42,15 @@ start(Ports, TickSeconds) ->
 -spec add_target(role(), cluster()) -> cluster().
 add_target(Role, Before) ->
     #{mesh := Mesh} = Cluster = add(Role, Before),
-    mesh:whole(Mesh, mesh:roles(Mesh) -- [t3]),
+    await_members(Mesh),
     Cluster.
+
+%% OTP's global can lose a name that is registered while a node joins.
+-spec await_members(map()) -> true.
+await_members(Mesh) ->
+    Members = mesh:roles(Mesh) -- [t3],
+    mesh:whole(Mesh, Members),
+    target:wait(fun() -> Members -- proplists:get_keys(mesh:names(Mesh, Members)) =:= [] end).
 
 %% Fails if the node had already exited, or does not stop cleanly.
 -spec restart(cluster(), role(), kill | term) -> cluster().
