@@ -35,7 +35,18 @@ static void begin_again(struct global_member *m, struct other *other) {
     log_info(m->config.log, "global.again", "%s does not know this node: synchronizing with it again",
              hm_node_name_text(other->name));
     other->again = true;
+    heal_watch(m, &other->again_ms);
     session_begin(m, other);
+}
+
+/* A BEAM that takes us for in sync does not answer a new session. It begins one only on a new connection. */
+static void heal_ignored_session(struct global_member *m, struct other *other) {
+    if (!other->again_ms || other->synced || other->pending != NOT_KNOWN || !is_due(m, other->again_ms))
+        return;
+    log_info(m->config.log, "global.again", "%s does not synchronize with this node: reconnecting", hm_node_name_text(other->name));
+    other->again_ms = 0;
+    partition_begin_anew(m, other);
+    m->ports->disconnect(m->arg, other->name); /* it ignores remove_connection of a node that it does not know */
 }
 
 /*
@@ -128,6 +139,8 @@ void heal_run(struct global_member *m) {
             session_nodeup(m, other);
         } else if (other->up && !other->resolver) {
             heal_session(m, other);
+        } else if (other->up && other->again) {
+            heal_ignored_session(m, other);
         }
         if (other->up && other->known != NOT_KNOWN && other->check_ms && is_due(m, other->check_ms))
             check_names(m, other);

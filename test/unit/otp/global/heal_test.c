@@ -25,6 +25,30 @@ static void test_he_never_heard_and_had_begun(void **state) {
     assert_null(strstr(sent, "in_sync"));
 }
 
+/* The BEAM has forgotten us, and has then taken our in_sync for the end of its session. */
+static void test_the_new_session_is_ignored(void **state) {
+    struct lone *lone = *state;
+    lone_join(lone, true, true);
+    lone_pass_time(lone, 5000);
+    lone_pass_time(lone, 4999);
+    assert_int_equal(lone->disconnects, 0);
+    lone_pass_time(lone, 1);
+    assert_int_equal(lone->disconnects, 1);
+    global_member_nodedown(lone->member, lone->third);
+    assert_null(strstr(lone_sent(lone), "lost_connection"));
+    global_member_nodeup(lone->member, lone->third);
+    assert_non_null(strstr(lone_sent(lone), "third@host {init_connect,"));
+}
+
+static void test_the_new_session_is_answered(void **state) {
+    struct lone *lone = *state;
+    lone_join(lone, true, true);
+    lone_pass_time(lone, 5000);
+    lone_hear_init(lone, lone->third, 300);
+    lone_pass_time(lone, 10000);
+    assert_int_equal(lone->disconnects, 0);
+}
+
 /* He knew us before, and so has nothing to say. */
 static void test_no_sign_of_him(void **state) {
     struct lone *lone = *state;
@@ -231,6 +255,8 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         TEST(test_he_never_heard),
         TEST(test_he_never_heard_and_had_begun),
+        TEST(test_the_new_session_is_ignored),
+        TEST(test_the_new_session_is_answered),
         TEST(test_no_sign_of_him),
         TEST(test_he_heard_late),
         TEST(test_he_is_not_told_of_himself),
