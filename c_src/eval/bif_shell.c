@@ -3,6 +3,8 @@
 
 #include "etf/ids.h"
 #include "eval/bif.h"
+#include "eval/limited.h"
+#include "eval/measure.h"
 #include "node/node.h"
 #include "node/process.h"
 #include "otp/functions/access.h"
@@ -30,6 +32,11 @@ BIF(shell_variables) {
         variables = heap_cons(&m->heap, heap_tuple_of(&m->heap, value_words(env)[0], value_words(env)[1]), variables);
     }
     return bif_value(result, variables);
+}
+
+/* Nobody asks for the copy of a result or a variable, so it has the limit of a forwarded call's result. */
+BIF(shell_can_send) {
+    return bif_value(result, value_of_bool(measure_value(&m->heap, a[0], limited_bytes(m)) == MEASURE_FITS));
 }
 
 static bool is_pid_number(value number) {
@@ -67,5 +74,5 @@ const struct bif_row bif_shell[] = {
     {"$eval", "enter_shell", 0, false, shell_enter},   {"$eval", "variables", 0, false, shell_variables},
     {"$eval", "local_pid", 2, false, shell_local_pid}, {"$eval", "host_name", 0, false, shell_host_name},
     {"$eval", "tick_time", 0, false, shell_tick_time}, {"$eval", "may_evaluate", 0, false, shell_is_allowed},
-    {0},
+    {"$eval", "can_send", 1, false, shell_can_send},   {0},
 };

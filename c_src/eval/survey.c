@@ -2,6 +2,7 @@
 
 #include "etf/view.h"
 #include "eval/machine.h"
+#include "eval/measure.h"
 #include "eval/pure.h"
 #include "eval/terms.h"
 
@@ -88,6 +89,7 @@ static void walk_term(struct walk *walk, value term, unsigned depth) {
 
 struct survey survey_term(struct heap *heap, value term) {
     struct walk walk = {.heap = heap, .structs = VALUE_NIL};
-    walk_term(&walk, term, 0);
+    if (measure_for_build(heap, term) == MEASURE_FITS) /* otherwise it cannot be sent */
+        walk_term(&walk, term, 0);
     return (struct survey){.structs = walk.structs, .too_many_atoms = walk.bits_set > ATOM_BITS_LIMIT};
 }

@@ -14,7 +14,7 @@
 
 value terms_read(struct heap *heap, hm_term term);
 /* Appends v to build. origin: KIND_EXT or VALUE_NONE, then funs that were made here cannot be written
- * (HM_EINVAL). HM_ELIMIT: too deep. */
+ * (HM_EINVAL). HM_ELIMIT: too deep or too large. */
 int terms_write(struct heap *heap, hm_build *build, value v, value origin);
 /* The same, with what `travel` gives in place of each fun; VALUE_NONE: it cannot be written (HM_EINVAL). */
 int terms_write_funs(struct heap *heap, hm_build *build, value v, value origin, value (*travel)(void *arg, value fun), void *arg);

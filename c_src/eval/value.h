@@ -77,7 +77,7 @@ static inline bool value_is_known_atom(value v) {
 
 /* ---- objects ---- */
 
-enum { HEADER_STATIC = 1 << 8, HEADER_MOVED = 1 << 9, HEADER_OLD = 1 << 10, HEADER_SHIFT = 16 };
+enum { HEADER_STATIC = 1 << 8, HEADER_MOVED = 1 << 9, HEADER_OLD = 1 << 10, HEADER_MEASURED = 1 << 11, HEADER_SHIFT = 16 };
 
 static inline value *value_object(value v) {
     return (value *)(uintptr_t)v; /* NOLINT: a tagged pointer */

@@ -6,13 +6,13 @@
 all() ->
     [elixir_expressions, erlang_expressions, shell_funs, prints_on_the_callers_terminal, inspect_in_lines, spawn_monitor_reasons, spawn_link_and_kill,
      through_rpc, casts, funs_come_back, funs_travel, exit_signals, messages_from_others, timers, servers_of_the_node, errors_are_logged_by_the_caller,
-     spawned_by_name, calls_of_other_nodes, applies_in_each_other, large_integers]
+     spawned_by_name, calls_of_other_nodes, applies_in_each_other, large_integers, via_global, memory_counts_values_and_mail, an_unread_result_costs_nothing]
         ++ case target:kind() of hermod -> [{group, hermod_only}]; beam -> [] end.
 
 %% Unlike a BEAM, Hermod has limits, and has only the code that it was given.
 groups() ->
     [{hermod_only, [], [fair, endless_memory, endless_recursion, endless_steps, many_at_once, foreign_funs, forged_forms, task_supervisor,
-                        forbidden, denied, oversized_operands]}].
+                        forbidden, denied, oversized_operands, large_terms_work, huge_terms_fail_at_once]}].
 
 init_per_suite(C) ->
     C1 = given:nodes(C, #{}),
@@ -418,6 +418,57 @@ fair(C) ->
         [?assertEqual(I, given:call(N, {echo, I})) || I <- lists:seq(1, 50)],
         3 = erpc:call(N, elixir(<<"1 + 2">>)),
         [begin exit(P, kill), given:gone(P) end || P <- Pids]
+    end).
+
+via_global(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        pong = net_adm:ping(N),
+        ok = global:sync(),
+        yes = global:register_name(via_global, self()),
+        ?assertEqual(self(), erpc:call(N, elixir(<<"GenServer.whereis({:via, :global, :via_global})">>))),
+        ok = erpc:call(N, elixir(<<"GenServer.cast({:via, :global, :via_global}, :hello)">>)),
+        ?EXPECT({'$gen_cast', hello})
+    end).
+
+memory_counts_values_and_mail(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        Keeper = spawn(N, elixir(<<"list = Enum.to_list(1..200_000); receive do :stop -> length(list) end">>)),
+        Reader = spawn(N, elixir(<<"receive do :stop -> 1 end">>)),
+        [Reader ! lists:seq(1, 20000) || _ <- lists:seq(1, 10)],
+        [target:wait(fun() -> element(2, erpc:call(N, erlang, process_info, [Pid, memory])) > 200000 * 16 end) || Pid <- [Keeper, Reader]],
+        [Pid ! stop || Pid <- [Keeper, Reader]]
+    end).
+
+an_unread_result_costs_nothing(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        {Pid, Monitor} = spawn_opt(N, elixir(<<"Enum.reduce(1..100, [], fn _, acc -> [acc, acc] end)">>), [monitor]),
+        ?assertEqual(normal, ?EXPECT({'DOWN', Monitor, process, Pid, Reason}, Reason))
+    end).
+
+%% Only a shell's result is limited by --eval-memory.
+large_terms_work(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        Run = fun(Text) -> erpc:call(N, elixir(<<"big = List.duplicate(String.duplicate(\"x\", 100_000), 1400); ", Text/binary>>), ?PATIENCE) end,
+        ?assertEqual(ok, Run(<<"send({:nobody, node()}, big); :ok">>)),
+        ?assertEqual(140000000, iolist_size(Run(<<"big">>))),
+        ?assertEqual(erlang:phash2(lists:duplicate(1400, binary:copy(<<"x">>, 100000))), Run(<<":erlang.phash2(big)">>)),
+        ?assertEqual(1400, Run(<<"length(Task.await(Task.async(fn -> [] end)) ++ big)">>)),
+        ?assertEqual(4200 * 4200, Run(<<"_ = big; :erlang.iolist_size(List.duplicate(List.duplicate(0, 4200), 4200))">>))
+    end).
+
+%% No walk through 2^100 parts would end.
+huge_terms_fail_at_once(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), begin
+        Huge = <<"huge = Enum.reduce(1..100, [], fn _, acc -> [acc, acc] end); ">>,
+        [?assertMatch({_, {error, system_limit, _}}, {Use, outcome(N, elixir(<<Huge/binary, Use/binary>>))})
+         || Use <- [<<"huge">>, <<"send(self(), huge)">>, <<"inspect(huge)">>, <<":erlang.phash2(huge)">>, <<"spawn(fn -> huge end)">>,
+                    <<"Enum.to_list(Stream.map([1], fn _ -> huge end))">>]],
+        ended_by(N, <<Huge/binary, "IO.iodata_length(huge)">>)
     end).
 
 endless_memory(C) ->

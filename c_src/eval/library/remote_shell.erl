@@ -62,12 +62,16 @@ evaluator(Shell, Tag) ->
 serve(Shell, Tag) ->
     receive {Tag, sent} -> ok end,
     receive
-        {Tag, input, Input} -> catch Shell ! {Tag, outcome, outcome(Input)}
+        {Tag, input, Input} -> send_outcome(Shell, Tag, outcome(Input))
     after 0 ->
         Shell ! {Tag, outcome, {refused, <<"This input and its variables exceed Hermod's --max-message or --max-depth.">>}}
     end,
     Shell ! {Tag, sent},
     serve(Shell, Tag).
+
+%% The shell says that the result is too large if it gets no outcome.
+-spec send_outcome(pid(), reference(), tuple()) -> term().
+send_outcome(Shell, Tag, Outcome) -> '$eval':can_send(Outcome) andalso (catch Shell ! {Tag, outcome, Outcome}).
 
 -spec outcome(fun(() -> term())) -> tuple().
 outcome(Input) ->

@@ -28,7 +28,8 @@ run(Compile) ->
         #evaluator{pid = Pid, tag = Tag} = Evaluator ->
             Pid ! {Tag, input, Input},
             Pid ! {Tag, sent},
-            await(Evaluator, {refused, "Hermod cannot send the result or a variable, because it is too deep or too large."});
+            await(Evaluator, {refused, "Hermod cannot send the result or a variable, because it is too deep or too large. "
+                                       "Your other variables are kept."});
         Refusal ->
             Refusal
     end.

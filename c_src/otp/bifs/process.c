@@ -250,7 +250,8 @@ static void put_parent(const hm_process *process, hm_build *build) {
 }
 
 static size_t memory_of(const hm_process *process) {
-    return process_memory(process) + (is_server(process) ? sizeof(struct gen_server) : 0);
+    const struct otp_evaluator *evaluator = otp_of(process->node)->evaluator;
+    return process_memory(process) + (is_server(process) ? sizeof(struct gen_server) : 0) + (evaluator ? evaluator->memory(process) : 0);
 }
 
 static void put_memory(const hm_process *process, hm_build *build) {

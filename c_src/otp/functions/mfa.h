@@ -23,6 +23,7 @@ typedef enum hm_verdict mfa_done(hm_process *self, void *arg, enum mfa_outcome o
 struct mfa_then {
     mfa_done *done;
     void *arg;
+    bool ignores_value; /* nobody reads a returned value, so an evaluator need not encode it */
 };
 
 struct mfa_entry;
@@ -92,6 +93,8 @@ struct otp_evaluator {
     /* Messages that closures in this process got and have not taken, as in a BEAM's mailbox: how many. With a build each is put there,
      * the oldest first. */
     uint32_t (*kept)(const hm_process *process, hm_build *build);
+    /* The bytes of the values and messages that closures in this process hold. */
+    size_t (*memory)(const hm_process *process);
 };
 
 /* For handlers: badarg, or another reason of error/1. */

@@ -93,7 +93,7 @@ static enum hm_verdict run(hm_process *self, struct task *task, hm_term mfa) {
     hm_term parts[3];
     task->told = true;
     if (hm_tuple_elements(mfa, 3, parts))
-        return mfa_run(self, parts, &(struct mfa_then){on_done, NULL});
+        return mfa_run(self, parts, &(struct mfa_then){.done = on_done, .ignores_value = !task->reply_to.size});
     process_set_reason(self, ATOM_TERM("badarg"));
     return HM_STOP;
 }

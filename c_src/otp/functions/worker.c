@@ -40,7 +40,7 @@ static enum hm_verdict receive(hm_process *self, hm_term message) {
     if (worker->started || !hm_tuple_elements(message, 3, mfa))
         return HM_CONTINUE; /* nobody's: what a function waits for it has taken already */
     worker->started = true;
-    return mfa_run(self, mfa, &(struct mfa_then){on_done, worker});
+    return mfa_run(self, mfa, &(struct mfa_then){.done = on_done, .arg = worker});
 }
 
 static void ended(hm_process *self, hm_term reason) {
