@@ -4,12 +4,13 @@
  * The chat sends each line to the message_handler on a user's node. So this server registers that name, and joins as the user "history".
  */
 #include <sqlite3.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include <hermod/ei_terms.h>
 
-enum { MAX_JOBS = 10000, MAX_LINES = 10000, NICK_BYTES = 1025, JOIN_TIMEOUT_MS = 5000 };
+enum { MAX_JOBS = 10000, MAX_LINES = 10000, NICK_BYTES = 1025, JOIN_TIMEOUT_MS = 5000, OPEN_TIMEOUT_MS = 5000, LOCK_POLL_MS = 10 };
 
 struct history {
     sqlite3 *db;
@@ -19,6 +20,7 @@ struct history {
 struct line {
     sqlite3 *db;
     bool is_stored;
+    char error[128];
     char nick[NICK_BYTES];
     long text_size;
     char text[];
@@ -34,6 +36,13 @@ struct query {
 
 /* ---- on the thread pool, one job at a time ---- */
 
+/* Another program has locked the database, for example to delete old lines. The job waits until that is over, or the server exits. */
+static int wait_for_lock(void *arg, int attempts) {
+    (void)arg, (void)attempts;
+    sqlite3_sleep(LOCK_POLL_MS);
+    return hm_work_is_wanted();
+}
+
 static void line_store(void *arg) {
     struct line *line = arg;
     sqlite3_stmt *insert;
@@ -41,6 +50,8 @@ static void line_store(void *arg) {
                       sqlite3_bind_text(insert, 1, line->nick, -1, SQLITE_STATIC) == SQLITE_OK &&
                       sqlite3_bind_text(insert, 2, line->text, (int)line->text_size, SQLITE_STATIC) == SQLITE_OK &&
                       sqlite3_step(insert) == SQLITE_DONE;
+    if (!line->is_stored)
+        snprintf(line->error, sizeof line->error, "%s", sqlite3_errmsg(line->db));
     sqlite3_finalize(insert);
 }
 
@@ -83,8 +94,8 @@ static enum hm_verdict job_start(hm_process *self, void (*work)(void *), enum hm
     return is_queued ? HM_CONTINUE : done(self, job);
 }
 
-static enum hm_verdict line_report_loss(hm_process *self) {
-    hm_log(self, HM_LOG_WARN, "history.lost", "a line was not stored");
+static enum hm_verdict line_report_loss(hm_process *self, const char *why) {
+    hm_log(self, HM_LOG_WARN, "history.lost", "a line was not stored: %s", why);
     return HM_CONTINUE;
 }
 
@@ -93,7 +104,7 @@ static enum hm_verdict line_done(hm_process *self, void *arg) {
     if (self) {
         history_of(self)->jobs--;
         if (!line->is_stored)
-            line_report_loss(self);
+            line_report_loss(self, *line->error ? line->error : "too many jobs are waiting");
     }
     free(line);
     return HM_CONTINUE;
@@ -135,7 +146,7 @@ static bool line_decode(hm_term message, struct line *line) {
 static enum hm_verdict on_cast(hm_process *self, hm_term message) {
     struct line *line = calloc(1, sizeof *line + message.size); /* the text is smaller than its message */
     if (!line)
-        return line_report_loss(self);
+        return line_report_loss(self, "out of memory");
     if (!line_decode(message, line)) {
         free(line);
         return HM_UNKNOWN;
@@ -188,7 +199,8 @@ static int init(hm_process *self, void *argument) {
         return HM_ENOMEM;
     hm_set_data(self, history);
     int error = HM_ESYSTEM;
-    if (sqlite3_open(path, &history->db) == SQLITE_OK && sqlite3_exec(history->db, setup, NULL, NULL, NULL) == SQLITE_OK)
+    if (sqlite3_open(path, &history->db) == SQLITE_OK && sqlite3_busy_timeout(history->db, OPEN_TIMEOUT_MS) == SQLITE_OK &&
+        sqlite3_exec(history->db, setup, NULL, NULL, NULL) == SQLITE_OK && sqlite3_busy_handler(history->db, wait_for_lock, NULL) == SQLITE_OK)
         error = hm_follow(self, "message_server", join_room, NULL);
     else
         hm_log(self, HM_LOG_ERROR, "history.open", "%s: %s", path, sqlite3_errmsg(history->db));

@@ -28,10 +28,37 @@ defmodule HistoryTest do
     assert last(node, 1) == [{"ann", "back again"}]
   end
 
+  test "waits while another program has locked the database", %{node: node, tmp_dir: folder} do
+    other = open_database(folder, "begin immediate")
+    say(node, [{"ann", "during the lock"}])
+    waiting = Task.async(fn -> last(node, 1) end)
+    assert Task.yield(waiting, 300) == nil
+    Port.close(other)
+    assert Task.await(waiting, 30_000) == [{"ann", "during the lock"}]
+  end
+
+  test "names SQLite's error", %{node: node, port: port, tmp_dir: folder} do
+    open_database(folder, "drop table lines")
+    say(node, [{"ann", "lost"}])
+    assert_receive {^port, {:data, {:eol, warning}}}
+    assert warning =~ ~r/history.lost .*no such table: lines/
+  end
+
   test "refuses wrong requests", %{node: node} do
     GenServer.cast({:message_handler, node}, {:message, "ann", 42})
     for count <- [-1, 10_001, :all], do: assert(last(node, count) == {:error, :unknown_call})
     assert last(node, 1) == []
+  end
+
+  # Another program runs the statement, and keeps its connection until the port closes.
+  defp open_database(folder, statement) do
+    script =
+      "import sqlite3, sys; db = sqlite3.connect(sys.argv[1], 60); db.execute(sys.argv[2]); print(flush=True); sys.stdin.read()"
+
+    arguments = ["-c", script, "#{folder}/chat.db", statement]
+    other = Port.open({:spawn_executable, System.find_executable("python3")}, args: arguments)
+    assert_receive {^other, {:data, _}}
+    other
   end
 
   defp last(node, count), do: GenServer.call({:message_handler, node}, {:last, count}, 30_000)
@@ -53,7 +80,7 @@ defmodule HistoryTest do
     load = ["--load", "./history.so:#{folder}/chat.db"]
     args = ~w(start --with-parent --hidden --log-level warn --sname #{name}) ++ load
     env = [{~c"HERMOD_COOKIE", Atom.to_charlist(Node.get_cookie())}]
-    options = [:binary, :exit_status, line: 1000, env: env, args: args]
+    options = [:binary, :exit_status, :stderr_to_stdout, line: 1000, env: env, args: args]
     port = Port.open({:spawn_executable, hermod}, options)
 
     assert_receive {^port, {:data, {:eol, line}}}
