@@ -13,14 +13,6 @@
 
 #include "base/platform.h"
 
-#if defined(__SANITIZE_ADDRESS__)
-#define EACH_ALONE 1
-#elif defined(__has_feature)
-#if __has_feature(address_sanitizer)
-#define EACH_ALONE 1
-#endif
-#endif
-
 enum { BLOCK = 2 * 1024 * 1024 };
 
 struct unused {
@@ -37,26 +29,6 @@ struct slab_block {
 static size_t stride(size_t size) {
     return (size + CACHE_LINE - 1) / CACHE_LINE * CACHE_LINE;
 }
-
-#ifdef EACH_ALONE
-
-void *slab_take(struct slab *slab, size_t size) {
-    (void)slab;
-    void *object = aligned_alloc(CACHE_LINE, stride(size));
-    return object ? memset(object, 0, size) : NULL;
-}
-
-void slab_give(struct slab *slab, size_t size, void *object) {
-    (void)slab;
-    (void)size;
-    free(object);
-}
-
-void slab_fini(struct slab *slab) {
-    (void)slab;
-}
-
-#else
 
 static bool has_room(const struct slab_block *block, size_t size) {
     return block->unused || block->fresh + stride(size) <= BLOCK;
@@ -88,6 +60,10 @@ static struct slab_block *new_block(struct slab *slab) {
 }
 
 void *slab_take(struct slab *slab, size_t size) {
+    if (platform_has_asan()) {
+        void *alone = aligned_alloc(CACHE_LINE, stride(size));
+        return alone ? memset(alone, 0, size) : NULL;
+    }
     struct slab_block *block = LIST_FIRST(&slab->with_room);
     void *object;
     if (!block && !(block = new_block(slab)))
@@ -114,6 +90,10 @@ static void free_block(struct slab *slab, struct slab_block *block) {
 }
 
 void slab_give(struct slab *slab, size_t size, void *object) {
+    if (platform_has_asan()) {
+        free(object);
+        return;
+    }
     struct slab_block *block = (struct slab_block *)((uintptr_t)object & ~(uintptr_t)(BLOCK - 1));
     struct unused *unused = object;
     if (!has_room(block, size))
@@ -129,5 +109,3 @@ void slab_fini(struct slab *slab) {
     while ((block = LIST_FIRST(&slab->with_room)))
         free_block(slab, block);
 }
-
-#endif

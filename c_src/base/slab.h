@@ -3,7 +3,7 @@
  *
  * Reading something of each of a hundred thousand objects is a wait for memory per cache line. malloc would put 56 bytes on two lines three times
  * out of four, and aligned_alloc takes 60 bytes more for each object. A block goes back when nothing of it is in use and another one has room.
- * Under AddressSanitizer each object is an allocation of its own, so that it sees what is used after it was freed. One thread.
+ * If any part of the program has AddressSanitizer, each object is an allocation of its own, so that it sees what is used after it was freed. One thread.
  */
 #ifndef HM_BASE_SLAB_H
 #define HM_BASE_SLAB_H

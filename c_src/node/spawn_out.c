@@ -324,7 +324,7 @@ static void on_answer(void *arg, int error, hm_pid pid, hm_term reason) {
 }
 
 int hm_spawn(hm_process *self, const struct hm_spawn *spawn, hm_spawn_done *done, void *arg, hm_ref *ref) {
-    if (thread_is_wrong(self->node, __func__))
+    if (thread_is_wrong_for(self, __func__))
         return HM_ETHREAD;
     hm_ref made = {0};
     struct answer *answer = calloc(1, sizeof *answer);

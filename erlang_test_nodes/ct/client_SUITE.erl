@@ -13,7 +13,7 @@ all() ->
              malformed_terms, lazy_open, pauses_between_attempts, first_receive, monitors, demonitor,
              one_name_for_two, commands_await_reader, stop_reports_unread, the_example,
              started_outcomes, started_while_connecting, cancel, descriptor, pauses_while_down,
-             send_without_waiting];
+             send_without_waiting, large_answers_use_memory_again];
         beam ->
             []
     end.
@@ -633,3 +633,21 @@ run_example(Program, #{name := Name} = Peer) ->
     #{node := Node} = Daemon = target:start(hermod, #{args => Arguments}),
     {ok, <<"HELLO">>} = ?ON(Peer, gen_server:call({upper, Node}, <<"hello">>, ?PATIENCE)),
     target:stop(Daemon).
+
+%% Only glibc's own malloc maps fresh pages in this way.
+large_answers_use_memory_again(Config) ->
+    case os:getenv("HERMOD_VARIANT", "gcc") of
+        "gcc" ->
+            Client = open(?config(peer, Config)),
+            {os_pid, OsPid} = erlang:port_info(Client, os_pid),
+            Bytes = 135000,
+            [First, Second] = [begin
+                [{ok, <<_:Bytes/binary>>} = rpc(Client, binary, copy, [<<"x">>, Bytes]) || _ <- lists:seq(1, 20)],
+                {ok, Stat} = file:read_file(lists:concat(["/proc/", OsPid, "/stat"])),
+                binary_to_integer(lists:nth(10, string:lexemes(Stat, " ")))
+            end || _ <- [1, 2]],
+            close(Client),
+            ?assertMatch(Fresh when Fresh < 10 * Bytes, (Second - First) * 4096);
+        _ ->
+            {skip, "it needs glibc's malloc"}
+    end.

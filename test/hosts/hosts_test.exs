@@ -235,6 +235,77 @@ defmodule HostsTest do
     {:ok, _, _} = :peer.start_link(Map.put(options, :args, [~c"-setcookie", ~c"secret" | arguments]))
   end
 
+  describe "a node with its own main" do
+    test "ends its servers in reverse order, also after an rpc and a restart" do
+      {host, node} = start_node("own_main", ["restart"])
+      assert :erpc.call(node, :erlang, :node, []) == node
+      close(node, :journal)
+      Enum.find(Stream.repeatedly(fn -> :erpc.call(node, :erlang, :whereis, [:journal]) end), &is_pid/1)
+      :ok = GenServer.call({:batcher, node}, :quit)
+      assert lines(host, 2) == ["closed batcher", "closed journal"]
+    end
+
+    test "keeps that order if it starts a server again by itself" do
+      {host, node} = start_node("own_main")
+      close(node, :journal)
+      for request <- [:reopen, :quit], do: :ok = GenServer.call({:batcher, node}, request)
+      assert lines(host, 2) == ["closed batcher", "closed journal"]
+    end
+
+    test "aborts with a message if a handler stops the node" do
+      {host, node} = start_node("own_main")
+      catch_exit(GenServer.call({:batcher, node}, :stop_in_handler, :infinity))
+      assert ["closed journal", message] = lines(host, 2)
+      assert message =~ ~r/server.misuse .*batcher calls hm_node_stop/
+      assert_receive {^host, {:exit_status, 134}}
+    end
+
+    test "lets its own AddressSanitizer see a dead process" do
+      {host, node} = start_node("own_main-asan")
+      :ok = GenServer.call({:journal, node}, :remember)
+      close(node, :journal)
+      :ok = GenServer.call({:batcher, node}, :reopen)
+      catch_exit(GenServer.call({:batcher, node}, :use_remembered, :infinity))
+      assert Enum.join(lines(host, 2)) =~ "heap-use-after-free"
+    end
+
+    # Each size needs a new process, because a larger message would hide the fault.
+    for {way, size} <- [keep: 70_000, keep: 135_000, echo: 500_000] do
+      test "uses its memory again for #{way} with #{size} bytes" do
+        {host, node} = start_node("own_main")
+        request = {unquote(way), :binary.copy("x", unquote(size))}
+
+        [first, second] =
+          for _ <- 1..2 do
+            for _ <- 1..20, do: GenServer.call({:journal, node}, request, :infinity)
+            page_faults(host)
+          end
+
+        assert (second - first) * 4096 < 5 * unquote(size)
+        :ok = GenServer.call({:journal, node}, :quit)
+      end
+    end
+  end
+
+  defp start_node(program, arguments \\ []) do
+    name = "own#{System.unique_integer([:positive])}@127.0.0.1"
+    options = [:binary, :stderr_to_stdout, :exit_status, line: 2000, args: [name | arguments]]
+    host = Port.open({:spawn_executable, Path.expand(program)}, options)
+    assert lines(host, 1) == ["ready"]
+    {host, String.to_atom(name)}
+  end
+
+  defp close(node, server) do
+    monitor = Process.monitor({server, node})
+    :ok = GenServer.call({server, node}, :close)
+    assert_receive {:DOWN, ^monitor, _, _, :normal}
+  end
+
+  defp page_faults(host) do
+    {:os_pid, os_pid} = Port.info(host, :os_pid)
+    "/proc/#{os_pid}/stat" |> File.read!() |> String.split() |> Enum.at(9) |> String.to_integer()
+  end
+
   defp run(program, arguments, env \\ []) do
     assert {output, 0} = System.cmd(Path.expand(program), arguments, env: env, stderr_to_stdout: true)
     String.split(output, "\n", trim: true)

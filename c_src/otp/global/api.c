@@ -147,7 +147,7 @@ hm_address hm_to_global(const hm_node *node, hm_term name) {
 }
 
 int hm_global_send(hm_process *self, hm_term name, hm_term message) {
-    if (thread_is_wrong(self->node, __func__))
+    if (thread_is_wrong_for(self, __func__))
         return HM_ETHREAD;
     hm_pid pid = hm_global_whereis(self->node, name);
     return pid.node ? hm_send(self, hm_to_pid(pid), message) : HM_ENOENT;

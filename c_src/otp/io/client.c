@@ -7,7 +7,7 @@
 
 int hm_io_request(hm_process *self, hm_pid device, hm_term request, int64_t timeout_ms, hm_call_done *done,
                   void *arg) {
-    if (thread_is_wrong(self->node, __func__))
+    if (thread_is_wrong_for(self, __func__))
         return HM_ETHREAD;
     if (!device.node)
         return HM_EINVAL;
@@ -25,7 +25,7 @@ static int send_built(hm_process *self, hm_pid device, hm_build *build, int64_t 
 
 int hm_io_put_chars(hm_process *self, hm_pid device, const void *utf8, size_t size, int64_t timeout_ms,
                     hm_call_done *done, void *arg) {
-    if (thread_is_wrong(self->node, __func__))
+    if (thread_is_wrong_for(self, __func__))
         return HM_ETHREAD;
     hm_build *build = hm_build_new();
     if (!build)

@@ -197,7 +197,7 @@ hm_pid hm_pg_get_closest_pid(hm_node *node, const char *name, hm_term term) {
 /* ---- sending ---- */
 
 int hm_pg_send(hm_process *self, const char *name, hm_term term, enum hm_pg_which which, hm_term message) {
-    if (thread_is_wrong(self->node, __func__))
+    if (thread_is_wrong_for(self, __func__))
         return HM_ETHREAD;
     struct pg_scope *scope = find(self->node, name);
     if (!scope)

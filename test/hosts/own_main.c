@@ -1,0 +1,80 @@
+/*
+ * A node with its own main, which leaves malloc's settings alone: own_main NAME. It prints `ready`, and `closed NAME` for each server that a stop ends.
+ * It starts the servers `journal` and `batcher`, in this order. The argument after NAME makes them restart. Their calls:
+ *
+ *   {keep, Term}, {echo, Term}   the second returns the term
+ *   close                        the server exits
+ *   reopen                       starts `journal` again
+ *   quit                         ends the program
+ *   stop_in_handler              a mistake: calls hm_node_stop
+ *   remember, use_remembered     a mistake after `close`: keeps `self`, and uses it
+ */
+#include <event2/event.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <hermod/server.h>
+
+static char JOURNAL[] = "journal", BATCHER[] = "batcher";
+static hm_process *remembered;
+
+static int layer_init(hm_process *self, void *name) {
+    hm_set_data(self, name);
+    return HM_OK;
+}
+
+static void layer_terminate(hm_process *self, hm_term reason) {
+    if (hm_is_atom(reason, "shutdown"))
+        dprintf(1, "closed %s\n", (const char *)hm_data(self));
+}
+
+static enum hm_verdict layer_call(hm_process *self, hm_term request, const hm_from *from);
+
+static int layer_start(hm_node *node, char *name, bool restart) {
+    static const struct hm_server_class layer = {.module = "layer", .init = layer_init, .call = layer_call, .terminate = layer_terminate};
+    return hm_server_start(node, &layer, &(struct hm_start){.name = name, .restart = restart}, name, NULL);
+}
+
+static enum hm_verdict layer_call(hm_process *self, hm_term request, const hm_from *from) {
+    hm_node *node = hm_node_of(self);
+    hm_term term;
+    if (hm_match(request, "{echo, ~t}", &term))
+        return hm_reply(self, from, "{ok, ~t}", term);
+    if (hm_is_atom(request, "reopen"))
+        layer_start(node, JOURNAL, false);
+    else if (hm_is_atom(request, "quit"))
+        event_base_loopexit(hm_node_base(node), NULL);
+    else if (hm_is_atom(request, "stop_in_handler"))
+        hm_node_stop(node);
+    else if (hm_is_atom(request, "remember"))
+        remembered = self;
+    else if (hm_is_atom(request, "use_remembered"))
+        hm_stop(remembered, "expired");
+    hm_reply(self, from, "ok");
+    return hm_is_atom(request, "close") ? hm_stop(self, "normal") : HM_CONTINUE;
+}
+
+static void print_ready(void *arg, int error, const char *why) {
+    (void)arg;
+    dprintf(1, "%s\n", error ? why : "ready");
+}
+
+int main(int argc, char **argv) {
+    struct event_base *base = event_base_new();
+    struct hm_options options = HM_OPTIONS_INIT;
+    const char *epmd_port = getenv("ERL_EPMD_PORT");
+    hm_node *node;
+    if (argc < 2 || !base || !epmd_port)
+        return 2;
+    options.name = argv[1];
+    options.long_names = options.hidden = true;
+    options.cookie = "secret";
+    options.epmd_port = (uint16_t)strtoul(epmd_port, NULL, 10);
+    if (hm_node_new(base, &options, &node, NULL, 0) || layer_start(node, JOURNAL, argc > 2) || layer_start(node, BATCHER, argc > 2) ||
+        hm_node_start(node, print_ready, NULL))
+        return 1;
+    event_base_dispatch(base);
+    hm_node_free(node);
+    event_base_free(base);
+    return 0;
+}
