@@ -136,6 +136,8 @@ void heal_run(struct global_member *m) {
             heal_at(m, other->retry_ms);
         } else if (other->up && other->retry_ms) { /* restart() has put it off */
             other->retry_ms = 0;
+            if (other->again_ms) /* the new session gets its whole time */
+                heal_watch(m, &other->again_ms);
             session_nodeup(m, other);
         } else if (other->up && !other->resolver) {
             heal_session(m, other);
