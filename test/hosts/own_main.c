@@ -54,6 +54,12 @@ static enum hm_verdict layer_call(hm_process *self, hm_term request, const hm_fr
     return hm_is_atom(request, "close") ? hm_stop(self, "normal") : HM_CONTINUE;
 }
 
+/* An optional server that fails because its helper does. Both leave a free slot. */
+static int optional_init(hm_process *self, void *is_helper) {
+    static const struct hm_server_class helper = {.module = "helper", .init = optional_init};
+    return is_helper ? HM_EINVAL : hm_server_start(hm_node_of(self), &helper, NULL, self, NULL);
+}
+
 static void print_ready(void *arg, int error, const char *why) {
     (void)arg;
     dprintf(1, "%s\n", error ? why : "ready");
@@ -70,8 +76,10 @@ int main(int argc, char **argv) {
     options.long_names = options.hidden = true;
     options.cookie = "secret";
     options.epmd_port = (uint16_t)strtoul(epmd_port, NULL, 10);
-    if (hm_node_new(base, &options, &node, NULL, 0) || layer_start(node, JOURNAL, argc > 2) || layer_start(node, BATCHER, argc > 2) ||
-        hm_node_start(node, print_ready, NULL))
+    static const struct hm_server_class optional = {.module = "optional", .init = optional_init};
+    if (hm_node_new(base, &options, &node, NULL, 0) || hm_server_start(node, &optional, NULL, NULL, NULL) == HM_OK)
+        return 1;
+    if (layer_start(node, JOURNAL, argc > 2) || layer_start(node, BATCHER, argc > 2) || hm_node_start(node, print_ready, NULL))
         return 1;
     event_base_dispatch(base);
     hm_node_free(node);
