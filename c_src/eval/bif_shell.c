@@ -36,7 +36,7 @@ BIF(shell_variables) {
 
 /* Nobody asks for the copy of a result or a variable, so it has the limit of a forwarded call's result. */
 BIF(shell_can_send) {
-    return bif_value(result, value_of_bool(measure_value(&m->heap, a[0], limited_bytes(m)) == MEASURE_FITS));
+    return bif_value(result, value_of_bool(measure_value(&m->heap, a[0], m->origin, limited_bytes(m)) == MEASURE_FITS));
 }
 
 static bool is_pid_number(value number) {

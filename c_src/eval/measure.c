@@ -29,6 +29,8 @@ struct note {
 struct measuring {
     struct heap *heap;
     uint64_t limit_bytes;
+    value origin;
+    size_t fun_bytes; /* 0 until a fun is met */
     enum measure_verdict verdict;
     size_t steps;       /* that a second visit would repeat */
     struct note *notes; /* a hash table with linear probing */
@@ -132,10 +134,12 @@ static uint64_t measure_list(struct measuring *m, value list, unsigned depth) {
 /* A fun that was made here is written with the variables that it uses. */
 static uint64_t measure_closure(struct measuring *m, value fun, unsigned depth) {
     const value *fields = value_words(fun);
-    uint64_t bytes = measure_term(m, fields[FUN_CLAUSES], depth);
+    if (!m->fun_bytes)
+        m->fun_bytes = terms_made_fun_bytes(m->origin);
+    uint64_t bytes = m->fun_bytes + measure_term(m, fields[FUN_CLAUSES], depth);
     for (value binding = fields[FUN_ENV]; value_is(binding, KIND_ENV) && !m->verdict; binding = value_words(binding)[2])
         if (terms_is_captured(m->heap, fun, binding))
-            bytes += measure_term(m, value_words(binding)[1], depth);
+            bytes += measure_term(m, value_words(binding)[0], depth) + measure_term(m, value_words(binding)[1], depth);
     m->steps += NOTE_STEPS;
     return bytes;
 }
@@ -147,7 +151,7 @@ static uint64_t measure_fields(struct measuring *m, value v, unsigned depth) {
     size_t steps_before = m->steps;
     uint64_t bytes = value_is_map(v) ? 5 : 2;
     if (value_is(v, KIND_FUN))
-        bytes += measure_closure(m, v, depth);
+        bytes = measure_closure(m, v, depth);
     else
         for (size_t i = 0; i < value_size(v) && !m->verdict; i++)
             bytes += measure_term(m, value_words(v)[i], depth);
@@ -194,8 +198,8 @@ static uint64_t measure_term(struct measuring *m, value v, unsigned depth) {
     return bytes;
 }
 
-enum measure_verdict measure_value(struct heap *heap, value v, uint64_t limit_bytes) {
-    struct measuring m = {.heap = heap, .limit_bytes = limit_bytes < INT_MAX ? limit_bytes : INT_MAX};
+enum measure_verdict measure_value(struct heap *heap, value v, value origin, uint64_t limit_bytes) {
+    struct measuring m = {.heap = heap, .origin = origin, .limit_bytes = limit_bytes < INT_MAX ? limit_bytes : INT_MAX};
     writer_init(&m.open, SIZE_MAX);
     measure_term(&m, v, 0);
     writer_fini(&m.open);
@@ -204,5 +208,5 @@ enum measure_verdict measure_value(struct heap *heap, value v, uint64_t limit_by
 }
 
 enum measure_verdict measure_for_build(struct heap *heap, value v) {
-    return measure_value(heap, v, INT_MAX);
+    return measure_value(heap, v, VALUE_NONE, INT_MAX);
 }

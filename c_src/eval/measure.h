@@ -11,10 +11,10 @@
 
 enum measure_verdict { MEASURE_FITS, MEASURE_TOO_LARGE, MEASURE_TOO_DEEP };
 
-/* The measured size is never above the real one, and lacks only a few bytes for each atom, integer and fun.
- * A value that needs more memory than there is for measuring it is too large. */
-enum measure_verdict measure_value(struct heap *heap, value v, uint64_t limit_bytes);
-/* The same, with the limit of a builder. */
+/* The measured size is never above the real one, and lacks only a few bytes for each atom, integer and fun. origin is that of terms_write.
+ * No limit is higher than a builder's. A value is also too large if there is no memory for measuring it. */
+enum measure_verdict measure_value(struct heap *heap, value v, value origin, uint64_t limit_bytes);
+/* The same with a builder's limit, before a walk that does not write funs. */
 enum measure_verdict measure_for_build(struct heap *heap, value v);
 
 #endif

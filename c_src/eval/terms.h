@@ -18,6 +18,8 @@ value terms_read(struct heap *heap, hm_term term);
 int terms_write(struct heap *heap, hm_build *build, value v, value origin);
 /* The same, with what `travel` gives in place of each fun; VALUE_NONE: it cannot be written (HM_EINVAL). */
 int terms_write_funs(struct heap *heap, hm_build *build, value v, value origin, value (*travel)(void *arg, value fun), void *arg);
+/* The bytes that each fun made here takes beside its clauses and variables, at least. origin may be VALUE_NONE. */
+size_t terms_made_fun_bytes(value origin);
 /* An origin for funs that go only to another process of this node, where no closure of a BEAM has given one. No BEAM could call them. */
 value terms_local_origin(struct heap *heap);
 bool terms_has_local_origin(value source);

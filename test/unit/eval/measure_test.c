@@ -61,8 +61,8 @@ static void expect_exact(struct heap *heap, value v) {
     assert_int_equal(terms_write(heap, build, v, VALUE_NONE), HM_OK);
     size_t size = hm_build_term(build).size;
     hm_build_free(build);
-    assert_int_equal(measure_value(heap, v, size), MEASURE_FITS);
-    assert_int_equal(measure_value(heap, v, size - 1), MEASURE_TOO_LARGE);
+    assert_int_equal(measure_value(heap, v, VALUE_NONE, size), MEASURE_FITS);
+    assert_int_equal(measure_value(heap, v, VALUE_NONE, size - 1), MEASURE_TOO_LARGE);
 }
 
 static void agrees_with_the_writer(void **state) {
@@ -85,6 +85,19 @@ static void a_list_of_bytes_is_a_string_up_to_65535(void **state) {
     value string = prepend(heap, UINT16_MAX, value_of_small(1), VALUE_NIL), list = heap_cons(heap, value_of_small(1), string);
     expect_exact(heap, heap_tuple_of(heap, list, string, list));
     expect_exact(heap, heap_tuple_of(heap, string, list, value_tail(string)));
+}
+
+static void a_fun_counts_with_its_header(void **state) {
+    struct heap *heap = &((struct world *)*state)->heap;
+    value origin = terms_local_origin(heap), *fun = heap_object(heap, KIND_FUN, FUN_FIELDS);
+    const value fields[FUN_FIELDS] = {[FUN_ARITY] = value_of_small(0), [FUN_CLAUSES] = VALUE_NIL, [FUN_ENV] = VALUE_NIL};
+    memcpy(fun + 1, fields, sizeof fields);
+    hm_build *build = hm_build_new();
+    assert_int_equal(terms_write(heap, build, (value)(uintptr_t)fun, origin), HM_OK);
+    size_t size = hm_build_term(build).size;
+    hm_build_free(build);
+    assert_int_equal(measure_value(heap, (value)(uintptr_t)fun, origin, size), MEASURE_FITS);
+    assert_int_equal(measure_value(heap, (value)(uintptr_t)fun, origin, size - 2), MEASURE_TOO_LARGE);
 }
 
 /* A walk that met each part every time would not end. */
@@ -123,6 +136,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         TEST(agrees_with_the_writer),
         TEST(a_list_of_bytes_is_a_string_up_to_65535),
+        TEST(a_fun_counts_with_its_header),
         TEST(shared_parts_are_visited_once),
         TEST(is_no_stricter_on_depth_than_the_writer),
     };
