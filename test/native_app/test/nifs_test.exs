@@ -317,6 +317,9 @@ defmodule MyApp.NifsTest do
         true = File.read!("/proc/\#{MDExNative.Native.os_pid()}/environ") =~ "FROM=list"
         false = Hermod.isolate(:mdex, &MDExNative.Native.os_pid/0) in shared
         :ok = Hermod.restart(:mdex)
+        # restart/1 waits only 250 ms, which may not be enough for nine workers.
+        serving = fn -> for worker <- Hermod.info(:mdex).programs, do: worker.os_pid end
+        true = Enum.any?(1..3000, fn _ -> Process.sleep(10) && shared -- serving.() == shared end)
         false = MDExNative.Native.os_pid() in shared
 
         project = Hermod.Compiler.Nifs.project()
