@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/platform.h"
 
 #if __has_include(<malloc.h>)
 #include <malloc.h>
@@ -187,6 +188,8 @@ static void large_blocks_are_fitted_and_not_mapped_afresh(void **state) {
     (void)state;
 #if defined(M_MMAP_THRESHOLD) && SIZE_MAX > UINT32_MAX /* with 32 bits, the threshold ends at 512 KiB */
     enum { SIZE = (1 << 20) + 10 };
+    if (!platform_heap().areas) /* PORTABLE=1 and the sanitizers do not tune glibc's malloc */
+        skip();
     for (int round = 0; round < 3; round++) {
         struct writer w;
         writer_init(&w, SIZE_MAX);
