@@ -4,7 +4,7 @@
 -include("conformance.hrl").
 -export([all/0, groups/0]).
 -export([visible_peer/1, hidden_peer/1, hidden_target/1, two_targets_agree_after_a_pause/1,
-         a_beam_rejoins_after_a_pause/1,
+         a_beam_rejoins_after_a_pause/1, a_beam_forgets_its_lock/1,
          hidden_peer_leaves_quietly/1, hidden_target_is_left_quietly/1]).
 
 -type config() :: [term()].
@@ -21,7 +21,7 @@ all() -> [{group, hermod_only} || target:kind() =:= hermod].
 -spec groups() -> [{atom(), [atom()], [atom()]}].
 groups() ->
     [{hermod_only, [], [visible_peer, hidden_peer, hidden_target, two_targets_agree_after_a_pause,
-                        a_beam_rejoins_after_a_pause,
+                        a_beam_rejoins_after_a_pause, a_beam_forgets_its_lock,
                         hidden_peer_leaves_quietly, hidden_target_is_left_quietly]}].
 
 %% ---- requests that outlive their connection
@@ -80,6 +80,36 @@ agree_after_a_pause(Paused) ->
     mesh:agreed(Mesh, leader, Holder),
     mesh:healthy(Mesh, [t1, Paused]),
     mesh:stop(Mesh).
+
+%% To join b2, b1's locker first locks the greatest member, t1. It then reads that t1 had left, and never unlocks it.
+-spec a_beam_forgets_its_lock(config()) -> ok.
+a_beam_forgets_its_lock(_) ->
+    Mesh = mesh:start([t1, b1, b2]),
+    mesh:join(Mesh, [t1, b1]),
+    mesh:healthy(Mesh, [t1, b1]),
+    Beam = mesh:target_of(Mesh, b1),
+    Locker = ?ON(Beam, element(8, global:info())),
+    Suspender = ?ON(Beam, suspend(Locker)),
+    mesh:connect(Mesh, b2, b1),
+    ?ON(Beam, await_mail(Locker, lock_set)),
+    mesh:split(Mesh, [b1], [t1]),
+    ?ON(Beam, await_mail(Locker, remove_from_known)),
+    mesh:heal(Mesh, [b1], [t1]),
+    ?ON(Beam, exit(Suspender, kill)),
+    mesh:healthy(Mesh, [t1, b1, b2]),
+    mesh:stop(Mesh).
+
+%% The process resumes when the returned one exits.
+-spec suspend(pid()) -> pid().
+suspend(Pid) ->
+    Caller = self(),
+    Suspender = spawn(fun() -> Caller ! {self(), erlang:suspend_process(Pid)}, timer:sleep(infinity) end),
+    ?EXPECT({Suspender, true}),
+    Suspender.
+
+-spec await_mail(pid(), atom()) -> true.
+await_mail(Pid, Tag) ->
+    target:wait(fun() -> lists:keymember(Tag, 1, element(2, process_info(Pid, messages))) end).
 
 %% ---- hidden connections take no other part in global
 
