@@ -1,18 +1,23 @@
 %% The benchmark `ei' runs the same server and client on Hermod and on erl_interface.
+%% Some rows also run on a BEAM, and on a node that does no work.
 %% The programs are in ei/, and the rows are in bench_ei_rows. BENCH_ROWS selects rows by name.
 -module(bench_ei).
 -export([run/0]).
 -import(bench_goals, [number/1]).
 
--define(ROLES, [server, own_main, client]).
+-define(ROLES, [server, own_main, client, cluster]).
+-define(SENDERS, 4).
 -define(TURNS_IN_ROUND, 3).
 %% A warm-up, and a count of instructions, do this fraction of a turn's operations.
 -define(SHORT(Count), (Count div 10)).
 -define(START_TRIES, 1200).
 
--type role() :: server | own_main | client.
+-type role() :: bench_ei_rows:role().
+-type library() :: hermod | ei | beam | floor.
 -type program() :: #{address := bench_ei_rows:address(), port := port(), os_pid := string()}.
--type comparison() :: fun((bench_ei_rows:row(), program(), program()) -> [bench_goals:miss()]).
+-type programs() :: #{library() => program()}.
+-type comparison() :: fun((bench_ei_rows:row(), programs()) -> [bench_goals:miss()]).
+-type figures() :: #{us := number(), cpu_us := float()}.
 
 -spec run() -> [bench_goals:miss()].
 run() ->
@@ -29,12 +34,16 @@ run([]) ->
     exit({no_such_rows, os:getenv("BENCH_ROWS")});
 run(Rows) ->
     io:format("~nHermod and ei: us for each operation~n"),
-    print("", ["Hermod", "ei", "H/ei", "CPU Hermod", "CPU ei", "CPU H/ei"], ""),
-    Missed = compare(Rows, fun(Command) -> Command end, fun compare_times/3),
+    print("", ["Hermod", "ei", "H/ei", "CPU Hermod", "CPU ei", "CPU H/ei", "BEAM", "floor", "H/floor"], ""),
+    Senders = [start_sender() || lists:keymember(cluster, 1, Rows), _ <- lists:seq(1, ?SENDERS)],
+    persistent_term:put(bench_senders, [Node || {_, Node} <- Senders]),
+    Missed = compare(Rows, fun(Command) -> Command end, fun compare_times/2),
+    _ = [peer:stop(Peer) || {Peer, _} <- Senders],
     io:format("~nHermod and ei: instructions for each operation~n"),
     print("", ["Hermod", "ei", "H/ei"], ""),
-    Limited = [Row || {_, {_, _, _, #{instructions := _}}} = Row <- Rows],
-    Missed ++ compare(Limited, fun bench_instructions:command/1, fun compare_instructions/3).
+    Limited = [{Role, {Name, Count, Work, #{instructions => Limit}}}
+               || {Role, {Name, Count, Work, #{instructions := Limit}}} <- Rows],
+    Missed ++ compare(Limited, fun bench_instructions:command/1, fun compare_instructions/2).
 
 -spec is_selected(bench_ei_rows:row()) -> boolean().
 is_selected({Name, _, _, _}) -> re:run(atom_to_list(Name), os:getenv("BENCH_ROWS", "")) =/= nomatch.
@@ -44,28 +53,39 @@ is_selected({Name, _, _, _}) -> re:run(atom_to_list(Name), os:getenv("BENCH_ROWS
 -spec compare([{role(), bench_ei_rows:row()}], fun((string()) -> string()), comparison()) -> [bench_goals:miss()].
 compare(Rows, Wrap, Comparison) ->
     CompareRole = fun(Role) ->
-        [Hermod, Ei] = Programs = [start(Role, Library, Wrap) || Library <- [hermod, ei]],
-        Missed = [Comparison(Row, Hermod, Ei) || Row <- proplists:get_all_values(Role, Rows)],
-        lists:foreach(fun stop/1, Programs),
+        Own = proplists:get_all_values(Role, Rows),
+        Libraries = lists:usort(lists:flatmap(fun libraries/1, Own)),
+        Programs = maps:from_list([{Library, start(Role, Library, Wrap)} || Library <- Libraries]),
+        Missed = [Comparison(Row, Programs) || Row <- Own],
+        lists:foreach(fun stop/1, maps:values(Programs)),
         lists:append(Missed)
     end,
     lists:flatmap(CompareRole, [Role || Role <- ?ROLES, lists:keymember(Role, 1, Rows)]).
 
--spec compare_times(bench_ei_rows:row(), program(), program()) -> [bench_goals:miss()].
-compare_times({Name, Count, _, Goals} = Row, Hermod, Ei) ->
-    _ = [turn(Row, Program, ?SHORT(Count)) || Program <- [Hermod, Ei]],
-    Turns = lists:seq(1, ?TURNS_IN_ROUND * list_to_integer(os:getenv("BENCH_ROUNDS"))),
-    Pairs = [{turn(Row, Hermod, Count), turn(Row, Ei, Count)} || _ <- Turns],
-    Time = medians([{1.0e6 / Ours, 1.0e6 / Theirs} || {#{rate := Ours}, #{rate := Theirs}} <- Pairs]),
-    Cpu = medians([{Ours, Theirs} || {#{cpu_us := Ours}, #{cpu_us := Theirs}} <- Pairs]),
-    report(Name, "time", Time ++ Cpu, [{target, at_most, Target} || #{time := Target} <- [Goals]]).
+-spec libraries(bench_ei_rows:row()) -> [library()].
+libraries({_, _, _, Goals}) -> [hermod, ei | [Library || Library <- [beam, floor], is_map_key(Library, Goals)]].
+
+-spec compare_times(bench_ei_rows:row(), programs()) -> [bench_goals:miss()].
+compare_times({Name, Count, _, Goals} = Row, Programs) ->
+    Turns = fun(Operations) ->
+        [{Library, turn(Row, maps:get(Library, Programs), Operations)} || Library <- libraries(Row)]
+    end,
+    _ = Turns(?SHORT(Count)),
+    Rounds = list_to_integer(os:getenv("BENCH_ROUNDS")),
+    Results = lists:append([Turns(Count) || _ <- lists:seq(1, ?TURNS_IN_ROUND * Rounds)]),
+    Median = fun(Library, Key) -> median([maps:get(Key, Turn) || Turn <- proplists:get_all_values(Library, Results)]) end,
+    Versus = fun(Library, Key) -> with_ratio(Median(hermod, Key), Median(Library, Key)) end,
+    Floor = [Figure || #{floor := _} <- [Goals], Figure <- tl(Versus(floor, us))],
+    Targets = [{["time, H/", atom_to_list(Library)], lists:last(Versus(Library, us)), {target, at_most, Target}}
+               || {Library, Key} <- [{ei, time}, {floor, floor}], #{Key := Target} <- [Goals]],
+    report(Name, Versus(ei, us) ++ Versus(ei, cpu_us) ++ [Median(beam, us) || #{beam := _} <- [Goals]] ++ Floor, Targets).
 
 %% Hermod is counted last, so that --profile keeps its profile.
--spec compare_instructions(bench_ei_rows:row(), program(), program()) -> [bench_goals:miss()].
-compare_instructions({Name, _, _, #{instructions := Limit}} = Row, Hermod, Ei) ->
+-spec compare_instructions(bench_ei_rows:row(), programs()) -> [bench_goals:miss()].
+compare_instructions({Name, _, _, #{instructions := Limit}} = Row, #{hermod := Hermod, ei := Ei}) ->
     Theirs = instructions(Row, Ei),
     Ours = instructions(Row, Hermod),
-    report(Name, "instructions", [Ours, Theirs, Ours / Theirs], [{limit, at_most, Limit}]).
+    report(Name, with_ratio(Ours, Theirs), [{"instructions, H/ei", Ours / Theirs, {limit, at_most, Limit}}]).
 
 -spec instructions(bench_ei_rows:row(), program()) -> float().
 instructions({_, Count, _, _} = Row, #{os_pid := OsPid} = Program) ->
@@ -74,27 +94,27 @@ instructions({_, Count, _, _} = Row, #{os_pid := OsPid} = Program) ->
     bench_instructions:count(OsPid, Turn) / ?SHORT(Count).
 
 %% Uses a new process, so that each turn starts with the same heap.
--spec turn(bench_ei_rows:row(), program(), pos_integer()) -> #{rate := float(), cpu_us := float()}.
+-spec turn(bench_ei_rows:row(), program(), pos_integer()) -> figures().
 turn({Name, _, Work, _}, #{address := Address, os_pid := OsPid}, Count) ->
-    Run = fun() -> Work(Address, Count), #{} end,
+    Run = fun() -> maps:from_list([Time || {us, _} = Time <- [Work(Address, Count)]]) end,
     {_, Monitor} = spawn_monitor(fun() -> exit({measured, bench_load:measure(OsPid, Count, Run)}) end),
     receive
-        {'DOWN', Monitor, _, _, {measured, Figures}} -> Figures;
+        {'DOWN', Monitor, _, _, {measured, #{rate := Rate} = Figures}} -> maps:merge(#{us => 1.0e6 / Rate}, Figures);
         {'DOWN', Monitor, _, _, Reason} -> exit({Name, Address, lists:flatten(io_lib:format("~0P", [Reason, 12]))})
     end.
 
-%% Returns the median of each side, and the ratio of these.
--spec medians([{float(), float()}]) -> [float()].
-medians(Pairs) ->
-    Middle = length(Pairs) div 2 + 1,
-    [Ours, Theirs] = [lists:nth(Middle, lists:sort(Side)) || Side <- tuple_to_list(lists:unzip(Pairs))],
-    [Ours, Theirs, Ours / max(Theirs, 1.0e-9)].
+-spec median([number(), ...]) -> number().
+median(Figures) -> lists:nth(length(Figures) div 2 + 1, lists:sort(Figures)).
 
--spec report(atom(), string(), [float()], [bench_goals:goal()]) -> [bench_goals:miss()].
-report(Name, Quantity, [_, _, Ratio | _] = Figures, Goals) ->
-    {Verdict, Missed} = bench_goals:judge([atom_to_list(Name), ": ", Quantity, ", H/ei"], Ratio, Goals),
-    print(atom_to_list(Name), [number(Figure) || Figure <- Figures], Verdict),
-    Missed.
+-spec with_ratio(number(), number()) -> [number(), ...].
+with_ratio(Ours, Theirs) -> [Ours, Theirs, Ours / max(Theirs, 1.0e-9)].
+
+-spec report(atom(), [number()], [{unicode:chardata(), number(), bench_goals:goal()}]) -> [bench_goals:miss()].
+report(Name, Figures, Goals) ->
+    {Verdicts, Missed} = lists:unzip([bench_goals:judge([atom_to_list(Name), ": ", Quantity], Ratio, [Goal])
+                                      || {Quantity, Ratio, Goal} <- Goals]),
+    print(atom_to_list(Name), [number(Figure) || Figure <- Figures], lists:join("; ", Verdicts)),
+    lists:append(Missed).
 
 -spec print(string(), [unicode:chardata()], unicode:chardata()) -> ok.
 print(Name, Cells, Verdict) ->
@@ -102,7 +122,7 @@ print(Name, Cells, Verdict) ->
 
 %% ---- the programs ----
 
--spec start(role(), hermod | ei, fun((string()) -> string())) -> program().
+-spec start(role(), library(), fun((string()) -> string())) -> program().
 start(Role, Library, Wrap) ->
     Name = peer:random_name(Library),
     [_, Host] = string:split(atom_to_list(node()), "@"),
@@ -115,28 +135,42 @@ start(Role, Library, Wrap) ->
     ok = file:write_file(os:getenv("HOME") ++ "/started", [OsPid, $\n], [append]),
     Address = case Role of
                   client -> Port;
-                  _ -> await_server(Library, list_to_atom(Name ++ "@" ++ Host), Port, ?START_TRIES)
+                  _ -> await_server(listens(Role, Library), list_to_atom(Name ++ "@" ++ Host), Port, ?START_TRIES)
               end,
     #{address => Address, port => Port, os_pid => OsPid}.
 
--spec command(role(), hermod | ei) -> string().
-command(server, hermod) -> "\"$BENCH_PROGRAM\" start --sname $NODE --log-level error --load \"$HOME/hermod_server.so\"";
-command(server, ei) -> "\"$HOME/ei_server\" $NODE $PEER";
+-spec command(role(), library()) -> string().
+command(client, Library) -> "\"$HOME/struct_client\" " ++ atom_to_list(Library) ++ " $NODE $PEER";
 command(own_main, hermod) -> "\"$HOME/own_main\" $NODE 2>\"$HOME/own_main.log\"";
-command(own_main, ei) -> command(server, ei);
-command(client, Library) -> "\"$HOME/struct_client\" " ++ atom_to_list(Library) ++ " $NODE $PEER".
+command(_, hermod) -> "\"$BENCH_PROGRAM\" start --sname $NODE --log-level error --load \"$HOME/hermod_server.so\"";
+command(cluster, ei) -> "\"$HOME/ei_server\" $NODE";
+command(_, ei) -> "\"$HOME/ei_server\" $NODE $PEER";
+command(_, beam) -> "erl -noinput -hidden -sname $NODE -pa \"$HOME\" -run bench_ei_beam start";
+command(_, floor) ->
+    [Name, Host] = string:split(atom_to_list(node()), "@"),
+    {port, Port, _} = erl_epmd:port_please(Name, Host),
+    "\"$HOME/floor_node\" $NODE@" ++ Host ++ " $PEER " ++ integer_to_list(Port).
 
-%% Hermod listens. The node on ei connects by itself.
--spec await_server(hermod | ei, node(), port(), non_neg_integer()) -> bench_ei_rows:address().
+%% The other programs connect by themselves.
+-spec listens(role(), library()) -> boolean().
+listens(Role, Library) -> Role =:= cluster orelse Library =:= hermod orelse Library =:= beam.
+
+-spec await_server(boolean(), node(), port(), non_neg_integer()) -> bench_ei_rows:address().
 await_server(_, Node, _, 0) ->
     exit({not_started, Node});
-await_server(Library, Node, Port, Tries) ->
+await_server(Listens, Node, Port, Tries) ->
     receive {Port, {exit_status, Status}} -> exit({exited, Node, Status}) after 50 -> ok end,
-    _ = Library =:= hermod andalso net_kernel:connect_node(Node),
-    case lists:member(Node, nodes(connected)) of
-        true -> {bench, Node};
-        false -> await_server(Library, Node, Port, Tries - 1)
+    _ = Listens andalso net_kernel:connect_node(Node),
+    case lists:member(Node, nodes(connected)) andalso (catch gen_server:call({bench, Node}, {ignore, []}, infinity)) of
+        ok -> {bench, Node};
+        _ -> await_server(Listens, Node, Port, Tries - 1)
     end.
+
+-spec start_sender() -> {pid(), node()}.
+start_sender() ->
+    Args = ["-hidden", "+sbwt", "none", "-pa", os:getenv("HOME")],
+    {ok, Peer, Node} = peer:start_link(#{name => peer:random_name(sender), args => Args}),
+    {Peer, Node}.
 
 -spec stop(program()) -> ok.
 stop(#{port := Port, os_pid := OsPid}) ->

@@ -1,28 +1,36 @@
-%% The rows of the benchmark `ei': the work, the right answers, and the goals as multiples of ei.
+%% The rows of the benchmark `ei': the work, the right answers, and the goals.
 -module(bench_ei_rows).
--export([rows/1]).
--export_type([row/0, address/0]).
+-export([rows/1, large/0, sum/1]).
+-export_type([row/0, address/0, role/0]).
 
 -define(PATIENCE_MS, 120000).
 -define(CALLERS, 64).
 -define(RECEIVERS, 1000).
+-define(PROBE_PAUSE_MS, 8).
 
 %% A server's name, or a client's port.
 -type address() :: {atom(), node()} | port().
-%% Does a number of operations, and fails on a wrong answer.
+%% Does a number of operations, and fails on a wrong answer. It may return {us, Time} as the time of one.
 -type work() :: fun((address(), pos_integer()) -> term()).
-%% `time' is a target, and `instructions' is a limit.
--type goals() :: #{time => number(), instructions => number()}.
+%% `time' is a target, and `instructions' is a limit. Both are multiples of ei's figure.
+%% `floor' is a target, as a multiple of the time of ei/floor_node.c. With `beam', a BEAM is measured too.
+-type goals() :: #{time => number(), instructions => number(), floor => number(), beam => true}.
+%% The rows of a cluster use other nodes, which bench_ei names in the persistent term bench_senders.
+-type role() :: server | own_main | client | cluster.
 -type row() :: {Name :: atom(), OperationsInTurn :: pos_integer(), work(), goals()}.
 
--spec rows(server | own_main | client) -> [row()].
+-spec rows(role()) -> [row()].
 rows(server) ->
     message_rows() ++ term_rows() ++ application_rows();
 rows(own_main) ->
     [{megabyte_own_main, 30, ask(megabyte, [], binary:copy(<<0>>, 1 bsl 20)), #{time => 1.2}}];
 rows(client) ->
     persistent_term:put(bench_structs, users()),
-    [{client_structs, 10, fun fetch/2, #{time => 1.2, instructions => 0.8}}].
+    [{client_structs, 10, fun fetch/2, #{time => 1.2, instructions => 0.8}}];
+rows(cluster) ->
+    [{beside_requests, 50, fun beside_requests/2, #{beam => true}},
+     {beside_replies, 50, fun beside_replies/2, #{beam => true}},
+     {casts_four_nodes, 40000, fun casts_of_senders/2, #{beam => true}}].
 
 -spec message_rows() -> [row()].
 message_rows() ->
@@ -31,17 +39,17 @@ message_rows() ->
     [{casts_in, 10000, fun casts/2, #{time => 0.75, instructions => 1.25}},
      {messages_out, 10000, fun stream/2, #{time => 0.75, instructions => 1.8}},
      {fan_out, 20 * ?RECEIVERS, fun fan_out/2, #{time => 0.75, instructions => 0.45}},
-     {call, 500, Call, #{instructions => 2.3}},
+     {call, 500, Call, #{floor => 1.1, beam => true, instructions => 2.3}},
      {call_no_monitor, 500, fun unmonitored_calls/2, #{}},
-     {callers, 30 * ?CALLERS, concurrently(Call), #{}},
+     {callers, 30 * ?CALLERS, concurrently(Call), #{floor => 1.1, beam => true}},
      {callers_no_monitor, 30 * ?CALLERS, concurrently(fun unmonitored_calls/2), #{}},
-     {megabyte_in, 30, ask(ignore, Megabyte, ok), #{}},
+     {megabyte_in, 30, ask(ignore, Megabyte, ok), #{floor => 1.1, beam => true}},
      {megabyte_out, 30, ask(megabyte, [], Megabyte), #{}}].
 
 -spec term_rows() -> [row()].
 term_rows() ->
     Users = users(),
-    Sum = lists:sum([weight(Value) || User <- Users, Value <- maps:values(User)]),
+    Sum = sum(Users),
     Nested = (user(0))#{values => Users},
     TextKeys = [with_text_keys(User) || User <- Users],
     Integers = lists:seq(1, 100000),
@@ -50,7 +58,7 @@ term_rows() ->
     TupleSum = lists:sum([Integer + Float || {row, Integer, Float} <- Tuples]),
     Row = fun(Name, Argument, Answer, Goals) -> {Name, 10, ask(Name, Argument, Answer), Goals} end,
     [{receive_structs, 10, ask(ignore, Users, ok), #{}},
-     Row(read_structs, Users, Sum, #{time => 1.05, instructions => 1.4}),
+     Row(read_structs, Users, Sum, #{time => 1.05, beam => true, instructions => 1.4}),
      Row(match_structs, Users, Sum, #{time => 1.3, instructions => 2.05}),
      Row(read_nested, Nested, Sum, #{time => 1.05, instructions => 1.4}),
      Row(read_text_keys, TextKeys, Sum, #{time => 1.2, instructions => 1.9}),
@@ -95,6 +103,12 @@ user(Number) ->
 with_text_keys(Map) ->
     maps:from_list([{atom_to_binary(Key), Value} || {Key, Value} <- maps:to_list(Map)]).
 
+-spec large() -> binary().
+large() -> binary:copy(<<0:8192>>, 16 * 1024).
+
+-spec sum([map()]) -> number().
+sum(Users) -> lists:sum([weight(Value) || User <- Users, Value <- maps:values(User)]).
+
 %% What a field adds to the sum that a server returns.
 -spec weight(atom() | binary() | number()) -> number().
 weight(true) -> 1;
@@ -131,6 +145,43 @@ casts(Server, Count) ->
     Before = call(Server, {casts, []}),
     repeat(Count, fun() -> gen_server:cast(Server, {add, 1}) end),
     Count = call(Server, {casts, []}) - Before.
+
+-spec casts_of_senders(address(), pos_integer()) -> pos_integer().
+casts_of_senders(Server, Count) ->
+    Senders = persistent_term:get(bench_senders),
+    Send = fun() ->
+        repeat(Count div length(Senders), fun() -> gen_server:cast(Server, {add, 1}) end),
+        call(Server, {ignore, []})
+    end,
+    Before = call(Server, {casts, []}),
+    join([spawn_monitor(Sender, Send) || Sender <- Senders]),
+    Count = call(Server, {casts, []}) - Before.
+
+%% Another node sends the requests.
+-spec beside_requests(address(), pos_integer()) -> {us, pos_integer()}.
+beside_requests(Server, Count) ->
+    Load = fun(Large) -> ok = call(Server, {ignore, Large}) end,
+    beside(hd(persistent_term:get(bench_senders)), Load, Server, Count).
+
+%% The caller's own node gets the replies.
+-spec beside_replies(address(), pos_integer()) -> {us, pos_integer()}.
+beside_replies(Server, Count) ->
+    beside(node(), fun(Large) -> true = byte_size(call(Server, {large, []})) =:= byte_size(Large) end, Server, Count).
+
+%% Returns the median time of small calls, while a process on Node repeats Load.
+%% The calls start at random moments, even if earlier ones are still waiting.
+-spec beside(node(), fun((binary()) -> term()), address(), pos_integer()) -> {us, pos_integer()}.
+beside(Node, Load, Server, Count) ->
+    Self = self(),
+    Loop = fun Loop(Large) -> Load(Large), receive stop -> ok after 0 -> Loop(Large) end end,
+    {Loader, _} = Started = spawn_monitor(Node, fun() -> Large = large(), Load(Large), Self ! loaded, Loop(Large) end),
+    receive loaded -> ok after ?PATIENCE_MS -> exit(no_load) end,
+    Probe = fun() -> Self ! {probe, timer:tc(fun() -> call(Server, {ignore, []}) end)} end,
+    repeat(Count, fun() -> timer:sleep(rand:uniform(?PROBE_PAUSE_MS)), spawn_link(Probe) end),
+    Times = [receive {probe, {Us, ok}} -> Us after ?PATIENCE_MS -> exit(no_answer) end || _ <- lists:seq(1, Count)],
+    Loader ! stop,
+    join([Started]),
+    {us, lists:nth(Count div 2 + 1, lists:sort(Times))}.
 
 -spec stream(address(), pos_integer()) -> ok.
 stream(Server, Count) ->

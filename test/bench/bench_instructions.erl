@@ -4,8 +4,10 @@
 -export([command/1, count/2]).
 
 %% Returns a shell command that runs Command under callgrind, in the same OS process and about 50 times slower.
+%% The tunables keep memcpy and memset from using `rep', which callgrind counts once for each byte.
 -spec command(string()) -> string().
 command(Command) ->
+    "env GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=0x7fffffff:glibc.cpu.x86_rep_stosb_threshold=0x7fffffff "
     "valgrind --quiet --tool=callgrind --vgdb-prefix=\"$HOME/vgdb\" "
     "--callgrind-out-file=\"$HOME/callgrind.%p\" " ++ Command.
 

@@ -1,10 +1,15 @@
 /*
- * The server of hermod_server.c as a plain C node on erl_interface: ei_server NAME PEER. It exits when the connection to PEER closes.
- * It blocks in the read of that one connection, which is ei's best case.
+ * The server of hermod_server.c as a plain C node on erl_interface.
+ *
+ *   ei_server NAME PEER   blocks in the read of its one connection, which is ei's best case. It exits when that connection closes.
+ *   ei_server NAME        listens, and serves several nodes with poll on one thread.
  */
 #include <ei.h>
+#include <netinet/tcp.h>
+#include <poll.h>
 #include <stdbool.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "records.h"
 #include "require.h"
@@ -14,7 +19,7 @@ static ei_x_buff in, out, message;
 static int connection;
 static int position; /* of the next term in `in` */
 static long casts;
-static char zeros[1 << 20];
+static char zeros[16 << 20];
 
 /* ---- reading: each function returns the sum of the values, in which a text counts as its size ---- */
 
@@ -241,6 +246,8 @@ static int put_answer(erlang_pid *caller) {
     if (strcmp(name, "put_floats") == 0)
         return put_list(put_real);
     if (strcmp(name, "megabyte") == 0)
+        return ei_x_encode_binary(&out, zeros, 1 << 20);
+    if (strcmp(name, "large") == 0)
         return ei_x_encode_binary(&out, zeros, sizeof zeros);
     if (strcmp(name, "casts") == 0)
         return ei_x_encode_long(&out, casts);
@@ -279,18 +286,49 @@ static void on_message(void) {
         on_call();
 }
 
+/* Returns false if the connection has closed. */
+static bool receive_message(void) {
+    erlang_msg header;
+    in.index = 0;
+    int status = ei_xreceive_msg(connection, &header, &in);
+    if (status == ERL_MSG && header.msgtype == ERL_REG_SEND)
+        on_message();
+    return status != ERL_ERROR;
+}
+
+static void serve_several(ei_cnode *node) {
+    enum { MAX_SOCKETS = 64 };
+    int port = 0;
+    struct pollfd sockets[MAX_SOCKETS] = {{.fd = ei_listen(node, &port, MAX_SOCKETS), .events = POLLIN}};
+    REQUIRE(sockets[0].fd >= 0 && ei_publish(node, port) >= 0);
+    for (nfds_t count = 1; poll(sockets, count, -1) > 0;) {
+        for (nfds_t i = 1; i < count; i++) {
+            connection = sockets[i].fd;
+            if (sockets[i].revents && !receive_message()) {
+                close(connection);
+                sockets[i].fd = -1;
+            }
+        }
+        if (sockets[0].revents) {
+            ErlConnect peer;
+            REQUIRE(count < MAX_SOCKETS);
+            sockets[count] = (struct pollfd){.fd = ei_accept(node, sockets[0].fd, &peer), .events = POLLIN};
+            setsockopt(sockets[count++].fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
+        }
+    }
+}
+
 int main(int argc, char **argv) {
     ei_cnode node;
-    REQUIRE(argc == 3 && ei_init() == 0 && ei_connect_init(&node, argv[1], NULL, 1) >= 0);
-    connection = ei_connect(&node, argv[2]);
-    REQUIRE(connection >= 0 && ei_x_new(&in) == 0 && ei_x_new(&out) == 0 && ei_x_new(&message) == 0);
-    for (;;) {
-        erlang_msg header;
-        in.index = 0;
-        int status = ei_xreceive_msg(connection, &header, &in);
-        if (status == ERL_ERROR)
-            return 0;
-        if (status == ERL_MSG && header.msgtype == ERL_REG_SEND)
-            on_message();
+    REQUIRE(argc >= 2 && ei_init() == 0 && ei_connect_init(&node, argv[1], NULL, 1) >= 0);
+    REQUIRE(ei_x_new(&in) == 0 && ei_x_new(&out) == 0 && ei_x_new(&message) == 0);
+    if (argc == 2) {
+        serve_several(&node);
+        return 1;
     }
+    connection = ei_connect(&node, argv[2]);
+    REQUIRE(connection >= 0);
+    while (receive_message())
+        continue;
+    return 0;
 }

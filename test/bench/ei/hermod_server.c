@@ -7,7 +7,7 @@
 #include "user.h"
 
 static int64_t casts;
-static char zeros[1 << 20];
+static char zeros[16 << 20];
 
 /* ---- reading: each function returns the sum of the values, in which a text counts as its size ---- */
 
@@ -231,6 +231,8 @@ static enum hm_verdict on_call(hm_process *self, hm_term request, const hm_from 
     if (hm_is_atom(name, "put_floats"))
         return hm_reply_built(self, from, build_list(argument, put_real));
     if (hm_is_atom(name, "megabyte"))
+        return hm_reply(self, from, "~b", zeros, (size_t)1 << 20);
+    if (hm_is_atom(name, "large"))
         return hm_reply(self, from, "~b", zeros, sizeof zeros);
     if (hm_is_atom(name, "casts"))
         return hm_reply(self, from, "~i", casts);
