@@ -35,7 +35,7 @@ enum hm_error {
     HM_EEPMD = -14,      /* epmd is not there, or gave no usable answer */
     HM_ESYSTEM = -15,    /* a system call failed; errno tells */
     HM_EEXIT = -16,      /* the called process ended before it answered; the reason is given beside */
-    HM_ESTATE = -17,     /* not in this state (a node that is stopped, a reply given twice) */
+    HM_ESTATE = -17,     /* not in this state (a node that is stopped) */
     HM_ETHREAD = -18,    /* another thread runs the node; use hm_post */
 };
 
