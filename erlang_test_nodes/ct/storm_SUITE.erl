@@ -34,19 +34,20 @@ end_per_suite(_) -> ok.
 fixed_seeds(Config) ->
     Storms = [{Seed, storm_plan:of_seed(Seed)} || Seed <- ?FIXED_SEEDS],
     ?assertEqual([], [Step || Step <- steps_of(Storms), not storm_plan:keeps_connections(Step)]),
-    play_all(Storms, Config).
+    play_all([Storms], Config).
 
 -spec table(config()) -> ok.
-table(Config) -> play_all(lists:enumerate([[Step] || Step <- storm_plan:table()]), Config).
+table(Config) -> play_all([lists:enumerate([[Step] || Step <- storm_plan:table()])], Config).
 
 -spec given_seeds(config()) -> ok.
-given_seeds(Config) -> play_all([{Seed, storm_plan:of_seed(Seed)} || Seed <- seeds()], Config).
+given_seeds(Config) -> play_all([[{Seed, storm_plan:of_seed(Seed)} || Seed <- seeds()]], Config).
 
-%% The seed then chooses only the traffic and the pauses.
+%% The seed then chooses only the traffic and the pauses. Each round gets a new cluster, because a daemon
+%% that is dropped right after each return to global doubles its pause, and soon outlasts the checks.
 -spec given_steps(config()) -> ok.
 given_steps(Config) ->
     Steps = (given:shell_fun(os:getenv("TEST_STEPS")))(),
-    play_all([{Seed, Steps} || Seed <- seeds()], Config).
+    play_all([[{Seed, Steps}] || Seed <- seeds()], Config).
 
 -spec seeds() -> [non_neg_integer()].
 seeds() ->
@@ -56,11 +57,12 @@ seeds() ->
 -spec steps_of([storm()]) -> [storm_plan:step()].
 steps_of(Storms) -> lists:append([Steps || {_, Steps} <- Storms]).
 
--spec play_all([storm()], config()) -> ok.
-play_all(Storms, Config) ->
-    TickSeconds = storm_plan:tick_seconds(steps_of(Storms)),
+%% The storms of one series share a cluster.
+-spec play_all(Series :: [[storm()]], config()) -> ok.
+play_all(Series, Config) ->
+    TickSeconds = storm_plan:tick_seconds(steps_of(lists:append(Series))),
     Start = fun() -> storm_cluster:start(?config(ports, Config), TickSeconds) end,
-    ?assertEqual([], play_on_new_cluster(Storms, Start)).
+    ?assertEqual([], lists:flatmap(fun(Storms) -> play_on_new_cluster(Storms, Start) end, Series)).
 
 %% Returns the storms that have failed. A cluster is used until one fails.
 -spec play_on_new_cluster([storm()], fun(() -> cluster())) -> [{seed, integer(), list()}].
