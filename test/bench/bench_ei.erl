@@ -143,7 +143,7 @@ start(Role, Library, Wrap) ->
 command(client, Library) -> "\"$HOME/struct_client\" " ++ atom_to_list(Library) ++ " $NODE $PEER";
 command(own_main, hermod) -> "\"$HOME/own_main\" $NODE 2>\"$HOME/own_main.log\"";
 command(_, hermod) -> "\"$BENCH_PROGRAM\" start --sname $NODE --log-level error --load \"$HOME/hermod_server.so\"";
-command(cluster, ei) -> "\"$HOME/ei_server\" $NODE";
+command(cluster, ei) -> "\"$HOME/ei_poll\" $NODE";
 command(_, ei) -> "\"$HOME/ei_server\" $NODE $PEER";
 command(_, beam) -> "erl -noinput -hidden -sname $NODE -pa \"$HOME\" -run bench_ei_beam start";
 command(_, floor) ->

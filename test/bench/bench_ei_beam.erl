@@ -6,7 +6,9 @@
 -type state() :: #{casts := non_neg_integer(), large := binary()}.
 
 -spec start() -> gen_server:start_ret().
-start() -> gen_server:start({local, bench}, ?MODULE, [], []).
+start() ->
+    {ok, _} = gen_server:start({local, beside}, ?MODULE, [], []),
+    gen_server:start({local, bench}, ?MODULE, [], []).
 
 -spec init([]) -> {ok, state()}.
 init([]) -> {ok, #{casts => 0, large => bench_ei_rows:large()}}.

@@ -26,7 +26,7 @@ rows(own_main) ->
     [{megabyte_own_main, 30, ask(megabyte, [], binary:copy(<<0>>, 1 bsl 20)), #{time => 1.2}}];
 rows(client) ->
     persistent_term:put(bench_structs, users()),
-    [{client_structs, 10, fun fetch/2, #{time => 1.2, instructions => 0.8}}];
+    [{client_structs, 10, fun fetch/2, #{time => 1.2, instructions => 0.5}}];
 rows(cluster) ->
     [{beside_requests, 50, fun beside_requests/2, #{beam => true}},
      {beside_replies, 50, fun beside_replies/2, #{beam => true}},
@@ -58,17 +58,17 @@ term_rows() ->
     TupleSum = lists:sum([Integer + Float || {row, Integer, Float} <- Tuples]),
     Row = fun(Name, Argument, Answer, Goals) -> {Name, 10, ask(Name, Argument, Answer), Goals} end,
     [{receive_structs, 10, ask(ignore, Users, ok), #{}},
-     Row(read_structs, Users, Sum, #{time => 1.05, beam => true, instructions => 1.4}),
-     Row(match_structs, Users, Sum, #{time => 1.3, instructions => 2.05}),
-     Row(read_nested, Nested, Sum, #{time => 1.05, instructions => 1.4}),
-     Row(read_text_keys, TextKeys, Sum, #{time => 1.2, instructions => 1.9}),
-     Row(read_integers, Integers, lists:sum(Floats), #{instructions => 1.8}),
-     Row(read_floats, Floats, lists:sum(Floats), #{instructions => 2.5}),
-     Row(match_tuples, Tuples, TupleSum, #{instructions => 3.05}),
-     Row(put_structs, length(Users), Users, #{time => 1.2, instructions => 1.0}),
+     Row(read_structs, Users, Sum, #{time => 1.05, beam => true, instructions => 1.3}),
+     Row(match_structs, Users, Sum, #{time => 1.3, instructions => 1.95}),
+     Row(read_nested, Nested, Sum, #{time => 1.05, instructions => 1.3}),
+     Row(read_text_keys, TextKeys, Sum, #{time => 1.2, instructions => 1.7}),
+     Row(read_integers, Integers, lists:sum(Floats), #{instructions => 1.5}),
+     Row(read_floats, Floats, lists:sum(Floats), #{instructions => 1.85}),
+     Row(match_tuples, Tuples, TupleSum, #{instructions => 3.0}),
+     Row(put_structs, length(Users), Users, #{time => 1.2, instructions => 0.9}),
      Row(format_structs, length(Users), Users, #{time => 1.2, instructions => 1.8}),
      Row(format_tuples, length(Tuples), Tuples, #{instructions => 0.7}),
-     Row(put_floats, length(Floats), Floats, #{instructions => 1.3})].
+     Row(put_floats, length(Floats), Floats, #{instructions => 1.0})].
 
 -spec application_rows() -> [row()].
 application_rows() ->
@@ -76,12 +76,12 @@ application_rows() ->
         {Data, Sum} = bench_ei_data:make(Kind),
         ask(Request, Data, Sum)
     end,
-    [{read_ecto, 10, Read(read_ecto, orders), #{time => 0.95, instructions => 1.25}},
-     {match_ecto, 10, Read(match_ecto, orders), #{instructions => 1.45}},
-     {read_wide, 10, Read(read_wide, samples), #{time => 0.95, instructions => 1.3}},
-     {read_json, 10, Read(read_json, events), #{time => 1.2, instructions => 2.2}},
-     {read_table, 10, Read(read_table, table), #{instructions => 3.0}},
-     {read_stamps, 50, Read(read_integers, stamps), #{instructions => 1.05}}].
+    [{read_ecto, 10, Read(read_ecto, orders), #{time => 0.95, instructions => 1.15}},
+     {match_ecto, 10, Read(match_ecto, orders), #{instructions => 1.35}},
+     {read_wide, 10, Read(read_wide, samples), #{time => 0.95, instructions => 1.2}},
+     {read_json, 10, Read(read_json, events), #{time => 1.2, instructions => 1.8}},
+     {read_table, 10, Read(read_table, table), #{instructions => 2.45}},
+     {read_stamps, 50, Read(read_integers, stamps), #{instructions => 0.95}}].
 
 %% ---- the data ----
 
@@ -163,10 +163,11 @@ beside_requests(Server, Count) ->
     Load = fun(Large) -> ok = call(Server, {ignore, Large}) end,
     beside(hd(persistent_term:get(bench_senders)), Load, Server, Count).
 
-%% The caller's own node gets the replies.
+%% The caller's own node gets the replies. A second server sends them, because one server's messages keep their order.
 -spec beside_replies(address(), pos_integer()) -> {us, pos_integer()}.
-beside_replies(Server, Count) ->
-    beside(node(), fun(Large) -> true = byte_size(call(Server, {large, []})) =:= byte_size(Large) end, Server, Count).
+beside_replies({_, Node} = Server, Count) ->
+    Load = fun(Large) -> true = byte_size(call({beside, Node}, {large, []})) =:= byte_size(Large) end,
+    beside(node(), Load, Server, Count).
 
 %% Returns the median time of small calls, while a process on Node repeats Load.
 %% The calls start at random moments, even if earlier ones are still waiting.

@@ -2,7 +2,7 @@
  * The server of hermod_server.c as a plain C node on erl_interface.
  *
  *   ei_server NAME PEER   blocks in the read of its one connection, which is ei's best case. It exits when that connection closes.
- *   ei_server NAME        listens, and serves several nodes with poll on one thread.
+ *   ei_poll NAME          is built with -DSEVERAL_NODES. It listens, and serves several nodes with poll on one thread.
  */
 #include <ei.h>
 #include <netinet/tcp.h>
@@ -296,11 +296,21 @@ static bool receive_message(void) {
     return status != ERL_ERROR;
 }
 
-static void serve_several(ei_cnode *node) {
+static void init_node(ei_cnode *node, const char *name) {
+    REQUIRE(ei_init() == 0 && ei_connect_init(node, name, NULL, 1) >= 0);
+    REQUIRE(ei_x_new(&in) == 0 && ei_x_new(&out) == 0 && ei_x_new(&message) == 0);
+}
+
+#ifdef SEVERAL_NODES
+
+int main(int argc, char **argv) {
     enum { MAX_SOCKETS = 64 };
+    ei_cnode node;
     int port = 0;
-    struct pollfd sockets[MAX_SOCKETS] = {{.fd = ei_listen(node, &port, MAX_SOCKETS), .events = POLLIN}};
-    REQUIRE(sockets[0].fd >= 0 && ei_publish(node, port) >= 0);
+    REQUIRE(argc == 2);
+    init_node(&node, argv[1]);
+    struct pollfd sockets[MAX_SOCKETS] = {{.fd = ei_listen(&node, &port, MAX_SOCKETS), .events = POLLIN}};
+    REQUIRE(sockets[0].fd >= 0 && ei_publish(&node, port) >= 0);
     for (nfds_t count = 1; poll(sockets, count, -1) > 0;) {
         for (nfds_t i = 1; i < count; i++) {
             connection = sockets[i].fd;
@@ -312,23 +322,24 @@ static void serve_several(ei_cnode *node) {
         if (sockets[0].revents) {
             ErlConnect peer;
             REQUIRE(count < MAX_SOCKETS);
-            sockets[count] = (struct pollfd){.fd = ei_accept(node, sockets[0].fd, &peer), .events = POLLIN};
+            sockets[count] = (struct pollfd){.fd = ei_accept(&node, sockets[0].fd, &peer), .events = POLLIN};
             setsockopt(sockets[count++].fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
         }
     }
+    return 1;
 }
+
+#else
 
 int main(int argc, char **argv) {
     ei_cnode node;
-    REQUIRE(argc >= 2 && ei_init() == 0 && ei_connect_init(&node, argv[1], NULL, 1) >= 0);
-    REQUIRE(ei_x_new(&in) == 0 && ei_x_new(&out) == 0 && ei_x_new(&message) == 0);
-    if (argc == 2) {
-        serve_several(&node);
-        return 1;
-    }
+    REQUIRE(argc == 3);
+    init_node(&node, argv[1]);
     connection = ei_connect(&node, argv[2]);
     REQUIRE(connection >= 0);
     while (receive_message())
         continue;
     return 0;
 }
+
+#endif

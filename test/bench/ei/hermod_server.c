@@ -252,5 +252,6 @@ static enum hm_verdict on_cast(hm_process *self, hm_term message) {
 
 int hermod_load(hm_node *node, const char *argument) {
     static const struct hm_server_class class = {.module = "bench", .call = on_call, .cast = on_cast};
-    return hm_server_start(node, &class, &(struct hm_start){.name = "bench"}, NULL, NULL);
+    int error = hm_server_start(node, &class, &(struct hm_start){.name = "beside"}, NULL, NULL);
+    return error ? error : hm_server_start(node, &class, &(struct hm_start){.name = "bench"}, NULL, NULL);
 }
