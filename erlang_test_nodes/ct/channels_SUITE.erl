@@ -30,6 +30,7 @@ all() ->
      what_is_no_json_is_not_sent, who_comes_and_goes_is_heard, what_is_no_json_hides_nobody_else, many_come_at_once, who_waits_for_the_list_is_spared_changes,
      who_comes_while_one_joins_is_known, pubsub_may_be_killed, phoenix_pubsub_may_be_killed,
      a_listed_channel_joins_again_after_its_tracker, a_tracked_channel_joins_again_after_its_tracker, other_channels_outlive_a_tracker,
+     a_channel_that_its_server_tracks_again_stays,
      a_channel_waits_for_its_tracker, a_join_during_a_trackers_restart_is_repeated, a_new_list_follows_a_restarted_pubsub,
      a_topic_is_no_pattern, a_wildcard_changes_nothing_for_others, borrowed_memory_returns, two_hundred_browsers_hear_the_same,
      %% limits, and untrusted clients
@@ -712,6 +713,25 @@ other_channels_outlive_a_tracker(C) ->
         silent(Other, OtherTopic),
         kill_service(C, N, ?PUBSUB),
         silent(Plain, PlainTopic)
+    end).
+
+%% The other channel's error shows that Hermod has judged both.
+a_channel_that_its_server_tracks_again_stays(C) ->
+    with_trackers(C, fun(N, Port) ->
+        [T, LostTopic] = [room(), room()],
+        [{B, Pid}, {Lost, LostPid}] = [joined(C, Port, Topic) || Topic <- [T, LostTopic]],
+        Track = fun() -> track(N, ?PRESENCE, Pid, T, <<"ann">>), list_presences(Pid) end,
+        ?ON(given:peer(C), begin track(N, ?PRESENCE, LostPid, <<"elsewhere">>, <<"bob">>), Track() end),
+        ?assertEqual([<<"ann">>], next_list(B, T)),
+        ?ON(given:peer(C), begin
+            ok = supervisor:terminate_child({hermod_sup, N}, ?PRESENCE),
+            {ok, _} = supervisor:restart_child({hermod_sup, N}, ?PRESENCE),
+            Track()
+        end),
+        ?assertEqual([<<"ann">>], next_list(B, T)),
+        join_again(Lost, LostTopic),
+        ?ON(given:peer(C), Pid ! {push, <<"still_here">>, #{}}),
+        ?EXPECT({browser, B, T, <<"still_here">>, _})
     end).
 
 %% The server could not track an earlier join.

@@ -2,7 +2,7 @@
  * Repairs what browsers know of presences, after a tracker or its Phoenix.PubSub has restarted.
  *
  * A new tracker has none of the old one's presences. In Phoenix, a link ends each tracked channel, and phoenix.js joins again.
- * Here a channel ends only when its tracker is back, so that the server can track it again.
+ * Here a channel ends only when its tracker is back, so that the server can track it again. It stays if its server has done that by itself.
  */
 #include "channels/private.h"
 
@@ -10,10 +10,14 @@
 
 #include <hermod/metrics.h>
 
-static void recovery_note_lost_presence(hm_node *node, const struct tracker *tracker, hm_pid pid) {
+enum { REPAIR_MS = 1000 }; /* for a server that monitors the tracker, and tracks its channels again */
+
+static void recovery_note_tracking(hm_node *node, const struct tracker *tracker, hm_pid pid, bool is_tracked) {
     struct channel *channel = channel_of(node, pid);
-    if (channel)
+    if (channel && !is_tracked)
         channel->lost_tracker = tracker->name;
+    else if (channel && channel->lost_tracker == tracker->name)
+        channel->lost_tracker = NULL;
 }
 
 bool recovery_needs_join(const struct channel *channel) {
@@ -24,11 +28,9 @@ bool recovery_needs_join(const struct channel *channel) {
     return current.node && !hm_pid_equal(current, channel->tracker_pid);
 }
 
-static int recovery_on_tracker(hm_process *self, void *arg, hm_pid pid) {
-    struct channels *all = hm_data(self);
+void recovery_end_channels(struct channels *all) {
     struct channel *channel;
     size_t count = 0;
-    (void)arg, (void)pid;
     for (size_t i = 0; i < all->options.route_count; i++)
         TAILQ_FOREACH(channel, &all->asked[i].channels, in_asked)
             if (channel->audience && recovery_needs_join(channel)) {
@@ -36,13 +38,20 @@ static int recovery_on_tracker(hm_process *self, void *arg, hm_pid pid) {
                 count++;
             }
     channels_report_rejoin(all, count, "their tracker has restarted");
+}
+
+static int recovery_on_tracker(hm_process *self, void *arg, hm_pid pid) {
+    unsigned char room[HM_ATOM_ROOM];
+    (void)arg, (void)pid;
+    if (hm_send_after(self, REPAIR_MS, hm_atom_in(room, "tracker_returned"), NULL) != HM_OK)
+        recovery_end_channels(hm_data(self));
     return HM_OK;
 }
 
 int recovery_follow_trackers(struct channels *all) {
     int error = HM_OK;
     for (size_t i = 0; i < all->options.tracker_count && !error; i++) {
-        all->options.trackers[i].on_presence_lost = recovery_note_lost_presence;
+        all->options.trackers[i].on_tracking = recovery_note_tracking;
         error = hm_follow(all->self, all->options.trackers[i].name, recovery_on_tracker, NULL);
     }
     return error;

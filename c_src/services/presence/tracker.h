@@ -23,8 +23,8 @@ struct tracker {
     struct tracker_periods periods;
     uint32_t max_presences; /* of each shard; 0: the default */
     bool for_browsers;      /* who tracks what they can't be told (hm_is_json) is told so */
-    /* Called at the tracker's exit for each process that it has tracked. May be NULL. */
-    void (*on_presence_lost)(hm_node *node, const struct tracker *tracker, hm_pid pid);
+    /* Called with true when a process gets its first presence. Called with false for each tracked process at the tracker's exit. May be NULL. */
+    void (*on_tracking)(hm_node *node, const struct tracker *tracker, hm_pid pid, bool is_tracked);
     struct delivery_limits limits; /* set by tracker_start */
 };
 

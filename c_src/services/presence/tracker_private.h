@@ -125,7 +125,7 @@ const char *tracker_refusal_of(int error);
 struct tracker_state *tracker_state_for(const struct tracker_process *server, hm_term topic);
 /* A process that is tracked here, NULL when it is not. */
 struct tracked_process *tracker_find_process(const struct tracker_process *server, hm_pid pid);
-void tracker_report_lost(const struct tracker_process *server); /* to on_presence_lost */
+void tracker_report_lost(const struct tracker_process *server); /* to on_tracking */
 void tracker_untrack_all(struct tracker_process *server, hm_pid pid);
 
 /* ---- tracker_answers.c ---- */

@@ -22,10 +22,10 @@ struct tracked_process *tracker_find_process(const struct tracker_process *serve
 
 void tracker_report_lost(const struct tracker_process *server) {
     const struct tracker *tracker = server->tracker;
-    for (const struct tracked_process *tracked = server->tracked; tracked && tracker->on_presence_lost; tracked = tracked->hh.next) {
+    for (const struct tracked_process *tracked = server->tracked; tracked && tracker->on_tracking; tracked = tracked->hh.next) {
         const struct tracked_key *key = &tracked->key;
         hm_pid pid = {.node = key->node, .id = key->id, .serial = key->serial, .creation = key->creation};
-        tracker->on_presence_lost(hm_node_of(server->self), tracker, pid);
+        tracker->on_tracking(hm_node_of(server->self), tracker, pid, false);
     }
 }
 
@@ -39,8 +39,11 @@ static int hold_tracked(struct tracker_process *server, hm_pid pid) {
     int error = hm_monitor(server->self, hm_to_pid(pid), &tracked->ref);
     if (!error) {
         HASH_ADD(hh, server->tracked, key, sizeof tracked->key, tracked);
-        if (!tracked->lost)
+        if (!tracked->lost) {
+            if (server->tracker->on_tracking)
+                server->tracker->on_tracking(hm_node_of(server->self), server->tracker, pid, true);
             return HM_OK;
+        }
         hm_demonitor(server->self, &tracked->ref);
         error = HM_ENOMEM;
     }
