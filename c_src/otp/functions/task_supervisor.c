@@ -211,7 +211,7 @@ static enum hm_verdict on_which_children(hm_process *self, const hm_from *from) 
     struct child *child;
     hm_build *build = hm_build_new();
     if (!build)
-        return HM_CONTINUE;
+        return hm_reply_built(self, from, NULL); /* fails the call */
     size_t list = hm_put_list_begin(build);
     LIST_FOREACH(child, &supervisor->children, link) {
         if (child->process)
@@ -220,10 +220,7 @@ static enum hm_verdict on_which_children(hm_process *self, const hm_from *from) 
             hm_put_format(build, "{undefined, restarting, worker, ['Elixir.Task.Supervised']}");
     }
     hm_put_list_end(build, list, supervisor->count);
-    if (hm_build_error(build) == HM_OK)
-        hm_reply_term(self, from, hm_build_term(build));
-    hm_build_free(build);
-    return HM_CONTINUE;
+    return hm_reply_built(self, from, build);
 }
 
 static enum hm_verdict on_count_children(hm_process *self, const hm_from *from) {

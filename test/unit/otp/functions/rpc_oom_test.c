@@ -165,6 +165,7 @@ static void fail_each(void (*scenario)(struct fixture *fixture)) {
         scenario(&fixture);
         bool failed = alloc_failed();
         alloc_fail_never();
+        assert_int_equal(otp_of(fixture.node)->misuse.next, 0); /* no server has left a call open */
         /* The node still serves. */
         fixture.probe.process->class = &probe_class;
         fixture.probe.process->state = &fixture.probe;
