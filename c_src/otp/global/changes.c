@@ -114,7 +114,7 @@ static bool is_remote_pid(const struct global_member *m, hm_term term) {
 }
 
 /* A BEAM's locker can ask a node that has just left its partition, and then never unlocks that node (lock_nodes_safely/3). */
-static bool is_join_of_strangers(const struct global_member *m, hm_pid from, const struct global_message *message) {
+static bool is_join_of_other_nodes(const struct global_member *m, hm_pid from, const struct global_message *message) {
     hm_term one, other;
     return hm_term_equal(message->resource, m->global_atom) && !other_is_known(m, from.node) &&
            hm_match(message->requester, "[~t, ~t]", &one, &other) && is_remote_pid(m, one) && is_remote_pid(m, other);
@@ -131,7 +131,7 @@ static bool set_lock(struct global_member *m, hm_pid from, const struct global_m
      * connection, and find that process well. (OTP has that gap.) */
     if (!m->ports->is_connected(m->arg, from.node))
         return false;
-    if (is_join_of_strangers(m, from, message))
+    if (is_join_of_other_nodes(m, from, message))
         return true; /* a refusal would delay them, and the lock would protect nothing here */
     if (m->ports->monitor(m->arg, from, &ref) != HM_OK) {
         member_fail(m);
