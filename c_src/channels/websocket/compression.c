@@ -1,5 +1,6 @@
 #include "channels/websocket/compression.h"
 
+#include "channels/websocket/deferred.h"
 #include "channels/websocket/deflate.h"
 #include "channels/websocket/outbox.h"
 
@@ -59,29 +60,83 @@ static bool frame_barely_shrinks(struct compression_frame *frame) {
     return frame->barely_shrinks;
 }
 
-static bool compression_skips(struct websocket *socket, struct compression_frame *frame) {
-    if (!compression_is_overloaded(socket->family) || !outbox_can_exempt(socket))
-        return false;
-    bool bytes_matter = frame->recipients >= COMPRESSION_MANY || outbox_unreceived_bytes(socket) >= BEHIND_BYTES;
-    return !bytes_matter || frame_barely_shrinks(frame);
+static struct compression_frame *frame_shared(struct compression_frame *frame) {
+    return frame->deferred ? &frame->deferred->frame : frame;
+}
+
+/* ---- the decision ---- */
+
+enum form { FORM_UNCHANGED, FORM_COMPRESSED, FORM_UNCOMPRESSED, FORM_COMPRESSED_LATER };
+
+static enum form form_choose(struct websocket *socket, struct compression_frame *frame, bool is_overloaded) {
+    if (!socket->deflates || socket->end || frame->plain->size < MIN_BYTES || frame->plain->size > MAX_BYTES)
+        return FORM_UNCHANGED;
+    if (frame->compressed || !is_overloaded || !outbox_can_exempt(socket))
+        return FORM_COMPRESSED;
+    if (frame->recipients >= COMPRESSION_MANY)
+        return frame_barely_shrinks(frame) ? FORM_UNCOMPRESSED : FORM_COMPRESSED;
+    return outbox_unreceived_bytes(socket) < BEHIND_BYTES || frame_barely_shrinks(frame) ? FORM_UNCOMPRESSED : FORM_COMPRESSED_LATER;
+}
+
+static void form_send(struct websocket *socket, struct compression_frame *frame, enum form form) {
+    if (form == FORM_UNCHANGED) {
+        websocket_send(socket, frame->plain);
+    } else if (form == FORM_UNCOMPRESSED) {
+        websocket_send_uncompressed(socket, frame->plain);
+    } else {
+        if (!frame->compressed) {
+            struct mono start = mono_now();
+            frame->compressed = frame_compress(frame->plain);
+            compression_charge(socket->family, start);
+        }
+        websocket_send(socket, frame->compressed);
+    }
+}
+
+/* ---- sending ---- */
+
+/* Deferred frames are a backlog, so they count as an overload. Otherwise a fast browser would wait for their compression. */
+static void compression_send_oldest(struct websocket *socket) {
+    struct deferred_frame *oldest = deferred_take(socket);
+    form_send(socket, &oldest->frame, form_choose(socket, &oldest->frame, true));
+    deferred_release(oldest);
+}
+
+bool compression_send_deferred(struct websocket_family *family) {
+    struct mono end = mono_after_ms(mono_now(), COMPRESSION_SLICE_MS);
+    struct websocket *socket;
+    while ((socket = deferred_next_socket(family)) && mono_now().ns < end.ns)
+        compression_send_oldest(socket);
+    return socket != NULL;
+}
+
+void compression_flush(struct websocket *socket) {
+    while (socket->deferred_bytes)
+        compression_send_oldest(socket);
+}
+
+/* Without room, the browser's queue must not grow. */
+static void compression_make_room(struct websocket *socket, size_t frame_bytes) {
+    size_t before = socket->deferred_bytes;
+    while (socket->deferred_bytes && !outbox_can_exempt(socket) && before - socket->deferred_bytes < frame_bytes + DEFERRED_ENTRY_BYTES)
+        compression_send_oldest(socket);
 }
 
 void compression_send(struct websocket *socket, struct compression_frame *frame) {
-    if (!socket->deflates || socket->end || frame->plain->size < MIN_BYTES || frame->plain->size > MAX_BYTES) {
-        websocket_send(socket, frame->plain);
-    } else if (frame->compressed) {
-        websocket_send(socket, frame->compressed);
-    } else if (compression_skips(socket, frame)) {
-        websocket_send_uncompressed(socket, frame->plain);
-    } else {
-        struct mono start = mono_now();
-        frame->compressed = frame_compress(frame->plain);
-        compression_charge(socket->family, start);
-        websocket_send(socket, frame->compressed);
+    compression_make_room(socket, frame->plain->size);
+    enum form form = FORM_COMPRESSED_LATER;
+    if (!socket->deferred_bytes)
+        form = form_choose(socket, frame_shared(frame), socket->deflates && compression_is_overloaded(socket->family));
+    if (form != FORM_COMPRESSED_LATER) {
+        form_send(socket, frame_shared(frame), form);
+    } else if (!deferred_add(socket, frame)) {
+        compression_flush(socket);
+        form_send(socket, frame_shared(frame), form_choose(socket, frame_shared(frame), true));
     }
 }
 
 void compression_frame_fini(struct compression_frame *frame) {
     block_release(frame->plain);
     block_release(frame->compressed);
+    deferred_release(frame->deferred);
 }

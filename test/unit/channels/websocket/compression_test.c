@@ -74,8 +74,9 @@ static int set_up(void **state) {
     (void)state;
     clock_hold();
     kernel_bytes = 0;
-    family = (struct websocket_family){.max_output = OWN, .max_borrowed = BORROWED, .pool = {.max_bytes = POOL},
-                                       .on_output = ignore, .on_end = ignore, .on_evicted = on_evicted, .bytes_in_kernel = bytes_in_kernel};
+    family = (struct websocket_family){.max_message = MIB, .max_output = OWN, .max_borrowed = BORROWED, .pool = {.max_bytes = POOL},
+                                       .on_output = ignore, .on_end = ignore, .on_evicted = on_evicted, .bytes_in_kernel = bytes_in_kernel,
+                                       .on_deferred = ignore};
     for (size_t i = 0; i < BROWSERS; i++) {
         websocket_init(&sockets[i], &family, evbuffer_new());
         websocket_allow_deflate(&sockets[i]);
@@ -89,6 +90,7 @@ static int tear_down(void **state) {
         websocket_fini(&sockets[i]);
         evbuffer_free(sockets[i].output);
     }
+    websocket_family_fini(&family);
     assert_int_equal(family.pool.exempt_bytes, 0);
     return 0;
 }
@@ -202,19 +204,100 @@ static void test_a_broadcast_goes_uncompressed_only_to_few_or_if_it_barely_shrin
     assert_int_equal(broadcast(sockets, BROWSERS, base64), BROWSERS);
 }
 
-static void test_a_browser_that_is_behind_gets_pages_compressed(void **state) {
+/* Reads all of a browser's output, and returns a letter for each frame: Compressed, Uncompressed or End. */
+static const char *read_forms(struct websocket *socket) {
+    enum { RSV1 = 0x40, CLOSE = 0x88 };
+    static char forms[100];
+    size_t count = 0;
+    while (evbuffer_get_length(socket->output)) {
+        uint8_t head[10];
+        evbuffer_copyout(socket->output, head, sizeof head);
+        forms[count++] = (char)(head[0] == CLOSE ? 'E' : head[0] & RSV1 ? 'C' : 'U');
+        read_bytes(socket, head[1] == 127 ? 10 + get_be64(head + 2) : head[1] == 126 ? 4U + get_be16(head + 2) : 2U + head[1]);
+    }
+    forms[count] = 0;
+    return forms;
+}
+
+static void push_to_browser_that_is_behind(void) {
+    struct block *tiny = websocket_frame(false, bytes_of("[]", 2));
+    struct block *frames[] = {base64, page, tiny, base64, page};
+    overload();
+    kernel_bytes = MIB;
+    for (size_t i = 0; i < sizeof frames / sizeof(struct block *); i++)
+        broadcast(sockets, 1, frames[i]);
+    block_release(tiny);
+    assert_string_equal(read_forms(sockets), "U");
+}
+
+static void test_a_browser_that_is_behind_gets_pages_compressed_later_and_in_order(void **state) {
+    (void)state;
+    push_to_browser_that_is_behind();
+    assert_int_equal(broadcast(&sockets[1], 1, base64), 1);
+    assert_false(compression_send_deferred(&family));
+    assert_string_equal(read_forms(sockets), "CUUC");
+}
+
+static void test_a_browser_that_catches_up_does_not_wait_for_compression(void **state) {
+    (void)state;
+    push_to_browser_that_is_behind();
+    kernel_bytes = 0;
+    wait_ms(1000);
+    compression_send_deferred(&family);
+    assert_string_equal(read_forms(sockets), "UUUU");
+}
+
+static void test_deferred_frames_come_before_the_close(void **state) {
+    (void)state;
+    push_to_browser_that_is_behind();
+    websocket_close(sockets, 1000);
+    assert_string_equal(read_forms(sockets), "CUUCE");
+}
+
+static void test_deferred_frames_come_before_the_answer_to_a_close(void **state) {
+    static const uint8_t CLOSE[] = {0x88, 0x80, 0, 0, 0, 0};
+    struct evbuffer *input = evbuffer_new();
+    (void)state;
+    push_to_browser_that_is_behind();
+    evbuffer_add(input, CLOSE, sizeof CLOSE);
+    websocket_read(sockets, input);
+    evbuffer_free(input);
+    assert_string_equal(read_forms(sockets), "CUUCE");
+}
+
+static void on_output_taking_a_slice(struct websocket *socket) {
+    (void)socket;
+    wait_ms(COMPRESSION_SLICE_MS);
+}
+
+static void test_browsers_with_deferred_frames_take_turns(void **state) {
+    (void)state;
+    push_to_browser_that_is_behind();
+    broadcast(&sockets[1], 1, page);
+    family.on_output = on_output_taking_a_slice;
+    assert_true(compression_send_deferred(&family));
+    assert_string_equal(read_forms(&sockets[1]), "");
+    assert_true(compression_send_deferred(&family));
+    assert_string_equal(read_forms(&sockets[1]), "C");
+    assert_string_equal(read_forms(sockets), "C");
+}
+
+static void test_a_deferred_broadcast_is_stored_once(void **state) {
     (void)state;
     overload();
     kernel_bytes = MIB;
-    assert_true(push_is_compressed(page));
-    assert_false(push_is_compressed(base64));
+    broadcast(sockets, BROWSERS - 1, page);
+    assert_between(family.pool.used_bytes, FRAME, 2 * FRAME);
+    compression_send_deferred(&family);
+    for (size_t i = 0; i < BROWSERS - 1; i++)
+        assert_string_equal(read_forms(&sockets[i]), "C");
 }
 
 /* Returns how many frames a browser survives that reads this much after each. */
 static int frames_until_slow(struct websocket *socket, struct block *plain, size_t read_size) {
     int count = 0;
     for (; broadcast(socket, 1, plain), !socket->end; count++) {
-        assert_true(outbox_unreceived_bytes(socket) <= 2 * (family.max_output + family.max_borrowed + FRAME) + MIB);
+        assert_true(outbox_unreceived_bytes(socket) + socket->deferred_bytes <= 2 * (family.max_output + family.max_borrowed + FRAME) + MIB);
         read_bytes(socket, read_size);
     }
     assert_int_equal(socket->end, WEBSOCKET_SLOW);
@@ -308,7 +391,12 @@ int main(void) {
         TEST(test_an_overload_ends_a_second_after_its_cause),
         TEST(test_only_frames_that_would_be_compressed_count),
         TEST(test_a_broadcast_goes_uncompressed_only_to_few_or_if_it_barely_shrinks),
-        TEST(test_a_browser_that_is_behind_gets_pages_compressed),
+        TEST(test_a_browser_that_is_behind_gets_pages_compressed_later_and_in_order),
+        TEST(test_a_browser_that_catches_up_does_not_wait_for_compression),
+        TEST(test_deferred_frames_come_before_the_close),
+        TEST(test_deferred_frames_come_before_the_answer_to_a_close),
+        TEST(test_browsers_with_deferred_frames_take_turns),
+        TEST(test_a_deferred_broadcast_is_stored_once),
         TEST(test_an_overload_disconnects_no_slow_reader_sooner),
         TEST(test_an_overload_disconnects_no_slow_reader_sooner_without_a_pool),
         TEST(test_uncompressed_frames_are_bounded_and_leave_the_pool_to_others),
