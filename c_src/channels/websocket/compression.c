@@ -9,7 +9,7 @@ enum {
     MAX_BYTES = 1024 * 1024,    /* a longer one would stall the node */
     BURST_MS = 100,             /* how far compression may be ahead of its half of the time */
     OVERLOAD_MS = 1000,         /* long, so that a lasting burst leaves most of the time for its backlog */
-    BEHIND_BYTES = 1024 * 1024, /* takes 300 kbit/s almost the 30 s that phoenix.js waits for a heartbeat's reply */
+    BEHIND_BYTES = 256 * 1024,  /* takes 7 s at 300 kbit/s, of the 30 s that phoenix.js waits for a heartbeat's reply */
 };
 
 /* ---- time ---- */
@@ -75,7 +75,7 @@ static enum form form_choose(struct websocket *socket, struct compression_frame 
         return FORM_COMPRESSED;
     if (frame->recipients >= COMPRESSION_MANY)
         return frame_barely_shrinks(frame) ? FORM_UNCOMPRESSED : FORM_COMPRESSED;
-    return outbox_unreceived_bytes(socket) < BEHIND_BYTES || frame_barely_shrinks(frame) ? FORM_UNCOMPRESSED : FORM_COMPRESSED_LATER;
+    return outbox_unreceived_bytes(socket) + frame->plain->size <= BEHIND_BYTES || frame_barely_shrinks(frame) ? FORM_UNCOMPRESSED : FORM_COMPRESSED_LATER;
 }
 
 static void form_send(struct websocket *socket, struct compression_frame *frame, enum form form) {
@@ -100,6 +100,8 @@ static void compression_send_oldest(struct websocket *socket) {
     struct deferred_frame *oldest = deferred_take(socket);
     form_send(socket, &oldest->frame, form_choose(socket, &oldest->frame, true));
     deferred_release(oldest);
+    if (socket->close_code && !socket->deferred)
+        websocket_finish(socket, WEBSOCKET_CLOSED, socket->close_code);
 }
 
 bool compression_send_deferred(struct websocket_family *family) {
@@ -110,11 +112,6 @@ bool compression_send_deferred(struct websocket_family *family) {
     return socket != NULL;
 }
 
-void compression_flush(struct websocket *socket) {
-    while (socket->deferred_bytes)
-        compression_send_oldest(socket);
-}
-
 /* Without room, the browser's queue must not grow. */
 static void compression_make_room(struct websocket *socket, size_t frame_bytes) {
     size_t before = socket->deferred_bytes;
@@ -123,16 +120,16 @@ static void compression_make_room(struct websocket *socket, size_t frame_bytes) 
 }
 
 void compression_send(struct websocket *socket, struct compression_frame *frame) {
+    if (socket->close_code)
+        return;
     compression_make_room(socket, frame->plain->size);
     enum form form = FORM_COMPRESSED_LATER;
     if (!socket->deferred_bytes)
         form = form_choose(socket, frame_shared(frame), socket->deflates && compression_is_overloaded(socket->family));
-    if (form != FORM_COMPRESSED_LATER) {
+    if (form != FORM_COMPRESSED_LATER)
         form_send(socket, frame_shared(frame), form);
-    } else if (!deferred_add(socket, frame)) {
-        compression_flush(socket);
-        form_send(socket, frame_shared(frame), form_choose(socket, frame_shared(frame), true));
-    }
+    else if (!deferred_add(socket, frame))
+        websocket_finish(socket, WEBSOCKET_MEMORY, 0);
 }
 
 void compression_frame_fini(struct compression_frame *frame) {

@@ -7,8 +7,9 @@
  *   - a frame that shrinks well, if it has many recipients
  *   - a frame for a browser that has no room for it (channels/websocket/outbox)
  *
- * If a browser is behind, its frames that shrink well are deferred, and so are all frames after them. The node compresses them between its other
- * work, unless the browser catches up first. A deferred frame takes the room of an uncompressed one. One thread.
+ * A frame that shrinks well is deferred if it would put its browser behind. So are all frames after it, and websocket_close. The node compresses
+ * them between its other work, unless the browser catches up first. Any other end of the socket discards them.
+ * A deferred frame takes the room of an uncompressed one. One thread.
  */
 #ifndef HM_CHANNELS_WEBSOCKET_COMPRESSION_H
 #define HM_CHANNELS_WEBSOCKET_COMPRESSION_H
@@ -36,10 +37,8 @@ struct compression_frame {
 void compression_send(struct websocket *socket, struct compression_frame *frame);
 void compression_frame_fini(struct compression_frame *frame);
 
-/* Sends deferred frames for COMPRESSION_SLICE_MS. Returns whether some remain. The next call should wait as long. */
+/* Sends deferred frames for COMPRESSION_SLICE_MS. Returns whether some remain. */
 bool compression_send_deferred(struct websocket_family *family);
-/* Sends all of the browser's deferred frames now, or discards them if its socket has ended. */
-void compression_flush(struct websocket *socket);
 
 /* Records that the node has compressed from start until now. */
 void compression_charge(struct websocket_family *family, struct mono start);

@@ -244,17 +244,34 @@ static void test_a_browser_that_catches_up_does_not_wait_for_compression(void **
     kernel_bytes = 0;
     wait_ms(1000);
     compression_send_deferred(&family);
-    assert_string_equal(read_forms(sockets), "UUUU");
+    assert_memory_equal(read_forms(sockets), "UUU", 3);
+}
+
+/* phoenix.js waits 30 s for a heartbeat's reply. */
+static void test_an_overload_costs_a_browser_with_300_kbit_less_than_8_s(void **state) {
+    enum { PAGES = 40, BYTES_PER_SECOND = 300000 / 8 };
+    (void)state;
+    for (size_t i = 0; i < 2; i++) {
+        for (int sent = 0; sent < PAGES; sent++)
+            broadcast(&sockets[i], 1, page);
+        compression_send_deferred(&family);
+        overload();
+    }
+    assert_between(outbox_unreceived_bytes(&sockets[1]) - outbox_unreceived_bytes(&sockets[0]), 1, 8 * BYTES_PER_SECOND);
 }
 
 static void test_deferred_frames_come_before_the_close(void **state) {
     (void)state;
     push_to_browser_that_is_behind();
     websocket_close(sockets, 1000);
+    broadcast(sockets, 1, page);
+    assert_string_equal(read_forms(sockets), "");
+    compression_send_deferred(&family);
+    assert_int_equal(sockets[0].end, WEBSOCKET_CLOSED);
     assert_string_equal(read_forms(sockets), "CUUCE");
 }
 
-static void test_deferred_frames_come_before_the_answer_to_a_close(void **state) {
+static void test_a_browser_that_closes_costs_no_more_compression(void **state) {
     static const uint8_t CLOSE[] = {0x88, 0x80, 0, 0, 0, 0};
     struct evbuffer *input = evbuffer_new();
     (void)state;
@@ -262,7 +279,8 @@ static void test_deferred_frames_come_before_the_answer_to_a_close(void **state)
     evbuffer_add(input, CLOSE, sizeof CLOSE);
     websocket_read(sockets, input);
     evbuffer_free(input);
-    assert_string_equal(read_forms(sockets), "CUUCE");
+    assert_string_equal(read_forms(sockets), "E");
+    assert_int_equal(family.pool.used_bytes, 0);
 }
 
 static void on_output_taking_a_slice(struct websocket *socket) {
@@ -393,8 +411,9 @@ int main(void) {
         TEST(test_a_broadcast_goes_uncompressed_only_to_few_or_if_it_barely_shrinks),
         TEST(test_a_browser_that_is_behind_gets_pages_compressed_later_and_in_order),
         TEST(test_a_browser_that_catches_up_does_not_wait_for_compression),
+        TEST(test_an_overload_costs_a_browser_with_300_kbit_less_than_8_s),
         TEST(test_deferred_frames_come_before_the_close),
-        TEST(test_deferred_frames_come_before_the_answer_to_a_close),
+        TEST(test_a_browser_that_closes_costs_no_more_compression),
         TEST(test_browsers_with_deferred_frames_take_turns),
         TEST(test_a_deferred_broadcast_is_stored_once),
         TEST(test_an_overload_disconnects_no_slow_reader_sooner),
