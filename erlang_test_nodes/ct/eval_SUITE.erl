@@ -11,8 +11,8 @@ all() ->
 
 %% Unlike a BEAM, Hermod has limits, and has only the code that it was given.
 groups() ->
-    [{hermod_only, [], [fair, endless_memory, endless_recursion, endless_steps, many_at_once, foreign_funs, forged_forms, task_supervisor,
-                        forbidden, denied, oversized_operands, large_terms_work, huge_terms_fail_at_once]}].
+    [{hermod_only, [], [fair, slowly_growing_memory, endless_memory, endless_recursion, endless_steps, many_at_once, foreign_funs, forged_forms,
+                        task_supervisor, forbidden, denied, oversized_operands, large_terms_work, huge_terms_fail_at_once]}].
 
 init_per_suite(C) ->
     C1 = given:nodes(C, #{}),
@@ -452,7 +452,7 @@ an_unread_result_costs_nothing(C) ->
 large_terms_work(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
-        Run = fun(Text) -> erpc:call(N, elixir(<<"big = List.duplicate(String.duplicate(\"x\", 100_000), 1400); ", Text/binary>>), ?PATIENCE) end,
+        Run = fun(Text) -> erpc:call(N, elixir(<<"big = List.duplicate(String.duplicate(\"x\", 100_000), 1400); ", Text/binary>>)) end,
         ?assertEqual(ok, Run(<<"send({:nobody, node()}, big); :ok">>)),
         ?assertEqual(140000000, iolist_size(Run(<<"big">>))),
         ?assertEqual(erlang:phash2(lists:duplicate(1400, binary:copy(<<"x">>, 100000))), Run(<<":erlang.phash2(big)">>)),
@@ -471,10 +471,21 @@ huge_terms_fail_at_once(C) ->
         ended_by(N, <<Huge/binary, "IO.iodata_length(huge)">>)
     end).
 
+%% Small steps need seconds to fill the default limit, so this node has a lower one.
+slowly_growing_memory(C) ->
+    T = target:start(hermod, #{args => ["--eval-memory", "2M"]}),
+    try
+        N = maps:get(node, T),
+        ?ON(given:peer(C), begin
+            ended_by(N, <<"f = fn f, l -> f.(f, [l | [1, 2, 3] ++ [l]]) end; f.(f, [])">>),
+            3 = erpc:call(N, elixir(<<"1 + 2">>))
+        end),
+        target:await_line(T, "eval.limit .*--eval-memory")
+    after target:stop(T) end.
+
 endless_memory(C) ->
     N = given:target(C),
     ?ON(given:peer(C), begin
-        ended_by(N, <<"f = fn f, l -> f.(f, [l | [1, 2, 3] ++ [l]]) end; f.(f, [])">>),
         ended_by(N, <<"f = fn f, s -> f.(f, s <> s) end; f.(f, \"0123456789\")">>),
         ended_by(N, <<"String.duplicate(\"x\", 1_000_000_000_000)">>),
         ended_by(N, <<"Enum.to_list(1..100_000_000)">>),
