@@ -73,7 +73,7 @@ poll(#{socket := Socket, route := Route}) ->
             Bytes
     end.
 
-%% Returns how long a call that starts at NowUs may poll. Calls in quick succession get the short time.
+%% Returns how long a call that starts at NowUs may poll. Frequent calls to one worker get the short time.
 %% With the long one, calls of 150 microseconds would keep a scheduler busy, even with +sbwt none.
 -spec poll_us(hermod_route:route(), integer()) -> pos_integer().
 poll_us(Route, NowUs) ->
