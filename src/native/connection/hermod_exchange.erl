@@ -4,16 +4,14 @@
 %% Waking a sleeping process takes longer than a small call. So the caller polls briefly before it waits, and
 %% yields to other processes meanwhile. It stops polling when that has not helped lately.
 -module(hermod_exchange).
--export([send/5, poll/1, poll_us/2, poll_among_many/2, read/4]).
+-export([send/5, poll/1, poll_among_many/2, read/4]).
 
 -type deadline() :: hermod_deadline:deadline().
 
 -define(HEAD_BYTES, 9).            % of a request, without its length
 -define(MERGED_BYTES, 65536).
 -define(PIECE_BYTES, 131072).      % each read allocates this much, however little has arrived
--define(POLL_US, 90).              % on most machines, long enough for a sleeping worker to wake and answer
--define(LONG_POLL_US, 200).        % also on a virtual machine that wakes an idle processor slowly
--define(PAUSE_US, 1000).
+-define(POLL_US, 90).              % long enough for a sleeping worker to wake and answer
 -define(MISS_COST, 2).             % a poll in vain costs as much as this many successful ones save
 -define(MAX_DEBT, 8).
 -define(SKIPPED_POLLS, 16).
@@ -60,26 +58,15 @@ failure(_) -> closed.
 %% Returns the first bytes of an answer that comes quickly, or else an empty binary.
 -spec poll(hermod_claims:loan()) -> binary().
 poll(#{socket := Socket, route := Route}) ->
-    NowUs = erlang:monotonic_time(microsecond),
-    EndUs = NowUs + poll_us(Route, NowUs),
     case hermod_route:poll_debt(Route) of
         Debt when Debt > ?MAX_DEBT ->
             hermod_route:set_poll_debt(Route, Debt - 1),
             <<>>;
         Debt ->
-            Bytes = poll_until(Socket, EndUs),
+            Bytes = poll_until(Socket, erlang:monotonic_time(microsecond) + ?POLL_US),
             NewDebt = debt(Bytes, Debt),
             _ = NewDebt =:= Debt orelse hermod_route:set_poll_debt(Route, NewDebt),
             Bytes
-    end.
-
-%% Returns how long a call that starts at NowUs may poll. Frequent calls to one worker get the short time.
-%% With the long one, calls of 150 microseconds would keep a scheduler busy, even with +sbwt none.
--spec poll_us(hermod_route:route(), integer()) -> pos_integer().
-poll_us(Route, NowUs) ->
-    case NowUs - hermod_route:swap_poll_time(Route, NowUs) > ?PAUSE_US of
-        true -> ?LONG_POLL_US;
-        false -> ?POLL_US
     end.
 
 debt(<<>>, Debt) -> case Debt + ?MISS_COST > ?MAX_DEBT of true -> ?MAX_DEBT + ?SKIPPED_POLLS; false -> Debt + ?MISS_COST end;

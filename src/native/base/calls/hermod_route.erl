@@ -4,7 +4,7 @@
 -module(hermod_route).
 -export([new/7, ask/3, tell/2]).
 -export([sent/1, add_sent/2, handled/1, set_handled/2, has_proxies/1, set_has_proxies/2,
-         is_usable/1, set_unusable/1, calls/1, count_call/1, poll_debt/1, set_poll_debt/2, swap_poll_time/2,
+         is_usable/1, set_unusable/1, calls/1, count_call/1, poll_debt/1, set_poll_debt/2,
          had_handles/1, set_had_handles/1, is_in_callback/2, enter_callback/2, leave_callback/2]).
 -export_type([route/0, question/0, note/0]).
 
@@ -50,8 +50,7 @@
 -define(POLL_DEBT, 6).
 -define(HAD_HANDLES, 7).
 -define(IN_CALLBACK, 8).
--define(POLL_TIME, 9).
--define(SHARED_SIZE, 9).
+-define(SHARED_SIZE, 8).
 
 %% Called by the connection.
 -spec new(Number :: pos_integer(), WorkerPid :: pid(), OsPid :: non_neg_integer(), hermod_home:home(),
@@ -121,10 +120,6 @@ poll_debt(#{shared := Shared}) -> atomics:get(Shared, ?POLL_DEBT).
 
 -spec set_poll_debt(route(), non_neg_integer()) -> ok.
 set_poll_debt(#{shared := Shared}, Debt) -> atomics:put(Shared, ?POLL_DEBT, Debt).
-
-%% Records the time of a call that may poll, and returns that of the previous one.
--spec swap_poll_time(route(), integer()) -> integer().
-swap_poll_time(#{shared := Shared}, Us) -> atomics:exchange(Shared, ?POLL_TIME, Us).
 
 %% Returns whether the worker has ever sent a handle.
 -spec had_handles(route()) -> boolean().
