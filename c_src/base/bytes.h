@@ -148,18 +148,18 @@ void writer_u64(struct writer *w, uint64_t v);
 
 /* ---- block ---- */
 
-enum { BLOCK_IN_PARTS = 0x7fffffff };
+enum { BLOCK_IN_PARTS = 0x7fffffff, BLOCK_IN_SPARE = 0x7ffffffe };
 
 struct block {
     uint32_t references;
-    uint32_t front; /* of the writer; BLOCK_IN_PARTS: see base/parts */
+    uint32_t front; /* of the writer; BLOCK_IN_PARTS: see base/parts; BLOCK_IN_SPARE: see base/spares */
     size_t size;
     uint8_t *at; /* behind the block, or what a writer wrote */
 };
 
 /* A block of one reference, its bytes unset; NULL without memory. */
 struct block *block_new(size_t size);
-/* Makes a block of block_new, of one reference, larger or smaller; it may move. NULL without memory, and nothing has changed. */
+/* Makes a block of block_new or spares_take, of one reference, larger or smaller; it may move. NULL without memory, and nothing has changed. */
 struct block *block_resize(struct block *block, size_t size);
 /* A block that is a copy of the bytes. */
 struct block *block_copy(struct bytes from);

@@ -151,6 +151,7 @@ static bool last_loop_open(struct dist *dist, const struct hm_node *node) {
     dist->tunes_peers = false;
     dist->linger_us = 0;
     dist->keep = (struct keep){0};
+    dist->spares = (struct spares){0};
     dist->dns = NULL;
     dist->atoms = NULL;
     dist->base = event_base_new();

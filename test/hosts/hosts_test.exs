@@ -269,6 +269,54 @@ defmodule HostsTest do
       assert Enum.join(lines(host, 2)) =~ "heap-use-after-free"
     end
 
+    test "returns its own freed blocks to the system after a large message" do
+      {host, node} = start_node("own_main")
+      {:ok, _} = GenServer.call({:journal, node}, {:echo, :binary.copy("x", 8_000_000)}, :infinity)
+      :ok = GenServer.call({:journal, node}, :fill_large, :infinity)
+      :ok = GenServer.call({:journal, node}, :free_earlier, :infinity)
+      assert resident_pages(host) * 4096 < 80_000_000
+      :ok = GenServer.call({:journal, node}, :quit)
+    end
+
+    test "returns the heap that it had filled before a large message" do
+      {host, node} = start_node("own_main")
+      large = {:keep, :binary.copy("x", 2_000_000)}
+
+      for request <- [large, large, :fill_small, large, :free_all],
+          do: :ok = GenServer.call({:journal, node}, request, :infinity)
+
+      assert resident_pages(host) * 4096 < 80_000_000
+      :ok = GenServer.call({:journal, node}, :quit)
+    end
+
+    test "uses its memory again for messages of mixed sizes" do
+      {host, node} = start_node("own_main")
+      requests = for n <- 1..40, do: {:keep, :binary.copy("x", 100_000 + :erlang.phash2(n, 2_900_000))}
+
+      [first, second] =
+        for _ <- 1..2 do
+          for request <- requests, do: :ok = GenServer.call({:journal, node}, request, :infinity)
+          page_faults(host)
+        end
+
+      assert (second - first) * 4096 < 1_000_000
+      :ok = GenServer.call({:journal, node}, :quit)
+    end
+
+    test "echoes concurrent messages of many sizes unchanged" do
+      {host, node} = start_node("own_main")
+
+      echo = fn number ->
+        bytes = :binary.copy(<<number::32>>, 16_000 + :erlang.phash2(number, 200_000))
+        GenServer.call({:journal, node}, {:echo, bytes}, :infinity) == {:ok, bytes}
+      end
+
+      results = Task.async_stream(1..200, echo, max_concurrency: 8, timeout: :infinity)
+      assert Enum.uniq(results) == [ok: true]
+      :ok = GenServer.call({:journal, node}, :quit)
+      assert_receive {^host, {:exit_status, 0}}
+    end
+
     # Each size needs a new process, because a larger message would hide the fault.
     for {way, size} <- [keep: 70_000, keep: 135_000, echo: 500_000] do
       test "uses its memory again for #{way} with #{size} bytes" do
@@ -301,9 +349,12 @@ defmodule HostsTest do
     assert_receive {:DOWN, ^monitor, _, _, :normal}
   end
 
-  defp page_faults(host) do
+  defp page_faults(host), do: stat_field(host, 9)
+  defp resident_pages(host), do: stat_field(host, 23)
+
+  defp stat_field(host, index) do
     {:os_pid, os_pid} = Port.info(host, :os_pid)
-    "/proc/#{os_pid}/stat" |> File.read!() |> String.split() |> Enum.at(9) |> String.to_integer()
+    "/proc/#{os_pid}/stat" |> File.read!() |> String.split() |> Enum.at(index) |> String.to_integer()
   end
 
   defp run(program, arguments, env \\ []) do

@@ -3,6 +3,8 @@
  * It starts the servers `journal` and `batcher`, in this order. The argument after NAME makes them restart. Their calls:
  *
  *   {keep, Term}, {echo, Term}   the second returns the term
+ *   fill_small, fill_large       fills 200 MB of blocks, of 100 KB or 12 MB each
+ *   free_all, free_earlier       frees them; the second keeps the last one
  *   close                        the server exits
  *   reopen                       starts `journal` again
  *   quit                         ends the program
@@ -12,11 +14,15 @@
 #include <event2/event.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <hermod/server.h>
 
 static char JOURNAL[] = "journal", BATCHER[] = "batcher";
 static hm_process *remembered;
+enum { BLOCKS_MAX = 2000 };
+static char *blocks[BLOCKS_MAX];
+static size_t block_count;
 
 static int layer_init(hm_process *self, void *name) {
     hm_set_data(self, name);
@@ -26,6 +32,21 @@ static int layer_init(hm_process *self, void *name) {
 static void layer_terminate(hm_process *self, hm_term reason) {
     if (hm_is_atom(reason, "shutdown"))
         dprintf(1, "closed %s\n", (const char *)hm_data(self));
+}
+
+static void blocks_fill(size_t bytes) {
+    for (; block_count < BLOCKS_MAX && block_count * bytes < 200000000; block_count++) {
+        blocks[block_count] = malloc(bytes);
+        if (!blocks[block_count])
+            abort();
+        memset(blocks[block_count], 1, bytes);
+    }
+}
+
+static void blocks_free(size_t kept) {
+    for (size_t i = 0; i + kept < block_count; i++)
+        free(blocks[i]);
+    block_count = 0;
 }
 
 static enum hm_verdict layer_call(hm_process *self, hm_term request, const hm_from *from);
@@ -42,6 +63,14 @@ static enum hm_verdict layer_call(hm_process *self, hm_term request, const hm_fr
         return hm_reply(self, from, "{ok, ~t}", term);
     if (hm_is_atom(request, "reopen"))
         layer_start(node, JOURNAL, false);
+    else if (hm_is_atom(request, "fill_small"))
+        blocks_fill(100000);
+    else if (hm_is_atom(request, "fill_large"))
+        blocks_fill(12000000);
+    else if (hm_is_atom(request, "free_all"))
+        blocks_free(0);
+    else if (hm_is_atom(request, "free_earlier"))
+        blocks_free(1);
     else if (hm_is_atom(request, "quit"))
         event_base_loopexit(hm_node_base(node), NULL);
     else if (hm_is_atom(request, "stop_in_handler"))

@@ -1,0 +1,91 @@
+#include "base/spares.h"
+
+#include <sys/mman.h>
+
+/* The start of a mapping. The block's bytes follow. */
+struct spare {
+    struct block block;   /* has no references while the buffer is free */
+    struct spares *owner; /* NULL after spares_fini */
+    size_t capacity;
+};
+
+static struct spare *spare_map(struct spares *owner, size_t capacity) {
+    struct spare *spare = mmap(NULL, sizeof *spare + capacity, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (spare == MAP_FAILED)
+        return NULL;
+    *spare = (struct spare){.owner = owner, .capacity = capacity};
+    return spare;
+}
+
+static void spare_unmap(struct spare **spare) {
+    if (*spare)
+        munmap(*spare, sizeof **spare + (*spare)->capacity);
+    *spare = NULL;
+}
+
+static bool spare_is_in_use(const struct spare *spare) {
+    return spare && spare->block.references > 0;
+}
+
+static void spares_unmap_free(struct alarm *alarm) {
+    struct spares *spares = alarm_owner(alarm, struct spares, alarm);
+    for (size_t i = 0; i < SPARES_COUNT; i++)
+        if (!spare_is_in_use(spares->all[i]))
+            spare_unmap(&spares->all[i]);
+}
+
+void spares_init(struct spares *spares, struct alarms *alarms, int64_t idle_ms) {
+    *spares = (struct spares){.alarms = alarms, .alarm.fire = spares_unmap_free, .idle_ms = idle_ms};
+}
+
+void spares_fini(struct spares *spares) {
+    if (spares->alarm.is_set)
+        alarm_clear(spares->alarms, &spares->alarm);
+    spares_unmap_free(&spares->alarm);
+    for (size_t i = 0; i < SPARES_COUNT; i++)
+        if (spares->all[i])
+            spares->all[i]->owner = NULL;
+    *spares = (struct spares){0};
+}
+
+struct block *spares_take(struct spares *spares, uint64_t expected_bytes) {
+    if (!spares || !spares->alarms || expected_bytes > SPARE_MAX_BYTES)
+        return NULL;
+    for (size_t i = 0; i < SPARES_COUNT; i++) {
+        struct spare *spare = spares->all[i];
+        if (spare_is_in_use(spare))
+            continue;
+        /* A new buffer has room for a low estimate, and for larger messages. Untouched pages cost nothing. */
+        size_t capacity = expected_bytes < SPARE_MAX_BYTES / 4 ? 4 * expected_bytes : SPARE_MAX_BYTES;
+        if (!spare || spare->capacity < expected_bytes || spare->capacity < capacity / 2) {
+            spare_unmap(&spares->all[i]);
+            spare = spares->all[i] = spare_map(spares, capacity);
+        }
+        if (!spare)
+            return NULL;
+        spare->block = (struct block){1, BLOCK_IN_SPARE, 0, (uint8_t *)(spare + 1)};
+        return &spare->block;
+    }
+    return NULL;
+}
+
+struct block *spare_resize(struct block *block, size_t size) {
+    if (size <= ((struct spare *)block)->capacity) {
+        block->size = size;
+        return block;
+    }
+    struct block *moved = block_new(size);
+    if (moved) {
+        memcpy(moved->at, block->at, block->size);
+        block_release(block);
+    }
+    return moved;
+}
+
+void spare_release(struct block *block) {
+    struct spare *spare = (struct spare *)block;
+    if (spare->owner)
+        alarm_set_ms(spare->owner->alarms, &spare->owner->alarm, spare->owner->idle_ms);
+    else
+        spare_unmap(&spare);
+}

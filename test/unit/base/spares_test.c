@@ -1,0 +1,119 @@
+/* The buffers of large messages are used again, within limits, and never while a message still needs them. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include <event2/event.h>
+
+#include "base/spares.h"
+
+enum { SIZE = 100000, IDLE_MS = 10 };
+
+static struct event_base *base;
+static struct alarms *alarms;
+static struct spares spares;
+
+static int spares_set_up(void **state) {
+    (void)state;
+    base = event_base_new();
+    alarms = base ? alarms_new(base) : NULL;
+    spares_init(&spares, alarms, IDLE_MS);
+    return alarms ? 0 : -1;
+}
+
+static int spares_tear_down(void **state) {
+    (void)state;
+    spares_fini(&spares);
+    alarms_free(alarms);
+    event_base_free(base);
+    return 0;
+}
+
+static struct block *message_of_size(size_t size) {
+    struct block *block = spares_take(&spares, size);
+    assert_non_null(block);
+    assert_ptr_equal(block_resize(block, size), block);
+    memset(block->at, 'x', size);
+    return block;
+}
+
+/* Fresh pages hold zeros. */
+static bool next_buffer_is_reused(size_t size) {
+    struct block *block = spares_take(&spares, size);
+    assert_non_null(block);
+    bool is_reused = block->at[0] == 'x';
+    block_release(block);
+    return is_reused;
+}
+
+static void spares_await_idle(void) {
+    while (spares.alarm.is_set)
+        assert_int_equal(event_base_loop(base, EVLOOP_ONCE), 0);
+}
+
+static void a_buffer_returns_with_the_last_release(void **state) {
+    (void)state;
+    struct block *message = message_of_size(SIZE);
+    block_release(block_hold(message));
+    assert_false(next_buffer_is_reused(SIZE));
+    block_release(message);
+    assert_true(next_buffer_is_reused(SIZE / 10));
+    assert_true(next_buffer_is_reused(SIZE + SIZE / 2));
+}
+
+static void buffers_are_limited_in_size_and_number(void **state) {
+    struct block *messages[SPARES_COUNT];
+    (void)state;
+    block_release(message_of_size(SIZE));
+    assert_null(spares_take(&spares, SPARE_MAX_BYTES + 1));
+    for (size_t i = 0; i < SPARES_COUNT; i++)
+        messages[i] = message_of_size(SPARE_MAX_BYTES);
+    assert_null(spares_take(&spares, SIZE));
+    for (size_t i = 0; i < SPARES_COUNT; i++)
+        block_release(messages[i]);
+}
+
+static void a_message_can_outgrow_its_buffer(void **state) {
+    (void)state;
+    struct block *message = block_resize(message_of_size(SIZE), SPARE_MAX_BYTES + 1);
+    assert_non_null(message);
+    message->at[SPARE_MAX_BYTES] = 'y';
+    assert_int_equal(message->at[SIZE - 1], 'x');
+    assert_true(next_buffer_is_reused(SIZE));
+    block_release(message);
+}
+
+static void an_idle_node_keeps_only_the_buffers_in_use(void **state) {
+    (void)state;
+    struct block *message = message_of_size(SIZE);
+    block_release(message_of_size(SIZE));
+    spares_await_idle();
+    assert_false(next_buffer_is_reused(SIZE));
+    assert_int_equal(message->at[SIZE - 1], 'x');
+    block_release(message);
+    spares_await_idle();
+    assert_false(next_buffer_is_reused(SIZE));
+}
+
+static void a_message_outlives_its_node(void **state) {
+    (void)state;
+    struct block *message = message_of_size(SIZE);
+    spares_fini(&spares);
+    assert_int_equal(message->at[SIZE - 1], 'x');
+    block_release(message);
+    assert_null(spares_take(&spares, SIZE));
+}
+
+int main(void) {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, spares_set_up, spares_tear_down)
+    const struct CMUnitTest tests[] = {
+        TEST(a_buffer_returns_with_the_last_release),
+        TEST(buffers_are_limited_in_size_and_number),
+        TEST(a_message_can_outgrow_its_buffer),
+        TEST(an_idle_node_keeps_only_the_buffers_in_use),
+        TEST(a_message_outlives_its_node),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
