@@ -1,15 +1,25 @@
 #include "base/spares.h"
 
 #include <sys/mman.h>
+#include <sys/resource.h>
 
 /* The start of a mapping. The block's bytes follow. */
 struct spare {
     struct block block;   /* has no references while the buffer is free */
     struct spares *owner; /* NULL after spares_fini */
     size_t capacity;
+    bool was_used; /* since the last alarm */
 };
 
+static bool resource_is_limited(int resource) {
+    struct rlimit limit;
+    return getrlimit(resource, &limit) != 0 || limit.rlim_cur != RLIM_INFINITY;
+}
+
 static struct spare *spare_map(struct spares *owner, size_t capacity) {
+    /* These limits count unused pages too, so a buffer could make another allocation fail. */
+    if (resource_is_limited(RLIMIT_AS) || resource_is_limited(RLIMIT_DATA))
+        return NULL;
     struct spare *spare = mmap(NULL, sizeof *spare + capacity, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (spare == MAP_FAILED)
         return NULL;
@@ -27,35 +37,48 @@ static bool spare_is_in_use(const struct spare *spare) {
     return spare && spare->block.references > 0;
 }
 
-static void spares_unmap_free(struct alarm *alarm) {
+static void spares_set_alarm(struct spares *spares) {
+    if (!spares->alarm.is_set)
+        alarm_set_ms(spares->alarms, &spares->alarm, spares->idle_ms);
+}
+
+static void spares_unmap_idle(struct alarm *alarm) {
     struct spares *spares = alarm_owner(alarm, struct spares, alarm);
-    for (size_t i = 0; i < SPARES_COUNT; i++)
-        if (!spare_is_in_use(spares->all[i]))
+    for (size_t i = 0; i < SPARES_COUNT; i++) {
+        struct spare *spare = spares->all[i];
+        if (spare && spare->was_used) {
+            spare->was_used = false;
+            spares_set_alarm(spares);
+        } else if (!spare_is_in_use(spare)) {
             spare_unmap(&spares->all[i]);
+        }
+    }
 }
 
 void spares_init(struct spares *spares, struct alarms *alarms, int64_t idle_ms) {
-    *spares = (struct spares){.alarms = alarms, .alarm.fire = spares_unmap_free, .idle_ms = idle_ms};
+    *spares = (struct spares){.alarms = alarms, .alarm.fire = spares_unmap_idle, .idle_ms = idle_ms, .max_bytes = SPARE_MAX_BYTES};
 }
 
 void spares_fini(struct spares *spares) {
     if (spares->alarm.is_set)
         alarm_clear(spares->alarms, &spares->alarm);
-    spares_unmap_free(&spares->alarm);
-    for (size_t i = 0; i < SPARES_COUNT; i++)
-        if (spares->all[i])
+    for (size_t i = 0; i < SPARES_COUNT; i++) {
+        if (spare_is_in_use(spares->all[i]))
             spares->all[i]->owner = NULL;
+        else
+            spare_unmap(&spares->all[i]);
+    }
     *spares = (struct spares){0};
 }
 
 struct block *spares_take(struct spares *spares, uint64_t expected_bytes) {
-    if (!spares || !spares->alarms || expected_bytes > SPARE_MAX_BYTES)
+    if (!spares || !spares->alarms || expected_bytes > spares->max_bytes)
         return NULL;
     for (size_t i = 0; i < SPARES_COUNT; i++) {
         struct spare *spare = spares->all[i];
         if (spare_is_in_use(spare))
             continue;
-        /* A new buffer has room for a low estimate, and for larger messages. Untouched pages cost nothing. */
+        /* A new buffer has room for a low estimate, and for larger messages. Untouched pages are not resident. */
         size_t capacity = expected_bytes < SPARE_MAX_BYTES / 4 ? 4 * expected_bytes : SPARE_MAX_BYTES;
         if (!spare || spare->capacity < expected_bytes || spare->capacity < capacity / 2) {
             spare_unmap(&spares->all[i]);
@@ -84,8 +107,9 @@ struct block *spare_resize(struct block *block, size_t size) {
 
 void spare_release(struct block *block) {
     struct spare *spare = (struct spare *)block;
+    spare->was_used = true;
     if (spare->owner)
-        alarm_set_ms(spare->owner->alarms, &spare->owner->alarm, spare->owner->idle_ms);
+        spares_set_alarm(spare->owner);
     else
         spare_unmap(&spare);
 }

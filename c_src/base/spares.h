@@ -3,7 +3,7 @@
  *
  * Fresh pages cost more than the copy that fills them. base/keep avoids them by tuning malloc, which also affects a host's own allocations.
  * A node that may not tune malloc uses this module instead. Each buffer is a mapping, because a block in the heap would keep malloc from
- * returning the memory below it. The buffers are unmapped after an idle period. One thread.
+ * returning the memory below it. A buffer is unmapped when it has been unused for one or two idle periods. One thread.
  */
 #ifndef HM_BASE_SPARES_H
 #define HM_BASE_SPARES_H
@@ -12,12 +12,15 @@
 #include "base/bytes.h"
 
 enum { SPARES_COUNT = 4, SPARE_MAX_BYTES = 8 * 1024 * 1024 };
+/* A host can have many clients. glibc reuses their larger blocks by itself, because those do not shrink before they are freed. */
+enum { SPARE_MAX_CLIENT_BYTES = 384 * 1024 };
 
 /* A struct of zeros has no buffers. */
 struct spares {
     struct alarms *alarms;
     struct alarm alarm;
     int64_t idle_ms;
+    size_t max_bytes;                /* of a message; the owner may lower it */
     struct spare *all[SPARES_COUNT]; /* NULL until needed */
 };
 

@@ -40,6 +40,23 @@ static void fail_deeply(int depth) {
     hm_build_free(arguments);
 }
 
+/* Each client fetches 8 MB. Then all of them close. */
+static int fetch_with_many_clients(void) {
+    enum { CLIENTS = 16 };
+    hm_client *clients[CLIENTS];
+    int error = HM_OK;
+    for (int i = 0; i < CLIENTS && !error; i++) {
+        hm_term answer = {0};
+        error = hm_client_open(peer, &options, &clients[i]);
+        if (!error)
+            error = hm_client_rpc(clients[i], PATIENCE_MS, &answer, "binary", "copy", "[<<\"12345678\">>, 1000000]");
+        hm_term_free(answer);
+    }
+    for (int i = 0; i < CLIENTS && !error; i++)
+        error = hm_client_close(clients[i]);
+    return error;
+}
+
 static void print_descriptors(void) {
     DIR *folder = opendir("/proc/self/fd");
     printf("descriptors");
@@ -91,6 +108,8 @@ static void take_step(char *step) {
         report(step, hm_client_close(client));
     else if (strcmp(step, "deep") == 0 && value)
         fail_deeply((int)strtol(value, NULL, 10));
+    else if (strcmp(step, "many") == 0)
+        report(step, fetch_with_many_clients());
     else if (strcmp(step, "name") == 0)
         printf("name %s\n", hm_node_name_text(hm_client_self(client).node));
     else if (strcmp(step, "descriptors") == 0)

@@ -42,6 +42,12 @@ defmodule HostsTest do
     assert too_deep =~ "too deep"
   end
 
+  test "closed clients return the memory of their large answers" do
+    host = start("host", ~w(#{@app} cookie=secret many wait))
+    assert lines(host, 1) == ["many ok"]
+    assert resident_pages(host) * 4096 < 100_000_000
+  end
+
   describe "a forked child" do
     test "has none of the client's sockets, and can open its own client" do
       assert [_, "call ok", parent, child, "call " <> refusal, "open ok", "call ok", "close ok", "parent ok"] =

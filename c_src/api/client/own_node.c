@@ -148,6 +148,7 @@ static int own_node_prepare(struct own_node *own, struct hm_options options) {
     if (error)
         return client_fail(error, "%s", why);
     own->node->dist.is_client = true;
+    own->node->dist.spares.max_bytes = SPARE_MAX_CLIENT_BYTES;
     error = hm_node_start(own->node, NULL, NULL);
     return error ? client_fail(error, "cannot start the client's node: %s", hm_strerror(error)) : HM_OK;
 }

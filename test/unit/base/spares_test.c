@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include <event2/event.h>
+#include <sys/resource.h>
 
 #include "base/spares.h"
 
@@ -31,7 +32,15 @@ static int spares_tear_down(void **state) {
     return 0;
 }
 
+static void skip_under_a_memory_limit(void) {
+    struct rlimit space, data;
+    assert_int_equal(getrlimit(RLIMIT_AS, &space) | getrlimit(RLIMIT_DATA, &data), 0);
+    if (space.rlim_cur != RLIM_INFINITY || data.rlim_cur != RLIM_INFINITY)
+        skip();
+}
+
 static struct block *message_of_size(size_t size) {
+    skip_under_a_memory_limit();
     struct block *block = spares_take(&spares, size);
     assert_non_null(block);
     assert_ptr_equal(block_resize(block, size), block);
@@ -97,6 +106,33 @@ static void an_idle_node_keeps_only_the_buffers_in_use(void **state) {
     assert_false(next_buffer_is_reused(SIZE));
 }
 
+static void a_trickle_keeps_only_one_buffer(void **state) {
+    (void)state;
+    struct block *message = message_of_size(SIZE);
+    block_release(message_of_size(SIZE));
+    for (int period = 0; period < 3; period++) {
+        block_release(message);
+        assert_int_equal(event_base_loop(base, EVLOOP_ONCE), 0);
+        message = message_of_size(SIZE);
+    }
+    assert_false(next_buffer_is_reused(SIZE));
+    block_release(message);
+}
+
+static void a_limited_address_space_is_left_to_malloc(void **state) {
+    struct rlimit before, limited;
+    (void)state;
+    skip_under_a_memory_limit();
+    assert_int_equal(getrlimit(RLIMIT_AS, &before), 0);
+    assert_int_equal(setrlimit(RLIMIT_AS, &(struct rlimit){RLIM_INFINITY / 2, before.rlim_max}), 0);
+    assert_int_equal(getrlimit(RLIMIT_AS, &limited), 0);
+    if (limited.rlim_cur == RLIM_INFINITY) /* qemu ignores this limit */
+        skip();
+    struct block *block = spares_take(&spares, SIZE);
+    assert_int_equal(setrlimit(RLIMIT_AS, &before), 0);
+    assert_null(block);
+}
+
 static void a_message_outlives_its_node(void **state) {
     (void)state;
     struct block *message = message_of_size(SIZE);
@@ -113,6 +149,8 @@ int main(void) {
         TEST(buffers_are_limited_in_size_and_number),
         TEST(a_message_can_outgrow_its_buffer),
         TEST(an_idle_node_keeps_only_the_buffers_in_use),
+        TEST(a_trickle_keeps_only_one_buffer),
+        TEST(a_limited_address_space_is_left_to_malloc),
         TEST(a_message_outlives_its_node),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
