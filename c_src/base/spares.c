@@ -3,6 +3,8 @@
 #include <sys/mman.h>
 #include <sys/resource.h>
 
+enum { SPARE_MIN_FILL_DIVISOR = 16 }; /* a message that fills less than this part of a buffer does not count as a use */
+
 /* The start of a mapping. The block's bytes follow. */
 struct spare {
     struct block block;   /* has no references while the buffer is free */
@@ -16,9 +18,19 @@ static bool resource_is_limited(int resource) {
     return getrlimit(resource, &limit) != 0 || limit.rlim_cur != RLIM_INFINITY;
 }
 
+/* This is true after mlockall(MCL_FUTURE). The kernel refuses to discard a locked page. */
+static bool new_pages_are_locked(void) {
+    void *page = mmap(NULL, 1, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (page == MAP_FAILED)
+        return true;
+    bool is_locked = madvise(page, 1, MADV_DONTNEED) != 0;
+    munmap(page, 1);
+    return is_locked;
+}
+
 static struct spare *spare_map(struct spares *owner, size_t capacity) {
-    /* These limits count unused pages too, so a buffer could make another allocation fail. */
-    if (resource_is_limited(RLIMIT_AS) || resource_is_limited(RLIMIT_DATA))
+    /* These limits count unused pages too, as does the limit on locked memory, so a buffer could make another allocation fail. */
+    if (resource_is_limited(RLIMIT_AS) || resource_is_limited(RLIMIT_DATA) || new_pages_are_locked())
         return NULL;
     struct spare *spare = mmap(NULL, sizeof *spare + capacity, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (spare == MAP_FAILED)
@@ -107,7 +119,8 @@ struct block *spare_resize(struct block *block, size_t size) {
 
 void spare_release(struct block *block) {
     struct spare *spare = (struct spare *)block;
-    spare->was_used = true;
+    if (block->size >= spare->capacity / SPARE_MIN_FILL_DIVISOR)
+        spare->was_used = true;
     if (spare->owner)
         spares_set_alarm(spare->owner);
     else

@@ -6,6 +6,7 @@
 #include <cmocka.h>
 
 #include <event2/event.h>
+#include <sys/mman.h>
 #include <sys/resource.h>
 
 #include "base/spares.h"
@@ -119,6 +120,38 @@ static void a_trickle_keeps_only_one_buffer(void **state) {
     block_release(message);
 }
 
+static void small_messages_do_not_keep_a_large_buffer(void **state) {
+    (void)state;
+    block_release(message_of_size(SPARE_MAX_BYTES));
+    for (int period = 0; period < 2; period++) {
+        block_release(message_of_size(SIZE));
+        assert_int_equal(event_base_loop(base, EVLOOP_ONCE), 0);
+    }
+    assert_false(next_buffer_is_reused(SPARE_MAX_BYTES));
+}
+
+static void steady_messages_keep_their_buffer(void **state) {
+    (void)state;
+    for (int period = 0; period < 3; period++) {
+        block_release(message_of_size(SPARE_MAX_BYTES));
+        block_release(message_of_size(SIZE));
+        assert_int_equal(event_base_loop(base, EVLOOP_ONCE), 0);
+        assert_true(next_buffer_is_reused(SPARE_MAX_BYTES));
+    }
+}
+
+static void locked_memory_is_left_to_malloc(void **state) {
+    (void)state;
+    if (mlockall(MCL_FUTURE) != 0)
+        skip();
+    struct block *block = spares_take(&spares, SIZE);
+    bool is_locked = block && msync(block, SIZE, MS_ASYNC | MS_INVALIDATE) != 0; /* the sanitizers ignore mlockall */
+    assert_int_equal(munlockall(), 0);
+    if (block)
+        block_release(block);
+    assert_false(is_locked);
+}
+
 static void a_limited_address_space_is_left_to_malloc(void **state) {
     struct rlimit before, limited;
     (void)state;
@@ -150,6 +183,9 @@ int main(void) {
         TEST(a_message_can_outgrow_its_buffer),
         TEST(an_idle_node_keeps_only_the_buffers_in_use),
         TEST(a_trickle_keeps_only_one_buffer),
+        TEST(small_messages_do_not_keep_a_large_buffer),
+        TEST(steady_messages_keep_their_buffer),
+        TEST(locked_memory_is_left_to_malloc),
         TEST(a_limited_address_space_is_left_to_malloc),
         TEST(a_message_outlives_its_node),
     };
