@@ -2,15 +2,14 @@
 
 #include <sys/mman.h>
 #include <sys/resource.h>
-
-enum { SPARE_MIN_FILL_DIVISOR = 16 }; /* a message that fills less than this part of a buffer does not count as a use */
+#include <unistd.h>
 
 /* The start of a mapping. The block's bytes follow. */
 struct spare {
     struct block block;   /* has no references while the buffer is free */
-    struct spares *owner; /* NULL after spares_fini */
+    struct spares *owner; /* NULL after spares_fini or spare_replace */
     size_t capacity;
-    bool was_used; /* since the last alarm */
+    size_t peak_bytes; /* the most that a message has needed since the last alarm */
 };
 
 static bool resource_is_limited(int resource) {
@@ -29,7 +28,7 @@ static bool new_pages_are_locked(void) {
 }
 
 static struct spare *spare_map(struct spares *owner, size_t capacity) {
-    /* These limits count unused pages too, as does the limit on locked memory, so a buffer could make another allocation fail. */
+    /* malloc cannot use a free buffer. Under these limits, or the one on locked memory, a buffer could make another allocation fail. */
     if (resource_is_limited(RLIMIT_AS) || resource_is_limited(RLIMIT_DATA) || new_pages_are_locked())
         return NULL;
     struct spare *spare = mmap(NULL, sizeof *spare + capacity, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
@@ -54,16 +53,27 @@ static void spares_set_alarm(struct spares *spares) {
         alarm_set_ms(spares->alarms, &spares->alarm, spares->idle_ms);
 }
 
+static void spare_trim(struct spare *spare, size_t capacity) {
+    size_t page_bytes = (size_t)sysconf(_SC_PAGESIZE);
+    size_t kept_bytes = (sizeof *spare + capacity + page_bytes - 1) / page_bytes * page_bytes;
+    size_t mapped_bytes = sizeof *spare + spare->capacity;
+    if (kept_bytes < mapped_bytes && munmap((uint8_t *)spare + kept_bytes, mapped_bytes - kept_bytes) == 0)
+        spare->capacity = capacity;
+}
+
 static void spares_unmap_idle(struct alarm *alarm) {
     struct spares *spares = alarm_owner(alarm, struct spares, alarm);
     for (size_t i = 0; i < SPARES_COUNT; i++) {
         struct spare *spare = spares->all[i];
-        if (spare && spare->was_used) {
-            spare->was_used = false;
-            spares_set_alarm(spares);
-        } else if (!spare_is_in_use(spare)) {
+        if (!spare_is_in_use(spare) && (!spare || spare->peak_bytes == 0)) {
             spare_unmap(&spares->all[i]);
+            continue;
         }
+        spare_trim(spare, spare->peak_bytes);
+        size_t used_bytes = spare_is_in_use(spare) ? spare->block.size : 0;
+        if (used_bytes < spare->peak_bytes)
+            spares_set_alarm(spares);
+        spare->peak_bytes = used_bytes;
     }
 }
 
@@ -83,6 +93,13 @@ void spares_fini(struct spares *spares) {
     *spares = (struct spares){0};
 }
 
+static struct block *spare_use(struct spare *spare, size_t size, size_t expected_bytes) {
+    spare->block = (struct block){1, BLOCK_IN_SPARE, size, (uint8_t *)(spare + 1)};
+    if (expected_bytes > spare->peak_bytes)
+        spare->peak_bytes = expected_bytes;
+    return &spare->block;
+}
+
 struct block *spares_take(struct spares *spares, uint64_t expected_bytes) {
     if (!spares || !spares->alarms || expected_bytes > spares->max_bytes)
         return NULL;
@@ -90,26 +107,38 @@ struct block *spares_take(struct spares *spares, uint64_t expected_bytes) {
         struct spare *spare = spares->all[i];
         if (spare_is_in_use(spare))
             continue;
-        /* A new buffer has room for a low estimate, and for larger messages. Untouched pages are not resident. */
-        size_t capacity = expected_bytes < SPARE_MAX_BYTES / 4 ? 4 * expected_bytes : SPARE_MAX_BYTES;
-        if (!spare || spare->capacity < expected_bytes || spare->capacity < capacity / 2) {
+        /* A buffer gets no room to grow, because a host's later mlockall would count and lock the untouched pages too. */
+        if (!spare || spare->capacity < expected_bytes) {
             spare_unmap(&spares->all[i]);
-            spare = spares->all[i] = spare_map(spares, capacity);
+            spare = spares->all[i] = spare_map(spares, expected_bytes);
         }
         if (!spare)
             return NULL;
-        spare->block = (struct block){1, BLOCK_IN_SPARE, 0, (uint8_t *)(spare + 1)};
-        return &spare->block;
+        return spare_use(spare, 0, expected_bytes);
     }
     return NULL;
 }
 
+/* Gives the buffer's place to a larger one, so that the next such message fits. Returns NULL if there is no larger one. */
+static struct spare *spare_replace(struct spare *spare, size_t size) {
+    struct spares *spares = spare->owner;
+    /* The extra eighth bounds the copying for a message that grows in many small steps. */
+    struct spare *larger = spares && size <= spares->max_bytes ? spare_map(spares, size + size / 8) : NULL;
+    if (!larger)
+        return NULL;
+    for (size_t i = 0; i < SPARES_COUNT; i++)
+        if (spares->all[i] == spare)
+            spares->all[i] = larger;
+    spare->owner = NULL;
+    return larger;
+}
+
 struct block *spare_resize(struct block *block, size_t size) {
-    if (size <= ((struct spare *)block)->capacity) {
-        block->size = size;
-        return block;
-    }
-    struct block *moved = block_new(size);
+    struct spare *spare = (struct spare *)block;
+    if (size <= spare->capacity)
+        return spare_use(spare, size, size);
+    struct spare *larger = spare_replace(spare, size);
+    struct block *moved = larger ? spare_use(larger, size, size) : block_new(size);
     if (moved) {
         memcpy(moved->at, block->at, block->size);
         block_release(block);
@@ -119,8 +148,6 @@ struct block *spare_resize(struct block *block, size_t size) {
 
 void spare_release(struct block *block) {
     struct spare *spare = (struct spare *)block;
-    if (block->size >= spare->capacity / SPARE_MIN_FILL_DIVISOR)
-        spare->was_used = true;
     if (spare->owner)
         spares_set_alarm(spare->owner);
     else

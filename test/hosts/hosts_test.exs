@@ -295,6 +295,16 @@ defmodule HostsTest do
       :ok = GenServer.call({:journal, node}, :quit)
     end
 
+    # mlockall(MCL_CURRENT) fails if the address space is above the limit on locked memory.
+    test "keeps no more address space than a large message needed" do
+      {host, node} = start_node("own_main")
+      :ok = GenServer.call({:journal, node}, {:keep, ""}, :infinity)
+      before = mapped_bytes(host)
+      :ok = GenServer.call({:journal, node}, {:keep, :binary.copy("x", 2_000_000)}, :infinity)
+      assert mapped_bytes(host) - before < 3_500_000
+      :ok = GenServer.call({:journal, node}, :quit)
+    end
+
     test "uses its memory again for messages of mixed sizes" do
       {host, node} = start_node("own_main")
       requests = for n <- 1..40, do: {:keep, :binary.copy("x", 100_000 + :erlang.phash2(n, 2_900_000))}
@@ -356,6 +366,7 @@ defmodule HostsTest do
   end
 
   defp page_faults(host), do: stat_field(host, 9)
+  defp mapped_bytes(host), do: stat_field(host, 22)
   defp resident_pages(host), do: stat_field(host, 23)
 
   defp stat_field(host, index) do

@@ -70,7 +70,7 @@ static void a_buffer_returns_with_the_last_release(void **state) {
     assert_false(next_buffer_is_reused(SIZE));
     block_release(message);
     assert_true(next_buffer_is_reused(SIZE / 10));
-    assert_true(next_buffer_is_reused(SIZE + SIZE / 2));
+    assert_true(next_buffer_is_reused(SIZE));
 }
 
 static void buffers_are_limited_in_size_and_number(void **state) {
@@ -130,6 +130,37 @@ static void small_messages_do_not_keep_a_large_buffer(void **state) {
     assert_false(next_buffer_is_reused(SPARE_MAX_BYTES));
 }
 
+static void a_waiting_message_keeps_only_its_own_pages(void **state) {
+    (void)state;
+    block_release(message_of_size(SPARE_MAX_BYTES));
+    struct block *message = message_of_size(SIZE);
+    spares_await_idle();
+    assert_int_equal(message->at[SIZE - 1], 'x');
+    block_release(message);
+    assert_false(next_buffer_is_reused(SPARE_MAX_BYTES));
+}
+
+static void a_low_estimate_costs_fresh_pages_only_once(void **state) {
+    (void)state;
+    struct block *message = block_resize(message_of_size(SIZE), SPARE_MAX_BYTES);
+    assert_non_null(message);
+    assert_int_equal(message->at[SIZE - 1], 'x');
+    block_release(message);
+    assert_true(next_buffer_is_reused(SPARE_MAX_BYTES));
+}
+
+static void a_stalled_message_can_grow_again(void **state) {
+    (void)state;
+    block_release(message_of_size(SPARE_MAX_BYTES));
+    struct block *message = message_of_size(SIZE);
+    spares_await_idle();
+    message = block_resize(message, SPARE_MAX_BYTES);
+    assert_non_null(message);
+    message->at[SPARE_MAX_BYTES - 1] = 'y';
+    assert_int_equal(message->at[SIZE - 1], 'x');
+    block_release(message);
+}
+
 static void steady_messages_keep_their_buffer(void **state) {
     (void)state;
     for (int period = 0; period < 3; period++) {
@@ -184,6 +215,9 @@ int main(void) {
         TEST(an_idle_node_keeps_only_the_buffers_in_use),
         TEST(a_trickle_keeps_only_one_buffer),
         TEST(small_messages_do_not_keep_a_large_buffer),
+        TEST(a_waiting_message_keeps_only_its_own_pages),
+        TEST(a_low_estimate_costs_fresh_pages_only_once),
+        TEST(a_stalled_message_can_grow_again),
         TEST(steady_messages_keep_their_buffer),
         TEST(locked_memory_is_left_to_malloc),
         TEST(a_limited_address_space_is_left_to_malloc),
