@@ -97,6 +97,8 @@ static struct block *spare_use(struct spare *spare, size_t size, size_t expected
     spare->block = (struct block){1, BLOCK_IN_SPARE, size, (uint8_t *)(spare + 1)};
     if (expected_bytes > spare->peak_bytes)
         spare->peak_bytes = expected_bytes;
+    if (spare->owner)
+        spares_set_alarm(spare->owner);
     return &spare->block;
 }
 

@@ -27,7 +27,7 @@ struct spares {
 void spares_init(struct spares *spares, struct alarms *alarms, int64_t idle_ms);
 /* Call it before the alarms are freed. Blocks that are in use stay valid. */
 void spares_fini(struct spares *spares);
-/* Returns an empty block that block_resize can grow to this size in place, or NULL if no buffer is free or large enough. `spares` may be NULL. */
+/* Returns an empty block with room for this size, or NULL if no buffer is free or large enough. `spares` may be NULL. */
 struct block *spares_take(struct spares *spares, uint64_t expected_bytes);
 
 /* block_resize and block_release call these for a block whose `front` is BLOCK_IN_SPARE. */

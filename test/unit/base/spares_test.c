@@ -140,6 +140,14 @@ static void a_waiting_message_keeps_only_its_own_pages(void **state) {
     assert_false(next_buffer_is_reused(SPARE_MAX_BYTES));
 }
 
+static void a_waiting_message_returns_what_its_estimate_added(void **state) {
+    (void)state;
+    struct block *message = block_resize(message_of_size(SPARE_MAX_BYTES), SIZE);
+    spares_await_idle();
+    block_release(message);
+    assert_false(next_buffer_is_reused(SPARE_MAX_BYTES));
+}
+
 static void a_low_estimate_costs_fresh_pages_only_once(void **state) {
     (void)state;
     struct block *message = block_resize(message_of_size(SIZE), SPARE_MAX_BYTES);
@@ -216,6 +224,7 @@ int main(void) {
         TEST(a_trickle_keeps_only_one_buffer),
         TEST(small_messages_do_not_keep_a_large_buffer),
         TEST(a_waiting_message_keeps_only_its_own_pages),
+        TEST(a_waiting_message_returns_what_its_estimate_added),
         TEST(a_low_estimate_costs_fresh_pages_only_once),
         TEST(a_stalled_message_can_grow_again),
         TEST(steady_messages_keep_their_buffer),
