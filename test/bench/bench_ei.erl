@@ -85,7 +85,7 @@ compare_times({Name, Count, _, Goals} = Row, Programs) ->
 compare_instructions({Name, _, _, #{instructions := Limit}} = Row, #{hermod := Hermod, ei := Ei}) ->
     Theirs = instructions(Row, Ei),
     Ours = instructions(Row, Hermod),
-    report(Name, with_ratio(Ours, Theirs), [{"instructions, H/ei", Ours / Theirs, {limit, at_most, Limit}}]).
+    report(Name, with_ratio(Ours, Theirs), [{"instructions, H/ei", Ours / Theirs, {hard_limit, at_most, Limit}}]).
 
 -spec instructions(bench_ei_rows:row(), program()) -> float().
 instructions({_, Count, _, _} = Row, #{os_pid := OsPid} = Program) ->
@@ -132,7 +132,6 @@ start(Role, Library, Wrap) ->
     Port = open_port({spawn_executable, "/bin/sh"}, Options),
     {os_pid, Number} = erlang:port_info(Port, os_pid),
     OsPid = integer_to_list(Number),
-    ok = file:write_file(os:getenv("HOME") ++ "/started", [OsPid, $\n], [append]),
     Address = case Role of
                   client -> Port;
                   _ -> await_server(listens(Role, Library), list_to_atom(Name ++ "@" ++ Host), Port, ?START_TRIES)
