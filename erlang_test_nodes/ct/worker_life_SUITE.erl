@@ -307,7 +307,7 @@ a_resumed_caller_kills_no_worker(_) ->
     {ok, Copy} = socket:open(Fd, #{domain => local, type => stream, protocol => default, dup => true}),
     ok = sys:suspend(Owner, infinity),
     {Caller, _} = spawn_monitor(fun() -> exit(call(until_cancelled, [], infinity)) end),
-    Reading = [{current_function, {hermod_exchange, receive_bytes, 4}}, {status, waiting}],
+    Reading = [{current_function, {hermod_recv, bytes, 4}}, {status, waiting}],
     target:wait(fun() -> process_info(Caller, [current_function, status]) =:= Reading end),
     erlang:suspend_process(Caller),
     ok = hermod:restart(unruly),
