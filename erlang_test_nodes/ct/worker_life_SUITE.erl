@@ -177,6 +177,7 @@ a_stuck_worker_holds_nobody_up(_) ->
     Stuck = os_pid(),
     exit(running_call(?NEVER, infinity), kill),
     ?assertNotEqual(Stuck, os_pid()),
+    logged("is replaced, because .* cancelled call"),
     ?assert(runs(Stuck)).
 
 a_worker_with_state_has_its_grace(_) ->
