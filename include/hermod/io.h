@@ -25,7 +25,7 @@ extern "C" {
  * what stands in an io_request, as {put_chars, unicode, <<"text">>}, {get_line, unicode, <<"> ">>} or
  * getopts. Borrows it. Never blocks: the answer comes to `done` as a message of this process, so the handler
  * returns meanwhile. error 0 and the reply (ok, a line, eof, {error, Reason} ...); HM_ENOPROC,
- * HM_ENOCONNECTION, HM_ETIMEOUT, or HM_EEXIT and the exit reason, when the device ends first. done may be
+ * HM_ENOCONNECTION, HM_ETIMEOUT, HM_ENOMEM, or HM_EEXIT and the exit reason, when the device ends first. done may be
  * NULL for those who do not want to know; it is called exactly once, except when this process ends first.
  * timeout_ms negative: no limit, as io:put_chars/2. On an error return (HM_ENOMEM, HM_ELIMIT, HM_EINVAL: no
  * pid) it is not called.

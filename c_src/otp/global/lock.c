@@ -47,9 +47,10 @@ static enum hm_verdict on_answer(hm_process *self, void *arg, int error, hm_term
     struct target *target = arg;
     struct operation *operation = target->operation;
     if (operation->stage == SETS) {
-        /* Nodes without an answer do not count, as in gen_server:multi_call. */
-        target->granted = error == HM_OK && hm_is_atom(reply, "true");
-        operation->refused = operation->refused || (error == HM_OK && !target->granted);
+        /* Nodes without an answer do not count, as in gen_server:multi_call. An answer that was lost for lack of memory may have been a yes or a no. */
+        bool is_lost = error == HM_ENOMEM || (error == HM_EEXIT && (hm_is_atom(reply, "enomem") || hm_is_atom(reply, "system_limit")));
+        target->granted = is_lost || (error == HM_OK && hm_is_atom(reply, "true"));
+        operation->refused |= is_lost || (error == HM_OK && !target->granted);
     }
     operation->waiting--;
     return operation->waiting ? HM_CONTINUE : step(self, operation);
@@ -67,10 +68,9 @@ static int call_all(hm_process *self, struct operation *operation, const char *w
         struct target *target = &operation->targets[i];
         if (!target->wanted)
             continue;
-        operation->waiting++;
-        if (hm_call(self, hm_to_name("global_name_server", target->node), hm_build_term(build), -1, on_answer, target) !=
-            HM_OK)
-            operation->waiting--;
+        int failure = hm_call(self, hm_to_name("global_name_server", target->node), hm_build_term(build), -1, on_answer, target);
+        operation->waiting += failure == HM_OK;
+        operation->refused |= failure == HM_ENOMEM;
     }
     hm_build_free(build);
     operation->waiting--;

@@ -2,6 +2,7 @@
  * table that points at what is gone are not. fixture_free checks the tables, the sanitizers the rest. */
 #include "node_fixture.h"
 
+#include "node/calls.h"
 #include "node/fanout.h"
 #include "support/alloc.h"
 
@@ -121,7 +122,50 @@ static void who_follows_a_name_hears_of_it(void **state) {
     }
 }
 
-/* Also when there is no memory for the answer: then it is the timeout. */
+/* Answers a call to its alias, and an IO request to its pid. */
+static enum hm_verdict answer_without_memory(hm_process *self, hm_term message) {
+    hm_term caller, tag, reference;
+    hm_pid pid;
+    hm_ref alias;
+    hm_build *reply = hm_build_new();
+    bool is_io = hm_match(message, "{io_request, ~t, ~t, _}", &caller, &tag);
+    assert_true(is_io || hm_match(message, "{'$gen_call', {~t, ~t}, _}", &caller, &tag));
+    assert_true(pid_decode(self->node->names, caller, &pid));
+    assert_true(is_io || (hm_match(tag, "[alias | ~t]", &reference) && ref_decode(self->node->names, reference, &alias)));
+    hm_put_format(reply, is_io ? "{io_reply, ~t, ok}" : "{~t, ok}", tag);
+    alloc_fail_from(0);
+    if (is_io)
+        hm_send(self, hm_to_pid(pid), hm_build_term(reply));
+    else
+        hm_send_alias(self, &alias, hm_build_term(reply));
+    hm_build_free(reply);
+    return HM_CONTINUE;
+}
+
+static enum hm_verdict on_lost_reply(hm_process *self, void *arg, int error, hm_term reply) {
+    assert_int_equal(error, HM_ENOMEM);
+    return on_outcome(self, arg, error, reply);
+}
+
+static void a_reply_without_memory_fails_its_call_once(void **state) {
+    static const struct process_class answering = {.module = "answering", .receive = answer_without_memory};
+    for (int kind = 0; kind < 4; kind++) {
+        struct hm_node *node = fixture_new();
+        hm_process *caller = spawn_quiet(node), *server;
+        int outcomes = 0;
+        int64_t timeout_ms = kind < 2 ? -1 : 60000;
+        assert_int_equal(process_spawn(node, &answering, &server), HM_OK);
+        assert_int_equal((kind % 2 ? calls_io_request : hm_call)(caller, hm_to_pid(server->pid), ATOM_TERM("x"), timeout_ms, on_lost_reply, &outcomes), HM_OK);
+        fixture_run();
+        alloc_fail_never();
+        assert_int_equal(outcomes, 1);
+        hm_exit(caller, server->pid, ATOM_TERM("kill"));
+        fixture_run();
+        assert_int_equal(outcomes, 1);
+        fixture_free(node);
+    }
+}
+
 static void who_calls_is_told_once(void **state) {
     (void)state;
     bool failed = true;
@@ -129,10 +173,9 @@ static void who_calls_is_told_once(void **state) {
         struct hm_node *node = fixture_new();
         hm_process *a = spawn_quiet(node);
         int outcomes = 0;
-        alloc_fail_at(n);
-        int wanted = hm_call(a, hm_to_name("nobody", NULL), ATOM_TERM("x"), 20, on_outcome, &outcomes) == HM_OK;
-        while (outcomes < wanted)
-            event_base_loop(fixture_base, EVLOOP_ONCE);
+        alloc_fail_from(n);
+        int wanted = hm_call(a, hm_to_name("nobody", NULL), ATOM_TERM("x"), -1, on_outcome, &outcomes) == HM_OK;
+        fixture_run();
         failed = alloc_failed();
         alloc_fail_never();
         assert_int_equal(outcomes, wanted);
@@ -146,6 +189,7 @@ int main(void) {
         cmocka_unit_test(none_may_succeed_from_some_point_on),
         cmocka_unit_test(who_follows_a_name_hears_of_it),
         cmocka_unit_test(who_calls_is_told_once),
+        cmocka_unit_test(a_reply_without_memory_fails_its_call_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -95,10 +95,40 @@ static void the_node_goes_on(void **state) {
     }
 }
 
+static enum hm_verdict on_result(hm_process *self, void *arg, int error) {
+    *(int *)arg = error;
+    return HM_CONTINUE;
+}
+
+static void a_taken_lock_is_never_granted(void **state) {
+    bool reached = true;
+    for (long n = 0; reached; n++) {
+        struct fixture fixture;
+        int first = 1, second = 1;
+        assert_int_equal(fixture_open(&fixture), HM_OK);
+        assert_int_equal(process_spawn(fixture.node, &probe_class, &fixture.probe.process), HM_OK);
+        hm_process *self = fixture.probe.process;
+        self->state = &fixture.probe;
+        struct hm_global_lock held = {.resource = ATOM_TERM("file"), .requester = ATOM_TERM("a")};
+        struct hm_global_lock wanted = {.resource = held.resource, .requester = ATOM_TERM("b")};
+        assert_int_equal(hm_global_set_lock(self, &held, 0, on_result, &first), HM_OK);
+        fixture_run(&fixture);
+        assert_int_equal(first, HM_OK);
+        alloc_fail_at(n);
+        int error = hm_global_set_lock(self, &wanted, 0, on_result, &second);
+        fixture_run(&fixture);
+        reached = alloc_failed();
+        alloc_fail_never();
+        assert_true(error || second == HM_ETAKEN || second == HM_ENOMEM);
+        fixture_close(&fixture);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_member_fails_as_a_whole),
         cmocka_unit_test(the_node_goes_on),
+        cmocka_unit_test(a_taken_lock_is_never_granted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
