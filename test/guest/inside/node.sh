@@ -2,7 +2,8 @@
 # shellcheck shell=bash
 
 # shellcheck disable=SC2034
-cases=(service_makes_a_cookie service_takes_the_cookie health_check_sees_arguments compose_joins_iex)
+cases=(service_makes_a_cookie service_takes_the_cookie health_check_sees_arguments compose_joins_iex
+    defaults_warn_of_a_small_container small_container_survives_a_pause)
 
 set_up() {
     docker build -f context/packaging/Dockerfile -t hermod context
@@ -88,4 +89,31 @@ compose_joins_iex() {
     node status multinode
     equals "$(connections)" "$before"
     contains "$(node rpc "$daemon" erlang nodes '[]')" "$iex"
+}
+
+# ---- a container of 128 MiB, as limits.md describes it
+
+# Starts a daemon with these options, and pauses its subscriber. Emulation can make that pause longer than the default tick time.
+pause_in_small_container() {
+    trap 'docker logs --tail 10 small; docker rm -f small' EXIT
+    docker run -d --name small --memory 128m --no-healthcheck -e HERMOD_COOKIE=small hermod start --net-ticktime 900 "$@"
+    eventually has_logged small 'is ready'
+    output=$(ERL_CRASH_DUMP_SECONDS=0 ERL_FLAGS='+sbwt none +sbwtdcpu none +sbwtdio none -kernel net_ticktime 900' \
+        erl -noinput -hidden -name app@127.0.0.1 -setcookie small -s paused_subscriber main "hermod@$(address small)") || true
+    echo "$output"
+}
+
+defaults_warn_of_a_small_container() {
+    pause_in_small_container
+    has_logged small 'node.capacity the whole node may use 128 MiB'
+    equals "$(timeout 120 docker wait small)" 137
+}
+
+small_container_survives_a_pause() {
+    # shellcheck disable=SC2046
+    pause_in_small_container $(cat small-options)
+    contains "$output" accounted
+    equals "$(docker inspect --format '{{.State.Status}} {{.State.OOMKilled}}' small)" 'running false'
+    has_logged small pubsub.slow
+    lacks "$(docker logs small 2>&1)" node.capacity
 }
