@@ -33,7 +33,7 @@ static const char help[] =
     "  --help           this text\n"
     "\n"
     "It also takes the following options of `hermod start`; `hermod start --help --all` explains them. Each has a variable, such as\n"
-    "$HERMOD_NET_TICKTIME for --net-ticktime. Those for epmd are $ERL_EPMD_PORT and $ERL_EPMD_ADDRESS.\n";
+    "$HERMOD_NET_TICKTIME for --net-ticktime. Those for epmd are $ERL_EPMD_PORT and $ERL_EPMD_ADDRESS.\n" OPTION_SEPARATOR_HELP "\n";
 
 static enum main_status print_help(const char *name) {
     int column = HELP_WIDTH;

@@ -20,7 +20,8 @@ groups() ->
                   cookie_from_file, long_names, tools_are_hidden, many_at_once, help, stray_word, ambiguous_terms]},
      %% hermod only
      {start, [], [ambiguous_lines, ready_line, terminal_hints, cookie_is_made, open_cookie_is_refused, bad_names, name_in_use, no_epmd_to_use,
-                  starts_epmd, fixed_port, port_range_and_address, without_epmd, any_port_without_epmd, restarted_at_once, config_file, signals, hangup, terminal_closed, idle_options, load_fails, without_service,
+                  starts_epmd, fixed_port, port_range_and_address, without_epmd, any_port_without_epmd, restarted_at_once, config_file, signals, hangup, terminal_closed, idle_options,
+                  idle_deny_rules, terms_in_variables, small_memory, load_fails, without_service,
                   connects_to_others_only]}].
 
 init_per_suite(C) ->
@@ -469,6 +470,54 @@ idle_options(_) ->
     target:await_line(T, "warn +node.unused \\$HERMOD_NTE_TICKTIME is not an option; did you mean \\$HERMOD_NET_TICKTIME\\?$"),
     2 = length([L || L <- target:lines(T), re:run(L, "node.unused") =/= nomatch]),
     target:stop(T).
+
+%% Returns a node's lines with this log id.
+warnings_at_start(Id, Options) ->
+    T = target:start(hermod, Options),
+    target:stop(T),
+    [Line || Line <- target:lines(T), re:run(Line, ["warn +", Id]) =/= nomatch].
+
+idle_deny_rules(_) ->
+    File = filename:join(target:log_dir(), "rules.conf"),
+    ok = file:write_file(File, "deny-rpc = erl_eval\ndeny-rpc = sys\n"),
+    Warnings = fun(Rules, Env) -> warnings_at_start("rpc.rule", #{args => ["--deny-rpc=" ++ Rule || Rule <- Rules], env => Env}) end,
+    [Short, Function, Node] = Warnings(["shop:erl_eval", "sys:get_state", "shop@host"], []),
+    says(Short, "write 'shop@\\*:erl_eval'"),
+    says(Function, "write sys alone"),
+    says(Node, "counts as a module.* write 'shop@host:\\*'"),
+    [] = Warnings(["shop@*:erl_eval", "sys", "shop@host:*", "*:gleam@io", "ops*:sys", "a@::1:*"], []),
+    [ByArgument] = Warnings(["sys"], [{"HERMOD_CONFIG", File}, {"HERMOD_DENY_RPC", "erl_eval"}]),
+    says(ByArgument, "erl_eval does not apply.* Repeat the rule on the command line"),
+    [ByVariable] = Warnings([], [{"HERMOD_CONFIG", File}, {"HERMOD_DENY_RPC", "erl_eval lists"}]),
+    says(ByVariable, "sys does not apply, because \\$HERMOD_DENY_RPC"),
+    [] = Warnings(["sys", "lists", "erl_eval"], [{"HERMOD_CONFIG", File}]).
+
+terms_in_variables(_) ->
+    Env = [{"HERMOD_CHANNELS", "0"}, {"HERMOD_CHANNELS_SOCKET", "{MyAppWeb.UserSocket, :*}"}, {"HERMOD_PG_JOIN", "pg/{a, 1}=pubsub pg/b=pubsub"}],
+    #{node := Node} = T = target:start(hermod, #{env => Env}),
+    Peer = target:start_peer(),
+    target:wait(fun() -> [b, {a, 1}] -- ?ON(Peer, erpc:call(Node, pg, which_groups, [])) =:= [] end),
+    lists:foreach(fun target:stop/1, [Peer, T]).
+
+%% test/guest has a real container.
+small_memory(_) ->
+    Warnings = fun(Mib, Arguments) ->
+        Limited = lists:concat(["ulimit -v ", Mib * 1024, "; exec \"$0\" \"$@\""]),
+        Command = ["-c", Limited, target:hermod(), "start", "--sname", target:unique("small") | Arguments],
+        warnings_at_start("node.capacity", #{command => {"/bin/sh", Command}})
+    end,
+    case unruly:is_sanitized() of
+        true ->
+            {skip, "AddressSanitizer does not run under ulimit -v"};
+        false ->
+            [One] = Warnings(256, []),
+            says(One, "may use 256 MiB.* --pubsub-kept-memory 77M"),
+            [Three] = Warnings(700, ["--phoenix-presence", "AppWeb.Presence"]),
+            says(Three, "can take 768 MiB.* --pubsub-kept-memory 75M"),
+            [] = Warnings(300, []),
+            [] = Warnings(128, ["--pubsub-kept-memory", "256M"]),
+            [] = Warnings(128, ["--without", "pubsub"])
+    end.
 
 load_fails(_) ->
     {Status, Text} = fails_to_start(#{args => ["--load", "/no/such/file.so"]}),

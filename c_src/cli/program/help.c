@@ -155,7 +155,7 @@ void help_command_all(FILE *out, const struct command *command) {
     put_wrapped(
         out,
         "Every option can also be set in the environment: --net-ticktime as $HERMOD_NET_TICKTIME, and "
-        "so on; --epmd-port and --epmd-address as $ERL_EPMD_PORT and $ERL_EPMD_ADDRESS.",
+        "so on; --epmd-port and --epmd-address as $ERL_EPMD_PORT and $ERL_EPMD_ADDRESS. " OPTION_SEPARATOR_HELP,
         0, 0);
 }
 
@@ -199,6 +199,7 @@ static void put_common_options(FILE *out) {
     fputs("\nCommon options:\n", out);
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         put_option_briefly(out, option_find(names[i], strlen(names[i])));
+    fputs("In a variable such as $HERMOD_CONNECT, spaces separate the values.\n", out);
 }
 
 void help_command(FILE *out, const struct command *command) {

@@ -113,7 +113,7 @@ void help_man(FILE *out) {
     for (size_t i = 0; commands[i]; i++)
         put_command(out, commands[i]);
     fputs(".SH OPTIONS\nEach option is followed by the commands that have it, and its environment variable. The command line\noverrides the "
-          "environment, which overrides the configuration file.\n",
+          "environment, which overrides the configuration file.\n" OPTION_SEPARATOR_HELP "\n",
           out);
     for (int group = 0; group < GROUP_COUNT; group++) {
         fprintf(out, ".SS %s\n", option_group_titles[group]);
