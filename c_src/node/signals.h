@@ -8,6 +8,6 @@
 void signals_handle(struct hm_node *node, struct peer *peer, const struct control *control, hm_term payload,
                     struct block *shared);
 /* on_dropped of struct channel_events. */
-void signals_on_dropped(void *node, const hm_node_name *from, const struct control *control, bool lacks_memory);
+void signals_on_dropped(void *node, const hm_node_name *from, const struct control *control, bool may_fit_later);
 
 #endif

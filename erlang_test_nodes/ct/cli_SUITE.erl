@@ -21,7 +21,7 @@ groups() ->
      %% hermod only
      {start, [], [ambiguous_lines, ready_line, terminal_hints, cookie_is_made, open_cookie_is_refused, bad_names, name_in_use, no_epmd_to_use,
                   starts_epmd, fixed_port, port_range_and_address, without_epmd, any_port_without_epmd, restarted_at_once, config_file, signals, hangup, terminal_closed, idle_options,
-                  idle_deny_rules, terms_in_variables, small_memory, load_fails, without_service,
+                  idle_deny_rules, terms_in_variables, small_memory, a_message_that_never_fits, load_fails, without_service,
                   connects_to_others_only]}].
 
 init_per_suite(C) ->
@@ -481,7 +481,9 @@ idle_deny_rules(_) ->
     File = filename:join(target:log_dir(), "rules.conf"),
     ok = file:write_file(File, "deny-rpc = erl_eval\ndeny-rpc = sys\n"),
     Warnings = fun(Rules, Env) -> warnings_at_start("rpc.rule", #{args => ["--deny-rpc=" ++ Rule || Rule <- Rules], env => Env}) end,
-    [Short, Function, Node] = Warnings(["shop:erl_eval", "sys:get_state", "shop@host"], []),
+    [Short, Function, Node, Host, Both] = Warnings(["shop:erl_eval", "sys:get_state", "shop@host", "10.0.0.9:*", "*:sys:suspend"], []),
+    says(Host, "write '\\*@10.0.0.9:\\*'"),
+    says(Both, "Write '\\*:sys'"),
     says(Short, "write 'shop@\\*:erl_eval'"),
     says(Function, "write sys alone"),
     says(Node, "counts as a module.* write 'shop@host:\\*'"),
@@ -501,22 +503,41 @@ terms_in_variables(_) ->
 
 %% test/guest has a real container.
 small_memory(_) ->
-    Warnings = fun(Mib, Arguments) ->
-        Limited = lists:concat(["ulimit -v ", Mib * 1024, "; exec \"$0\" \"$@\""]),
-        Command = ["-c", Limited, target:hermod(), "start", "--sname", target:unique("small") | Arguments],
-        warnings_at_start("node.capacity", #{command => {"/bin/sh", Command}})
-    end,
+    Warnings = fun(Mib, Arguments) -> warnings_at_start("node.capacity", with_address_limit(Mib, Arguments)) end,
+    without_sanitizers(fun() ->
+        [One] = Warnings(256, []),
+        says(One, "may use 256 MiB.* --pubsub-kept-memory 77M"),
+        [Three] = Warnings(700, ["--phoenix-presence", "AppWeb.Presence"]),
+        says(Three, "can take 768 MiB.* --pubsub-kept-memory 75M"),
+        [] = Warnings(300, []),
+        [] = Warnings(128, ["--pubsub-kept-memory", "256M"]),
+        [] = Warnings(128, ["--without", "pubsub"])
+    end).
+
+%% pg sends its groups again on each new connection, so a disconnect would repeat without end.
+a_message_that_never_fits(_) ->
+    without_sanitizers(fun() ->
+        #{node := Node} = T = target:start(hermod, with_address_limit(48, ["--cookie", target:cookie()])),
+        Peer = target:start_peer(),
+        ?ON(Peer, begin
+            {ok, _} = pg:start(pg),
+            ok = pg:join(binary:copy(<<1>>, 50000000), whereis(pg)),
+            pong = net_adm:ping(Node)
+        end),
+        target:await_line(T, "peer.too_large .*no memory"),
+        Node = ?ON(Peer, erpc:call(Node, erlang, node, [])),
+        ?assertEqual(nomatch, re:run(target:lines(T), "peer.down|peer.memory")),
+        lists:foreach(fun target:stop/1, [Peer, T])
+    end).
+
+with_address_limit(Mib, Arguments) ->
+    Limited = lists:concat(["ulimit -v ", Mib * 1024, "; exec \"$0\" \"$@\""]),
+    #{command => {"/bin/sh", ["-c", Limited, target:hermod(), "start", "--sname", target:unique("small") | Arguments]}}.
+
+without_sanitizers(Test) ->
     case unruly:is_sanitized() of
-        true ->
-            {skip, "AddressSanitizer does not run under ulimit -v"};
-        false ->
-            [One] = Warnings(256, []),
-            says(One, "may use 256 MiB.* --pubsub-kept-memory 77M"),
-            [Three] = Warnings(700, ["--phoenix-presence", "AppWeb.Presence"]),
-            says(Three, "can take 768 MiB.* --pubsub-kept-memory 75M"),
-            [] = Warnings(300, []),
-            [] = Warnings(128, ["--pubsub-kept-memory", "256M"]),
-            [] = Warnings(128, ["--without", "pubsub"])
+        true -> {skip, "AddressSanitizer does not run under ulimit -v"};
+        false -> Test()
     end.
 
 load_fails(_) ->

@@ -141,6 +141,7 @@ static enum hm_verdict on_answer(hm_process *self, void *arg, int error, hm_term
     struct question *question = arg;
     hm_term reason = error == HM_EEXIT      ? reply
                      : error == HM_ETIMEOUT ? ATOM_TERM("timeout")
+                     : error == HM_ENOMEM   ? ATOM_TERM("system_limit")
                                             : ATOM_TERM("noproc");
     hm_build *build = hm_build_new();
     if (build && error != HM_OK)

@@ -139,7 +139,7 @@ static enum hm_verdict step(hm_process *self, struct operation *operation) {
     case DELETES:
         break;
     }
-    return finish(self, operation, HM_OK);
+    return finish(self, operation, operation->refused ? HM_ENOMEM : HM_OK); /* a node may not have got del_lock */
 }
 
 /* ---- begin ---- */

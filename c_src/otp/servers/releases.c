@@ -95,7 +95,7 @@ static enum hm_verdict on_version(hm_process *self, void *arg, int error, hm_ter
                 hm_get_text(version, text, sizeof text, &size) && !releases_is_tagged_stdlib(text);
     release->state = bare ? STATE_BARE : STATE_TAGGED;
     answer(node, release, release->state);
-    if (error == HM_ETIMEOUT) /* it is busy, which says nothing of its release: whoever asks next asks anew */
+    if (error == HM_ETIMEOUT || error == HM_ENOMEM) /* neither says anything of its release: whoever asks next asks anew */
         forget(node, release);
     return HM_CONTINUE;
 }
