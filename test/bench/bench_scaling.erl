@@ -3,8 +3,8 @@
 -module(bench_scaling).
 -export([run/0]).
 
--define(WIDER, [{limit, at_most, 20}]).
--define(DEEPER, [{limit, at_most, 2}]).
+-define(WIDER, [{hard_limit, at_most, 20}]).
+-define(DEEPER, [{hard_limit, at_most, 2}]).
 -define(ELEMENTS, 500).
 -define(LEVELS, 90).
 -define(URL_LEVELS, 3).
