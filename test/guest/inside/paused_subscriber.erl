@@ -8,7 +8,7 @@
 main([Hermod]) ->
     Pubsub = {pubsub, Hermod},
     Flags = ["-hidden", "-setcookie", atom_to_list(erlang:get_cookie())],
-    {ok, _, Far} = peer:start_link(#{name => far, host => "127.0.0.1", args => Flags, wait_boot => ?PATIENCE_MS}),
+    {ok, _, Far} = peer:start_link(#{name => peer:random_name(), host => "127.0.0.1", args => Flags, wait_boot => ?PATIENCE_MS}),
     OsPid = erpc:call(Far, os, getpid, []),
     spawn_link(Far, ?MODULE, subscribe, [Pubsub, self()]),
     receive subscribed -> os:cmd("kill -STOP " ++ OsPid) end,
