@@ -190,7 +190,9 @@ all_greet(Net) ->
     ThirdAgain = hello(Net, 3),
     [begin greeted(T, Third, 2), greeted(ThirdAgain, T, 1) end || T <- [Alice, Bob]],
     target:kill(Alice),
+    target:sigstop(ThirdAgain), % Hermod keeps dialling, and could connect before the new node has its greeter
     AliceAgain = hello(Net, 1),
+    target:sigcont(ThirdAgain),
     [begin greeted(T, Alice, N), greeted(AliceAgain, T, 1) end || {T, N} <- [{Bob, 2}, {ThirdAgain, 2}]],
     ?assertEqual(1, greetings(Bob, Bob) + 1),
     [target:stop(T) || T <- [AliceAgain, Bob, ThirdAgain]].
