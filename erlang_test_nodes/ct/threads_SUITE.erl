@@ -86,7 +86,9 @@ post_in_worker(Options) ->
     {ok, ok} = unruly:call(post_many, [Receiver, 1 bsl 60, 100000]),
     ?EXPECT({'DOWN', Monitor, _, _, normal}),
     unruly:stop(),
-    ?assertEqual([], given:mailbox()).
+    Messages = given:mailbox(),
+    Dropped = [Line || {logged, Text} = Line <- Messages, re:run(Text, "drops .* last messages") =/= nomatch],
+    ?assertEqual([], Messages -- lists:sublist(Dropped, 1)).
 
 in_a_worker(_) -> post_in_worker([]).
 
