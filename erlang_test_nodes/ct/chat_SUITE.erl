@@ -9,7 +9,7 @@ groups() ->
     Cases = [join_and_talk, private_message, users, leave_and_join, quit_leaves, end_of_input, help],
     [{pipe, [], Cases ++ [nick_in_use, nick_not_allowed, no_server, wrong_cookie, comes_back, nothing_more_to_say, elixir_client_hears,
                           is_hidden]},
-     {terminal, [], Cases ++ [prompt_survives]},
+     {terminal, [], Cases ++ [prompt_survives, pasted_tabs_separate_words]},
      %% what the exercise's server lacks
      {hermod_only, [], [killed_client_has_left]}].
 
@@ -314,6 +314,18 @@ prompt_survives(C) ->
     sees(Ann, "^" ++ maps:get(node, Ann) ++ "> half a "),
     says(Ann, "sentence"),
     sees(Bob, line(C, A, "half a sentence")),
+    [quit(W) || W <- [Ann, Bob]].
+
+%% A tab still completes when it arrives with other keys, as over a slow ssh.
+pasted_tabs_separate_words(C) ->
+    [A, B] = [nick(N) || N <- ["ann", "bob"]],
+    [Ann, Bob] = [joined(C, N) || N <- [A, B]],
+    types(Bob, "nuts\t1\t20"),
+    sees(Ann, line(C, B, "nuts 1 20")),
+    types(Bob, "one three\e[1;5Dtwo "),
+    sees(Ann, line(C, B, "one two three")),
+    types(Bob, "/p\tan\tpsst"),
+    sees(Ann, line(C, B, "psst")),
     [quit(W) || W <- [Ann, Bob]].
 
 killed_client_has_left(C) ->

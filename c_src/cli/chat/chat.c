@@ -114,9 +114,11 @@ static int make_node(struct chat *chat, int attempt, char *why, size_t capacity)
 }
 
 static void on_signal(evutil_socket_t number, short what, void *arg) {
+    struct chat *chat = arg;
     (void)number;
     (void)what;
-    chat_quit(arg);
+    chat->is_interrupted = true;
+    chat_quit(chat);
 }
 
 static bool watch_signals(struct chat *chat) {
@@ -261,7 +263,7 @@ const struct command command_chat = {
              "Ctrl-D quits. When the server goes away, the client waits for it and joins again.\n\n"
              "If input or output is not a terminal, it reads lines and prints lines, without a prompt, "
              "and leaves "
-             "at the end of its input.\n\n"
+             "at the end of its input, once the server has received all lines.\n\n"
              "The client is a hidden node of its own, named after the nick: john@HOST, or john-XXXX@HOST when that "
              "name is taken. The "
              "server sends to it, so the server's host must be able to reach it.",

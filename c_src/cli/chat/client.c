@@ -15,10 +15,13 @@
 
 #include "cli/chat/text.h"
 #include "cli/program/command.h"
+#include "node/peers.h"
 
 enum {
     SHOWN_BYTES = 32768, /* of one message that others sent */
     GOODBYE_MS = 1000,
+    GRACE_PERIODS = 5,    /* of GOODBYE_MS: the server's kernel has a script's lines, but the server may not have read them */
+    BACKLOG_BYTES = 4096, /* more than a few lines */
     RETRY_FIRST_MS = 500,
     RETRY_LAST_MS = 10000,
 };
@@ -29,6 +32,57 @@ void chat_finish(struct chat *chat, int code) {
     chat->over = true;
     chat->code = code;
     event_base_loopbreak(chat->base);
+}
+
+/* ---- the last lines ---- */
+
+static const struct channel *chat_find_channel(const struct chat *chat) {
+    const struct peer *peer = chat->peer ? peers_find(chat->node, chat->peer) : NULL;
+    return peer && peer_is_up(peer) ? peer_channel(peer) : NULL;
+}
+
+static size_t chat_unsent_bytes(const struct chat *chat) {
+    const struct channel *channel = chat_find_channel(chat);
+    return channel ? channel_unsent_bytes(channel) : 0;
+}
+
+/* A script waits for its lines. A node that never reads again loses its connection after the tick time. */
+static void chat_drain_beyond(struct chat *chat, size_t size_bytes) {
+    if (chat_unsent_bytes(chat) <= size_bytes || chat->is_interrupted || chat_ui_is_terminal(chat->ui))
+        return;
+    chat->is_draining = true;
+    chat->grace_periods = GRACE_PERIODS;
+}
+
+static void chat_finish_quitting(struct chat *chat, int error) {
+    const char *server = chat->target.text;
+    if (chat->over)
+        return;
+    if (error == HM_ENOCONNECTION && chat->is_draining)
+        chat_finish(chat, give_up(EXIT_NO_CONNECTION, "the connection to %s was lost; lines may not have arrived", server));
+    else if (error && chat->is_draining)
+        chat_finish(chat, give_up(EXIT_FAILED, "the chat on %s has ended; lines may not have arrived", server));
+    else if (chat_unsent_bytes(chat) > BACKLOG_BYTES)
+        chat_finish(chat, give_up(EXIT_FINE, "the last lines have not reached %s yet, and may be lost", server));
+    else
+        chat_finish(chat, EXIT_FINE);
+}
+
+static void chat_await_goodbye(struct chat *chat) {
+    if (evtimer_add(chat->retry, &(struct timeval){.tv_sec = GOODBYE_MS / 1000}))
+        chat_finish(chat, give_up(EXIT_FAILED, "out of memory"));
+}
+
+static void chat_on_late_goodbye(struct chat *chat) {
+    chat_drain_beyond(chat, 0);
+    if (!chat_find_channel(chat)) {
+        chat_finish_quitting(chat, HM_ENOCONNECTION);
+    } else if (!chat->grace_periods || chat->is_interrupted) {
+        chat_finish_quitting(chat, HM_OK);
+    } else {
+        chat->grace_periods--;
+        chat_await_goodbye(chat);
+    }
 }
 
 /* ---- what the server calls us with ---- */
@@ -85,7 +139,7 @@ static enum hm_verdict on_cast(hm_process *self, hm_term message) {
     }
     free(nick);
     free(text);
-    if (chat->quit_waits && !chat->users_asked)
+    if (chat->quit_waits && !chat->users_asked && chat->stage != STAGE_QUITTING)
         chat_quit(chat);
     return HM_CONTINUE;
 }
@@ -112,7 +166,7 @@ static void schedule_retry(struct chat *chat) {
 static void lose(struct chat *chat, const char *reason) {
     forget_monitor(chat);
     if (chat->stage == STAGE_QUITTING || chat->quit_waits) {
-        chat_finish(chat, EXIT_FINE);
+        chat_finish_quitting(chat, reason ? HM_EEXIT : HM_ENOCONNECTION);
         return;
     }
     if (chat->stage == STAGE_LOST)
@@ -146,7 +200,9 @@ void chat_on_retry(evutil_socket_t fd, short what, void *arg) {
     struct chat *chat = arg;
     (void)fd;
     (void)what;
-    if (chat->quit_waits)
+    if (chat->stage == STAGE_QUITTING)
+        chat_on_late_goodbye(chat);
+    else if (chat->quit_waits)
         chat_quit(chat);
     else if (chat_ui_is_over(chat->ui)) /* a script must not wait for ever for a room in which it has nothing to say */
         chat_finish(chat, give_up(EXIT_NO_CONNECTION, "%s is gone, and there is nothing more to say", chat->target.text));
@@ -314,9 +370,8 @@ void chat_join(struct chat *chat) {
 
 static enum hm_verdict on_gone(hm_process *self, void *arg, int error, hm_term reply) {
     (void)self;
-    (void)error;
     (void)reply;
-    chat_finish(arg, EXIT_FINE);
+    chat_finish_quitting(arg, error);
     return HM_CONTINUE;
 }
 
@@ -336,18 +391,21 @@ void chat_ask_users(struct chat *chat) {
 }
 
 void chat_quit(struct chat *chat) {
+    chat_drain_beyond(chat, BACKLOG_BYTES);
     if (wait_for_users(chat))
         return;
     bool in = chat->stage == STAGE_JOINED || chat->stage == STAGE_JOINING;
-    if (chat->stage == STAGE_QUITTING || !in) {
-        chat_finish(chat, EXIT_FINE);
+    if (chat->stage == STAGE_QUITTING || (!in && !chat->is_draining)) {
+        chat_finish_quitting(chat, HM_OK);
         return;
     }
     chat->stage = STAGE_QUITTING;
     chat_ui_listen(chat->ui, false);
     forget_monitor(chat);
-    if (call_server(chat, "disconnect", on_gone, GOODBYE_MS))
-        chat_finish(chat, EXIT_FINE);
+    if (call_server(chat, "disconnect", on_gone, -1))
+        chat_finish_quitting(chat, HM_OK);
+    else
+        chat_await_goodbye(chat);
 }
 
 static enum hm_verdict on_left(hm_process *self, void *arg, int error, hm_term reply) {

@@ -81,11 +81,10 @@ static int give_key(EditLine *edit, wchar_t *key) {
     return 1;
 }
 
-static unsigned char complete(EditLine *edit, int key) {
+static unsigned char complete(EditLine *edit) {
     struct chat_ui *ui = owner_of(edit);
     const LineInfo *line = libedit_get()->line(edit);
     const char *begin = line->cursor;
-    (void)key;
     while (begin > line->buffer && begin[-1] != ' ')
         begin--;
     size_t size = (size_t)(line->cursor - begin), common = 0;
@@ -114,6 +113,13 @@ static unsigned char complete(EditLine *edit, int key) {
     if (!first[size] || libedit_get()->insertstr(edit, first + size))
         return CC_ERROR;
     return CC_REFRESH;
+}
+
+/* A tab that completes nothing was pasted, if further keys have arrived with it. */
+static unsigned char editor_on_tab(EditLine *edit, int key) {
+    unsigned char result = complete(edit);
+    (void)key;
+    return result == CC_ERROR && owner_of(edit)->keys_left && libedit_get()->insertstr(edit, " ") == 0 ? CC_REFRESH : result;
 }
 
 /* ---- terminal: the line on the screen ---- */
@@ -425,8 +431,10 @@ static int make_editor(struct chat_ui *ui) {
     ui->libedit->set(ui->edit, EL_HIST, ui->libedit->history, ui->history);
     ui->libedit->set(ui->edit, EL_GETCFN, give_key);
     /* set would copy the names for libedit, and libedit never frees them. */
-    ui->libedit->wset(ui->edit, EL_ADDFN, L"hermod-complete", L"Complete a command or a nick", complete);
+    ui->libedit->wset(ui->edit, EL_ADDFN, L"hermod-complete", L"Complete a command or a nick", editor_on_tab);
     ui->libedit->set(ui->edit, EL_BIND, "^I", "hermod-complete", NULL);
+    ui->libedit->set(ui->edit, EL_BIND, "^[[1;5D", "ed-prev-word", NULL); /* Ctrl-Left */
+    ui->libedit->set(ui->edit, EL_BIND, "^[[1;5C", "em-next-word", NULL); /* Ctrl-Right */
     for (size_t i = 0; i < sizeof unbound / sizeof *unbound; i++)
         ui->libedit->set(ui->edit, EL_BIND, unbound[i], "ed-unassigned", NULL);
     ui->resize = evsignal_new(ui->base, SIGWINCH, on_resize, ui);
