@@ -40,6 +40,7 @@ struct tool {
     enum hm_verdict (*info)(struct tool *tool, hm_term message);
     void (*closing)(struct tool *tool);
     void (*leaving)(struct tool *tool); /* before the node is freed */
+    bool (*explain_timeout)(struct tool *tool); /* returns false to get the usual message */
     void *arg;
     const char *asked; /* who is to answer, for what --timeout says: a process, or without a target epmd; NULL: the node */
     const char *missing; /* noproc_explain's */
