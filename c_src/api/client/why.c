@@ -63,7 +63,13 @@ static int why_explain_noproc(const struct request *request, const char *subject
 static const char *why_unsent(const struct request *request) {
     if (request->needs_connection)
         return "the client was still connecting";
-    return request->needs_room ? "its node has not read the earlier messages" : "the time was over before its turn";
+    if (!request->needs_room)
+        return "the time was over before its turn";
+    if (!request->is_peer_reading)
+        return "its node has not read the earlier messages";
+    if (request_is_message(request))
+        return "its node is reading, but the earlier messages need more time. Allow that time with hm_client_set_send_timeout";
+    return "its node is reading, but the earlier messages need more time. Give a longer timeout, or lower the options output_high and output_low";
 }
 
 static int why_explain_exit(const struct request *request, const char *subject) {
