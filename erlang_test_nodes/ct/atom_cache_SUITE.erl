@@ -13,7 +13,8 @@
 all() ->
     case target:kind() of
         hermod -> [generated_terms, waiting_bulk_data, fragment_boundaries, shared_broadcasts,
-                   dropped_messages, limits_are_unchanged, forwarded_message_counts_once, option_turns_it_off];
+                   dropped_messages, limits_are_unchanged, forwarded_message_counts_once, option_turns_it_off,
+                   names_survive_full_tables, small_messages_are_as_small_as_a_beams];
         beam -> []
     end.
 
@@ -131,6 +132,60 @@ shared_broadcasts(C) ->
          end || Term <- Terms]
     end)),
     [?ON(Peer, assert_collected(Pid, Terms)) || {Peer, Pid} <- Subscribers].
+
+%% ---- node names
+
+%% A short, a very long and a dynamic name share the node's table, and each has its own text in the peer's slot.
+names_survive_full_tables(_) ->
+    #{node := Node} = Target = target:start(#{hidden => true, name => name_of_length(180)}),
+    Peers = given:parallel([fun() -> target:start_peer(Options) end || Options <- [#{}, #{name => name_of_length(180)}, #{dynamic => true}]]),
+    Play = fun() ->
+        target:wait(fun() -> net_kernel:connect_node(Node) end),
+        given:parallel([fun() -> Job(Node), ok end || Job <- [fun full_headers/1, fun stored_broadcasts/1, fun exit_reasons/1]]),
+        true = erlang:disconnect_node(Node)
+    end,
+    given:parallel([fun() -> [target:on(Peer, Play) || _ <- [1, 2]] end || Peer <- Peers]),
+    lists:foreach(fun target:stop/1, [Target | Peers]).
+
+full_headers(Node) -> [echo(Node, [node(), self(), Node | atoms(Count, Count)]) || Count <- lists:seq(245, 260)].
+
+%% The small publications wait behind the large one.
+stored_broadcasts(Node) -> publish(Node, [filler(1 bsl 20) | [Term || N <- lists:seq(1, 20), Term <- [N, atoms(N, 20), filler(N * 50)]]]).
+
+small_messages_are_as_small_as_a_beams(_) ->
+    [Peer | Senders] = Nodes =
+        given:parallel([fun() -> target:start(Kind, #{hidden => true, name => name_of_length(50)}) end || Kind <- [beam, hermod, beam]]),
+    [begin
+        Sizes = [?ON(Peer, Measure(Node)) || #{node := Node} <- Senders],
+        ?assertMatch([Hermod, Beam] when Hermod =< 1.15 * Beam, Sizes)
+     end || Measure <- [fun publication_bytes/1, fun down_bytes/1]],
+    lists:foreach(fun target:stop/1, Nodes).
+
+%% A BEAM has no pubsub, so a plain process sends there.
+publication_bytes(Node) ->
+    Event = {reading, 4711, 21.5},
+    Self = self(),
+    Publish = case catch given:call({pubsub, Node}, {subscribe, readings}) of
+        ok -> fun() -> thousand_times(fun() -> gen_server:cast({pubsub, Node}, {publish, readings, Event}) end) end;
+        {'EXIT', {noproc, _}} -> fun() -> spawn(Node, fun() -> thousand_times(fun() -> Self ! Event end) end) end
+    end,
+    received_bytes(fun() -> Publish(), thousand_times(fun() -> ?EXPECT(Event) end) end).
+
+down_bytes(Node) ->
+    Server = given:child(Node),
+    thousand_times(fun() -> monitor(process, Server) end),
+    received_bytes(fun() -> exit(Server, shutdown), thousand_times(fun() -> ?EXPECT({'DOWN', _, _, Server, shutdown}) end) end).
+
+thousand_times(Work) -> [Work() || _ <- lists:seq(1, 1000)].
+
+%% Only one connection is busy. Counting all ports also works with TLS.
+received_bytes(Work) ->
+    {{input, Before}, _} = statistics(io),
+    Work(),
+    {{input, After}, _} = statistics(io),
+    After - Before.
+
+name_of_length(Length) -> lists:flatten(string:pad(target:unique("long"), Length, trailing, $_)).
 
 %% ---- receiving
 
