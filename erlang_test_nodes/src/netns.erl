@@ -2,6 +2,10 @@
 %% A host exists only while its epmd runs, so nothing is left behind. Needs root, `unshare', `nsenter', `ip' and `tc'.
 %%
 %%   start(N) -> {ok, Net} | {skip, Why}      hosts 1 to N; stop(Net)
+%%   start_lines(Lines) -> Net                a host behind each line of c_src/link/link.c, with CUBIC. A line is a map, whose
+%%                                            delay_ms, kbits, loss_percent and buffer_ms apply to each direction
+%%   check_lines() -> ok | {skip, Why}        whether this machine allows that
+%%   command(Net, I, Program, Args)           the {Program, Args} that runs a program on that host
 %%   place(Net, I)                            options for target:start/2: that host's namespace, address and epmd
 %%   default_routes(Net)                      gives each host a default route, without which it cannot send to 255.255.255.255
 %%   drop(Net, Pairs), pass(Net, Pairs)       silently drops the packets from host I to host J; lets them pass again
@@ -9,6 +13,7 @@
 %%   check_limit() -> ok | {skip, Why}        whether this machine allows that
 -module(netns).
 -export([start/1, stop/1, place/2, drop/2, pass/2, default_routes/1, limit/3, check_limit/0]).
+-export([start_lines/1, check_lines/0, command/4]).
 
 -define(PATIENCE, 30000).
 
@@ -37,6 +42,36 @@ make(N) ->
     end || I <- lists:seq(1, N)],
     #{hub => Hub, epmd_port => Port, hosts => maps:from_list(Hosts)}.
 
+check_lines() ->
+    Script = "ip tuntap add h1 mode tun && ip link set h1 up && ip route add 10.0.0.0/24 dev h1 congctl cubic && nsenter -V",
+    check(Script).
+
+start_lines(Lines) ->
+    Port = 4369,
+    Link = filename:join(filename:dirname(os:getenv("TEST_SUBJECT")), "link"),
+    #{pid := HubPid} = Hub = holder([Link | [line_argument(Line) || Line <- Lines]]),
+    target:wait(fun() ->
+        {ok, Devices} = file:read_file(lists:concat(["/proc/", HubPid, "/net/dev"])),
+        string:find(Devices, lists:concat([" h", length(Lines), ":"])) =/= nomatch
+    end),
+    Hosts = [begin
+        Host = holder(["epmd", "-port", integer_to_list(Port)]),
+        in(Hub, io_lib:format("ip link set h~w netns ~w", [I, maps:get(pid, Host)])),
+        in(Host, io_lib:format("ip link set h~w name eth0 txqueuelen 10000 up", [I])),
+        in(Host, io_lib:format("ip addr add ~s/32 dev eth0", [address(I)])),
+        in(Host, "ip route add 10.0.0.0/24 dev eth0 congctl cubic"),
+        {I, Host}
+    end || I <- lists:seq(1, length(Lines))],
+    #{hub => Hub, epmd_port => Port, hosts => maps:from_list(Hosts)}.
+
+line_argument(Line) ->
+    Defaults = [{delay_ms, 0}, {kbits, 0}, {loss_percent, 0}, {buffer_ms, 200}],
+    lists:flatten(io_lib:format("~w,~w,~w,~w", [maps:get(Key, Line, Default) || {Key, Default} <- Defaults])).
+
+command(#{hosts := Hosts}, I, Program, Args) ->
+    #{I := #{pid := Pid}} = Hosts,
+    {os:find_executable("nsenter"), [lists:concat(["--net=/proc/", Pid, "/ns/net"]), Program | Args]}.
+
 stop(#{hub := Hub, hosts := Hosts}) -> [end_holder(H) || H <- [Hub | maps:values(Hosts)]], ok.
 
 address(I) -> "10.0.0." ++ integer_to_list(I).
@@ -49,6 +84,9 @@ default_routes(#{hosts := Hosts}) -> [in(H, "ip route add default dev eth0") || 
 
 check_limit() ->
     Script = "ip link add br0 type bridge && tc qdisc add dev br0 root tbf burst 128k limit 512k rate 1mbit",
+    check(Script).
+
+check(Script) ->
     case target:run("/bin/sh", ["-c", "unshare -n sh -c \"$0\"", Script]) of
         {0, _, _} -> ok;
         {_, _, Err} -> {skip, "a slow link cannot be made here: " ++ string:trim(binary_to_list(Err))}

@@ -33,6 +33,8 @@ static int run_open(hm_term peer, hm_term map) {
     options.cookie = hm_map_get_atom(map, "cookie", &value) ? text_of(value, cookie) : NULL;
     options.max_mailbox = number_option(map, "max_mailbox");
     options.max_message = number_option(map, "max_message");
+    options.output_high = number_option(map, "output_high");
+    options.output_low = number_option(map, "output_low");
     if (hm_map_get_atom(map, "lazy", &value))
         return hm_client_open_lazy(text_of(peer, peer_text), &options, &client);
     return hm_client_open(text_of(peer, peer_text), hm_map_size(map) ? &options : NULL, &client);
