@@ -3,7 +3,7 @@
 -module(hermod_dependent).
 -export([running/1, prepare_stop/1, request_stops/4, await_stop/1, start/1, drop_idle/1]).
 -export([barrier/0, hold/1, hold_all/1, supervisors/1]).
--export([stop_children/4, when_free/2, children/1, master/1, applications/1, is_vm_stopping/0]).
+-export([stop_children/4, withdraw_stops/2, when_free/2, children/1, master/1, applications/1, is_vm_stopping/0]).
 -export_type([target/0, starts/0, running/0, action/0]).
 
 -type target() :: {child, Supervisor :: pid(), Id :: term()} | {application, atom()}.
@@ -36,6 +36,12 @@ stop_children(Targets, Spared, Action, Queued) ->
     Queued(),
     lists:foreach(fun await_stop/1, Requests),
     await_running(Listings, Children).
+
+%% For the action of stop_children/4: the held supervisor skips these stops of the requester.
+-spec withdraw_stops([target()], Requester :: pid()) -> ok.
+withdraw_stops(Targets, Requester) ->
+    _ = [Supervisor ! {?MODULE, self(), {withdraw, Requester, Id}} || {child, Supervisor, Id} <- Targets],
+    ok.
 
 %% Runs Action for each supervisor of the targets, when that supervisor is free and the returned
 %% barrier has exited. The supervisor reads no later message until Action has returned.
@@ -112,7 +118,21 @@ request_hold(Supervisor, Pid) ->
 -spec hold(UntilExitOf :: pid()) -> ignore.
 hold(Pid) ->
     Monitor = monitor(process, Pid),
-    receive {'DOWN', Monitor, _, _, _} -> ignore end.
+    receive {'DOWN', Monitor, _, _, _} -> skip_withdrawn(Pid) end.
+
+-spec skip_withdrawn(Holder :: pid()) -> ignore.
+skip_withdrawn(Holder) ->
+    receive
+        {?MODULE, Holder, {withdraw, Requester, Id}} ->
+            receive
+                {'$gen_call', {Requester, _} = From, {terminate_child, Id}} -> gen_server:reply(From, ok)
+            after 0 ->
+                ok
+            end,
+            skip_withdrawn(Holder)
+    after 0 ->
+        ignore
+    end.
 
 tell(Supervisor, Request) -> gen_server:receive_response(gen_server:send_request(Supervisor, Request), 0).
 
