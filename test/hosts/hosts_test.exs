@@ -258,6 +258,12 @@ defmodule HostsTest do
       assert lines(host, 2) == ["closed batcher", "closed journal"]
     end
 
+    test "ends a later session first, although an optional server has failed to start" do
+      {host, node} = start_node("own_main")
+      for request <- [:open_session, :quit], do: :ok = GenServer.call({:batcher, node}, request)
+      assert lines(host, 3) == ["closed session", "closed batcher", "closed journal"]
+    end
+
     test "aborts with a message if a handler stops the node" do
       {host, node} = start_node("own_main")
       catch_exit(GenServer.call({:batcher, node}, :stop_in_handler, :infinity))

@@ -7,6 +7,7 @@
  *   free_all, free_earlier       frees them; the second keeps the last one
  *   close                        the server exits
  *   reopen                       starts `journal` again
+ *   open_session                 starts the server `session`
  *   quit                         ends the program
  *   stop_in_handler              a mistake: calls hm_node_stop
  *   remember, use_remembered     a mistake after `close`: keeps `self`, and uses it
@@ -18,7 +19,7 @@
 
 #include <hermod/server.h>
 
-static char JOURNAL[] = "journal", BATCHER[] = "batcher";
+static char JOURNAL[] = "journal", BATCHER[] = "batcher", SESSION[] = "session";
 static hm_process *remembered;
 enum { BLOCKS_MAX = 2000 };
 static char *blocks[BLOCKS_MAX];
@@ -63,6 +64,8 @@ static enum hm_verdict layer_call(hm_process *self, hm_term request, const hm_fr
         return hm_reply(self, from, "{ok, ~t}", term);
     if (hm_is_atom(request, "reopen"))
         layer_start(node, JOURNAL, false);
+    else if (hm_is_atom(request, "open_session"))
+        layer_start(node, SESSION, false);
     else if (hm_is_atom(request, "fill_small"))
         blocks_fill(100000);
     else if (hm_is_atom(request, "fill_large"))
