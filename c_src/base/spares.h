@@ -3,7 +3,10 @@
  *
  * Fresh pages cost more than the copy that fills them. base/keep avoids them by tuning malloc, which also affects a host's own allocations.
  * A node that may not tune malloc uses this module instead. Each buffer is a mapping, because a block in the heap would keep malloc from
- * returning the memory below it. Pages are unmapped when they have been unused for one or two idle periods. One thread.
+ * returning the memory below it. Pages are unmapped when they have been unused for one or two idle periods.
+ *
+ * A buffer has the estimated size of the largest recent message. By default, its unused pages are freed within 30 seconds.
+ * There are no buffers under `ulimit -v`, `ulimit -d` or mlockall(MCL_FUTURE). One thread.
  */
 #ifndef HM_BASE_SPARES_H
 #define HM_BASE_SPARES_H
