@@ -111,8 +111,7 @@ defmodule Hermod.Error do
   defp explain(:forbidden),
     do: "the worker did something that its sandbox forbids, and was killed; see the log"
 
-  defp explain(:timeout),
-    do: "no answer in time, so the call was cancelled (in Hermod.isolate, the whole block has a timeout)"
+  defp explain(:timeout), do: "no answer in time, so the call was cancelled"
 
   defp explain(:busy),
     do:
@@ -123,9 +122,8 @@ defmodule Hermod.Error do
 
   defp explain(:stale_handle),
     do:
-      "this handle belongs to a worker that has ended. If a supervised process keeps it, " <>
-        "list that process in the option dependents. A handle from Hermod.isolate ends with its block, " <>
-        "so return plain data. The tasks of a block that lost its worker get this error too"
+      "this handle belongs to a worker that has ended, or to a finished block of Hermod.isolate. " <>
+        "If a supervised process keeps it, list that process in the option dependents"
 
   defp explain(:different_workers),
     do:
