@@ -11,7 +11,7 @@ defmodule Gunzip.MixProject do
       elixir: "~> 1.14",
       compilers: [:hermod] ++ Mix.compilers(),
       hermod: [pkg_config: ["zlib"]],
-      deps: [{:hermod, "~> 0.10", git: @hermod}]
+      deps: [{:hermod, git: @hermod}]
     ]
   end
 

@@ -11,7 +11,7 @@ defmodule Images.MixProject do
       elixir: "~> 1.14",
       compilers: [:hermod] ++ Mix.compilers(),
       hermod: [ldflags: ["-ljpeg"]],
-      deps: [{:hermod, "~> 0.10", git: @hermod}]
+      deps: [{:hermod, git: @hermod}]
     ]
   end
 

@@ -11,7 +11,7 @@ defmodule Lua.MixProject do
       elixir: "~> 1.14",
       compilers: [:hermod] ++ Mix.compilers(),
       hermod: [pkg_config: ["lua5.4"]],
-      deps: [{:hermod, "~> 0.10", git: @hermod}]
+      deps: [{:hermod, git: @hermod}]
     ]
   end
 

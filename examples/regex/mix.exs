@@ -11,7 +11,7 @@ defmodule Re2.MixProject do
       elixir: "~> 1.14",
       compilers: [:hermod] ++ Mix.compilers(),
       hermod: [pkg_config: ["re2"], cxxflags: ["-std=c++17"]],
-      deps: [{:hermod, "~> 0.10", git: @hermod}]
+      deps: [{:hermod, git: @hermod}]
     ]
   end
 

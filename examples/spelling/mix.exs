@@ -11,7 +11,7 @@ defmodule Spelling.MixProject do
       elixir: "~> 1.14",
       compilers: [:hermod] ++ Mix.compilers(),
       hermod: [pkg_config: ["hunspell"]],
-      deps: [{:hermod, "~> 0.10", git: @hermod}]
+      deps: [{:hermod, git: @hermod}]
     ]
   end
 
