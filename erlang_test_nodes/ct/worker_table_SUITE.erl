@@ -18,10 +18,19 @@ trees_recover(_) ->
     Rows = [{Number, Tree#{options => [{grace, 0} || takes_a_lock_twice(Tree)]}}
             || {Number, Tree} <- tree_table:sample(), os:getenv("LONG") =:= "1" orelse lists:member(Number, ?QUICK_ROWS)],
     Library = filename:join(filename:dirname(os:getenv("TEST_SUBJECT")), "tree_table.so"),
-    Peer = target:start_peer(),
+    Peer = target:start_peer(#{args => ["+P", "16384"]}),
+    target:on(Peer, fun shuffle_pids/0),
     Failed = target:on(Peer, fun() -> unruly:load_application(), tree_table:play_all(Rows, Library) end, 300000),
     target:stop(Peer),
     ?assertEqual([], Failed).
+
+%% As in a VM that has run for long, a later process no longer has a higher pid.
+shuffle_pids() ->
+    [begin
+         Sleepers = [{rand:uniform(), spawn_monitor(timer, sleep, [infinity])} || _ <- lists:seq(1, 1000)],
+         [begin exit(Pid, kill), ?EXPECT({'DOWN', Monitor, _, _, _}) end || {_, {Pid, Monitor}} <- lists:sort(Sleepers)]
+     end || _ <- lists:seq(1, erlang:system_info(process_limit) div 500)],
+    ok.
 
 %% "Restarts during a grace period" in docs/native/rules.md says which dependents can start twice.
 takes_a_lock_twice(#{fault := crash}) ->

@@ -12,7 +12,7 @@
 -type starts() :: at_once | {behind, pid()} | later.
 %% The targets that nobody has stopped, each with its entries for hermod_loss.
 -type running() :: #{target() => [hermod_loss:entry()]}.
--type action() :: fun((running()) -> term()).
+-type action() :: fun((running(), InStartOrder :: [pid()]) -> term()).
 
 -define(CHECK_OUT_MS, 200).
 
@@ -57,17 +57,21 @@ run_when_free(Supervisor, Targets, Action) ->
     Listing = request_listing(Supervisor),
     _ = request_hold(Supervisor, self()),
     proc_lib:init_ack(ok),
-    Action(await_running([Listing], Targets)).
+    Children = await_children([Listing]),
+    Action(maps:with(Targets, maps:from_list(Children)), [Pid || {_, [Pid]} <- lists:reverse(Children)]).
 
 request_listing(Supervisor) -> {Supervisor, gen_server:send_request(Supervisor, which_children)}.
 
-await_running(Listings, Targets) ->
-    Running = [{{child, Supervisor, Id}, [Pid || is_pid(Pid)]}
-               || {Supervisor, Listing} <- Listings,
-                  {reply, Listed} <- [gen_server:receive_response(Listing, infinity)],
-                  {Id, Pid, _, _} <- Listed,
-                  Pid =/= undefined],
-    maps:with(Targets, maps:from_list(Running)).
+await_running(Listings, Targets) -> maps:with(Targets, maps:from_list(await_children(Listings))).
+
+%% A supervisor lists its last child first.
+-spec await_children([{pid(), gen_server:request_id()}]) -> [{target(), [pid()]}].
+await_children(Listings) ->
+    [{{child, Supervisor, Id}, [Pid || is_pid(Pid)]}
+     || {Supervisor, Listing} <- Listings,
+        {reply, Listed} <- [gen_server:receive_response(Listing, infinity)],
+        {Id, Pid, _, _} <- Listed,
+        Pid =/= undefined].
 
 %% Notes the type of an application, and that the exit of its present master is expected.
 -spec prepare_stop(target()) -> ok.
