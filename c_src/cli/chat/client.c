@@ -60,6 +60,8 @@ static void chat_finish_quitting(struct chat *chat, int error) {
         return;
     if (error == HM_ENOCONNECTION && chat->is_draining)
         chat_finish(chat, give_up(EXIT_NO_CONNECTION, "the connection to %s was lost; lines may not have arrived", server));
+    else if (error == HM_ETIMEOUT && chat->is_draining)
+        chat_finish(chat, give_up(EXIT_FINE, "%s has not confirmed the last lines, which may be lost", server));
     else if (error && chat->is_draining)
         chat_finish(chat, give_up(EXIT_FAILED, "the chat on %s has ended; lines may not have arrived", server));
     else if (chat_unsent_bytes(chat) > BACKLOG_BYTES)
@@ -78,7 +80,7 @@ static void chat_on_late_goodbye(struct chat *chat) {
     if (!chat_find_channel(chat)) {
         chat_finish_quitting(chat, HM_ENOCONNECTION);
     } else if (!chat->grace_periods || chat->is_interrupted) {
-        chat_finish_quitting(chat, HM_OK);
+        chat_finish_quitting(chat, HM_ETIMEOUT);
     } else {
         chat->grace_periods--;
         chat_await_goodbye(chat);
