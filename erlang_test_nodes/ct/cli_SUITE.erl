@@ -487,7 +487,7 @@ idle_deny_rules(_) ->
     says(Short, "write 'shop@\\*:erl_eval'"),
     says(Function, "write sys alone"),
     says(Node, "counts as a module.* write 'shop@host:\\*'"),
-    [] = Warnings(["shop@*:erl_eval", "sys", "shop@host:*", "*:gleam@io", "ops*:sys", "a@::1:*"], []),
+    [] = Warnings(["shop@*:erl_eval", "sys", "shop@host:*", "*:gleam@io", "ops*:sys", "a@::1:*", "web[[:digit:]]@*:lists"], []),
     [ByArgument] = Warnings(["sys"], [{"HERMOD_CONFIG", File}, {"HERMOD_DENY_RPC", "erl_eval"}]),
     says(ByArgument, "erl_eval does not apply.* Repeat the rule on the command line"),
     [ByVariable] = Warnings([], [{"HERMOD_CONFIG", File}, {"HERMOD_DENY_RPC", "erl_eval lists"}]),
