@@ -2,8 +2,9 @@
 %% Decides which dependents need no second start after a hang.
 %%
 %% hermod_dependents spares the first entries if their supervisor is just starting them. Their
-%% followers are the next entries, as long as those are down and have the same supervisor. That
-%% supervisor starts them on the new worker too. A second start would meet the effects of the first.
+%% followers are the later children that are down. These may start on the new worker too, and a
+%% second start would meet the effects of the first.
+%% Either all followers keep running or none, because one's second start can reset what the next has done.
 -module(hermod_followers).
 -export([find/3, keep/4]).
 -export_type([followers/0]).
@@ -23,63 +24,44 @@
           followers().
 find(Spared, Known, Named) ->
     Supervisors = hermod_dependent:supervisors([Target || {_, Target} <- maps:keys(Spared)]),
-    Follows = fun({_, Target}) ->
-        [element(2, Target)] =:= Supervisors andalso map_get(Target, Named) =:= [undefined]
-    end,
+    Later = lists:nthtail(map_size(Spared), Known),
+    Down = [Entry || Entry = {_, {child, _, _} = Target} <- Later, map_get(Target, Named) =:= [undefined]],
     #followers{spared = Spared,
-               entries = lists:takewhile(Follows, lists:nthtail(map_size(Spared), Known)),
+               entries = [Entry || Supervisors =/= [], lists:prefix(Down, Later), Entry <- Down],
                have_exited = lists:any(fun has_unread_exit/1, Supervisors)}.
 
 -spec has_unread_exit(Supervisor :: pid()) -> boolean().
 has_unread_exit(Supervisor) ->
     case process_info(Supervisor, messages) of
-        {messages, Messages} -> lists:keymember('EXIT', 1, Messages);
+        {messages, Messages} -> [Pid || {'EXIT', Pid, _} <- Messages, is_pid(Pid)] =/= [];
         undefined -> false
     end.
 
-%% Call it once the supervisor is free. Returns the spared entries that have started. If all have,
-%% it also returns the followers that may keep running, and exempts them from the loss.
+%% Call it once the supervisor is free. Returns the spared entries and the followers that keep
+%% running. It exempts those followers from the loss.
 -spec keep(followers(), hermod_dependent:running(), InStartOrder :: [pid()], hermod_loss:loss()) ->
           {Spared :: [entry()], Followers :: [entry()]}.
-keep(Followers = #followers{spared = Spared}, Running, Order, Loss) ->
+keep(Followers = #followers{spared = Spared, entries = Entries}, Running, Order, Loss) ->
     Started = [Entry || {Entry = {_, Target}, Pids} <- maps:to_list(Spared),
                         maps:find(Target, Running) =:= {ok, Pids}],
-    case length(Started) =:= map_size(Spared) of
-        true -> {Started, exempt_in_order(candidates(Followers), Order, Loss)};
-        false -> {Started, []}
+    New = [hermod_dependents_search:where(Name) || {Name, _} <- Entries],
+    case length(Started) =:= map_size(Spared) andalso have_started_in_order(New, Order, Followers) of
+        true ->
+            _ = [hermod_loss:exempt(Pid, Loss) || Pid <- New],
+            {Started, Entries};
+        false ->
+            {[Entry || not would_end_by_link(maps:with(Started, Spared), Running), Entry <- Started], []}
     end.
 
--spec candidates(followers()) -> [entry()].
-candidates(#followers{have_exited = true, spared = Spared, entries = [First | Rest]}) ->
-    [First | take_linked(Rest, [First | maps:keys(Spared)])];
-candidates(#followers{entries = Entries}) ->
-    Entries.
+-spec have_started_in_order([term()], Order :: [pid()], followers()) -> boolean().
+have_started_in_order(Pids, Order, #followers{have_exited = HaveExited}) ->
+    Pids =/= [] andalso [Pid || Pid <- Order, lists:member(Pid, Pids)] =:= Pids
+        andalso (not HaveExited orelse length(Pids) =:= 1).
 
-%% Returns the first entries, as long as their stop would end a kept process through a link.
--spec take_linked([entry()], Kept :: [entry()]) -> [entry()].
-take_linked([Entry | Rest], Kept) ->
-    Links = [Link || Pid <- lists:map(fun where/1, Kept), is_pid(Pid), node(Pid) =:= node(),
-                     [{_, false}, {_, Own}] <- [process_info(Pid, [trap_exit, links])], Link <- Own],
-    case lists:member(where(Entry), Links) of
-        true -> [Entry | take_linked(Rest, [Entry | Kept])];
-        false -> []
-    end;
-take_linked([], _) ->
-    [].
-
-%% Returns the first entries, as long as they run and the supervisor has them in the same order.
--spec exempt_in_order([entry()], Order :: [pid()], hermod_loss:loss()) -> [entry()].
-exempt_in_order([Entry | Rest], Order, Loss) ->
-    Pid = where(Entry),
-    case lists:dropwhile(fun(Other) -> Other =/= Pid end, Order) of
-        [Started | Later] ->
-            _ = hermod_loss:exempt(Started, Loss),
-            [Entry | exempt_in_order(Rest, Later, Loss)];
-        [] ->
-            []
-    end;
-exempt_in_order([], _, _) ->
-    [].
-
--spec where(entry()) -> term().
-where({Name, _}) -> hermod_dependents_search:where(Name).
+%% Such an exit would use up restarts, unlike a stop together with the others.
+-spec would_end_by_link(spared(), hermod_dependent:running()) -> boolean().
+would_end_by_link(Spared, Running) ->
+    Pids = lists:append(maps:values(Spared)),
+    Stopping = lists:append(maps:values(Running)) -- Pids,
+    [Link || Pid <- Pids, [{_, false}, {_, Links}] <- [process_info(Pid, [trap_exit, links])],
+             Link <- Links, lists:member(Link, Stopping)] =/= [].
