@@ -264,6 +264,14 @@ defmodule HostsTest do
       assert lines(host, 3) == ["closed session", "closed batcher", "closed journal"]
     end
 
+    for arguments <- [[], ["restart"]] do
+      test "ends a server in the order of its first attempt to start, with #{inspect(arguments)}" do
+        {host, node} = start_node("own_main", unquote(arguments))
+        for request <- [:open_disk, :open_session, :plug_in, :open_disk, :quit], do: :ok = GenServer.call({:batcher, node}, request)
+        assert lines(host, 4) == ["closed session", "closed batcher", "closed journal", "closed disk"]
+      end
+    end
+
     test "aborts with a message if a handler stops the node" do
       {host, node} = start_node("own_main")
       catch_exit(GenServer.call({:batcher, node}, :stop_in_handler, :infinity))

@@ -8,6 +8,7 @@
  *   close                        the server exits
  *   reopen                       starts `journal` again
  *   open_session                 starts the server `session`
+ *   plug_in, open_disk           the second starts the server `disk`. That fails before the first, and so at the program's start
  *   quit                         ends the program
  *   stop_in_handler              a mistake: calls hm_node_stop
  *   remember, use_remembered     a mistake after `close`: keeps `self`, and uses it
@@ -19,7 +20,8 @@
 
 #include <hermod/server.h>
 
-static char JOURNAL[] = "journal", BATCHER[] = "batcher", SESSION[] = "session";
+static char JOURNAL[] = "journal", BATCHER[] = "batcher", SESSION[] = "session", DISK[] = "disk";
+static bool is_plugged_in, restarts;
 static hm_process *remembered;
 enum { BLOCKS_MAX = 2000 };
 static char *blocks[BLOCKS_MAX];
@@ -27,7 +29,7 @@ static size_t block_count;
 
 static int layer_init(hm_process *self, void *name) {
     hm_set_data(self, name);
-    return HM_OK;
+    return name == DISK && !is_plugged_in ? HM_ENOENT : HM_OK;
 }
 
 static void layer_terminate(hm_process *self, hm_term reason) {
@@ -66,6 +68,10 @@ static enum hm_verdict layer_call(hm_process *self, hm_term request, const hm_fr
         layer_start(node, JOURNAL, false);
     else if (hm_is_atom(request, "open_session"))
         layer_start(node, SESSION, false);
+    else if (hm_is_atom(request, "plug_in"))
+        is_plugged_in = true;
+    else if (hm_is_atom(request, "open_disk"))
+        layer_start(node, DISK, restarts);
     else if (hm_is_atom(request, "fill_small"))
         blocks_fill(100000);
     else if (hm_is_atom(request, "fill_large"))
@@ -111,7 +117,9 @@ int main(int argc, char **argv) {
     static const struct hm_server_class optional = {.module = "optional", .init = optional_init};
     if (hm_node_new(base, &options, &node, NULL, 0) || hm_server_start(node, &optional, NULL, NULL, NULL) == HM_OK)
         return 1;
-    if (layer_start(node, JOURNAL, argc > 2) || layer_start(node, BATCHER, argc > 2) || hm_node_start(node, print_ready, NULL))
+    restarts = argc > 2;
+    (void)layer_start(node, DISK, restarts);
+    if (layer_start(node, JOURNAL, restarts) || layer_start(node, BATCHER, restarts) || hm_node_start(node, print_ready, NULL))
         return 1;
     event_base_dispatch(base);
     hm_node_free(node);

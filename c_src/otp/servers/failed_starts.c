@@ -1,0 +1,48 @@
+#include "otp/servers/failed_starts.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "node/thread.h"
+#include "otp/otp.h"
+
+struct failed_start {
+    struct failed_start *next;
+    struct start_attempt attempt;
+    uint32_t slot;
+    char name[];
+};
+
+static bool attempt_repeats(struct start_attempt a, struct start_attempt b) {
+    if (a.class != b.class || !a.name != !b.name)
+        return false;
+    return a.name ? strcmp(a.name, b.name) == 0 : a.argument == b.argument;
+}
+
+void failed_starts_add(hm_node *node, struct start_attempt attempt, uint32_t slot) {
+    size_t name_bytes = attempt.name ? strlen(attempt.name) + 1 : 0;
+    struct failed_start *failed = thread_has_run(node) ? NULL : malloc(sizeof *failed + name_bytes);
+    if (!failed)
+        return;
+    *failed = (struct failed_start){.next = otp_of(node)->failed_starts, .attempt = attempt, .slot = slot};
+    if (attempt.name)
+        failed->attempt.name = memcpy(failed->name, attempt.name, name_bytes);
+    otp_of(node)->failed_starts = failed;
+}
+
+uint32_t failed_starts_claim_slot(hm_node *node, struct start_attempt attempt) {
+    uint32_t oldest = 0;
+    if (!thread_has_run(node))
+        return 0;
+    for (const struct failed_start *failed = otp_of(node)->failed_starts; failed; failed = failed->next)
+        if (process_slot_is_withheld(node, failed->slot) && attempt_repeats(failed->attempt, attempt))
+            oldest = failed->slot;
+    if (oldest)
+        process_claim_slot(node, oldest);
+    return oldest;
+}
+
+void failed_starts_free(hm_node *node) {
+    for (struct failed_start *failed; (failed = otp_of(node)->failed_starts); free(failed))
+        otp_of(node)->failed_starts = failed->next;
+}
