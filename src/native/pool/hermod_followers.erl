@@ -59,9 +59,11 @@ have_started_in_order(Pids, Order, #followers{have_exited = HaveExited}) ->
         andalso (not HaveExited orelse length(Pids) =:= 1).
 
 %% Such an exit would use up restarts, unlike a stop together with the others.
+%% A process that traps exits may unlink itself in terminate/2.
 -spec would_end_by_link(spared(), hermod_dependent:running()) -> boolean().
 would_end_by_link(Spared, Running) ->
     Pids = lists:append(maps:values(Spared)),
     Stopping = lists:append(maps:values(Running)) -- Pids,
     [Link || Pid <- Pids, [{_, false}, {_, Links}] <- [process_info(Pid, [trap_exit, links])],
-             Link <- Links, lists:member(Link, Stopping)] =/= [].
+             Link <- Links, lists:member(Link, Stopping), node(Link) =:= node(),
+             process_info(Link, trap_exit) =:= {trap_exit, false}] =/= [].
