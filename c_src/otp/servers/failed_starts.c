@@ -5,6 +5,7 @@
 
 #include "node/thread.h"
 #include "otp/otp.h"
+#include "otp/servers/gen_server.h"
 
 struct failed_start {
     struct failed_start *next;
@@ -14,9 +15,14 @@ struct failed_start {
 };
 
 static bool attempt_repeats(struct start_attempt a, struct start_attempt b) {
-    if (a.class != b.class || !a.name != !b.name)
-        return false;
-    return a.name ? strcmp(a.name, b.name) == 0 : a.argument == b.argument;
+    return a.class == b.class && (a.name && b.name ? strcmp(a.name, b.name) == 0 : a.name == b.name);
+}
+
+static bool late_server_is_above(const hm_node *node, uint32_t slot) {
+    for (uint32_t id = slot + 1; id < node->slot_count; id++)
+        if (process_slot_is_late(node, id) && node->slots[id].process && node->slots[id].process->class == &gen_server_class)
+            return true;
+    return false;
 }
 
 void failed_starts_add(hm_node *node, struct start_attempt attempt, uint32_t slot) {
@@ -37,8 +43,9 @@ uint32_t failed_starts_claim_slot(hm_node *node, struct start_attempt attempt) {
     for (const struct failed_start *failed = otp_of(node)->failed_starts; failed; failed = failed->next)
         if (process_slot_is_withheld(node, failed->slot) && attempt_repeats(failed->attempt, attempt))
             oldest = failed->slot;
-    if (oldest)
-        process_claim_slot(node, oldest);
+    if (!oldest || late_server_is_above(node, oldest))
+        return 0;
+    process_claim_slot(node, oldest);
     return oldest;
 }
 

@@ -2,7 +2,8 @@
  * otp/servers/failed_starts: the servers whose start failed before the event loop had run.
  *
  * A stop ends processes by their slots (api/stop.c). A server that starts on a later attempt gets the slot of its first attempt.
- * So it ends as if that attempt had succeeded. Attempts belong together if they have the same class and name, or the same class and argument without a name.
+ * So it ends as if that attempt had succeeded. Attempts belong together if they have the same class, and the same name or none.
+ * The server may have waited for one that has started since then. So it never gets a slot in which it would outlast such a server.
  * Node thread only.
  */
 #ifndef HM_OTP_SERVERS_FAILED_STARTS_H
@@ -13,7 +14,6 @@
 struct start_attempt {
     const struct hm_server_class *class;
     const char *name; /* may be NULL */
-    const void *argument;
 };
 
 /* Copies the attempt. Does nothing once the loop has run, or without memory. */
