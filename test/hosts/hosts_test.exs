@@ -267,14 +267,20 @@ defmodule HostsTest do
     for arguments <- [[], ["restart"]] do
       test "ends a server in the order of its first attempt to start, with #{inspect(arguments)}" do
         {host, node} = start_node("own_main", unquote(arguments))
-        for request <- [:open_disk, :plug_in, :open_disk, :open_session, :quit], do: :ok = GenServer.call({:batcher, node}, request)
+
+        for request <- [:open_disk, :plug_in, :open_disk, :open_session, :quit],
+            do: :ok = GenServer.call({:batcher, node}, request)
+
         assert lines(host, 4) == ["closed session", "closed batcher", "closed journal", "closed disk"]
       end
     end
 
     test "ends a server before one that has started between its attempts" do
       {host, node} = start_node("own_main")
-      for request <- [:open_session, :plug_in, :open_disk, :quit], do: :ok = GenServer.call({:batcher, node}, request)
+
+      for request <- [:open_session, :plug_in, :open_disk, :quit],
+          do: :ok = GenServer.call({:batcher, node}, request)
+
       assert lines(host, 4) == ["closed disk", "closed session", "closed batcher", "closed journal"]
     end
 
