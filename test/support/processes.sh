@@ -30,6 +30,16 @@ lasting_processes() {
     done
 }
 
+# /proc shows no environment while a process is inside execve. Such a process has memory, but no code address yet.
+await_execs() {
+    local files=(/proc/[0-9]*/stat)
+    for _ in {1..100}; do
+        mapfile -t files < <(cat "${files[@]}" | awk '{ sub(/\(.*\)/, "") } $22 > 0 && $25 == 0 { print "/proc/" $1 "/stat" }')
+        [ ${#files[@]} -gt 0 ] || return 0
+        sleep 0.05
+    done
+}
+
 # A running process could start another one after the search. So all are suspended before any is killed: kill_processes MARKER [PIDS]
 # shellcheck disable=SC2086
 kill_processes() {
@@ -39,6 +49,7 @@ kill_processes() {
         [ "$pids" != "$suspended" ] || break
         kill -STOP $pids
         suspended=$pids
+        await_execs
     done
     [ -z "$pids" ] || kill -KILL $pids
 } 2>/dev/null
