@@ -28,14 +28,20 @@ find(Spared, Known, Named) ->
     Down = [Entry || Entry = {_, {child, _, _} = Target} <- Later, map_get(Target, Named) =:= [undefined]],
     #followers{spared = Spared,
                entries = [Entry || Supervisors =/= [], lists:prefix(Down, Later), Entry <- Down],
-               have_exited = lists:any(fun has_unread_exit/1, Supervisors)}.
+               have_exited = lists:any(fun has_unread_restart/1, Supervisors)}.
 
--spec has_unread_exit(Supervisor :: pid()) -> boolean().
-has_unread_exit(Supervisor) ->
+-spec has_unread_restart(Supervisor :: pid()) -> boolean().
+has_unread_restart(Supervisor) ->
     case process_info(Supervisor, messages) of
-        {messages, Messages} -> [Pid || {'EXIT', Pid, _} <- Messages, is_pid(Pid)] =/= [];
+        {messages, Messages} -> lists:any(fun causes_restart/1, Messages);
         undefined -> false
     end.
+
+%% A supervisor's only cast is its own retry of a failed start. Its form depends on the OTP release.
+-spec causes_restart(Message :: term()) -> boolean().
+causes_restart({'EXIT', Pid, _}) -> is_pid(Pid);
+causes_restart({'$gen_cast', _}) -> true;
+causes_restart(_) -> false.
 
 %% Call it once the supervisor is free. Returns the spared entries and the followers that keep
 %% running. It exempts those followers from the loss.
