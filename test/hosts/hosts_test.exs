@@ -284,6 +284,25 @@ defmodule HostsTest do
       assert lines(host, 4) == ["closed disk", "closed session", "closed batcher", "closed journal"]
     end
 
+    test "ends a retried server before a later one in the slot of one that has exited" do
+      {host, node} = start_node("own_main")
+      close(node, :journal)
+
+      for request <- [:open_session, :plug_in, :open_disk, :quit],
+          do: :ok = GenServer.call({:batcher, node}, request)
+
+      assert lines(host, 3) -- ["closed batcher"] == ["closed disk", "closed session"]
+    end
+
+    test "ends two retried servers last, also if the second has started first" do
+      {host, node} = start_node("own_main")
+
+      for request <- [:plug_in, :open_modem, :open_disk, :quit],
+          do: :ok = GenServer.call({:batcher, node}, request)
+
+      assert lines(host, 4) == ["closed batcher", "closed journal", "closed disk", "closed modem"]
+    end
+
     test "aborts with a message if a handler stops the node" do
       {host, node} = start_node("own_main")
       catch_exit(GenServer.call({:batcher, node}, :stop_in_handler, :infinity))

@@ -36,17 +36,29 @@ void failed_starts_add(hm_node *node, struct start_attempt attempt, uint32_t slo
     otp_of(node)->failed_starts = failed;
 }
 
+/* Adjacent failed starts have the same place among the other servers. The first to succeed takes the lowest slot, so the others can follow it. */
+static void failed_start_move_down(hm_node *node, struct failed_start *moved) {
+    uint32_t lowest = moved->slot;
+    while (lowest > 1 && process_slot_is_withheld(node, lowest - 1))
+        lowest--;
+    for (struct failed_start *failed = otp_of(node)->failed_starts; failed; failed = failed->next)
+        if (failed->slot == lowest)
+            failed->slot = moved->slot;
+    moved->slot = lowest;
+}
+
 uint32_t failed_starts_claim_slot(hm_node *node, struct start_attempt attempt) {
-    uint32_t oldest = 0;
+    struct failed_start *oldest = NULL;
     if (!thread_has_run(node))
         return 0;
-    for (const struct failed_start *failed = otp_of(node)->failed_starts; failed; failed = failed->next)
+    for (struct failed_start *failed = otp_of(node)->failed_starts; failed; failed = failed->next)
         if (process_slot_is_withheld(node, failed->slot) && attempt_repeats(failed->attempt, attempt))
-            oldest = failed->slot;
-    if (!oldest || late_server_is_above(node, oldest))
+            oldest = failed;
+    if (!oldest || late_server_is_above(node, oldest->slot))
         return 0;
-    process_claim_slot(node, oldest);
-    return oldest;
+    failed_start_move_down(node, oldest);
+    process_claim_slot(node, oldest->slot);
+    return oldest->slot;
 }
 
 void failed_starts_free(hm_node *node) {
