@@ -16,10 +16,11 @@ struct websocket_family;
 /* For this many recipients, compressing a frame takes about as long as writing its uncompressed copies. */
 enum { COMPRESSION_MANY = 16 };
 
-/* A frame for any number of browsers. It is sampled and compressed at most once. The caller sets the first two fields, and zeroes the others. */
+/* A frame for any number of browsers. It is sampled and compressed at most once. The caller sets the first three fields, and zeroes the others. */
 struct compression_frame {
     struct block *plain; /* takes it */
     size_t recipients;   /* need not be counted beyond COMPRESSION_MANY */
+    bool is_urgent;      /* a stop has little time left for it and the frames behind it, so a browser that is behind gets it uncompressed too */
     struct block *compressed;
     bool is_sampled, barely_shrinks;
 };
