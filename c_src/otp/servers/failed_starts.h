@@ -4,6 +4,7 @@
  * A stop ends processes by their slots (api/stop.c). A server that starts on a later attempt gets the slot of its first attempt.
  * So it ends as if that attempt had succeeded. Attempts belong together if they have the same class, and the same name or none.
  * The server may have waited for one that has started since then. So it never gets a slot in which it would outlast such a server.
+ * Servers that failed in a row take their slots in the order of their recovery.
  * Node thread only.
  */
 #ifndef HM_OTP_SERVERS_FAILED_STARTS_H
