@@ -20,7 +20,7 @@ enum { COMPRESSION_MANY = 16 };
 struct compression_frame {
     struct block *plain; /* takes it */
     size_t recipients;   /* need not be counted beyond COMPRESSION_MANY */
-    bool is_urgent;      /* a stop has little time left for it and the frames behind it, so a browser that is behind gets it uncompressed too */
+    bool is_urgent;      /* a stop has little time left for it and the frames behind it, so it stays uncompressed while the kernel takes the browser's output */
     struct block *compressed;
     bool is_sampled, barely_shrinks;
 };
