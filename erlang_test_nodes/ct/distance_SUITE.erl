@@ -69,9 +69,13 @@ chat_arguments(Node) -> ["chat", "--nick", "cron", "--name", "cron@10.0.0.2", at
 log_lines() -> [iolist_to_binary(io_lib:format("line ~80..0b", [N])) || N <- lists:seq(1, 5000)].
 
 %% Returns when the command has read its input, and most lines are still on their way.
+%% A command with unread input would wait for a lost server to return. The pipe holds 65 lines when the source ends.
 start_long_chat(Net, #{node := Node}, Peer) ->
-    Chat = start_command(Net, "seq -f %01000.0f 10000", chat_arguments(Node)),
-    await_kept(Peer, message_handler, 1000),
+    Written = filename:absname(target:unique("written"), filename:absname(target:log_dir())),
+    Chat = start_command(Net, "seq -f %01000.0f 10000; : >'" ++ Written ++ "'", chat_arguments(Node)),
+    target:wait(fun() -> filelib:is_file(Written) end, ?LONG_MS),
+    Arrived = length(await_kept(Peer, message_handler, 0)),
+    await_kept(Peer, message_handler, Arrived + 1000),
     Chat.
 
 %% ---- hermod pub
@@ -142,7 +146,8 @@ read_last_frame(Scheme, Args, Options) ->
         ?ON(Phone, begin
             Browser = open_browser(Scheme, Options),
             browser:frame(Browser, 1, <<"go">>),
-            ?assertEqual(3000000, case browser:next(Browser) of {stray, [_, _, _, _, Text]} -> byte_size(Text); Other -> Other end),
+            First = receive {browser, Browser, What, Value} -> {What, Value} after ?LONG_MS -> timeout end,
+            ?assertEqual(3000000, case First of {stray, [_, _, _, _, Text]} -> byte_size(Text); Other -> Other end),
             ?assertEqual({closed, 1000}, browser:next(Browser))
         end)
     end).
