@@ -16,11 +16,12 @@ struct websocket_family;
 /* For this many recipients, compressing a frame takes about as long as writing its uncompressed copies. */
 enum { COMPRESSION_MANY = 16 };
 
-/* A frame for any number of browsers. It is sampled and compressed at most once. The caller sets the first three fields, and zeroes the others. */
+/* A frame for any number of browsers. It is sampled and compressed at most once. The caller sets the first four fields, and zeroes the others. */
 struct compression_frame {
     struct block *plain; /* takes it */
     size_t recipients;   /* need not be counted beyond COMPRESSION_MANY */
     bool is_urgent;      /* a stop has little time left for it and the frames behind it, so it stays uncompressed while the kernel takes the browser's output */
+    bool is_hurried;     /* its application is about to drop the frames behind it, so in an overload it may put the browser or the link behind */
     struct block *compressed;
     bool is_sampled, barely_shrinks;
 };
