@@ -20,9 +20,18 @@ trees_recover(_) ->
     Library = filename:join(filename:dirname(os:getenv("TEST_SUBJECT")), "tree_table.so"),
     Peer = target:start_peer(#{args => ["+P", "16384"]}),
     target:on(Peer, fun shuffle_pids/0),
-    Failed = target:on(Peer, fun() -> unruly:load_application(), tree_table:play_all(Rows, Library) end, 300000),
+    target:on(Peer, fun prepare_quick_restarts/0),
+    Failed = target:on(Peer, fun() -> tree_table:play_all(Rows, Library) end, 300000),
     target:stop(Peer),
     ?assertEqual([], Failed).
+
+%% A dependent starts twice if its supervisor needs the whole grace period to restart it.
+%% On a busy machine, the first crash reports and the loading of code can take that long.
+prepare_quick_restarts() ->
+    unruly:load_application(),
+    ok = logger:add_primary_filter(no_reports, {fun logger_filters:domain/2, {stop, sub, [otp]}}),
+    Beams = filelib:wildcard("*.beam", filename:dirname(code:which(hermod))),
+    ok = code:ensure_modules_loaded([list_to_atom(filename:rootname(Beam)) || Beam <- Beams]).
 
 %% As in a VM that has run for long, a later process no longer has a higher pid.
 shuffle_pids() ->
