@@ -21,7 +21,7 @@ struct compression_frame {
     struct block *plain; /* takes it */
     size_t recipients;   /* need not be counted beyond COMPRESSION_MANY */
     bool is_urgent;      /* a stop has little time left for it and the frames behind it, so it stays uncompressed while the kernel takes the browser's output */
-    bool is_hurried;     /* its application is about to drop the frames behind it, so in an overload it may put the browser or the link behind */
+    bool is_hurried;     /* its application is about to drop the frames behind it, so a page for few counts as a picture */
     struct block *compressed;
     bool is_sampled, barely_shrinks;
 };
