@@ -2,11 +2,12 @@
 %% Options have their defaults, unless a tree has `options'. The module uses only public functions, so it also runs with earlier releases.
 -module(tree_table).
 -export([all_trees/0, sample/0, choices/1, play_all/2]).
--export([init/1, handle_call/3]).
+-export([start/2, stop/1, init/1, handle_call/3]).
 
 -define(SAMPLE_SIZE, 200).
--define(START_GAP_MS, 200). % the trees mostly wait, so many run at once
--define(SEARCH_MS, 3000).   % Hermod searches for the dependents a second after its start
+-define(BATCH_SIZE, 50).    % the trees mostly wait, so many run at once
+-define(FAULT_GAP_MS, 200).
+-define(SEARCH_MS, 3000).   % Hermod searches for the dependents within a second after the boot
 -define(STABLE_MS, 2000).   % a second start would have come by then
 -define(RECOVERY_MS, 30000).
 
@@ -29,22 +30,49 @@ choices(#{inits := Inits} = Tree) ->
     lists:sort([{count, length(Inits)} | lists:enumerate(Inits)] ++ maps:to_list(maps:remove(inits, Tree))).
 
 %% Returns the numbered trees that do not recover. The VM has to have finished its boot.
+play_all([], _) ->
+    [];
 play_all(Rows, Library) ->
-    Started = [begin
-        timer:sleep(?START_GAP_MS),
-        {Row, spawn_monitor(fun() -> exit({recovers, play(Row, Library)}) end)}
-    end || Row <- Rows],
-    [Row || {Row, {_, Monitor}} <- Started, not await_verdict(Monitor)].
+    {Batch, Later} = lists:split(min(?BATCH_SIZE, length(Rows)), Rows),
+    Caller = self(),
+    Started = while_an_application_starts(fun() ->
+        [begin
+             {Pid, Monitor} = spawn_monitor(fun() -> exit({recovers, play(Row, Library, Caller)}) end),
+             receive {started, Pid} -> {Row, Pid, Monitor}; {'DOWN', Monitor, _, _, Reason} -> error(Reason) end
+         end || Row <- Batch]
+    end),
+    timer:sleep(?SEARCH_MS),
+    [begin Pid ! fail, timer:sleep(?FAULT_GAP_MS) end || {_, Pid, _} <- Started],
+    [Row || {Row, _, Monitor} <- Started, not await_verdict(Monitor)] ++ play_all(Later, Library).
+
+%% As at a real boot, Hermod then does not search for dependents that have not started yet.
+while_an_application_starts(Fun) ->
+    ok = application:load({application, ?MODULE, [{mod, {?MODULE, self()}}]}),
+    {_, Monitor} = spawn_monitor(application, start, [?MODULE]),
+    Starter = receive {starting, Pid} -> Pid end,
+    Result = Fun(),
+    Starter ! continue,
+    receive {'DOWN', Monitor, _, _, _} -> ok end,
+    ok = application:stop(?MODULE),
+    ok = application:unload(?MODULE),
+    Result.
+
+start(normal, Caller) ->
+    Caller ! {starting, self()},
+    receive continue -> supervisor:start_link(?MODULE, {one_for_one, []}) end.
+
+stop(_) -> ok.
 
 await_verdict(Monitor) ->
     receive {'DOWN', Monitor, _, _, Reason} -> {recovers, Verdict} = Reason, Verdict end.
 
-play({Number, #{inits := Inits, fault := Fault, position := Position} = Tree}, Library) ->
+play({Number, #{inits := Inits, fault := Fault, position := Position} = Tree}, Library, Caller) ->
     process_flag(trap_exit, true),
     Pool = name(pool, Number),
     Names = [name(Pool, Part) || Part <- lists:seq(1, length(Inits))],
     {ok, Top} = supervisor:start_link(?MODULE, {one_for_one, children(Pool, Tree, Library)}),
-    timer:sleep(?SEARCH_MS),
+    Caller ! {started, self()},
+    receive fail -> ok end,
     [{_, LostWorker} | _] = states(Names),
     {'EXIT', _} = (catch gen_server:call(lists:nth(Position, Names), Fault, infinity)),
     Verdict = recovers(Pool, Names, LostWorker, erlang:monotonic_time(millisecond) + ?RECOVERY_MS),
