@@ -7,6 +7,7 @@
 -export([before_limit/3, await_large_buffers/2]).
 
 -define(HURRY_MS, 3000). % until then the node compresses, because that is better for slow browsers
+-define(EARLY_HURRY_MS, 7000). % the same if the message may have to wait in a large buffer
 -define(LARGE_BUFFER_BYTES, 16 * 1024 * 1024). % a slow node needs about a second to compress this much
 
 %% Hurries the nodes if Wait still runs shortly before its limit.
@@ -14,24 +15,31 @@
 before_limit(infinity, _, Wait) ->
     Wait();
 before_limit(Limit, Links, Wait) ->
-    Senders = [spawn_opt(fun() -> timer:sleep(max(0, Limit - ?HURRY_MS)), send(Node, Link, ?HURRY_MS) end, [link, {priority, high}])
+    Ms = case has_large_buffers() of true -> ?EARLY_HURRY_MS; false -> ?HURRY_MS end,
+    Senders = [spawn_opt(fun() -> timer:sleep(max(0, Limit - Ms)), send(Node, Link, Ms) end, [link, {priority, high}])
                || {Node, Link} <- maps:to_list(Links)],
     Result = Wait(),
     lists:foreach(fun cancel/1, Senders),
     Result.
 
 %% With a large `+zdbbl', a backlog waits in the VM's buffer, where nothing overtakes it and a halt loses it.
-%% So this hurries the nodes at once, and waits until they have read that. Returns the time that it took.
--spec await_large_buffers(LimitMs :: integer(), hermod_socket_drainer:links()) -> non_neg_integer().
+%% This waits until the nodes have read what is there now.
+-spec await_large_buffers(LimitMs :: integer(), hermod_socket_drainer:links()) -> {ok | backlog, WaitedMs :: non_neg_integer()}.
 await_large_buffers(Limit, Links) ->
     Start = erlang:monotonic_time(millisecond),
-    Senders = [spawn_opt(fun() -> send(Node, Link, Limit + ?HURRY_MS), await_read(node(Node)) end, [link, monitor, {priority, high}])
-               || Limit > 0, erlang:system_info(dist_buf_busy_limit) > ?LARGE_BUFFER_BYTES,
+    Senders = [spawn_opt(fun() -> await_read(node(Node)) end, [link, monitor, {priority, high}])
+               || Limit > 0, has_large_buffers(),
                   {Node, Link} <- maps:to_list(Links), hermod_socket_link:has_sent_within(Link, Limit)],
-    lists:foreach(fun({Sender, Monitor}) ->
-        receive {'DOWN', Monitor, _, _, _} -> ok after max(0, Start + Limit - erlang:monotonic_time(millisecond)) -> cancel(Sender) end
-    end, Senders),
-    erlang:monotonic_time(millisecond) - Start.
+    Late = [Sender || {Sender, Monitor} <- Senders, not is_down_by(Monitor, Start + Limit)],
+    lists:foreach(fun cancel/1, Late),
+    {case Late of [] -> ok; _ -> backlog end, erlang:monotonic_time(millisecond) - Start}.
+
+-spec has_large_buffers() -> boolean().
+has_large_buffers() -> erlang:system_info(dist_buf_busy_limit) > ?LARGE_BUFFER_BYTES.
+
+-spec is_down_by(Monitor :: reference(), DeadlineMs :: integer()) -> boolean().
+is_down_by(Monitor, Deadline) ->
+    receive {'DOWN', Monitor, _, _, _} -> true after max(0, Deadline - erlang:monotonic_time(millisecond)) -> false end.
 
 %% No process has this name. The node says so when it has read everything before the monitor.
 -spec await_read(node()) -> ok.
