@@ -95,7 +95,7 @@ compose_joins_iex() {
 
 # Starts a daemon with these options, and pauses its subscriber. Emulation can make that pause longer than the default tick time.
 pause_in_small_container() {
-    trap 'docker logs --tail 10 small; docker rm -f small' EXIT
+    trap 'docker logs --tail 10 small; docker inspect --format "{{json .State}}" small; docker rm -f small' EXIT
     docker run -d --name small --memory 128m --no-healthcheck -e HERMOD_COOKIE=small hermod start --net-ticktime 900 "$@"
     eventually has_logged small 'is ready'
     output=$(ERL_CRASH_DUMP_SECONDS=0 ERL_FLAGS='+sbwt none +sbwtdcpu none +sbwtdio none -kernel net_ticktime 900' \

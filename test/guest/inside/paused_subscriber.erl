@@ -3,6 +3,7 @@
 -export([main/1, subscribe/2]).
 
 -define(COUNT, 20000).
+-define(BATCH, 100).
 -define(PATIENCE_MS, 300000).
 
 main([Hermod]) ->
@@ -13,8 +14,7 @@ main([Hermod]) ->
     spawn_link(Far, ?MODULE, subscribe, [Pubsub, self()]),
     receive subscribed -> os:cmd("kill -STOP " ++ OsPid) end,
     Data = binary:copy(<<1>>, 10000),
-    [gen_server:cast(Pubsub, {publish, news, {Number, Data}}) || Number <- lists:seq(1, ?COUNT)],
-    try gen_server:call(Pubsub, topics, ?PATIENCE_MS) after os:cmd("kill -CONT " ++ OsPid) end,
+    try [publish(Pubsub, First, Data) || First <- lists:seq(1, ?COUNT, ?BATCH)] after os:cmd("kill -CONT " ++ OsPid) end,
     receive
         {Arrived, Reported} when Arrived + Reported =:= ?COUNT, Arrived > 0, Reported > 0 ->
             io:format("accounted: ~b arrived, ~b reported~n", [Arrived, Reported]);
@@ -22,6 +22,11 @@ main([Hermod]) ->
             io:format("wrong: ~p~n", [Other])
     end,
     halt().
+
+%% On an emulated processor, casts can arrive faster than `pubsub' handles them. The call keeps its mailbox short, as limits.md advises.
+publish(Pubsub, First, Data) ->
+    [gen_server:cast(Pubsub, {publish, news, {Number, Data}}) || Number <- lists:seq(First, First + ?BATCH - 1)],
+    gen_server:call(Pubsub, topics, ?PATIENCE_MS).
 
 subscribe(Pubsub, Publisher) ->
     ok = gen_server:call(Pubsub, {subscribe, news}, ?PATIENCE_MS),
