@@ -168,7 +168,7 @@ hear_stream(Request, Last) ->
 -spec a_call_passes_publications([tuple()]) -> ok.
 a_call_passes_publications(_) ->
     T = #{node := N} = target:start(#{args => ["--output-high", "1G"]}),
-    P = target:start_peer(),
+    P = target:start_peer(#{args => target:fixed_buffer_args()}),
     {Subscribers, Times} = {1000, ?STREAM div 1000},
     Passed = ?ON(P, begin
         Heard = counters:new(1, []),

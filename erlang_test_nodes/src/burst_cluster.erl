@@ -14,8 +14,8 @@
 %% Returns entries for a suite's configuration.
 -spec start_peers() -> [{atom(), map()}].
 start_peers() ->
-    Start = fun() -> target:start_peer(#{args => ["-connect_all", "false"]}) end,
-    lists:zip([publisher, healthy, slow], given:parallel([Start, Start, Start])).
+    Starts = [fun() -> target:start_peer(#{args => ["-connect_all", "false" | Args]}) end || Args <- [[], [], target:fixed_buffer_args()]],
+    lists:zip([publisher, healthy, slow], given:parallel(Starts)).
 
 -spec start([{atom(), term()}], Args :: [string()]) -> t().
 start(Config, Args) ->

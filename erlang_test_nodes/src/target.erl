@@ -18,7 +18,7 @@
 -export([kind/0, start/1, start/2, start_peer/0, start_peer/1, on/2, on/3, kill/1, sigstop/1, sigcont/1, term/1, hangup/1,
          shutdown/1, stop/1, started/0, await_exit/1, await_exit/2, lines/1, await_line/2, await_line/3, wait/1, wait/2,
          unique/1, cookie/0, epmd_port/0, hermod/0, host/0, start_epmd/0, start_epmd/1, stop_epmd/1, epmd_names/0, epmd_names/1, listen_port/1, free_port/0, log_dir/0,
-         run/2, run/3, ms/1]).
+         run/2, run/3, ms/1, fixed_buffer_args/0]).
 
 -define(PATIENCE, 30000).
 
@@ -44,6 +44,11 @@ start(Opts) -> start(kind(), Opts).
 
 start_peer() -> start_peer(#{}).
 start_peer(Opts) -> start(beam, maps:merge(#{subject => false, name => unique("peer")}, Opts)).
+
+%% Arguments for a peer whose connection a case fills. Linux would grow its receive buffer to as much as 32 MiB.
+%% The option `buffer' would otherwise follow `recbuf'.
+-spec fixed_buffer_args() -> [string()].
+fixed_buffer_args() -> ["-kernel", "inet_dist_connect_options", "[{recbuf, 1048576}, {buffer, 9216}]"].
 
 start(Kind, Opts0) ->
     Opts = maps:merge(#{name => unique(atom_to_list(Kind)), cookie => cookie(), epmd_port => epmd_port()}, Opts0),
