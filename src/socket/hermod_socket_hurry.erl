@@ -4,10 +4,11 @@
 %% The message must overtake the backlog, so the link does not send it. A busy connection suspends each sender, so each node gets a process of its own.
 %% That process has the link's priority. Otherwise the link could fill the connection again each time before it runs.
 -module(hermod_socket_hurry).
--export([before_limit/3, await_large_buffers/2]).
+-export([before_limit/3, await_large_buffers/2, has_large_buffers/0]).
 
 -define(HURRY_MS, 3000). % until then the node compresses, because that is better for slow browsers
 -define(EARLY_HURRY_MS, 7000). % the same if the message may have to wait in a large buffer
+-define(RECENT_MS, 7000). % a stop waits only for a link that has sent within this time, which is as long as a whole flush
 -define(LARGE_BUFFER_BYTES, 16 * 1024 * 1024). % a slow node needs about a second to compress this much
 
 %% Hurries the nodes if Wait still runs shortly before its limit.
@@ -29,7 +30,7 @@ await_large_buffers(Limit, Links) ->
     Start = erlang:monotonic_time(millisecond),
     Senders = [spawn_opt(fun() -> await_read(node(Node)) end, [link, monitor, {priority, high}])
                || Limit > 0, has_large_buffers(),
-                  {Node, Link} <- maps:to_list(Links), hermod_socket_link:has_sent_within(Link, Limit)],
+                  {Node, Link} <- maps:to_list(Links), hermod_socket_link:has_sent_within(Link, ?RECENT_MS)],
     Late = [Sender || {Sender, Monitor} <- Senders, not is_down_by(Monitor, Start + Limit)],
     lists:foreach(fun cancel/1, Late),
     {case Late of [] -> ok; _ -> backlog end, erlang:monotonic_time(millisecond) - Start}.
