@@ -715,8 +715,9 @@ pg_join_option(C) ->
 
 %% The service has not started yet. Later it exits and restarts.
 pg_join_waits(C) ->
-    T = #{node := N} = start_target(#{args => ["--pg-join", "pg/waits=late"]}),
-    target:await_line(T, "pg.no_service"),
+    T = #{node := N} = start_target(#{args => ["--pg-join", "pg/loaded=subject", "--pg-join", "pg/waits=late"]}),
+    target:await_line(T, "pg.no_service.* late"),
+    ?assertEqual([], [Line || Line <- target:lines(T), re:run(Line, "pg.no_service.* subject") =/= nomatch]),
     ?ON(given:peer(C), begin
         pong = net_adm:ping(N),
         First = given:child(N, late),
