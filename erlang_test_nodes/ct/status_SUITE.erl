@@ -17,7 +17,8 @@ all() ->
 
 groups() ->
     %% hermod only: a BEAM has no such function
-    [{numbers, [], [every_value_has_its_shape, short_status, casts_are_counted, calls_are_counted, handlers_are_timed, peers_come_and_go, ticks_are_counted,
+    [{numbers, [], [every_value_has_its_shape, short_status, casts_are_counted, calls_are_counted, handlers_are_timed,
+                    late_replies_are_timed, peers_come_and_go, ticks_are_counted,
                     wrong_cookie, other_refusals, too_deep, mailbox_is_full, too_many_processes, publications, chat, epmd_was_away,
                     server_was_started_again, calls_that_are_denied, status_tells_what_went_wrong, status_tells_everything]}].
 
@@ -114,7 +115,8 @@ short_status(C) ->
         [Peer || #{node := Name} = Peer <- Peers, Name =:= maps:get(node, P)],
     true = In > 0 andalso Out > 0.
 
-shape(hermod_process_handler_seconds, #{name := Name, count := Count, sum := Sum, buckets := Buckets}) ->
+shape(Metric, #{name := Name, count := Count, sum := Sum, buckets := Buckets})
+  when Metric =:= hermod_process_handler_seconds; Metric =:= hermod_process_late_reply_seconds ->
     true = is_binary(Name) andalso is_float(Sum),
     {Bounds, Counts} = lists:unzip(Buckets),
     infinity = lists:last(Bounds),
@@ -161,6 +163,22 @@ handlers_are_timed(C) ->
     100 = maps:get(count, After) - maps:get(count, Before),
     Took = maps:get(sum, After) - maps:get(sum, Before),
     ?assert(Took > 0 andalso Took * 1000 =< Ms + 1).
+
+%% Neither a prompt reply nor a system message counts.
+late_replies_are_timed(C) ->
+    with_target([], fun(#{node := N}) ->
+        Late = fun() -> map_get(hermod_process_late_reply_seconds, ?ON(given:peer(C), rpc:call(N, hermod, metrics, []))) end,
+        Status = fun() -> {?FINE, Out, ""} = hermod(["status", atom_to_list(N)]), Out end,
+        ?ON(given:peer(C), {given:call(N, {echo, 1}), sys:get_state({subject, N})}),
+        ?assertEqual([], Late()),
+        says_not(Status(), "late replies"),
+        {Ms, _} = target:ms(fun() -> ?ON(given:peer(C), [given:call(N, {delayed, 200, ok}) || _ <- [1, 2]]) end),
+        [#{name := <<"subject">>, count := 2, sum := Seconds} = Sample] = Late(),
+        shape(hermod_process_late_reply_seconds, Sample),
+        ?assert(Seconds >= 0.39 andalso Seconds * 1000 =< Ms + 1, Seconds),
+        says(Status(), "^late replies\n  subject: 2, mean time [0-9.]+ m?s$"),
+        says(Status(), "^ +messages +calls +mailbox +mean time$")
+    end).
 
 mailbox_is_full(C) ->
     with_target(["--max-mailbox", "10"], fun(#{node := N}) ->
