@@ -11,6 +11,7 @@
 #include "base/environment.h"
 #include "launch/finder.h"
 #include "launch/options/why.h"
+#include "launch/print_config.h"
 #include "launch/privileged.h"
 
 enum { HELP_WIDTH = 120 };
@@ -30,6 +31,7 @@ static const char help[] =
     "  COOKIE           the cluster's cookie; other users of this machine can read it here. Default: $HERMOD_COOKIE, else ~/.erlang.cookie\n"
     "  --argument TEXT  passed to the program's start function, like the TEXT of `hermod start --load FILE.so:TEXT`\n"
     "  --with-parent    exit when standard input closes, so that the node never outlives the program that started it\n"
+    "  --print-config   print the settings that differ from the defaults, and exit\n"
     "  --help           this text\n"
     "\n"
     "It also takes the following options of `hermod start`; `hermod start --help --all` explains them. Each has a variable, such as\n"
@@ -151,7 +153,7 @@ static int read_cookie(struct invocation *program, char *why, size_t capacity) {
         return complain(HM_ECOOKIE, why, capacity, PRIVILEGED_NO_COOKIE "put it into the options, with --cookie or --config");
     if (!cookie_find(environment("HOME"), environment("XDG_CONFIG_HOME"), path, sizeof path))
         return complain(HM_ECOOKIE, why, capacity, "there is no home directory with a cookie: set $HOME or $HERMOD_COOKIE");
-    return hm_cookie_load(path, true, program->cookie, sizeof program->cookie, why, capacity);
+    return print_config_load_cookie(&program->settings, path, program->cookie, sizeof program->cookie, why, capacity);
 }
 
 enum main_status invocation_read(struct invocation *program, int argc, char **argv) {

@@ -1,6 +1,5 @@
 #include "cli/check/plan.h"
 
-#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,52 +9,7 @@
 
 #include "base/text.h"
 
-enum { VALUE_BYTES = 64, UNMISTAKABLE_COOKIE_BYTES = 16 };
-
-static const char *plan_choice(const char *choices, uint64_t place, char room[VALUE_BYTES]) {
-    for (; place; place--)
-        choices += strcspn(choices, "|") + 1;
-    snprintf(room, VALUE_BYTES, "%.*s", (int)strcspn(choices, "|"), choices);
-    return room;
-}
-
-/* One of an option's values, as option_set reads it. NULL after the last. */
-static const char *plan_value(const struct settings *settings, const struct option *option, size_t index, char room[VALUE_BYTES]) {
-    const void *field = (const char *)settings + option->field;
-    const struct text_list *list = field;
-    const struct log_option *log = field;
-    const struct port_range *ports = field;
-    const uint64_t *number = field;
-    if (index && option->kind != KIND_LIST && option->kind != KIND_LEVELS)
-        return NULL;
-    switch (option->kind) {
-    case KIND_FLAG:
-    case KIND_BOOL:
-        return *(const bool *)field ? "true" : "false";
-    case KIND_TEXT:
-    case KIND_FILE:
-        return *(char *const *)field;
-    case KIND_LIST:
-        return index < list->count ? list->items[index] : NULL;
-    case KIND_LEVELS:
-        if (index == 0)
-            return plan_choice("error|warn|info|debug", log->level, room);
-        return index <= log->modules.count ? log->modules.items[index - 1] : NULL;
-    case KIND_CHOICE:
-        return plan_choice(option->choices, *number, room);
-    case KIND_PORTS:
-        snprintf(room, VALUE_BYTES, ports->first == ports->last ? "%u" : "%u-%u", ports->first, ports->last);
-        break;
-    case KIND_SECONDS:
-        snprintf(room, VALUE_BYTES, "%.12g", (double)*number / 1000);
-        break;
-    case KIND_NUMBER:
-    case KIND_BYTES:
-        snprintf(room, VALUE_BYTES, "%" PRIu64, *number);
-        break;
-    }
-    return room;
-}
+enum { UNMISTAKABLE_COOKIE_BYTES = 16 };
 
 static bool plan_store(struct plan *plan, const struct option *option, const char *value, enum option_source source) {
     char why[WHY_BYTES];
@@ -65,12 +19,12 @@ static bool plan_store(struct plan *plan, const struct option *option, const cha
 }
 
 void plan_init(struct plan *plan, const struct settings *given) {
-    char room[VALUE_BYTES];
+    char room[OPTION_VALUE_BYTES];
     const char *value;
     plan->changes = 0;
     plan->out_of_memory = settings_init(&plan->settings) != HM_OK;
     for (size_t row = 0; row < option_count; row++)
-        for (size_t i = 0; given->source[row] != SOURCE_DEFAULT && (value = plan_value(given, &option_table[row], i, room)); i++)
+        for (size_t i = 0; given->source[row] != SOURCE_DEFAULT && (value = option_value(given, &option_table[row], i, room)); i++)
             plan_store(plan, &option_table[row], value, given->source[row]);
 }
 
@@ -80,13 +34,13 @@ void plan_fini(struct plan *plan) {
 
 bool plan_set(struct plan *plan, const char *name, const char *format, ...) {
     const struct option *option = option_find(name, strlen(name));
-    char value[4096], room[VALUE_BYTES];
+    char value[4096], room[OPTION_VALUE_BYTES];
     const char *old;
     va_list arguments;
     va_start(arguments, format);
     vsnprintf(value, sizeof value, format, arguments);
     va_end(arguments);
-    for (size_t i = 0; (old = plan_value(&plan->settings, option, i, room)); i++)
+    for (size_t i = 0; (old = option_value(&plan->settings, option, i, room)); i++)
         if (strcmp(old, value) == 0)
             return false;
     if (option->kind == KIND_LIST) /* keeps the items of a weaker source */
@@ -174,7 +128,7 @@ static void plan_put_value(FILE *out, const char *value, const char *cookie) {
 }
 
 static void plan_put_option(FILE *out, const struct option *option, const char *value, const char *cookie) {
-    char variable[VALUE_BYTES];
+    char variable[OPTION_VALUE_BYTES];
     fprintf(out, " --%s", option->name);
     if (option->kind == KIND_FLAG) {
         fputs(strcmp(value, "true") == 0 ? "" : "=false", out);
@@ -187,7 +141,7 @@ static void plan_put_option(FILE *out, const struct option *option, const char *
 }
 
 char *plan_command(const struct plan *plan, const char *cookie) {
-    char *command = NULL, room[VALUE_BYTES];
+    char *command = NULL, room[OPTION_VALUE_BYTES];
     const char *value;
     size_t size;
     FILE *out = open_memstream(&command, &size);
@@ -198,7 +152,7 @@ char *plan_command(const struct plan *plan, const char *cookie) {
         const struct option *option = &option_table[row];
         if (!(option->commands & IN_START) || plan->settings.source[row] < (option->secret ? SOURCE_ARGUMENT : SOURCE_ENVIRONMENT))
             continue;
-        for (size_t i = 0; (value = plan_value(&plan->settings, option, i, room)); i++)
+        for (size_t i = 0; (value = option_value(&plan->settings, option, i, room)); i++)
             plan_put_option(out, option, value, cookie);
     }
     if (fclose(out) == 0)

@@ -31,7 +31,7 @@ static int complain_key(const char *place, const char *key, char *why, size_t ca
         return complain(HM_EINVAL, why, capacity, "%s: unknown option \"%s\": there is %s in it", place, key, strange);
     struct suggestion best = suggestion_for(key);
     for (size_t i = 0; i < option_count; i++)
-        if (option_table[i].commands & IN_START)
+        if (option_table[i].commands & IN_START && !option_table[i].here)
             suggestion_try(&best, option_table[i].name, strlen(option_table[i].name));
     return complain(HM_EINVAL, why, capacity, "%s: unknown option \"%s\"%s", place, key,
                     suggestion_text(&best, "", guess, sizeof guess));
