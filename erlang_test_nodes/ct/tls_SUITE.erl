@@ -10,7 +10,7 @@ all() ->
 
 own(hermod) ->
     [keys_are_negotiated_anew, keys_are_updated, the_other_side_is_told_what_is_wrong, changed_certificates_are_read_again, junk_ends_its_own_connection, tools_speak_it_too, options_that_make_no_sense,
-     nodes_share_a_certificate, server_and_client_certificates, a_client_closes_at_once];
+     nodes_share_a_certificate, server_and_client_certificates, a_client_closes_at_once, weak_certificates_are_refused];
 own(beam) -> [].
 
 init_per_suite(C) ->
@@ -311,3 +311,20 @@ a_client_closes_at_once(C) ->
     client_SUITE:close(Client),
     ?assertEqual([last], client_SUITE:await_kept(Peer, 1)),
     target:stop(Peer).
+
+%% OpenSSL 1.1 accepts these, unless the system's openssl.cnf or Hermod raises its security level.
+weak_certificates_are_refused(C) ->
+    Dir = proplists:get_value(dir, C),
+    Strong = [{digest, sha256}, {key, {rsa, 2048, 65537}}],
+    Authority = certificates:authority(Dir, "rsa", Strong),
+    Status = fun(Name, Options) ->
+        ok = certificates:issue(Authority, file(C, Name), certificates:own_names(), any, Options),
+        with([{beam, tls(C, beam, Name, "rsa", [{server, [{versions, ['tlsv1.2']}]}])}], fun(#{node := Node}) ->
+            Arguments = ["ping", atom_to_list(Node), "--cookie", target:cookie(), "--tls-ca", file(C, "rsa"), "--tls-cert", file(C, "strong")],
+            {Code, _, Errors} = target:run(target:hermod(), Arguments, #{env => [{"OPENSSL_CONF", "/dev/null"}]}),
+            {Code, Errors}
+        end)
+    end,
+    ?assertMatch({0, _}, Status("strong", Strong)),
+    ?assertMatch({3, _}, Status("short_key", [{digest, sha256}, {key, {rsa, 1024, 65537}}])),
+    ?assertMatch({3, _}, Status("sha1", [{digest, sha}, {key, {rsa, 2048, 65537}}])).

@@ -3,25 +3,28 @@
 %%   authority(Dir, Name) -> Authority     Dir/Name.pem is its certificate
 %%   issue(Authority, File, Names)         a key and a certificate for these hosts, in one file; Names: host names, or addresses as tuples
 %%   issue(Authority, File, Names, Use)    the same for one use: server, client or any
+%%   authority/3, issue/5                  the same with another digest and key, as public_key:pkix_test_data/1 takes them
 %%   own_names() -> Names                  the host names that nodes of this machine use
 %%   optfile(File, Pem, Ca, More)          the -ssl_dist_optfile of a node that has Pem and trusts Ca; More: [{server | client, Options}]
 %%   erl_args(OptFile) -> [string()]
 -module(certificates).
--export([authority/2, issue/3, issue/4, own_names/0, optfile/4, erl_args/1, main/1]).
+-export([authority/2, authority/3, issue/3, issue/4, issue/5, own_names/0, optfile/4, erl_args/1, main/1]).
 
 -include_lib("public_key/include/public_key.hrl").
 
 -define(OWN, [{digest, sha256}, {key, {namedCurve, secp256r1}}]).
 
-authority(Dir, Name) ->
-    Root = #{cert := Der} = public_key:pkix_test_root_cert(Name, ?OWN),
+authority(Dir, Name) -> authority(Dir, Name, ?OWN).
+authority(Dir, Name, Kind) ->
+    Root = #{cert := Der} = public_key:pkix_test_root_cert(Name, Kind),
     ok = write(filename:join(Dir, Name ++ ".pem"), [{'Certificate', Der, not_encrypted}]),
     Root.
 
 issue(Authority, File, Names) -> issue(Authority, File, Names, any).
-issue(Authority, File, Names, Use) ->
+issue(Authority, File, Names, Use) -> issue(Authority, File, Names, Use, ?OWN).
+issue(Authority, File, Names, Use, Kind) ->
     Alternatives = #'Extension'{extnID = ?'id-ce-subjectAltName', critical = false, extnValue = [general(N) || N <- Names]},
-    Made = public_key:pkix_test_data(#{root => Authority, intermediates => [], peer => [{extensions, [Alternatives | usage(Use)]} | ?OWN]}),
+    Made = public_key:pkix_test_data(#{root => Authority, intermediates => [], peer => [{extensions, [Alternatives | usage(Use)]} | Kind]}),
     {Type, Key} = proplists:get_value(key, Made),
     write(File, [{'Certificate', proplists:get_value(cert, Made), not_encrypted}, {Type, Key, not_encrypted}]).
 
