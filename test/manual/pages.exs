@@ -53,7 +53,13 @@ defmodule Player do
 
   defp read(file) do
     text = File.read!(file)
-    text = text |> String.replace("@vm", "@" <> host()) |> String.replace("4711", "#{free_port()}")
+
+    text =
+      text
+      |> String.replace(~r/\bme@vm/, "me@" <> Printed.beam_host())
+      |> String.replace("@vm", "@" <> host())
+
+    text = String.replace(text, "4711", "#{free_port()}")
 
     if System.get_env("NO_LANDLOCK"),
       do:
