@@ -73,9 +73,17 @@ jobs:
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
-      - run: brew install pkgconf erlang libevent c-ares utf8proc libmd libtommath openssl@3 jansson wslay libbsd uthash
+      - run: brew install pkgconf elixir libevent c-ares utf8proc libmd libtommath openssl@3 jansson wslay libbsd uthash
       - run: scripts/bootstrap run
       - run: make -j3 all priv examples
+      - run: make test
+      - name: The README's module
+        run: |
+          sed -n '/^\/\* counter.c/,/^```/p' README.md | sed '$d' >counter.c
+          cc -shared -fPIC -Iinclude -o counter.so counter.c -undefined dynamic_lookup
+          build/gcc/hermod start --sname shop@localhost --load ./counter.so >node.log 2>&1 &
+          until grep ' is ready: ' node.log; do kill -0 $! || { cat node.log; exit 1; }; sleep 1; done
+          elixir --sname me@localhost -e '{:ok, 2} = GenServer.call({:counter, :shop@localhost}, {:add, 2})'
       - run: make install PREFIX="$RUNNER_TEMP/hermod" && "$RUNNER_TEMP/hermod/bin/hermod" --version
 
   # The archive for Macs is built on Debian, as it is for a release.
@@ -97,7 +105,7 @@ jobs:
             build/prebuilt/hermod-*.tar.gz
             build/prebuilt/SHA256SUMS
 
-  # The runner of the Common Test suites needs /proc, so a Mac runs the native tests that Mix runs by itself.
+  # The native tests that Mix runs by itself.
   macos:
     name: macOS, ${{ matrix.project }}, from ${{ matrix.programs }}
     needs: macos-archive
