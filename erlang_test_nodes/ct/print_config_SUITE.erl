@@ -39,7 +39,7 @@ it_starts_nothing(_) ->
     {ok, Manager} = gen_udp:open(0, [{ifaddr, {local, file("notify")}}, {active, false}]),
     Ports = [[Option, integer_to_list(Port)] || Option <- ["--port", "--metrics", "--trace-port", "--epmd-port"]],
     Env = [{"HOME", Home}, {"NOTIFY_SOCKET", file("notify")}],
-    ?assertMatch({0, _, <<>>}, print(["--load", "./missing.so", "--with-parent" | lists:append(Ports)], Env)),
+    ?assertMatch({0, _, <<>>}, print(["--load", "./missing.so", "--with-parent", "--phoenix-presence", "Presence,pubsub=PubSub" | lists:append(Ports)], Env)),
     ?assertEqual({ok, []}, file:list_dir(Home)),
     ?assertEqual([{error, timeout}, {error, timeout}], [gen_tcp:accept(Taken, 0), gen_udp:recv(Manager, 0, 0)]).
 

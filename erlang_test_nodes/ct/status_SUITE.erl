@@ -175,6 +175,8 @@ late_replies_are_timed(C) ->
         {Ms, _} = target:ms(fun() -> ?ON(given:peer(C), [given:call(N, {delayed, 200, ok}) || _ <- [1, 2]]) end),
         [#{name := <<"subject">>, count := 2, sum := Seconds} = Sample] = Late(),
         shape(hermod_process_late_reply_seconds, Sample),
+        [?assert(if Bound < 0.19 -> Count =:= 0; Bound > Seconds -> Count =:= 2; true -> true end) || {Bound, Count} <- map_get(buckets, Sample)],
+        ?assertMatch([{infinity, 2}, {Largest, 2} | _] when Largest > 600, lists:reverse(map_get(buckets, Sample))),
         ?assert(Seconds >= 0.39 andalso Seconds * 1000 =< Ms + 1, Seconds),
         says(Status(), "^late replies\n  subject: 2, mean time [0-9.]+ m?s$"),
         says(Status(), "^ +messages +calls +mailbox +mean time$")
