@@ -13,7 +13,7 @@
 all() -> [{group, Name} || target:kind() =:= hermod, {Name, _, _} <- groups()].
 
 groups() ->
-    [{commands, [parallel], [piped_chat_delivers_all, piped_chat_delivers_before_leave, piped_chat_reports_loss,
+    [{commands, [parallel], [piped_chat_delivers_all, piped_chat_delivers_before_leave, piped_chat_reports_loss, piped_chat_reports_a_missing_answer,
                              chat_obeys_sigterm, pub_keeps_lines_in_flight, pub_sends_one_line_by_default,
                              pub_notices_a_frozen_node, pub_exits_at_its_timeout, pub_names_a_frozen_node_at_its_timeout]},
      {transfers, [parallel], [browser_gets_last_frame, browser_gets_last_frame_over_tls, stuck_browser_delays_no_stop, upload_explains_timeouts,
@@ -48,6 +48,20 @@ piped_chat_reports_loss(_) ->
         ?assertEqual(3, target:await_exit(Chat)),
         target:await_line(Chat, "lines may not have arrived")
     end).
+
+%% The frozen node's kernel acknowledges the lines, as a proxy would.
+piped_chat_reports_a_missing_answer(_) ->
+    Hub = #{node := Node} = target:start(#{subject => false}),
+    Input = filename:join(target:log_dir(), target:unique("input")),
+    Script = "{ until [ -e \"$0\" ]; do sleep 0.05; done; echo hello; } | \"$@\"",
+    Arguments = ["-c", Script, Input, target:hermod(), "chat", "--nick", target:unique("cron"), "--cookie", target:cookie(), atom_to_list(Node)],
+    Chat = target:start(hermod, #{command => {"/bin/sh", Arguments}, expect => exit}),
+    target:await_line(Chat, "Joined"),
+    target:sigstop(Hub),
+    ok = file:write_file(Input, ""),
+    ?assertEqual(0, target:await_exit(Chat)),
+    target:await_line(Chat, "has not confirmed the last lines"),
+    target:stop(Hub).
 
 chat_obeys_sigterm(_) ->
     with_chat(fun(Net, Hub, Peer) ->
