@@ -18,6 +18,12 @@ rows() ->
      {"say to three nodes", 7820, 2000, fun chat/1},
      {"publish to one subscriber", 3740, 4000, fun publications/1}].
 
+%% {Name, Limit, the argument of json.c}
+json_rows() ->
+    [{"a float as JSON", 2000, "floats"},
+     {"a price as JSON", 2000, "prices"},
+     {"a Russian sentence as JSON", 5500, "russian"}].
+
 main([Program]) ->
     Start = "'" ++ Program ++ "' start --sname hermod@localhost --with-parent --load ./server.so 2>log",
     Port = open_port({spawn, "env LD_PRELOAD=./clock.so " ++ bench_instructions:command(Start)}, [exit_status]),
@@ -25,7 +31,13 @@ main([Program]) ->
     {data, _ReadyLine} = receive {Port, Event} -> Event after ?PATIENCE -> timeout end,
     Misses = lists:flatmap(fun(Row) -> judge(Row, integer_to_list(OsPid)) end, rows()),
     port_command(Port, "k"),
-    halt(bench_goals:summary(Misses)).
+    halt(bench_goals:summary(Misses ++ lists:flatmap(fun judge_json/1, json_rows()))).
+
+judge_json({Name, Limit, Kind}) ->
+    "" = os:cmd("valgrind --quiet --tool=callgrind --toggle-collect='json_measured*' --callgrind-out-file=json.counts ./json " ++ Kind ++ " || echo failed"),
+    {ok, Counts} = file:read_file("json.counts"),
+    {match, [Total]} = re:run(Counts, "^totals: ([1-9][0-9]*)", [multiline, {capture, all_but_first, binary}]),
+    bench_goals:row(Name, binary_to_integer(Total) div 10000, [{limit, at_most, Limit}]).
 
 judge({Name, Recorded, Operations, Prepare}, OsPid) ->
     Work = Prepare(Operations),

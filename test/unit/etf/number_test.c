@@ -2,6 +2,7 @@
 
 #include <math.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "etf/number.h"
 
@@ -135,11 +136,72 @@ static void converts_integers_to_text_and_back(void **state) {
     drop(zero);
 }
 
+static uint64_t next_random(uint64_t *seed) {
+    *seed ^= *seed << 13;
+    *seed ^= *seed >> 7;
+    return *seed ^= *seed << 17;
+}
+
+/* Most lie in the range of the fast path or at its ends: prices, ties in rounding, and the neighbours of powers of two and ten. */
+static double random_float(uint64_t *seed) {
+    char text[32];
+    uint64_t bits = next_random(seed), choice = next_random(seed);
+    double value;
+    switch (choice % 5) {
+    case 0:
+        return ldexp((double)(bits >> 11 | 1), (int)(choice / 5 % 90) - 83);
+    case 1:
+        snprintf(text, sizeof text, "%ue-%u", (unsigned)(bits % 100000000 + 1), (unsigned)(choice / 5 % 16));
+        return strtod(text, NULL);
+    case 2:
+        return ldexp((double)(bits >> (11 + choice / 5 % 50) | 1), -(int)(choice / 250 % 30));
+    case 3:
+        value = ldexp(1, (int)(choice / 5 % 100) - 35);
+        break;
+    default:
+        snprintf(text, sizeof text, "1e%d", (int)(choice / 5 % 30) - 10);
+        value = strtod(text, NULL);
+    }
+    uint64_t neighbour;
+    memcpy(&neighbour, &value, sizeof value);
+    neighbour += bits % 7 - 3;
+    memcpy(&value, &neighbour, sizeof value);
+    return value;
+}
+
+/* Keeps the digits before the exponent, without the zeros at both ends. */
+static void keep_digits(char *text) {
+    char *end = text;
+    for (const char *at = text; *at && *at != 'e'; at++)
+        if (*at != '.' && (*at != '0' || end > text))
+            *end++ = *at;
+    while (end[-1] == '0')
+        end--;
+    *end = '\0';
+}
+
+static void prints_the_digits_of_the_c_library(void **state) {
+    uint64_t seed = 88172645463325252u;
+    for (int i = 0; i < 200000; i++) {
+        char text[NUMBER_FLOAT_TEXT], expected[NUMBER_FLOAT_TEXT];
+        double value = random_float(&seed);
+        int precision = 14;
+        do
+            snprintf(expected, sizeof expected, "%.*e", precision++, value);
+        while (strtod(expected, NULL) != value);
+        number_print_float(value, i % 2, text);
+        assert_true(strtod(text, NULL) == value);
+        keep_digits(text);
+        keep_digits(expected);
+        assert_string_equal(text, expected);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(prints_the_shortest_float),     cmocka_unit_test(parses_floats_strictly),
         cmocka_unit_test(compares_integers_with_floats), cmocka_unit_test(converts_to_the_nearest_float),
-        cmocka_unit_test(converts_integers_to_text_and_back),
+        cmocka_unit_test(converts_integers_to_text_and_back), cmocka_unit_test(prints_the_digits_of_the_c_library),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
