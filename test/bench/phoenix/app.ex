@@ -3,8 +3,14 @@
 defmodule Bench.Channel do
   use Phoenix.Channel
 
+  def join("room:own" <> _ = topic, _payload, socket) do
+    Phoenix.PubSub.subscribe(Bench.PubSub, "own:" <> topic)
+    {:ok, socket}
+  end
+
   def join(_topic, _payload, socket), do: {:ok, socket}
 
+  def handle_in("click", _payload, socket), do: {:reply, {:ok, Bench.answer()}, socket}
   def handle_in("echo", _payload, socket), do: {:reply, :ok, socket}
 
   # Twenty pushes within a second.
@@ -15,6 +21,12 @@ defmodule Bench.Channel do
 
   def handle_in(event, payload, socket) do
     broadcast_from!(socket, event, payload)
+    {:noreply, socket}
+  end
+
+  # As a LiveView does after a message of PubSub.
+  def handle_info({:own, payload}, socket) do
+    push(socket, "news", payload)
     {:noreply, socket}
   end
 
@@ -31,6 +43,9 @@ defmodule Bench.Rooms do
   def start_link(_), do: GenServer.start_link(__MODULE__, nil, name: __MODULE__)
   def init(state), do: {:ok, state}
   def handle_call({:join, _topic, _payload, _socket}, _from, state), do: {:reply, :ok, state}
+
+  def handle_call({:handle_in, "click", _payload, _socket}, _from, state),
+    do: {:reply, {:reply, {:ok, Bench.answer()}}, state}
 
   def handle_call({:handle_in, event, payload, %{topic: topic, channel_pid: pid}}, _from, state) do
     GenServer.cast({:pubsub, node(pid)}, {:publish, topic, {event, payload, pid}})
@@ -114,9 +129,16 @@ defmodule Bench do
 
     for line <- IO.stream(), [topic, count, size, unit] = String.split(line) do
       for n <- 1..String.to_integer(count),
-          do: Bench.Endpoint.broadcast!(topic, "news", payload(String.to_integer(size), unit, n))
+          do: broadcast(topic, payload(String.to_integer(size), unit, n))
     end
   end
+
+  def answer, do: payload(100, "bytes", 0)
+
+  defp broadcast("room:own" <> _ = topic, payload),
+    do: Phoenix.PubSub.broadcast!(Bench.PubSub, "own:" <> topic, {:own, payload})
+
+  defp broadcast(topic, payload), do: Bench.Endpoint.broadcast!(topic, "news", payload)
 
   def products(count, seed) do
     for id <- 1..count do
