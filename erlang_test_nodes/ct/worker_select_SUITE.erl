@@ -1,17 +1,21 @@
-%% A process that has waited for a worker must not stall the VM's other connections. Only OTP 28 and later have that fault.
+%% A process that has waited for a worker gets no stray message.
+%% Nor does it stall the VM's other connections, which is a fault of OTP 28 and later.
 -module(worker_select_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
 
 all() ->
     [Case || target:kind() =:= hermod,
-             Case <- [connections_answer_beside_a_busy_caller, a_long_mailbox_costs_nothing, a_later_otp_may_lack_prim_socket]].
+             Case <- [connections_answer_beside_a_busy_caller, a_long_mailbox_costs_nothing, a_later_otp_may_lack_prim_socket,
+                      a_timeout_leaves_no_late_message]].
 
 connections_answer_beside_a_busy_caller(_) -> in_own_vm(check_connections).
 
 a_long_mailbox_costs_nothing(_) -> in_own_vm(check_mailbox).
 
 a_later_otp_may_lack_prim_socket(_) -> in_own_vm(check_without_private_function).
+
+a_timeout_leaves_no_late_message(_) -> in_own_vm(check_late_messages).
 
 in_own_vm(Function) -> ?assertMatch({0, _}, unruly:in_own_vm(?MODULE, Function, [])).
 
@@ -72,16 +76,40 @@ reductions(Waiting) ->
     ?assertEqual({message_queue_len, Waiting}, process_info(self(), message_queue_len)),
     lists:nth(11, lists:sort(Costs)).
 
-%% OTP's own modules need the function. So Hermod's module is changed to call one that does not exist.
+%% OTP's own modules need the function. So Hermod's modules are changed to call one that does not exist.
 check_without_private_function() ->
-    {ok, {_, [{abstract_code, {_, Forms}}]}} = beam_lib:chunks(code:which(hermod_recv), [abstract_code]),
-    ?assertNotEqual(Forms, rename(Forms)),
-    {ok, Module, Code} = compile:forms(rename(Forms)),
-    {module, _} = code:load_binary(Module, "renamed", Code),
+    [replace_cancel(Module, {prim_socket, removed}) || Module <- [hermod_recv, hermod_select]],
     check_connections(),
     check_mailbox().
 
-rename({remote, Line, {atom, _, prim_socket} = Module, _}) -> {remote, Line, Module, {atom, Line, removed}};
-rename(Tuple) when is_tuple(Tuple) -> list_to_tuple(rename(tuple_to_list(Tuple)));
-rename(List) when is_list(List) -> lists:map(fun rename/1, List);
-rename(Other) -> Other.
+%% A real poll thread is rarely late. The stopped worker neither answers a call, nor reads a large one.
+check_late_messages() ->
+    replace_cancel(hermod_select, {?MODULE, cancel_too_late}),
+    [begin
+         unruly:start([]),
+         {ok, done} = unruly:call(nap, [0, done]),
+         "" = os:cmd(lists:concat(["kill -STOP ", unruly:os_pid()])),
+         Call = fun() ->
+             Result = unruly:call(nap, [0, <<0:Bytes/unit:8>>], 1000),
+             {Result, get(cancelled), process_info(self(), messages), erlang:read_timer(get(timer))}
+         end,
+         ?assertEqual([{{error, Reason}, Operation, {messages, []}, false}], given:parallel([Call])),
+         unruly:stop()
+     end || {Operation, Bytes, Reason} <- [{recv, 1, timeout}, {send, 10000000, busy}]].
+
+cancel_too_late(Handle, Operation, Ref) ->
+    ok = prim_socket:cancel(Handle, Operation, Ref),
+    put(cancelled, Operation),
+    put(timer, erlang:send_after(50, self(), {'$socket', {'$socket', Handle}, select, Ref})),
+    select_sent.
+
+replace_cancel(Module, Function) ->
+    {ok, {_, [{abstract_code, {_, Forms}}]}} = beam_lib:chunks(code:which(Module), [abstract_code]),
+    ?assertNotEqual(Forms, rename(Forms, Function)),
+    {ok, Module, Code} = compile:forms(rename(Forms, Function)),
+    {module, _} = code:load_binary(Module, "renamed", Code).
+
+rename({remote, Line, {atom, _, prim_socket}, _}, {Module, Name}) -> {remote, Line, {atom, Line, Module}, {atom, Line, Name}};
+rename(Tuple, Function) when is_tuple(Tuple) -> list_to_tuple(rename(tuple_to_list(Tuple), Function));
+rename(List, Function) when is_list(List) -> [rename(Element, Function) || Element <- List];
+rename(Other, _) -> Other.

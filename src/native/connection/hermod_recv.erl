@@ -30,8 +30,8 @@ bytes(Socket, Length, Before, Deadline) ->
                 {'$socket', _, abort, {Ref, _}} ->
                     closed
             after hermod_deadline:time_left(Deadline) ->
-                _ = socket:cancel(Socket, Info),
-                receive {'$socket', _, select, Ref} -> timeout after 0 -> timeout end
+                hermod_select:cancel(Socket, recv, Info),
+                timeout
             end;
         {error, _} ->
             closed
