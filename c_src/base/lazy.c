@@ -4,27 +4,28 @@
 
 #include "base/platform.h"
 
-static void lazy_append_dlerror(struct lazy_error *error) {
+static void lazy_append_dlerror(struct lazy_library *library) {
     const char *reason = dlerror();
-    size_t used = strlen(error->text);
-    snprintf(error->text + used, sizeof error->text - used, "%s%s", used ? "; " : "", reason ? reason : "unknown error");
+    size_t used = strlen(library->error);
+    snprintf(library->error + used, sizeof library->error - used, "%s%s", used ? "; " : "", reason ? reason : "unknown error");
 }
 
-void *lazy_open(const char *name, const char *version, struct lazy_error *error) {
-    void *handle = platform_library(name, version);
+void lazy_open(struct lazy_library *library, bool (*fill)(void *handle)) {
+    void *handle = platform_library(library->name, library->version);
+    if (!handle && library->other_version) {
+        lazy_append_dlerror(library);
+        handle = platform_library(library->name, library->other_version);
+    }
     if (handle)
-        error->text[0] = '\0';
-    else
-        lazy_append_dlerror(error);
-    return handle;
+        library->error[0] = '\0';
+    library->is_loaded = handle && fill(handle);
+    if (!library->is_loaded)
+        lazy_append_dlerror(library);
 }
 
-bool lazy_finish(const void *handle, bool all, struct lazy_error *error) {
-    if (handle && !all)
-        lazy_append_dlerror(error);
-    return all;
-}
-
-void lazy_explain(const struct lazy_error *error, const char *library, const char *package, char *why, size_t capacity) {
-    snprintf(why, capacity, "%s cannot be loaded (on Debian it is in the package %s): %s", library, package, error->text);
+bool lazy_load(struct lazy_library *library, char *why, size_t capacity) {
+    pthread_once(&library->once, library->open);
+    if (!library->is_loaded)
+        snprintf(why, capacity, "lib%s cannot be loaded (on Debian it is in the package %s): %s", library->name, library->package, library->error);
+    return library->is_loaded;
 }
