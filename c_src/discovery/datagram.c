@@ -216,7 +216,7 @@ static void on_readable(evutil_socket_t fd, short what, void *arg) {
 
 /* ---- life ---- */
 
-/* Both are set, since Linux lets sockets share a port when all of them have set one and the same: older nodes set
+/* Both are set, since Linux lets sockets share a port when all of them have set one and the same: some BEAMs set
  * SO_REUSEADDR, others SO_REUSEPORT. Broadcast and multicast reach every one of them. */
 static int open_socket(const struct datagram_options *options, struct in_addr address, uint16_t port) {
     int one = 1, ttl = options->ttl;

@@ -54,9 +54,6 @@ void http_server_close(struct http_server *server);
 /* Answers everybody who waits for the status; size 0: there is none (503). Holds the block while it is written. */
 void http_server_give_status(struct http_server *server, struct block *json);
 
-/* Where it listens; count of them. Borrowed. */
-const struct http_address *http_server_address(const struct http_server *server);
-
 struct http_counters {
     uint64_t requests;  /* with an answer, whatever it was */
     uint64_t refused;   /* of them, those that were not answered 200 */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include "dist/connection/channel_private.h"
 
@@ -159,6 +160,15 @@ bool pair_connect(struct pair *pair) {
     pair->b.channel = channel_accept(&pair->b.dist, fds[1]);
     pair->a.channel = channel_connected(&pair->a.dist, b, fds[0]);
     return b && pair->a.channel && pair->b.channel;
+}
+
+struct channel *channel_connected(struct dist *dist, const hm_node_name *peer, int fd) {
+    struct channel *channel = channel_new(dist, peer);
+    if (channel)
+        channel_begin(channel, fd);
+    else
+        close(fd);
+    return channel;
 }
 
 int pair_raw_peer(struct pair *pair) {

@@ -8,6 +8,9 @@
 #include "dist/connection/channel.h"
 #include "etf/names.h"
 
+/* As channel_dial, on a socket that is connected already. */
+struct channel *channel_connected(struct dist *dist, const hm_node_name *peer, int fd);
+
 struct pair;
 
 struct side {

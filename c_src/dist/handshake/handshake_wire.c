@@ -165,13 +165,6 @@ void handshake_write_challenge(struct writer *out, const struct handshake_challe
     writer_put(out, challenge->name.at, challenge->name.size);
 }
 
-void handshake_write_complement(struct writer *out, const struct handshake_complement *complement) {
-    writer_u16(out, 9);
-    writer_u8(out, 'c');
-    writer_u32(out, complement->flags_high);
-    writer_u32(out, complement->creation);
-}
-
 void handshake_write_reply(struct writer *out, const struct handshake_reply *reply) {
     writer_u16(out, 1 + 4 + HANDSHAKE_DIGEST);
     writer_u8(out, 'r');

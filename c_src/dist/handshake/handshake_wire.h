@@ -68,7 +68,6 @@ void handshake_write_name(struct writer *out, const struct handshake_name *name)
 void handshake_write_status(struct writer *out, enum handshake_status status, struct bytes name,
                             uint32_t creation);
 void handshake_write_challenge(struct writer *out, const struct handshake_challenge *challenge);
-void handshake_write_complement(struct writer *out, const struct handshake_complement *complement);
 void handshake_write_reply(struct writer *out, const struct handshake_reply *reply);
 void handshake_write_ack(struct writer *out, const struct handshake_ack *ack);
 

@@ -13,6 +13,7 @@
 #include "channels/channels.h"
 #include "node/node.h"
 #include "services/services.h"
+#include "support/listening.h"
 
 enum { MAX_OUTPUT = 100000 };
 
@@ -130,7 +131,7 @@ static inline int world_teardown(void **state) {
 /* ---- browsers ---- */
 
 static inline int browse_with(struct world *world, const char *request) {
-    int fd = dial(channels_address(world->channels));
+    int fd = dial(listening_address());
     say(fd, request, strlen(request));
     assert_int_equal(hear(world->base, fd, strlen(ANSWER)), strlen(ANSWER));
     assert_string_equal(heard, ANSWER);

@@ -9,6 +9,7 @@
 #include <hermod/pubsub.h>
 
 #include "support/alloc.h"
+#include "support/listening.h"
 
 struct browser {
     int fd; /* -1: it was let down, and has gone */
@@ -76,7 +77,7 @@ static void publish(const struct world *world) {
 static void visit(const struct world *world) {
     struct browser browsers[2];
     for (int i = 0; i < 2; i++) {
-        browsers[i] = (struct browser){.fd = dial(channels_address(world->channels))};
+        browsers[i] = (struct browser){.fd = dial(listening_address())};
         say(browsers[i].fd, REQUEST, strlen(REQUEST));
     }
     both_hear(world, browsers, "HTTP/1.1 101 ", NULL);

@@ -152,7 +152,10 @@ static void accepts_old_names(void **state) {
     expect_status(f, STATUS_OK);
     uint32_t challenge = expect_challenge(f);
     writer_init(&message, 100);
-    handshake_write_complement(&message, &complement);
+    writer_u16(&message, 9);
+    writer_u8(&message, 'c');
+    writer_u32(&message, complement.flags_high);
+    writer_u32(&message, complement.creation);
     feed(f, &message);
     writer_fini(&message);
     feed_reply(f, "cookie", challenge, 1);

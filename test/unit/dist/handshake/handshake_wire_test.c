@@ -119,7 +119,10 @@ static void reads_old_names_and_complements(void **state) {
     out.at[4] = 6; /* version 6 has no such message */
     assert_int_equal(handshake_read_name(bytes_of(out.at + 2, out.size - 2), &name), HM_EBADTERM);
     writer_reset(&out);
-    handshake_write_complement(&out, &high);
+    writer_u16(&out, 9);
+    writer_u8(&out, 'c');
+    writer_u32(&out, high.flags_high);
+    writer_u32(&out, high.creation);
     assert_int_equal(handshake_read_complement(bytes_of(out.at + 2, out.size - 2), &complement), 0);
     assert_int_equal(complement.flags_high, 0xd);
     assert_int_equal(complement.creation, 77);
