@@ -7,7 +7,7 @@
 
 #include "http/address.h"
 
-/* Returns the address of the IPv4 listener with the lowest descriptor, in static memory. Include cmocka first. */
+/* Returns the address of the listener with the lowest descriptor, in static memory. Include cmocka first. */
 static inline const struct http_address *listening_address(void) {
     enum { DESCRIPTORS = 256 };
     static struct http_address found;
@@ -17,7 +17,7 @@ static inline const struct http_address *listening_address(void) {
         union http_socket_address peer;
         socklen_t own_size = sizeof own;
         socklen_t peer_size = sizeof peer;
-        if (getsockname(fd, &own.any, &own_size) != 0 || own.any.sa_family != AF_INET || !own.in.sin_port)
+        if (getsockname(fd, &own.any, &own_size) != 0 || (own.any.sa_family != AF_INET && own.any.sa_family != AF_INET6) || !http_address_port(&own))
             continue;
         if (getpeername(fd, &peer.any, &peer_size) != 0 && errno == ENOTCONN) {
             found.at[found.count++] = own;
