@@ -17,7 +17,7 @@ groups() ->
                              chat_obeys_sigterm, pub_keeps_lines_in_flight, pub_sends_one_line_by_default,
                              pub_notices_a_frozen_node, pub_exits_at_its_timeout, pub_names_a_frozen_node_at_its_timeout]},
      {transfers, [parallel], [browser_gets_last_frame, browser_gets_last_frame_over_tls, stuck_browser_delays_no_stop, upload_explains_timeouts,
-                              upload_ends_with_a_call, upload_with_small_output, dead_link_is_not_reading]}].
+                              upload_ends_with_a_long_close, upload_with_small_output, dead_link_is_not_reading]}].
 
 init_per_suite(Config) ->
     case {netns:check_lines(), filelib:is_regular(client_driver())} of
@@ -205,18 +205,18 @@ serve_one_frame() ->
 %% ---- a C client uploads
 
 upload_explains_timeouts(_) ->
-    with_client(?SLOW, #{}, fun(Client, _, _) ->
+    with_client(?SLOW, #{}, fun(Client, Net, _) ->
         assert_timeout("its node is reading.*hm_client_set_send_timeout", upload(Client, 200, 100000)),
         assert_timeout("its node is reading.*output_high", ask(Client, {rpc, 2000, erlang, node, []})),
-        assert_timeout("still reading, so make one call", ask(Client, close))
+        netns:drop(Net, [{1, 2}]),
+        assert_timeout("did not read them in time", ask(Client, close))
     end).
 
-%% This case and the next follow the recipes of docs/node/client.md.
-upload_ends_with_a_call(_) ->
+%% The close needs over five seconds. This case and the next follow the recipes of docs/node/client.md.
+upload_ends_with_a_long_close(_) ->
     with_client(?UPLINK, #{}, fun(Client, _, Peer) ->
         ok = ask(Client, {send_timeout, 120000}),
         ok = upload(Client, 100, 100000),
-        ok = ask(Client, {rpc, 120000, erlang, node, []}),
         ok = ask(Client, close),
         assert_uploaded(Peer, 100)
     end).
