@@ -151,7 +151,7 @@ memory_limit(_, #{memory_limit := Own}) -> Own.
 
 %% Other workers get the sanitizer's runtime from hermod_command.
 sanitizer(#{nif := undefined}) -> [];
-sanitizer(_) -> hermod_command:sanitizer().
+sanitizer(#{load := Files}) -> hermod_sanitizer:env(Files).
 
 %% ---- the call
 

@@ -21,7 +21,18 @@ defmodule Hermod.Compiler.Loader do
 
     missing = scan(text, ~r/^\s*(\S+) => not found/m)
 
+    too_old = Regex.run(~r/: (\/.+): version `([^']+)' not found \(required by (.+)\)/, text)
+
     cond do
+      too_old ->
+        [_, library, version, user] = too_old
+
+        [
+          error:
+            "#{Path.basename(user)} needs the version #{version} of #{Path.basename(library)}, which #{library} lacks: " <>
+              "put a newer #{Path.basename(library)} into priv/, or use a build of #{Path.basename(user)} for this system"
+        ]
+
       undefined == [] ->
         shadowed(scan(text, ~r/ => (.+) \(0x/))
 

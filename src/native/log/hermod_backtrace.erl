@@ -12,7 +12,6 @@
 
 -define(MAX_LOCATIONS, 8).
 -define(MAX_ADDRESSES, 32). % without names, the frames of a runtime can't be skipped
--define(TOOL_MS, 10000).
 %% Matches source files that end up in an application's library but are not the application's own code.
 -define(NOT_OWN, "^/usr/(local/)?(include|lib)/|/include/(c\\+\\+|hermod)/|/lib(stdc|supc)\\+\\+|/libgcc/"
                  "|^/rustc/|^/rust/deps/|(^|/)library/(std|core|alloc|panic_\\w+)/src/"
@@ -80,7 +79,7 @@ address({_, Symbol, Offset}) -> [name(Symbol), "+", Offset].
 name(Symbol) ->
     case {hermod_rust_names:demangle(Symbol), Symbol} of
         {{ok, Name}, _} -> Name;
-        {error, <<"_Z", _/binary>>} -> hd(run("c++filt", [Symbol]) ++ [Symbol]);
+        {error, <<"_Z", _/binary>>} -> hd(hermod_tool:run("c++filt", [Symbol]) ++ [Symbol]);
         {error, _} -> Symbol
     end.
 
@@ -130,7 +129,7 @@ look_up(_, [], _) ->
     #{};
 look_up(File, Frames, Options) ->
     Addresses = [case Symbol of <<>> -> Offset; _ -> <<Symbol/binary, "+", Offset/binary>> end || {_, Symbol, Offset} <- Frames],
-    case by_address(run("addr2line", Options ++ ["-afpie", File, "--" | Addresses])) of
+    case by_address(hermod_tool:run("addr2line", Options ++ ["-afpie", File, "--" | Addresses])) of
         Groups when length(Groups) =:= length(Frames) -> maps:from_list(lists:zip(Frames, [lists:flatmap(fun own_location/1, Group) || Group <- Groups]));
         _ -> #{}
     end.
@@ -149,23 +148,4 @@ own_location(Line) ->
         {match, [<<"hm_def_", Body/binary>>, _, FileAndLine]} -> [[Body, " at ", FileAndLine]];
         {match, [Function, Folder, FileAndLine]} -> [[name(Function), " at ", FileAndLine] || re:run(Folder, ?NOT_OWN, [{capture, none}]) =:= nomatch];
         nomatch -> []
-    end.
-
-%% Returns the lines that a tool prints, or [] if the tool is not installed or fails.
-run(Name, Arguments) ->
-    try
-        Port = open_port({spawn_executable, os:find_executable(Name)}, [binary, exit_status, stderr_to_stdout, {args, Arguments}]),
-        [Line || Line <- binary:split(collect(Port, []), <<"\n">>, [global, trim]), binary:longest_common_prefix([Line, <<"addr2line: ">>]) < 11]
-    catch
-        error:_ -> []
-    end.
-
-collect(Port, Text) ->
-    receive
-        {Port, {data, More}} -> collect(Port, [Text, More]);
-        {Port, {exit_status, 0}} -> iolist_to_binary(Text);
-        {Port, {exit_status, _}} -> <<>>
-    after ?TOOL_MS ->
-        port_close(Port),
-        <<>>
     end.

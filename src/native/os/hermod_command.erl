@@ -1,7 +1,7 @@
 %% @private
 %% Builds a worker's command line.
 -module(hermod_command).
--export([of_options/1, sanitizer/0, needs_address_space/1]).
+-export([of_options/1, needs_address_space/1]).
 
 %% Returns a worker's executable with its arguments, and the variables that it needs.
 -spec of_options(hermod_options:options()) -> {[string()], [{string(), string() | false}]}.
@@ -11,7 +11,7 @@ of_options(#{module := Module, load := Files, env := Env, args := Args}) ->
     Load = lists:append([["--load", File ++ ":" ++ atom_to_list(Module)] || File <- Files]),
     %% The node's own info messages are of no interest to an application
     Defaults = ["--child", "--log-level", "warn" | frame_limit(Env)],
-    {hermod_watchdog:node_command(Defaults ++ Load ++ Args), sanitizer() ++ Env}.
+    {hermod_watchdog:node_command(Defaults ++ Load ++ Args), hermod_sanitizer:env(Files) ++ Env}.
 
 %% A worker's only peer is its own VM, so it accepts the largest frame that the VM can send.
 frame_limit(Env) ->
@@ -23,17 +23,5 @@ frame_limit(Env) ->
 %% Returns true if the worker runs under a sanitizer that reserves terabytes of addresses.
 -spec needs_address_space(hermod_options:options()) -> boolean().
 needs_address_space(#{nif := Nif, env := Env}) ->
-    lists:member(os:getenv("HERMOD_SANITIZE"), ["address", "thread", "leak"])
-        andalso (Nif =:= undefined orelse sanitizer() -- Env =:= []).
-
-%% The sanitizer's runtime has to be the first library that the worker loads. It reports crashes, so the worker leaves
-%% the signals to it. The legend is turned off, because it would fill the last lines of a report. The leak check is
-%% turned off, because it reports leaks of a worker that was told to exit at once.
--spec sanitizer() -> [{string(), string()}].
-sanitizer() ->
-    case os:getenv("HERMOD_SANITIZE", "") of
-        "" -> [];
-        _ ->
-            [{"LD_PRELOAD", os:getenv("HERMOD_PRELOAD", "")},
-             {"ASAN_OPTIONS", os:getenv("ASAN_OPTIONS", "print_legend=0:detect_leaks=0")}]
-    end.
+    lists:member(os:getenv("HERMOD_SANITIZE"), ["address", "thread"])
+        andalso (Nif =:= undefined orelse hermod_sanitizer:is_in(Env)).

@@ -118,6 +118,23 @@ defmodule MyApp.BuildLibrariesTest do
     end)
   end
 
+  test "a version that a shared library lacks is named" do
+    with_project([hermod: [ldflags: ["-Lpriv", "-lgeo", "-Wl,--allow-shlib-undefined"]]], fn _ ->
+      for version <- ["OLD", "NEW"] do
+        write("#{version}.map", "RUNTIME_#{version} { global: base; };")
+        flags = "-Wl,-soname,libruntime.so,--version-script=#{version}.map"
+        shared("#{version}/libruntime.so", "int base(void) { return 1; }", flags)
+      end
+
+      geo = "int base(void); int evaluate(void) { return base(); }"
+      shared("priv/libgeo.so", geo, "-Wl,--no-as-needed,-rpath,'$ORIGIN' -LNEW -lruntime")
+      File.cp!("OLD/libruntime.so", "priv/libruntime.so")
+      write("c_src/native.c", native("int evaluate(void);", "evaluate()"))
+      assert {:error, [%{message: message}]} = compile()
+      assert message =~ "libgeo.so needs the version RUNTIME_NEW of libruntime.so"
+    end)
+  end
+
   test "pkg_config: a C++ library that asks for C++11 serves C and C++17, and its exceptions are caught" do
     with_project([hermod: [pkg_config: ["thrower"], cxxflags: ["-DONLY_CXX=2"]]], fn app ->
       put_env("PKG_CONFIG_PATH", File.cwd!())
