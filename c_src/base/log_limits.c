@@ -41,26 +41,8 @@ static bool bucket_take_token(struct log_bucket *bucket, int burst, struct mono 
     return true;
 }
 
-bool log_limits_admit(struct log_limits *limits, enum log_level level, const char *id) {
-    struct mono now = mono_now();
-    /* A long handler keeps the alarm from firing. */
-    if (limits->report.is_set && limits->report.due.ns <= now.ns)
-        log_limits_report(limits);
-    struct log_bucket *bucket = bucket_for(limits, level, id, now);
-    if (bucket_take_token(bucket, level == LOG_INFO ? limits->info_burst : LOG_PER_SECOND, now)) {
-        limits->written[level]++;
-        return true;
-    }
-    bucket->dropped++;
-    limits->dropped++;
-    if (!limits->report.is_set)
-        alarm_set(limits->alarms, &limits->report, mono_after_ms(now, REPORT_MS));
-    return false;
-}
-
-void log_limits_report(struct log_limits *limits) {
-    if (limits->report.is_set)
-        alarm_clear(limits->alarms, &limits->report);
+static void limits_write_report(struct log_limits *limits) {
+    limits->report_due.ns = 0;
     for (size_t i = 0; i < limits->count; i++) {
         struct log_bucket *bucket = &limits->buckets[i];
         char text[160];
@@ -72,6 +54,38 @@ void log_limits_report(struct log_limits *limits) {
         /* The dropped lines were wanted, so no level hides their report. */
         limits->log->write(limits->log->arg, bucket->level, "log.limit", text);
     }
+}
+
+bool log_limits_admit(struct log_limits *limits, enum log_level level, const char *id) {
+    struct mono now = mono_now();
+    /* A long handler keeps the alarm from firing. */
+    if (limits->report_due.ns && limits->report_due.ns <= now.ns)
+        limits_write_report(limits);
+    struct log_bucket *bucket = bucket_for(limits, level, id, now);
+    if (bucket_take_token(bucket, level == LOG_INFO ? limits->info_burst : LOG_PER_SECOND, now)) {
+        limits->written[level]++;
+        return true;
+    }
+    bucket->dropped++;
+    limits->dropped++;
+    if (!limits->report_due.ns)
+        limits->report_due = mono_after_ms(now, REPORT_MS);
+    return false;
+}
+
+void log_limits_schedule(struct log_limits *limits) {
+    if (limits->report_due.ns && !limits->report.is_set)
+        alarm_set(limits->alarms, &limits->report, limits->report_due);
+}
+
+void log_limits_report(struct log_limits *limits) {
+    if (!limits->log)
+        return;
+    log_lock(limits->log);
+    if (limits->report.is_set)
+        alarm_clear(limits->alarms, &limits->report);
+    limits_write_report(limits);
+    log_unlock(limits->log);
 }
 
 static void limits_on_alarm(struct alarm *alarm) {
@@ -87,7 +101,9 @@ void log_limits_init(struct log_limits *limits, struct log *log, struct alarms *
 }
 
 void log_limits_fini(struct log *log) {
+    log_lock(log);
     if (log->limits)
         log_limits_report(log->limits);
     log->limits = NULL;
+    log_unlock(log);
 }

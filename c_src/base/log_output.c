@@ -12,6 +12,8 @@
 enum { RETRY_FIRST_MS = 1, RETRY_LAST_MS = 512, CLOSE_STEP_MS = 500 };
 enum { CLOSE_KEPT_BYTES = 2048 }; /* with a report, less than the page that the reader of a pipe frees at once */
 
+static pthread_mutex_t output_lock = PTHREAD_MUTEX_INITIALIZER; /* a program has one log */
+
 struct log_queued {
     STAILQ_ENTRY(log_queued) next;
     unsigned long lines; /* 1, or the count that a report states */
@@ -90,7 +92,9 @@ static bool output_is_pending(const struct log_output *output) {
 static void output_schedule(struct log_output *output) {
     bool is_closed = output->cause == EPIPE || output->cause == EBADF;
     struct timeval pause = timeval_of_ms(output->retry_ms);
-    if (output->retry && output_is_pending(output) && !is_closed && !evtimer_pending(output->retry, NULL))
+    if (!output->retry || !pthread_equal(pthread_self(), output->loop_thread))
+        return;
+    if (output_is_pending(output) && !is_closed && !evtimer_pending(output->retry, NULL))
         evtimer_add(output->retry, &pause);
 }
 
@@ -98,25 +102,36 @@ static void output_on_retry(evutil_socket_t fd, short what, void *arg) {
     struct log_output *output = arg;
     (void)fd;
     (void)what;
+    pthread_mutex_lock(&output_lock);
     if (output->retry_ms < RETRY_LAST_MS)
         output->retry_ms *= 2;
     output_flush(output);
     output_schedule(output);
+    pthread_mutex_unlock(&output_lock);
+}
+
+void log_output_resume(struct log_output *output) {
+    pthread_mutex_lock(&output_lock);
+    output_schedule(output);
+    pthread_mutex_unlock(&output_lock);
 }
 
 void log_output_write(void *arg, enum hm_log_level level, const char *id, const char *text) {
     struct log_output *output = arg;
     char line[OUTLET_LINE_BYTES];
+    pthread_mutex_lock(&output_lock);
     output_flush(output);
     size_t size = output->format(output->arg, line, sizeof line, level, id, text);
     if (output->dropped || !output_put(output, level, line, size, 1))
         output->dropped++;
     output_schedule(output);
+    pthread_mutex_unlock(&output_lock);
 }
 
 bool log_output_open(struct log_output *output, struct event_base *base) {
     STAILQ_INIT(&output->queue);
     output->retry_ms = RETRY_FIRST_MS;
+    output->loop_thread = pthread_self();
     output->retry = evtimer_new(base, output_on_retry, output);
     return output->retry != NULL;
 }

@@ -3,12 +3,13 @@
  *
  * A pipe or a terminal holds less than a burst, so lines wait in a queue. A line is dropped if that queue or the disk is
  * full. A line with the id log.dropped takes the place of the dropped ones as soon as it can be written.
- * Only the owner of main uses it, from the thread of its event loop.
+ * Only the owner of main uses it, from the thread of its event loop. Any thread may call log_output_write.
  */
 #ifndef HM_BASE_LOG_OUTPUT_H
 #define HM_BASE_LOG_OUTPUT_H
 
 #include <hermod/hermod.h>
+#include <pthread.h>
 #include <sys/queue.h>
 
 #include "base/outlet.h"
@@ -24,6 +25,7 @@ struct log_output {
     STAILQ_HEAD(log_queue, log_queued) queue;
     size_t queued_bytes;
     struct event *retry; /* NULL: there is no queue */
+    pthread_t loop_thread; /* only it sets that timer */
     int retry_ms;
     unsigned long dropped; /* since the last report */
     int cause;             /* the errno of the last failed write */
@@ -39,5 +41,7 @@ void log_output_close(struct log_output *output);
 
 /* Fits hm_options.log. `arg` is the struct log_output. */
 void log_output_write(void *arg, enum hm_log_level level, const char *id, const char *text);
+/* Call it on the loop's thread after another one has written. */
+void log_output_resume(struct log_output *output);
 
 #endif

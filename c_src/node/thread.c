@@ -4,6 +4,7 @@
 #include <sys/time.h>
 #include <time.h>
 
+#include "node/log_api.h"
 #include "node/post.h"
 
 enum {
@@ -16,6 +17,7 @@ enum {
 void thread_on_wake(struct hm_node *node) {
     thread_claim(node);
     atomic_fetch_add(&node->thread.wakes, 1);
+    log_api_on_wake(node);
     const char *function = atomic_exchange(&node->thread.refused_function, NULL);
     if (function)
         log_error(&node->log, "server.thread", "%s was called on a thread that does not run the node, and sent nothing. Use hm_post on other threads",

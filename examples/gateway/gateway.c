@@ -221,7 +221,6 @@ static void gateway_free(struct gateway *gateway) {
 }
 
 static int init(hm_process *self, void *path) {
-    hm_finish_at_stop(self, true); /* accepted requests still reach the device */
     struct gateway *gateway = malloc(sizeof *gateway);
     if (!gateway)
         return HM_ENOMEM;

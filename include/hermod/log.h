@@ -6,7 +6,7 @@
  *     hermod log NODE shop=debug
  *     iex> :rpc.call(node, :hermod, :set_log_level, [:shop, :debug])
  *
- * Where the lines go is up to hm_options.log. Processes use hm_log (server.h). Node thread only.
+ * Where the lines go is up to hm_options.log. Processes use hm_log (server.h). Any thread may call these two; the other functions need the node's.
  */
 #ifndef HERMOD_LOG_H
 #define HERMOD_LOG_H
@@ -17,7 +17,7 @@
 extern "C" {
 #endif
 
-/* A line of the node's log, if lines of this level and module are wanted. */
+/* A line of the node's log, if lines of this level and module are wanted. Any thread, until the node is freed. */
 HM_API void hm_node_log(hm_node *node, enum hm_log_level level, const char *id, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 
