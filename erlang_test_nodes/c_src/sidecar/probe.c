@@ -2,14 +2,23 @@
  * The server `probe` of sidecar_SUITE. It answers each call with its OS pid. The argument of --load is the time of the load, in seconds.
  *
  *   crash        aborts
+ *   exit, kill   call exit, and raise SIGKILL
+ *   typo         uses a wrong pattern, which ends only the server
+ *   quit         sends SIGTERM to its own node
+ *   log          logs from the handler and from a job
+ *   fatal        logs from a thread, which then aborts
+ *   size         is answered with $PROBE_SIZE
  *   overflow     writes behind a buffer
  *   print        writes 600 lines
  *   Seconds      blocks the node for that long
  */
+#include <pthread.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include <hermod/log.h>
 #include <hermod/server.h>
 
 static void probe_sleep(unsigned seconds) {
@@ -24,10 +33,43 @@ static void probe_overflow(size_t size) {
     free((void *)buffer);
 }
 
-static enum hm_verdict probe_call(hm_process *self, hm_term request, const hm_from *from) {
-    int64_t seconds;
+static void probe_log_in_job(void *self) {
+    hm_log(self, HM_LOG_INFO, "probe.job", "from a job");
+}
+
+static enum hm_verdict probe_job_done(hm_process *self, void *arg) {
+    (void)self, (void)arg;
+    return HM_CONTINUE;
+}
+
+static void *probe_log_and_abort(void *node) {
+    hm_node_log(node, HM_LOG_ERROR, "probe.fatal", "last words of a thread");
+    abort();
+}
+
+static void probe_fail(hm_process *self, hm_term request) {
+    pthread_t thread;
     if (hm_is_atom(request, "crash"))
         abort();
+    if (hm_is_atom(request, "exit"))
+        exit(3);
+    if (hm_is_atom(request, "kill") || hm_is_atom(request, "quit"))
+        kill(getpid(), hm_is_atom(request, "kill") ? SIGKILL : SIGTERM);
+    if (hm_is_atom(request, "fatal") && pthread_create(&thread, NULL, probe_log_and_abort, hm_node_of(self)) == 0)
+        pthread_join(thread, NULL);
+}
+
+static enum hm_verdict probe_call(hm_process *self, hm_term request, const hm_from *from) {
+    int64_t seconds;
+    probe_fail(self, request);
+    if (hm_is_atom(request, "typo"))
+        return hm_reply(self, from, "#{size: ~i}", 1);
+    if (hm_is_atom(request, "size"))
+        return hm_reply(self, from, "~s", getenv("PROBE_SIZE"));
+    if (hm_is_atom(request, "log")) {
+        hm_log(self, HM_LOG_INFO, "http.fetched", "from a handler");
+        hm_work(self, probe_log_in_job, probe_job_done, self);
+    }
     if (hm_is_atom(request, "overflow"))
         probe_overflow(request.size);
     for (int line = 0; line < 600 && hm_is_atom(request, "print"); line++)

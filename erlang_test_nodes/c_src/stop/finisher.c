@@ -1,6 +1,7 @@
 /*
- * The server `finisher` of finish_SUITE, for a node or a worker. The call {journal, Path} names a file. The server appends a number to it for
- * each piece of work, and at last `terminate`. The call `park` is answered only by terminate. A negative Count means no end. The casts:
+ * The server `finisher` of one_stop_SUITE and finish_SUITE. The call {journal, Path} or $FINISHER_JOURNAL names a file. The server appends a number to it for
+ * each piece of work, and at last `terminate`. The call `park` is answered only by terminate, and {work, Ms} by a job.
+ * With $FINISHER_WATCHES, init starts an endless job. A negative Count means no end. The casts:
  *
  *   {finish, Bool}, trap_exit     hm_finish_at_stop, hm_trap_exit
  *   neighbour                     starts another server that calls hm_finish_at_stop
@@ -82,6 +83,34 @@ static enum hm_verdict job_done(hm_process *self, void *arg) {
     return HM_CONTINUE;
 }
 
+struct answer {
+    hm_from *from;
+    int64_t ms;
+};
+
+static void answer_run(void *arg) {
+    spend(((const struct answer *)arg)->ms);
+}
+
+static enum hm_verdict answer_done(hm_process *self, void *arg) {
+    struct answer *answer = arg;
+    if (self)
+        hm_reply(self, answer->from, "done");
+    hm_from_free(answer->from);
+    free(answer);
+    return HM_CONTINUE;
+}
+
+static enum hm_verdict answer_later(hm_process *self, const hm_from *from, int64_t ms) {
+    struct answer *answer = malloc(sizeof *answer);
+    if (!answer)
+        abort();
+    *answer = (struct answer){hm_from_keep(from), ms};
+    if (hm_work_for(self, from, answer_run, answer_done, answer) != HM_OK)
+        abort();
+    return HM_CONTINUE;
+}
+
 static int neighbour_init(hm_process *self, void *arg) {
     (void)arg;
     hm_finish_at_stop(self, true);
@@ -133,6 +162,9 @@ static enum hm_verdict finisher_call(hm_process *self, hm_term request, const hm
     char path[1024];
     size_t size;
     hm_term text;
+    int64_t ms;
+    if (hm_match(request, "{work, ~i}", &ms))
+        return answer_later(self, from, ms);
     if (hm_is_atom(request, "park")) {
         parked = hm_from_keep(from);
         return HM_CONTINUE;
@@ -158,7 +190,10 @@ static void finisher_terminate(hm_process *self, hm_term reason) {
 static int finisher_init(hm_process *self, void *arg) {
     (void)arg;
     hm_finish_at_stop(self, getenv("FINISHER_ASKS") != NULL);
-    return HM_OK;
+    const char *path = getenv("FINISHER_JOURNAL");
+    if (path)
+        journal = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+    return getenv("FINISHER_WATCHES") ? hm_work(self, job_run_endless, job_done, NULL) : HM_OK;
 }
 
 static const struct hm_server_class finisher = {

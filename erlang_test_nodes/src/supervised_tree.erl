@@ -1,0 +1,113 @@
+%% The cases of sidecar_SUITE in which a sidecar has siblings that call it. Each runs in a VM of supervised.erl.
+%% The supervisor `top' allows Elixir's default of three restarts, unless a case says otherwise.
+-module(supervised_tree).
+-include("conformance.hrl").
+-compile([export_all, nowarn_export_all]).
+-import(supervised, [call/1, fixture/1, await_log/1]).
+
+%% ---- the tree
+
+sidecar(Options) -> hermod:child_spec([{sidecar, native} | Options] ++ [{load, fixture("probe.so")} || not lists:keymember(load, 1, Options)]).
+
+%% This server calls the sidecar in init, and with each cast that it gets.
+caller(Name) -> #{id => Name, start => {gen_server, start_link, [{local, Name}, ?MODULE, caller, []]}}.
+
+%% This process calls the sidecar all the time.
+busy() ->
+    Start = fun() -> call(pid), {ok, proc_lib:spawn_link(fun Loop() -> call(pid), timer:sleep(1), Loop() end)} end,
+    #{id => busy, start => {erlang, apply, [Start, []]}}.
+
+start(Children) -> start(#{}, Children).
+
+start(Flags, Children) ->
+    All = maps:merge(#{strategy => rest_for_one, intensity => 3, period => 5}, Flags),
+    {ok, Top} = supervisor:start_link({local, top}, ?MODULE, {All, Children}),
+    Top.
+
+init({Flags, Children}) -> {ok, {Flags, Children}};
+init(caller) -> process_flag(trap_exit, true), {ok, call(pid)}.
+
+handle_call(restart, _, State) -> {reply, hermod:restart(native), State}.
+handle_cast(Request, _) -> {noreply, call(Request)}.
+
+%% Waits for another node than Old, and until the supervisor has started all children.
+await_successor(Old) ->
+    target:wait(fun() ->
+        ?assert(is_pid(whereis(top))),
+        IsNew = try call(pid) =/= Old catch exit:_ -> false end,
+        IsNew andalso lists:all(fun({_, Pid, _, _}) -> is_pid(Pid) end, supervisor:which_children(top))
+    end).
+
+%% ---- exits
+
+%% The supervisor allows a single restart.
+costs_one_restart(Strategy, Request) ->
+    start(#{strategy => Strategy, intensity => 1, period => 3600}, [sidecar([]), caller(a), caller(b), caller(c), busy()]),
+    Old = call(pid),
+    [gen_server:cast(Name, Request) || Name <- [c, b, a]],
+    await_successor(Old),
+    ?assertEqual(call(pid), sys:get_state(c)),
+    ok = gen_server:stop(top).
+
+crashes_in_a_row(Count) ->
+    start([sidecar([]), caller(a)]),
+    [begin
+         Old = call(pid),
+         ?assertExit(_, call(crash)),
+         await_successor(Old),
+         await_log("ended: SIGABRT")
+     end || _ <- lists:seq(1, Count)].
+
+%% No supervisor starts this child again, so it has to stop its node itself.
+a_temporary_child_ends() ->
+    start([(sidecar([]))#{restart => temporary}]),
+    OsPid = call(pid),
+    ?assertEqual({error, not_started}, hermod:restart(native)),
+    ?assertExit(_, call(typo)),
+    target:wait(fun() -> not unruly:runs(OsPid) end),
+    ?assertEqual([], supervisor:which_children(top)).
+
+a_stopped_server_leaves_the_node() ->
+    start([sidecar([])]),
+    {OsPid, Node} = {call(pid), hermod:sidecar(native)},
+    ok = gen_server:stop({probe, Node}),
+    ?assertEqual(integer_to_list(OsPid), erpc:call(Node, os, getpid, [])),
+    ?assertMatch(#{programs := [#{os_pid := OsPid}]}, hermod:info(native)).
+
+%% ---- planned restarts. The supervisor allows no restart at all
+
+restarts(Strategy) ->
+    start(#{strategy => Strategy, intensity => 0}, [#{id => first, start => {pg, start_link, []}}, sidecar([]), caller(a)
+                                                    | [busy() || Strategy =/= one_for_one]]),
+    [begin
+         Before = [call(pid), whereis(pg), whereis(a)],
+         ok = hermod:restart(native),
+         Changed = lists:zipwith(fun erlang:'=/='/2, Before, [call(pid), whereis(pg), whereis(a)]),
+         ?assertEqual([true, Strategy =:= one_for_all, Strategy =/= one_for_one], Changed)
+     end || _ <- [1, 2]],
+    Old = call(pid),
+    ok = gen_server:call(a, restart, ?PATIENCE),
+    await_successor(Old),
+    ok = gen_server:stop(top).
+
+restarts_under_a_dynamic_supervisor() ->
+    start(#{strategy => simple_one_for_one}, [sidecar([])]),
+    {ok, _} = supervisor:start_child(top, []),
+    Old = call(pid),
+    ok = hermod:restart(native),
+    ?assertNotEqual(Old, call(pid)).
+
+%% Mix calls hermod:reload/1 after it has replaced the file.
+recompiles(File) ->
+    {ok, Good} = file:read_file(fixture("probe.so")),
+    Compile = fun(Bytes) -> ok = file:write_file(File ++ ".new", Bytes), ok = file:rename(File ++ ".new", File), hermod:reload(File) end,
+    Compile(Good),
+    Top = start(#{intensity => 0}, [sidecar([{load, File}]), caller(a), busy()]),
+    Old = call(pid),
+    [begin Compile(<<"no library">>), await_log("did not start again") end || _ <- [1, 2]],
+    ?assertEqual({error, load_failed}, hermod:restart(native)),
+    ?assertEqual({Top, undefined}, {whereis(top), whereis(a)}),
+    ?assertMatch(#{programs := []}, hermod:info(native)),
+    Compile(Good),
+    ?assertNotEqual(Old, call(pid)),
+    ?assertEqual(call(pid), sys:get_state(a)).
