@@ -63,6 +63,24 @@ static void options_of_an_older_header_are_enough(void **state) {
     event_base_free(base);
 }
 
+static void tls_files_need_the_field_tls(void **state) {
+    struct hm_options options = HM_OPTIONS_INIT;
+    const char **const fields[] = {&options.tls_certificate, &options.tls_key,                &options.tls_authorities,
+                                   &options.tls_peer_name,   &options.tls_client_certificate, &options.tls_client_key};
+    options.name = "plain@localhost";
+    options.cookie = "c";
+    base = event_base_new();
+    for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) {
+        hm_node *node = NULL;
+        char why[256];
+        *fields[i] = "node.pem";
+        assert_int_equal(hm_node_new(base, &options, &node, why, sizeof why), HM_EINVAL);
+        assert_non_null(strstr(why, "need the option tls"));
+        *fields[i] = NULL;
+    }
+    event_base_free(base);
+}
+
 static void on_ready(void *arg, int error, const char *text) {
     assert_int_equal(error, HM_OK);
     assert_non_null(text);
@@ -423,6 +441,7 @@ static void cookie_files(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(two_nodes_talk),
+        cmocka_unit_test(tls_files_need_the_field_tls),
         cmocka_unit_test(connecting_says_what_went_wrong),
         cmocka_unit_test(names_are_as_erlang_wants_them),
         cmocka_unit_test(options_of_an_older_header_are_enough),
