@@ -8,10 +8,11 @@ all() -> [{group, pipe}, {group, terminal}] ++ case target:kind() of hermod -> [
 groups() ->
     Cases = [join_and_talk, private_message, users, leave_and_join, quit_leaves, end_of_input, help],
     [{pipe, [], Cases ++ [nick_in_use, nick_not_allowed, no_server, wrong_cookie, comes_back, nothing_more_to_say, elixir_client_hears,
-                          is_hidden]},
+                          is_hidden, paths_are_text, unknown_commands_are_refused, a_regained_connection_is_a_loss,
+                          a_notice_is_no_refusal, unread_input_at_a_signal]},
      {terminal, [], Cases ++ [prompt_survives, pasted_tabs_separate_words]},
      %% what the exercise's server lacks
-     {hermod_only, [], [killed_client_has_left]}].
+     {hermod_only, [], [killed_client_has_left, long_lines_are_refused, listens_on_the_loopback]}].
 
 init_per_suite(C) ->
     case filelib:is_regular(target:hermod()) of
@@ -276,6 +277,73 @@ nothing_more_to_say(_) ->
     ok = file:write_file(End, ""),
     3 = target:await_exit(T),
     target:await_line(T, "nothing more to say").
+
+%% ---- a script's exit status
+
+pipe(C, Nick, Input) ->
+    {Status, _, _} = target:run(target:hermod(), ["chat", room_of(C), "--nick", Nick, "--sname", target:unique("chat")],
+                                #{stdin => Input, env => [{"HERMOD_COOKIE", target:cookie()}]}),
+    Status.
+
+paths_are_text(C) ->
+    [A, B] = [nick(N) || N <- ["ann", "bob"]],
+    Bob = joined(C, B),
+    ?assertEqual(0, pipe(C, A, "/dev/sda1 is full\n//etc too\nzero\0byte\n/leave\n")),
+    [sees(Bob, line(C, A, Text)) || Text <- ["/dev/sda1 is full", "/etc too", "zero byte"]],
+    quit(Bob).
+
+%% A mistyped /pm has a private text.
+unknown_commands_are_refused(C) ->
+    [A, B] = [nick(N) || N <- ["ann", "bob"]],
+    Bob = joined(C, B),
+    [?assertEqual(2, pipe(C, A, Input)) || Input <- ["/pm nobody\n", "/leave\nsesame\n", "/msg bob sesame\n/PM bob sesame\ndone\n"]],
+    sees(Bob, line(C, A, "done")),
+    sees_not(Bob, "sesame"),
+    quit(Bob).
+
+long_lines_are_refused(C) ->
+    ?assertEqual([0, 2, 2], [pipe(C, nick("ann"), [binary:copy(<<"a">>, Size), "\n"]) || Size <- [8192, 8193, 20000]]).
+
+%% Ann cannot know whether her first line has arrived. Bob had said nothing, so he has lost nothing.
+a_regained_connection_is_a_loss(C) ->
+    Room = maps:get(node, proplists:get_value(room, C)),
+    [A, B] = [nick(N) || N <- ["ann", "bob"]],
+    [Ann, Bob] = [joined(C, N) || N <- [A, B]],
+    says(Ann, "before"),
+    sees(Bob, line(C, A, "before")),
+    [true = ?ON(given:peer(C), erpc:call(Room, erlang, disconnect_node, [list_to_atom(Node)])) || #{node := Node} <- [Ann, Bob]],
+    [sees(W, "is back") || W <- [Ann, Bob]],
+    says(Bob, "after"),
+    sees(Ann, line(C, B, "after")),
+    quit(Bob),
+    types(Ann, "/quit"),
+    ?assertEqual({ended, 3}, gone(Ann)),
+    sees(Ann, "some may be lost").
+
+a_notice_is_no_refusal(C) ->
+    #{node := Node} = Ann = joined(C, nick("ann")),
+    says(Ann, "hello"),
+    ?ON(given:peer(C), gen_server:cast({message_handler, list_to_atom(Node)}, {message, <<"server">>, <<"restart at noon">>})),
+    sees(Ann, "restart at noon"),
+    quit(Ann).
+
+%% The client reads no input while the room is down. The port writes the line before the terminal process answers.
+unread_input_at_a_signal(C) ->
+    Ann = joined(C, nick("ann")),
+    target:kill(proplists:get_value(room, C)),
+    sees(Ann, "waiting for it to come back"),
+    says(Ann, "unread"),
+    sees(Ann, "waiting"),
+    os:cmd("kill " ++ integer_to_list(maps:get(chat_ospid, Ann))),
+    ?assertEqual({ended, 128 + 15}, gone(Ann)).
+
+%% A listener on all addresses would accept a connection to any address of the loopback network.
+listens_on_the_loopback(C) ->
+    #{node := Node} = Ann = joined(C, nick("ann")),
+    {_, Port} = lists:keyfind(hd(string:split(Node, "@")), 1, target:epmd_names()),
+    ?assertMatch({ok, _}, gen_tcp:connect({127, 0, 0, 1}, Port, [], 5000)),
+    ?assertMatch({error, _}, gen_tcp:connect({127, 0, 0, 2}, Port, [], 500)),
+    quit(Ann).
 
 %% The client registers message_handler, so any process's cast is printed. The client's own messages reach an Elixir client.
 elixir_client_hears(C) ->

@@ -46,7 +46,7 @@ piped_chat_reports_loss(_) ->
         Chat = start_long_chat(Net, Hub, Peer),
         target:kill(Hub),
         ?assertEqual(3, target:await_exit(Chat)),
-        target:await_line(Chat, "lines may not have arrived")
+        target:await_line(Chat, "some may be lost")
     end).
 
 %% The frozen node's kernel acknowledges the lines, as a proxy would.
@@ -54,20 +54,21 @@ piped_chat_reports_a_missing_answer(_) ->
     Hub = #{node := Node} = target:start(#{subject => false}),
     Input = filename:join(target:log_dir(), target:unique("input")),
     Script = "{ until [ -e \"$0\" ]; do sleep 0.05; done; echo hello; } | \"$@\"",
-    Arguments = ["-c", Script, Input, target:hermod(), "chat", "--nick", target:unique("cron"), "--cookie", target:cookie(), atom_to_list(Node)],
+    Arguments = ["-c", Script, Input, target:hermod(), "chat", "--nick", target:unique("cron"), "--cookie", target:cookie(), "--timeout", "5000",
+                 atom_to_list(Node)],
     Chat = target:start(hermod, #{command => {"/bin/sh", Arguments}, expect => exit}),
     target:await_line(Chat, "Joined"),
     target:sigstop(Hub),
     ok = file:write_file(Input, ""),
-    ?assertEqual(0, target:await_exit(Chat)),
-    target:await_line(Chat, "has not confirmed the last lines"),
+    ?assertEqual(6, target:await_exit(Chat)),
+    target:await_line(Chat, "has not confirmed all lines"),
     target:stop(Hub).
 
 chat_obeys_sigterm(_) ->
     with_chat(fun(Net, Hub, Peer) ->
         Chat = start_long_chat(Net, Hub, Peer),
         target:sigstop(Hub),
-        ?assertEqual(0, target:shutdown(Chat)),
+        ?assertEqual(128 + 15, target:shutdown(Chat)),
         target:await_line(Chat, "may be lost")
     end).
 

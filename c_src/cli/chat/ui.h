@@ -41,5 +41,7 @@ void chat_ui_print(struct chat_ui *ui, const char *format, ...) __attribute__((f
 bool chat_ui_is_terminal(const struct chat_ui *ui);
 /* Whether a pipe or file has nothing more to give, also while nobody listens. */
 bool chat_ui_is_over(const struct chat_ui *ui);
+/* Whether input has arrived that was not handed out yet. */
+bool chat_ui_has_unread(const struct chat_ui *ui);
 
 #endif
