@@ -29,24 +29,89 @@ ignore(#{pid := Pid, ref := Ref} = T) ->
     Pid =:= nil orelse erlang:unlink(Pid),
     erlang:demonitor(Ref, [flush]),
     Outcome.
-%% Returns a list in place of a stream. The tasks run in batches of max_concurrency.
+%% The calling node runs the stream, and calls these funs back in the process that enumerates it. Follows lib/elixir/lib/task/supervised.ex.
 async_stream(E, F) -> async_stream(E, F, []).
 async_stream(E, F, Options) when is_function(F, 1), is_list(Options) ->
-    Run = fun(Xs) -> [outcome(T, X, Options) || {T, X} <- [{async(fun() -> F(X) end), X} || X <- Xs]] end,
-    lists:flatmap(Run, 'Elixir.Enum':chunk_every(E, 'Elixir.Keyword':get(Options, max_concurrency, 16))).
+    Defaults = #{max_concurrency => erlang:system_info(schedulers_online), ordered => true, timeout => 5000,
+                 on_timeout => exit, zip_input_on_exit => false},
+    Settings = stream_settings(maps:merge(Defaults, maps:from_list(lists:reverse(Options)))),
+    Inputs = 'Elixir.Stream':concat('Elixir.Stream':with_index(E), 'Elixir.Stream':cycle([none])),
+    'Elixir.Stream':transform(Inputs,
+                              fun() -> {#{}, #{}, 0} end,
+                              fun(Input, State) -> stream_step(Input, State, F, Settings) end,
+                              fun({Running, _, _}) -> stream_stop(Running) end).
 async_stream(E, M, F, A) -> async_stream(E, M, F, A, []).
 async_stream(E, M, F, A, Options) -> async_stream(E, fun(X) -> apply(M, F, [X | A]) end, Options).
-outcome(T, X, Options) ->
-    Timeout = 'Elixir.Keyword':get(Options, timeout, 5000),
-    Outcome = case {yield(T, Timeout), 'Elixir.Keyword':get(Options, on_timeout, exit)} of
-                  {nil, kill_task} -> shutdown(T, brutal_kill), {exit, timeout};
-                  {nil, _} -> exit({timeout, {'Elixir.Task.Supervised', stream, [Timeout]}});
-                  {Ended, _} -> Ended
-              end,
-    case {Outcome, 'Elixir.Keyword':get(Options, zip_input_on_exit, false)} of
-        {{exit, Reason}, true} -> {exit, {X, Reason}};
-        _ -> Outcome
+stream_settings(#{max_concurrency := Max}) when not is_integer(Max); Max < 1 ->
+    error('Elixir.ArgumentError':exception(<<":max_concurrency must be an integer greater than zero">>));
+stream_settings(Settings) -> Settings.
+
+%% The state has the running tasks by monitor, the outcomes that wait for earlier ones by index, and the next index.
+stream_step(none, {Running, _, _} = State, _, _) when map_size(Running) =:= 0 -> {halt, State};
+stream_step(none, State, _, Settings) -> stream_await(State, Settings);
+stream_step({X, Index}, {Running, Early, Next}, F, #{max_concurrency := Max} = Settings) ->
+    Owner = self(),
+    {trap_exit, Traps} = erlang:process_info(Owner, trap_exit),
+    {Guard, Ref} = erlang:spawn_monitor(fun() -> exit(stream_guard(Owner, Traps, F, X, Settings)) end),
+    State = {Running#{Ref => {Guard, Index}}, Early, Next},
+    case map_size(Running) + 1 < Max of
+        true -> {[], State};
+        false -> stream_await(State, Settings)
     end.
+stream_await({Running, Early, Next}, #{ordered := IsOrdered, timeout := Timeout}) ->
+    receive
+        {'DOWN', Ref, _, _, Outcome} when is_map_key(Ref, Running) ->
+            {{_, Index}, Others} = maps:take(Ref, Running),
+            case Outcome of
+                timeout ->
+                    stream_stop(Others),
+                    exit({timeout, {'Elixir.Task.Supervised', stream, [Timeout]}});
+                {outcome, Result} when IsOrdered -> stream_in_order(Others, Early#{Index => Result}, Next, []);
+                {outcome, Result} -> {[Result], {Others, Early, Next}};
+                Reason ->
+                    stream_stop(Others),
+                    exit(Reason)
+            end
+    end.
+stream_in_order(Running, Early, Next, Results) ->
+    case maps:take(Next, Early) of
+        {Result, Later} -> stream_in_order(Running, Later, Next + 1, [Result | Results]);
+        error -> {lists:reverse(Results), {Running, Early, Next}}
+    end.
+stream_stop(Running) ->
+    [begin
+         erlang:demonitor(Ref, [flush]),
+         Stopped = erlang:monitor(process, Guard),
+         Guard ! stop,
+         receive {'DOWN', Stopped, _, _, _} -> ok end
+     end || {Ref, {Guard, _}} <- maps:to_list(Running)].
+
+%% Each task has a guard, which keeps its timeout while the owner is busy. The owner gets no messages from a link.
+stream_guard(Owner, OwnerTraps, F, X, #{timeout := Timeout, on_timeout := OnTimeout} = Settings) ->
+    erlang:process_flag(trap_exit, true),
+    Ref = erlang:monitor(process, Owner),
+    Guard = self(),
+    Task = erlang:spawn_link(fun() -> Guard ! {self(), F(X)} end),
+    receive
+        {Task, Value} -> {outcome, {ok, Value}};
+        {'EXIT', Task, Reason} ->
+            OwnerTraps orelse Reason =:= normal orelse exit(Owner, Reason),
+            stream_exit(Reason, X, Settings);
+        {'DOWN', Ref, _, _, _} -> stream_kill(Task);
+        stop -> stream_kill(Task)
+    after Timeout ->
+            stream_kill(Task),
+            case OnTimeout of
+                kill_task -> stream_exit(timeout, X, Settings);
+                exit -> timeout
+            end
+    end.
+stream_exit(Reason, X, #{zip_input_on_exit := true}) -> {outcome, {exit, {X, Reason}}};
+stream_exit(Reason, _, _) -> {outcome, {exit, Reason}}.
+stream_kill(Task) ->
+    exit(Task, kill),
+    receive {'EXIT', Task, _} -> normal end.
+
 shutdown(T) -> shutdown(T, 5000).
 shutdown(#{pid := nil} = T, _) -> ignore(T);
 shutdown(#{pid := Pid} = T, Timeout) ->
