@@ -14,11 +14,16 @@ struct event_base *loop_new(void) {
     return base;
 }
 
-/* A callback that a stream had put off holds the stream until it was called, and event_base_free only forgets it. */
-void loop_free(struct event_base *base) {
+void loop_discard(struct event_base *base) {
     if (!base)
         return;
-    event_base_loop(base, EVLOOP_NONBLOCK);
     event_base_free(base);
     event_set_log_callback(NULL);
+}
+
+/* A callback that a stream had put off holds the stream until it was called, and event_base_free only forgets it. */
+void loop_free(struct event_base *base) {
+    if (base)
+        event_base_loop(base, EVLOOP_NONBLOCK);
+    loop_discard(base);
 }

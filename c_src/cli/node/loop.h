@@ -9,5 +9,7 @@ struct event_base *loop_new(void);
 
 /* After everything on it was freed. base may be NULL. */
 void loop_free(struct event_base *base);
+/* As loop_free, but it runs no callback, because loaded code may have left events behind. A stream may then stay open until the program exits. */
+void loop_discard(struct event_base *base);
 
 #endif
