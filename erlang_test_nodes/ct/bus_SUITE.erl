@@ -258,21 +258,22 @@ to_the_shell(C, Option, Publish) ->
 
 stalled_reader(C) -> dropped_and_counted(unread(C, 100, "")).
 stalled_reader_of_both(C) -> dropped_and_counted(unread(C, 100, "2>&1")).
-slow_reader(C) -> ?assertEqual({lists:seq(1, 10), []}, unread(C, 10, "")).
+slow_reader(C) -> ?assertEqual({0, lists:seq(1, 10), []}, unread(C, 10, "")).
 
-dropped_and_counted({Numbers, Said}) ->
+dropped_and_counted({Status, Numbers, Said}) ->
+    ?assertEqual(1, Status),
     ?assertEqual(lists:seq(1, length(Numbers)), Numbers),
     ?assert(length(Numbers) >= 64),
     ?assertMatch([<<"standard output is not read fast enough", _/binary>>, _], Said),
     ?assertEqual(iolist_to_binary(io_lib:format("dropped ~b lines of output", [100 - length(Numbers)])), lists:last(Said)).
 
 %% Sends Count broadcasts of 1 MB to a `hermod sub' whose output is read only after the command has left the cluster. It also gets a Ctrl-Z.
-%% Returns the numbers of the messages that it printed, and its other output.
+%% Returns its exit status, the numbers of the messages that it printed, and its other output.
 unread(C, Count, Redirect) ->
     #{node := Node} = Peer = given:peer(C),
     {T, Name} = {topic(), target:unique("unread")},
     Base = filename:join(target:log_dir(), Name),
-    Script = "sh -c 'echo $$ >\"$BASE.pid\"; exec \"$0\" \"$@\"' \"$0\" \"$@\" " ++ Redirect
+    Script = "{ sh -c 'echo $$ >\"$BASE.pid\"; exec \"$0\" \"$@\"' \"$0\" \"$@\" " ++ Redirect ++ "; echo $? >\"$BASE.status\"; }"
              ++ " | { until [ -e \"$BASE.go\" ] || ! kill -0 $PPID; do sleep 0.05; done; cut -c 1-100; }",
     Args = ["sub", "--sname", Name, "--json", "--count", integer_to_list(Count), "--phoenix", "My.PubSub", atom_to_list(Node), binary_to_list(T)],
     Sub = target:start(hermod, #{name => Name, expect => exit, env => [{"HERMOD_COOKIE", target:cookie()}, {"BASE", Base}],
@@ -293,7 +294,8 @@ unread(C, Count, Redirect) ->
     0 = target:await_exit(Sub),
     Lines = target:lines(Sub),
     {[_], Said} = lists:partition(fun(L) -> string:prefix(L, "not stopping") =/= nomatch end, [L || <<"hermod: ", L/binary>> <- Lines]),
-    {[element(1, string:to_integer(L)) || <<"[", L/binary>> <- Lines], Said}.
+    {ok, Status} = file:read_file(Base ++ ".status"),
+    {binary_to_integer(string:trim(Status)), [element(1, string:to_integer(L)) || <<"[", L/binary>> <- Lines], Said}.
 
 %% ---- a custom design
 

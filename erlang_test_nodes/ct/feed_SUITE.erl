@@ -9,7 +9,8 @@
 all() -> [{group, all}].
 groups() ->
     [{all, [parallel], [phoenix_is_followed, hermes_is_followed, pub_waits_for_a_slow_link, one_message_crosses_a_slow_link,
-                        a_stalled_link_times_out, a_paused_member_delays_no_other, a_hidden_node_reports_later_nodes]}].
+                        a_stalled_link_times_out, a_paused_member_delays_no_other, a_hidden_node_reports_later_nodes,
+                        an_unreachable_member_is_a_loss]}].
 
 init_per_suite(C) ->
     case target:kind() of
@@ -80,9 +81,25 @@ is_followed(Options, Scope, Start, Broadcast) ->
     end),
     Exchange(Again, "new_scope"),
     port_command(Pub, "1\n2\n3\nend\n"),
-    ?EXPECT({Pub, {exit_status, 0}}),
+    ?EXPECT({Pub, {exit_status, 3}}), % the killed node has confirmed nothing
     [target:wait(fun() -> [1, 2, 3] =:= lists:filter(fun is_integer/1, inbox(Peer)) end) || Peer <- [First, Again]],
     [target:stop(Peer) || Peer <- [First, Again]],
+    ?EXPECT({Sub, {exit_status, 3}}).
+
+%% The second member lets only the first one in. A `hermod sub' is a member that nobody can dial, and no loss.
+an_unreachable_member_is_a_loss(_) ->
+    Peers = [Open = #{node := Node}, Closed = #{node := ClosedNode}] = [member(), member()],
+    Members = fun() -> ?ON(Open, length(pg:get_members('Elixir.Phoenix.PubSub', 'Elixir.My.PubSub.Adapter'))) end,
+    Publish = fun() -> run(["pub", atom_to_list(Node), "in", "hello" | ?PHOENIX]) end,
+    Sub = command("exec \"$@\"", ["sub", atom_to_list(Node), "out" | ?PHOENIX]),
+    target:wait(fun() -> Members() =:= 2 end),
+    ?assertMatch({0, _, <<>>}, Publish()),
+    ?ON(Closed, begin true = net_kernel:connect_node(Node), net_kernel:allow([Node]) end),
+    target:wait(fun() -> Members() =:= 3 end),
+    Report = iolist_to_binary(["hermod: ", atom_to_list(ClosedNode), " is a member and cannot be reached\n"]),
+    ?assertMatch({3, _, Report}, Publish()),
+    ?assertEqual([hello, hello], inbox(Open)),
+    [target:stop(Peer) || Peer <- Peers],
     ?EXPECT({Sub, {exit_status, 3}}).
 
 a_paused_member_delays_no_other(_) ->

@@ -126,7 +126,7 @@ no_port_of_a_tracer(_) ->
     says(refused(1, Serve(<<"HTTP/1.1 400 Bad Request\r\n">>, [])), "something other than a trace \\(byte 72"),
     says(refused(1, Serve(<<0, 16#ffffffff:32>>, [])), "larger than"),
     says(refused(1, Serve(<<0, 10:32, 131, $h>>, [])), "in the middle of a message"),
-    {?FINE, "hello\n*** Dropped 7 messages.\n", Err} =
+    {1, "hello\n*** Dropped 7 messages.\n", Err} =
         Serve([<<0, 3:32, 131, 255, 1>>, <<0, (size_of(hello)):32>>, term_to_binary(hello), <<1, 7:32>>], []),
     says(Err, "3 bytes that are not a valid term"),
     says(refused(?TIMEOUT, Serve(<<0>>, ["--timeout", "300"])), "within 300 ms"),

@@ -25,7 +25,7 @@ static void print_event(struct tool *tool, hm_term term) {
         return;
     int error = hm_trace_print(&event, syntax_of(tool->settings), 0, &text);
     if (error) {
-        tool_say(tool, EXIT_FAILED, "an event cannot be printed: %s", hm_strerror(error));
+        tool_report_loss(tool, EXIT_FAILED, "an event cannot be printed: %s", hm_strerror(error));
         return;
     }
     time_t seconds = (time_t)(event.time_us / 1000000);
