@@ -21,7 +21,7 @@ groups() ->
      %% hermod only
      {start, [], [ambiguous_lines, ready_line, terminal_hints, cookie_is_made, open_cookie_is_refused, bad_names, name_in_use, no_epmd_to_use,
                   starts_epmd, fixed_port, port_range_and_address, without_epmd, any_port_without_epmd, restarted_at_once, config_file, signals, hangup, terminal_closed, idle_options,
-                  idle_deny_rules, terms_in_variables, small_memory, a_message_that_never_fits, load_fails, without_service,
+                  idle_deny_rules, terms_in_variables, small_memory, a_paused_subscriber_fits_into_small_memory, a_message_that_never_fits, load_fails, without_service,
                   connects_to_others_only]}].
 
 init_per_suite(C) ->
@@ -505,13 +505,29 @@ terms_in_variables(_) ->
 small_memory(_) ->
     Warnings = fun(Mib, Arguments) -> warnings_at_start("node.capacity", with_address_limit(Mib, Arguments)) end,
     without_sanitizers(fun() ->
-        [One] = Warnings(256, []),
-        says(One, "may use 256 MiB.* --pubsub-kept-memory 77M"),
+        [] = Warnings(256, []),
+        [Two] = Warnings(256, ["--phoenix-pubsub", "App.PubSub"]),
+        says(Two, "may use 256 MiB.*can take 348 MiB.* --pubsub-kept-memory 38M"),
         [Three] = Warnings(700, ["--phoenix-presence", "AppWeb.Presence"]),
         says(Three, "can take 768 MiB.* --pubsub-kept-memory 75M"),
         [] = Warnings(300, []),
         [] = Warnings(128, ["--pubsub-kept-memory", "256M"]),
         [] = Warnings(128, ["--without", "pubsub"])
+    end).
+
+%% With 64 MiB, the queue gets 30 MiB. So it drops messages before an allocation fails.
+a_paused_subscriber_fits_into_small_memory(_) ->
+    without_sanitizers(fun() ->
+        #{node := Node} = T = target:start(hermod, with_address_limit(64, ["--cookie", target:cookie()])),
+        [Paused, Publisher] = given:parallel([fun target:start_peer/0, fun target:start_peer/0]),
+        ok = ?ON(Paused, given:call({pubsub, Node}, {subscribe, feed, spawn(timer, sleep, [infinity])})),
+        target:sigstop(Paused),
+        Counts = ?ON(Publisher, [given:call({pubsub, Node}, {publish, feed, {N, <<0:800000>>}}) || N <- lists:seq(1, 800)]),
+        ?assertEqual([1], lists:usort(Counts)),
+        target:await_line(T, "pubsub.slow"),
+        ?assertEqual(nomatch, re:run(target:lines(T), "no memory|out of memory")),
+        target:kill(Paused),
+        lists:foreach(fun target:stop/1, [Publisher, T])
     end).
 
 %% pg sends its groups again on each new connection, so a disconnect would repeat without end.

@@ -3,7 +3,7 @@
 
 # shellcheck disable=SC2034
 cases=(service_makes_a_cookie service_takes_the_cookie health_check_sees_arguments compose_joins_iex
-    defaults_warn_of_a_small_container small_container_survives_a_pause)
+    defaults_fit_a_small_container small_container_survives_a_pause)
 
 set_up() {
     docker build -f context/packaging/Dockerfile -t hermod context
@@ -103,10 +103,10 @@ pause_in_small_container() {
     echo "$output"
 }
 
-defaults_warn_of_a_small_container() {
+defaults_fit_a_small_container() {
     pause_in_small_container
-    has_logged small 'node.capacity the whole node may use 128 MiB'
-    equals "$(timeout 120 docker wait small)" 137
+    equals "$(docker inspect --format '{{.State.Status}} {{.State.OOMKilled}}' small)" 'running false'
+    has_logged small pubsub.slow
 }
 
 small_container_survives_a_pause() {
