@@ -52,6 +52,8 @@ void pg_groups_init(struct pg_groups *groups, uint64_t max_groups, uint64_t max_
 
 void pg_groups_fini(struct pg_groups *groups) {
     struct pg_group *group, *next;
+    while (!LIST_EMPTY(&groups->walks))
+        pg_walk_stop(LIST_FIRST(&groups->walks));
     HASH_ITER(hh, groups->table, group, next) {
         HASH_DEL(groups->table, group);
         free(group);
@@ -123,6 +125,11 @@ int pg_groups_get(struct pg_groups *groups, hm_term term, struct pg_group **resu
 void pg_groups_release(struct pg_groups *groups, struct pg_group *group) {
     if (!LIST_EMPTY(&group->parts) || !LIST_EMPTY(&group->watches))
         return;
+    for (struct pg_walk *walk = LIST_FIRST(&groups->walks), *following; walk; walk = following) {
+        following = LIST_NEXT(walk, link);
+        if (walk->next == group)
+            pg_walk_next(walk);
+    }
     HASH_DEL(groups->table, group);
     groups->groups--;
     free(group);
@@ -161,7 +168,8 @@ static struct pg_part *make_part(struct pg_group *group, struct pg_owner *owner,
     return part;
 }
 
-static void enter_part(struct pg_part *part) {
+static void enter_part(struct pg_groups *groups, struct pg_part *part) {
+    groups->with_members += LIST_EMPTY(&part->group->parts);
     LIST_INSERT_HEAD(&part->group->parts, part, of_group);
     LIST_INSERT_HEAD(&part->owner->parts, part, of_owner);
 }
@@ -172,6 +180,7 @@ static void drop_part(struct pg_groups *groups, struct pg_part *part) {
     part->owner->members -= part->members.count;
     LIST_REMOVE(part, of_group);
     LIST_REMOVE(part, of_owner);
+    groups->with_members -= LIST_EMPTY(&group->parts);
     bag_fini(&part->members);
     free(part);
     pg_groups_release(groups, group);
@@ -197,7 +206,7 @@ static int add_members(struct pg_groups *groups, struct pg_owner *owner, hm_term
         return HM_ENOMEM;
     }
     if (part->members.count == 0)
-        enter_part(part);
+        enter_part(groups, part);
     bag_add(&part->members, members, count);
     owner->members += count;
     tell(groups, group, true, owner, members, count);
@@ -423,6 +432,27 @@ void pg_groups_each(const struct pg_groups *groups, const struct pg_owner *own, 
             return;
         each(arg, group);
     }
+}
+
+void pg_walk_begin(struct pg_walk *walk, struct pg_groups *groups) {
+    walk->next = groups->table;
+    if (walk->next)
+        LIST_INSERT_HEAD(&groups->walks, walk, link);
+}
+
+struct pg_group *pg_walk_next(struct pg_walk *walk) {
+    struct pg_group *group = walk->next;
+    if (group && group->hh.next)
+        walk->next = group->hh.next;
+    else
+        pg_walk_stop(walk);
+    return group;
+}
+
+void pg_walk_stop(struct pg_walk *walk) {
+    if (walk->next)
+        LIST_REMOVE(walk, link);
+    walk->next = NULL;
 }
 
 void pg_owner_each(const struct pg_owner *owner,

@@ -35,8 +35,16 @@ struct pg_owner {
 typedef void pg_changed(void *arg, struct pg_group *group, bool joined, const hm_node_name *node,
                         const struct pg_member *members, uint32_t count);
 
+/* A position in the table that stays valid while groups come and go. The walker owns it. Zeroed: it is in no table. */
+struct pg_walk {
+    LIST_ENTRY(pg_walk) link;
+    struct pg_group *next;
+};
+
 struct pg_groups {
     struct pg_group *table;
+    LIST_HEAD(, pg_walk) walks;
+    uint64_t with_members;            /* groups that are not only watched */
     uint64_t groups;                  /* in the table, also those that are only watched */
     uint64_t max_groups, max_members; /* members: of one owner */
     uint64_t groups_refused, members_refused; /* times that these two were reached; groups: also terms that are too large */
@@ -105,6 +113,11 @@ uint64_t pg_group_count(const struct pg_group *group, const struct pg_owner *own
 /* Each group that has members (which: of that kind), `most' of them at most; must not change the table. */
 void pg_groups_each(const struct pg_groups *groups, const struct pg_owner *own, enum pg_which which, uint64_t most,
                     void (*each)(void *arg, struct pg_group *group), void *arg);
+/* The walk must be in no table. It leaves this one at its end, with pg_walk_stop, or with pg_groups_fini. */
+void pg_walk_begin(struct pg_walk *walk, struct pg_groups *groups);
+/* Returns the next group, which may have no members, or NULL at the end. */
+struct pg_group *pg_walk_next(struct pg_walk *walk);
+void pg_walk_stop(struct pg_walk *walk);
 /* Each group of this owner with its members, oldest first. */
 void pg_owner_each(const struct pg_owner *owner,
                    void (*each)(void *arg, struct pg_group *group, const struct pg_member *members,

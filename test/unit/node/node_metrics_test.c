@@ -154,12 +154,39 @@ static void more_names_than_are_told(void **state) {
         seen_clear(&seen[i]);
 }
 
+static void the_worst_of_many_names_are_told(void **state) {
+    (void)state;
+    struct hm_node *node = fixture_new();
+    enum { MANY = 2 * METRICS_PROCESSES + 50 };
+    static struct seen seen[MANY];
+    node->max_processes = MANY;
+    assert_int_equal(node_metrics_add(node), HM_OK);
+    for (unsigned i = 0; i < MANY; i++) {
+        char name[32];
+        hm_process *process = fixture_process(node, &seen[i]);
+        snprintf(name, sizeof name, "p%u", i);
+        assert_int_equal(registry_add(process, name, strlen(name)), HM_OK);
+        process->is_permanent = i == MANY - 2;
+        process->drops = i == MANY - 1 ? 5000 : !process->is_permanent;
+    }
+    assert_true(number(node, "hermod_registered_processes", NULL) == MANY);
+    assert_true(number(node, "hermod_process_dropped_messages_total", "p2049") == 5000);
+    assert_true(number(node, "hermod_process_dropped_messages_total", "p2048") == 0);
+    struct search search = {.name = "hermod_process_mailbox_messages", .labels = {"p2047"}};
+    hm_metrics_read(node, &(struct hm_metrics_reader){on_metric, on_sample, &search});
+    assert_int_equal(search.found, 0);
+    fixture_free(node);
+    for (unsigned i = 0; i < MANY; i++)
+        seen_clear(&seen[i]);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(names_follow_the_conventions),
         cmocka_unit_test(processes_and_limits_are_counted),
         cmocka_unit_test(connections_that_are_gone_count_in_the_sums),
         cmocka_unit_test(more_names_than_are_told),
+        cmocka_unit_test(the_worst_of_many_names_are_told),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
