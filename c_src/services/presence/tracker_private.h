@@ -17,6 +17,7 @@
 #include "services/presence/tracker.h"
 #include "services/presence/tracker_shard.h"
 #include "services/pubsub/dispatch_metrics.h"
+#include "services/scan.h"
 #include "services/services.h"
 
 struct tracked_key {
@@ -136,6 +137,8 @@ enum hm_verdict tracker_answer_presences(struct tracker_process *server, const s
 enum hm_verdict tracker_answer_by_key(struct tracker_process *server, const struct delivery_call *call, hm_term topic, hm_term key);
 enum hm_verdict tracker_answer_glance(struct tracker_process *server, const struct delivery_call *call, uint64_t most);
 enum hm_verdict tracker_answer_replicas(struct tracker_process *server, const struct delivery_call *call);
+/* One slice for the status page, with rows {Topic, Key, Node}. Returns what scan_end gives. */
+hm_build *tracker_scan(const struct tracker_process *server, struct scan *scan);
 /* Presences of replicas that are up. */
 uint64_t tracker_count_shown(const struct tracker_process *server);
 /* For sys:get_state. */

@@ -112,6 +112,9 @@ void tracker_state_leave_all(struct tracker_state *state, hm_term pid);
 struct tracker_value *tracker_state_find(struct tracker_state *state, hm_term pid, hm_term topic, hm_term key);
 /* NULL: nobody. Show those whose replica is up. */
 const struct tracker_topic *tracker_state_topic(struct tracker_state *state, hm_term topic);
+/* Returns the presence with this record number, from 1 to below tracker_state_numbers, or NULL if none is shown there. A presence keeps its number. */
+const struct tracker_value *tracker_state_shown_at(const struct tracker_state *state, uint32_t number);
+uint32_t tracker_state_numbers(const struct tracker_state *state);
 uint32_t tracker_state_count(const struct tracker_state *state);
 const struct tracker_counters *tracker_state_counters(const struct tracker_state *state);
 

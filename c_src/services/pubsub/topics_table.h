@@ -23,7 +23,8 @@ struct topic {
     void *members; /* capacity pids, then the numbers of their subscriptions */
     uint32_t count, capacity;
     uint32_t end; /* a pattern's position in the trie */
-    enum topic_form form;
+    uint8_t form; /* enum topic_form */
+    bool has_had_sibling; /* until then, no other form has the same term */
 };
 
 struct subscription {
@@ -40,7 +41,7 @@ struct topics {
     struct records topics, subscribers, subscriptions;
     struct record_index by_term, by_pid, by_pair;
     struct patterns trie;
-    uint32_t patterns;
+    uint32_t terms, patterns; /* each counts once, however many forms it has. The terms include the patterns */
     uint32_t gone, gone_count; /* subscribers that have left and still have subscriptions: the last one, and through next_gone the others */
     size_t room;               /* bytes allocated for all members */
     uint64_t topics_refused, subscriptions_refused;

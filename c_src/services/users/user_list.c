@@ -5,6 +5,7 @@
  *     cast {remove_user, UserOrId}    the users of this node with that id are gone
  *     call get_users                  [User], of all nodes: Enum.uniq(own ++ those of the others)
  *     call {glance, Max}              {Count, [User]}: the same, Max of them at most, and how many there are
+ *     call {scan, Part, Place, Floor} for the status page: services/scan.h
  *     cast {sync, Node, [User]}       to and from the same name on other nodes: all the users of Node
  *
  * The article has two forms of it, which understand each other and which both are served here: one sends the list
@@ -29,6 +30,7 @@
 
 #include <stdlib.h>
 
+#include "services/scan.h"
 #include "services/users/user_list_private.h"
 #include "services/users/user_wire.h"
 
@@ -139,9 +141,30 @@ static enum hm_verdict answer_glance(hm_process *self, const hm_from *from, hm_t
     return hm_reply(self, from, "{error, system_limit}");
 }
 
+/* One slice, with rows {User}. The place is a position in the list. */
+static hm_build *user_list_scan(struct user_list *users, struct scan *scan) {
+    hm_term all = all_users(users), user;
+    struct hm_list list;
+    uint64_t at = 0;
+    if (!all.size || !hm_list_begin(all, &list)) {
+        hm_build_free(scan->build);
+        return NULL;
+    }
+    uint64_t total = (uint64_t)hm_list_length(all);
+    for (; (at <= scan->place || scan_goes_on(scan, 1)) && hm_list_next(&list, &user); at++)
+        if (at >= scan->place && scan_add(scan, scan_match_term(scan, user), 1))
+            hm_put_format(scan->build, "{~t}", user);
+    return scan_end(scan, total, at < total ? at : 0);
+}
+
 static enum hm_verdict on_call(hm_process *self, hm_term request, const hm_from *from) {
     struct user_list *users = hm_data(self);
     uint64_t most;
+    struct scan scan;
+    if (scan_begin(&scan, request)) {
+        user_list_keep_ticking(users);
+        return hm_reply_built(self, from, user_list_scan(users, &scan));
+    }
     bool glance = hm_match(request, "{glance, ~u}", &most);
     if (!glance && !hm_is_atom(request, "get_users"))
         return HM_UNKNOWN;

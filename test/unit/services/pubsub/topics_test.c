@@ -527,6 +527,27 @@ static void a_listing_does_not_show_the_order_of_hashes(void **state) {
     topics_free(topics);
 }
 
+static void a_topic_counts_once_in_all_its_forms(void **state) {
+    struct topics *topics = topics_new(&(struct topics_limits){2, 100}, &NO_EVENTS, NULL);
+    struct topics_size size;
+    (void)state;
+    for (unsigned form = 0; form < TOPIC_FORMS; form++) {
+        assert_int_equal(add(topics, "room.1", form + 1, form), 0);
+        assert_int_equal(add(topics, "room.*", form + 1, form), 0);
+    }
+    assert_int_equal(add(topics, "room.2", 1, TOPIC_PLAIN), HM_ELIMIT);
+    for (unsigned form = 0; form < TOPIC_FORMS; form++) {
+        topics_size(topics, &size);
+        assert_int_equal(size.topics, form == TOPIC_LITERAL ? 2 : 1);
+        assert_int_equal(size.patterns, form == TOPIC_LITERAL ? 0 : 1);
+        assert_int_equal(take(topics, "room.1", form + 1), 0);
+        assert_int_equal(take(topics, "room.*", form + 1), 0);
+    }
+    topics_size(topics, &size);
+    assert_int_equal(size.topics + size.patterns, 0);
+    topics_free(topics);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(subscribers_hear_their_topic),
@@ -544,6 +565,7 @@ int main(void) {
         cmocka_unit_test(random_changes_agree_with_a_list),
         cmocka_unit_test(a_walk_finds_what_stays),
         cmocka_unit_test(a_subscription_costs_at_most_a_hundred_bytes),
+        cmocka_unit_test(a_topic_counts_once_in_all_its_forms),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
