@@ -18,10 +18,12 @@ struct json {
 
 void json_begin(struct json *json, char bracket); /* '{' or '[' */
 void json_end(struct json *json, char bracket);   /* '}' or ']' */
-void json_key(struct json *json, const char *key); /* a literal */
+void json_key(struct json *json, const char *key);
 void json_text(struct json *json, struct hm_text text);
 void json_string(struct json *json, const char *text);
 void json_unsigned(struct json *json, uint64_t value);
+void json_bool(struct json *json, bool value);
+void json_ready(struct json *json, struct bytes value); /* a value that is JSON already */
 void json_real(struct json *json, double value); /* null when it is none that JSON has */
 /* As text in Elixir's syntax, cut to about `limit' bytes. */
 void json_term(struct json *json, hm_term term, size_t limit);

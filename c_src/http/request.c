@@ -1,6 +1,7 @@
 #include "http/request.h"
 
 #include <arpa/inet.h>
+#include <ctype.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -118,4 +119,21 @@ struct http_verdict http_judge(const struct http_request *request, const struct 
         return (struct http_verdict){.status = 200, .route = ROUTES[i].route};
     }
     return refuse(404, "There are / (for a browser), /metrics, /status.json, /health and /ready.");
+}
+
+void http_read_search(const char *target, char search[HTTP_TARGET_BYTES]) {
+    const char *at = target + strcspn(target, "?#");
+    size_t size = 0;
+    while ((*at == '?' || *at == '&') && strncmp(at + 1, "search=", 7) != 0)
+        at += 1 + strcspn(at + 1, "&#");
+    if (*at == '?' || *at == '&')
+        for (at += 8; *at && *at != '&' && *at != '#' && size < HTTP_TARGET_BYTES - 1; at++) {
+            if (*at == '%' && isxdigit((unsigned char)at[1]) && isxdigit((unsigned char)at[2])) {
+                search[size++] = (char)strtol((char[]){at[1], at[2], '\0'}, NULL, 16);
+                at += 2;
+            } else {
+                search[size++] = *at == '+' ? ' ' : *at;
+            }
+        }
+    search[size] = '\0';
 }

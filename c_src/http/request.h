@@ -2,7 +2,7 @@
  * http/request: what a request is answered, from what it says: no sockets, no libevent.
  *
  * Everything in it was written by a stranger. It decides on the path, the method, the name under which this node was reached, the token and
- * the sizes, and nothing else: a query is ignored. RFC 9110, 9112; bearer tokens as RFC 6750. Any thread.
+ * the sizes, and nothing else: a query decides nothing. RFC 9110, 9112; bearer tokens as RFC 6750. Any thread.
  */
 #ifndef HM_HTTP_REQUEST_H
 #define HM_HTTP_REQUEST_H
@@ -47,6 +47,8 @@ struct http_verdict {
 };
 
 struct http_verdict http_judge(const struct http_request *request, const struct http_rules *rules);
+/* Decodes the query's parameter `search`, as a form encodes it; "" without one. It ends before a NUL. The target has passed http_judge. */
+void http_read_search(const char *target, char search[HTTP_TARGET_BYTES]);
 /* The reason phrase of the statuses that http_judge and the server give. */
 const char *http_reason(int status);
 

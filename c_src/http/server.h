@@ -25,7 +25,7 @@ struct http_content {
     /* The text of /metrics. An error: 503. */
     int (*metrics)(void *arg, struct writer *out);
     /* Asks for what the page shows: http_server_give_status follows, now or later. An error: 503. */
-    int (*ask_status)(void *arg);
+    int (*ask_status)(void *arg, const char *search);
     bool (*is_ready)(void *arg);
     void *arg;
 };
@@ -51,8 +51,8 @@ int http_server_open(const struct http_options *options, struct http_server **se
 /* NULL is allowed. Ends all connections. */
 void http_server_close(struct http_server *server);
 
-/* Answers everybody who waits for the status; size 0: there is none (503). Holds the block while it is written. */
-void http_server_give_status(struct http_server *server, struct block *json);
+/* Answers everybody who waits for the status with this search; json NULL: there is none (503). Holds the block while it is written. */
+void http_server_give_status(struct http_server *server, const char *search, struct block *json);
 
 struct http_counters {
     uint64_t requests;  /* with an answer, whatever it was */

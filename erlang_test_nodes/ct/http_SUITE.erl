@@ -7,7 +7,7 @@
 -define(USAGE, 2).
 -define(FAILED, 1).
 
-all() -> [counters_move, format, documented, status, values_are_text, probes, paths_and_methods, other_hosts, junk, large_headers, pipelined, silent_and_slow,
+all() -> [counters_move, format, documented, status, limits_have_values, values_are_text, probes, paths_and_methods, other_hosts, junk, large_headers, pipelined, silent_and_slow,
           thousand_connections, unread_answers, silent_service, report_is_killed, under_load, token, token_is_needed, token_file, https, port_taken, address_mistakes,
           stops_while_asked].
 
@@ -184,11 +184,21 @@ status(C) ->
     shows(C, ["[[\"", atom_to_list(Peer), "\",\"visible\","]),
     shows(C, "[\"pg\",\"{:room, :lobby}\",1,0]"),
     shows(C, "[\"\\\"room:1\\\"\",1]"),
-    shows(C, "\"users\":{\"rows\":[\"%{id: 7}\"],\"total\":1}"),
+    shows(C, "\"users\":{\"rows\":[\"%{id: 7}\"],\"silent\":[],\"total\":1,"),
+    {200, _, Found} = request(port(C), "GET /status.json?search=OOM%3A1"),
+    {_, _} = binary:match(Found, <<"\"topics\":{\"rows\":[[\"\\\"room:1\\\"\",1]]">>),
+    {_, _} = binary:match(Found, <<"\"groups\":{\"rows\":[],\"silent\":[],\"total\":2,\"found\":0,">>),
     {200, _, Page} = Answer = request(port(C), "GET /"),
     {match, _} = re:run(Page, "^<!doctype html>"),
     {match, _} = re:run(header(<<"content-security-policy">>, Answer), "^default-src 'none'; script-src 'sha256-[^']{44}'; style-src 'sha256-[^']{44}';"),
     nomatch = re:run(Page, "(src|href)=\"(?!data:)").
+
+%% The page shows both. io and eval each stand for several limits.
+limits_have_values(C) ->
+    N = given:target(C),
+    #{hermod_limit := Values, hermod_limit_hits_total := Hits} = ?ON(given:peer(C), erpc:call(N, hermod, metrics, [])),
+    Names = fun(Samples) -> lists:sort([Name || #{limit := Name} <- Samples]) end,
+    ?assertEqual(Names(Hits), lists:sort([<<"eval">>, <<"io">> | Names(Values)])).
 
 %% The JSON has names from untrusted peers, and a page may embed it. So it contains no < at all.
 values_are_text(C) ->
@@ -297,14 +307,14 @@ unread_answers(C) ->
 
 %% ---- the node meanwhile
 
-%% The page skips a service that does not answer, and shows everything else.
+%% The page names a service that does not answer, and shows everything else.
 silent_service(C) ->
     P = given:peer(C), N = given:target(C),
     ?ON(P, ok = sys:suspend({pubsub, N})),
-    target:wait(fun() -> binary:match(status_json(C), <<"\"topics\":{\"rows\":[],\"total\":0}">>) =/= nomatch end),
+    shows(C, "\"topics\":{\"rows\":[],\"silent\":[\"pubsub\"],"),
     200 = status_of(request(port(C), "GET /metrics")),
     ?ON(P, ok = sys:resume({pubsub, N})),
-    target:wait(fun() -> binary:match(status_json(C), <<"\"topics\":{\"rows\":[],\"total\":0}">>) =:= nomatch end),
+    target:wait(fun() -> binary:match(status_json(C), <<"\"silent\":[\"pubsub\"]">>) =:= nomatch end),
     still_serves(C).
 
 report_is_killed(C) ->

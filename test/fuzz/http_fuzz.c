@@ -26,6 +26,9 @@ static void judge(unsigned flags, const char *lines[3]) {
         assert(verdict.host && verdict.host_size <= strlen(request.target) + strlen(request.host ? request.host : ""));
     if (verdict.status != 200)
         return;
+    char search[HTTP_TARGET_BYTES];
+    http_read_search(request.target, search);
+    assert(strlen(search) < strlen(request.target));
     assert(request.readable && request.header_bytes <= HTTP_HEADER_BYTES);
     if (rules.token && (verdict.route == HTTP_METRICS || verdict.route == HTTP_STATUS))
         assert(request.authorization && strstr(request.authorization, TOKEN));

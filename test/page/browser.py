@@ -41,7 +41,7 @@ class Browser:
         os.close(theirs_in)
         os.close(theirs_out)
         self.input, self.output, self.buffer, self.next, self.session = ours_in, ours_out, b"", 1, None
-        self.events = []
+        self.events, self.context = [], None
 
     def close(self):
         os.killpg(self.process.pid, signal.SIGKILL)
@@ -76,11 +76,13 @@ class Browser:
             self.events.append(message)
 
     def open(self, url, width, height, dark=False, phone=False):
-        """Opens a tab that shares no state with earlier ones."""
+        """Closes the last tab, and opens one that shares no state with it."""
         self.session = None
+        if self.context:
+            self.call("Target.disposeBrowserContext", browserContextId=self.context)
         self.events = []
-        context = self.call("Target.createBrowserContext")["browserContextId"]
-        target = self.call("Target.createTarget", url="about:blank", browserContextId=context)["targetId"]
+        self.context = self.call("Target.createBrowserContext")["browserContextId"]
+        target = self.call("Target.createTarget", url="about:blank", browserContextId=self.context)["targetId"]
         self.session = self.call("Target.attachToTarget", targetId=target, flatten=True)["sessionId"]
         for domain in ("Page", "Runtime", "Log", "Network"):
             self.call(domain + ".enable")
@@ -116,6 +118,14 @@ class Browser:
 
     def click(self, selector):
         self.value(f"document.querySelector({json.dumps(selector)}).click()")
+
+    def type(self, selector, text):
+        """Replaces the content of a field, as a user does."""
+        self.value(f"(field => {{ field.focus(); field.select(); }})(document.querySelector({json.dumps(selector)}))")
+        if text:
+            self.call("Input.insertText", text=text)
+        else:
+            self.value("document.execCommand('delete')")
 
     def picture(self, path, clip_height=None):
         clip = {}

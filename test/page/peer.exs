@@ -1,5 +1,5 @@
 # A BEAM node that gives the status page something to show: group members, subscribers, presences, users, a chat, and traffic.
-# In the role "hostile", it adds only names that look like HTML.
+# In the role "hostile", it adds only names that look like HTML. In the role "crowd", it adds more of everything than the page has rows.
 [target, role] = System.argv()
 node = String.to_atom(target)
 true = Node.connect(node)
@@ -18,6 +18,8 @@ if role == "main" do
   for {user, topic} <- [{"ann", "room:lobby"}, {"bob", "room:lobby"}, {"carol", "room:42"}],
       do: {:ok, _} = GenServer.call({MyAppWeb.Presence, node}, {:track, idle.(), topic, user, %{}})
 
+  for _ <- 1..4, do: :ok = GenServer.call({MyApp.PubSub, node}, {:subscribe, "user:7", idle.()})
+
   GenServer.cast({:user_list, node}, {:add_user, %{id: 1, name: "Ann"}})
   {:ok, _} = GenServer.call({:message_server, node}, {:connect, "ann"})
   {:ok, _} = GenServer.call({:message_server, node}, {:connect, "bob"})
@@ -30,13 +32,39 @@ if role == "hostile" do
   GenServer.cast({:user_list, node}, {:add_user, %{id: 2, name: "<script>alert(1)</script>"}})
 end
 
+subscribe = fn topic, options -> :ok = GenServer.call({:pubsub, node}, {:subscribe, topic, idle.(), options}) end
+
+if role == "crowd" do
+  for n <- 1..300 do
+    subscribe.("orders.#{n}", [])
+    :pg.join({:shard, n}, idle.())
+    {:ok, _} = GenServer.call({MyAppWeb.Presence, node}, {:track, idle.(), "hall", "guest-#{n}", %{}})
+  end
+
+  # Half of these have another form, and the topic still counts once.
+  for n <- 1..50, do: subscribe.("orders.250", tagged: rem(n, 2) == 0)
+  for _ <- 1..40, do: :pg.join({:shard, 260}, idle.())
+  subscribe.("two  spaces", [])
+  {:error, :topic_too_large} = GenServer.call({:pubsub, node}, {:subscribe, String.duplicate("x", 5000)})
+
+  # Each scope is a named server.
+  for n <- 1..1200, do: {:ok, _} = :erpc.call(node, :pg, :start, [:"worker_#{n}"])
+
+  spawn(fn ->
+    for _ <- Stream.interval(1), do: for(_ <- 1..2, do: GenServer.call({:worker_1150, node}, {:demonitor, :none}))
+  end)
+end
+
 IO.puts("loaded")
 
 traffic = fn traffic, n ->
   GenServer.cast({:message_server, node}, {:say, "ann", String.duplicate("hello ", 10)})
-  GenServer.call({:pubsub, node}, {:publish, "room:lobby", :binary.copy("x", rem(n * 137, 800))})
+  GenServer.call({:pubsub, node}, {:publish, "room:lobby", :binary.copy("x", rem(n * 137, 800))}, :infinity)
   Process.sleep(10 + rem(n * 7, 20))
   traffic.(traffic, n + 1)
 end
 
-if role == "main", do: traffic.(traffic, 0), else: Process.sleep(:infinity)
+if role == "main", do: traffic.(traffic, 0)
+
+# The other roles run each line of their input.
+for line <- IO.stream(:stdio, :line), do: Code.eval_string(line, node: node)

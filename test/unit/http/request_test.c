@@ -122,12 +122,27 @@ static void every_status_has_a_reason(void **state) {
         assert_string_not_equal(http_reason(STATUSES[i]), http_reason(299));
 }
 
+static void the_search_is_decoded(void **state) {
+    static const char *const CASES[][2] = {
+        {"/status.json", ""},       {"/?search=", ""},          {"/?search=a+b%2B%d0%B6", "a b+\xd0\xb6"}, {"/?x=1&search=a&search=b", "a"},
+        {"/?research=a", ""},       {"/#?search=a", ""},        {"/?search=a#b", "a"},                    {"/?search=%zz%4", "%zz%4"},
+        {"/?search=a%00b", "a"},    {"/?&&", ""},               {"/?search=%", "%"},
+    };
+    char search[HTTP_TARGET_BYTES];
+    (void)state;
+    for (size_t i = 0; i < sizeof CASES / sizeof *CASES; i++) {
+        http_read_search(CASES[i][0], search);
+        assert_string_equal(search, CASES[i][1]);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_path_has_its_route),          cmocka_unit_test(what_makes_no_sense_is_400),
         cmocka_unit_test(only_reading_is_allowed),          cmocka_unit_test(another_host_than_this_machine_is_421),
         cmocka_unit_test(the_token_guards_what_tells_of_the_node), cmocka_unit_test(what_is_too_large_says_so),
         cmocka_unit_test(every_status_has_a_reason),
+        cmocka_unit_test(the_search_is_decoded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
