@@ -8,7 +8,7 @@ all() ->
     case target:kind() of
         hermod -> [with_size_a_crash_costs_one_call, with_size_a_caller_takes_its_worker_along,
                    a_timeout_ends_the_worker, busy_wait_is_a_boolean]
-                  ++ [workers_get_the_initial_environment || os:type() =:= {unix, linux}];
+                  ++ [Case || os:type() =:= {unix, linux}, Case <- [workers_get_the_initial_environment, a_nif_follows_the_vms_folder]];
         beam -> []
     end.
 
@@ -17,6 +17,8 @@ init_per_suite(Config) ->
     Config.
 end_per_suite(_) -> ok.
 
+end_per_testcase(a_nif_follows_the_vms_folder, _) ->
+    stateful:stop();
 end_per_testcase(_, _) ->
     _ = logger:remove_handler(unruly),
     gen_server:stop(hermod_children:process(probe_nif)).
@@ -99,3 +101,17 @@ change_the_environment() ->
 probe_variables(OsPid) ->
     {ok, Bytes} = file:read_file(["/proc/", integer_to_list(OsPid), "/environ"]),
     lists:sort([Rest || <<"PROBE_", Rest/binary>> <- binary:split(Bytes, <<0>>, [global])]).
+
+%% Each folder has a file of the same name.
+a_nif_follows_the_vms_folder(_) ->
+    {ok, Home} = file:get_cwd(),
+    Folders = [{Digit, stateful:new_path()} || Digit <- [1, 2]],
+    [begin ok = file:make_dir(Folder), ok = file:write_file(filename:join(Folder, "setting"), [$0 + Digit]) end
+     || {Digit, Folder} <- Folders],
+    [try
+         ok = stateful:start(nif, Options),
+         [begin ok = file:set_cwd(Folder), ok = stateful:value(read_setting, [<<"setting">>, error]) end || {_, Folder} <- Folders],
+         ?assertEqual([1, 2], stateful:settings())
+     after
+         file:set_cwd(Home)
+     end || Options <- [[], [{fork, true}]]].

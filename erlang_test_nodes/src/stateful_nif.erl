@@ -2,7 +2,7 @@
 -module(stateful_nif).
 -export([load/1, set/1, wait/1, leak/1, leak_and_wait/2, journal/1, quit/1, touch/1, open/0, state/1]).
 -export([crash/0, access/1, relay/1, documents/0, listen/0, listener/0, set_and_confirm/2]).
--export([set_and_return/2, set_later_if_alive/1, set_and_monitor/2, subscribe/1, publish/0]).
+-export([set_and_return/2, set_later_if_alive/1, set_and_monitor/2, subscribe/1, publish/0, read_setting/2]).
 
 -spec load(file:filename()) -> ok | {error, {atom(), string()}}.
 load(Path) -> erlang:load_nif(Path, 0).
@@ -13,6 +13,10 @@ set(_) -> erlang:nif_error(not_loaded).
 %% If it can't send `confirmed' to its caller, it returns Failure, or raises badarg for `raise'.
 -spec set_and_confirm(integer(), Failure) -> ok | Failure.
 set_and_confirm(_, _) -> erlang:nif_error(not_loaded).
+
+%% Sets the digit that the file holds. Without the file it raises badarg, returns `error', or crashes.
+-spec read_setting(Path :: binary(), Failure :: raise | error | crash) -> ok | error.
+read_setting(_, _) -> erlang:nif_error(not_loaded).
 
 -spec set_and_return(integer(), Result) -> Result.
 set_and_return(_, _) -> erlang:nif_error(not_loaded).

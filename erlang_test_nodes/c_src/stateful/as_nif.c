@@ -61,6 +61,15 @@ NIF(access) {
     return get_path(env, argv[0], path) ? enif_make_atom(env, stateful_access(path)) : enif_make_badarg(env);
 }
 
+NIF(read_setting) {
+    char path[PATH_MAX], failure[16];
+    if (!get_path(env, argv[0], path) || !enif_get_atom(env, argv[1], failure, sizeof failure, ERL_NIF_LATIN1))
+        return enif_make_badarg(env);
+    if (stateful_read(path, failure))
+        return enif_make_atom(env, "ok");
+    return strcmp(failure, "error") == 0 ? argv[1] : enif_make_badarg(env);
+}
+
 NIF(open) {
     struct document *document = enif_alloc_resource(document_type, sizeof *document);
     stateful_open(document);
@@ -178,6 +187,7 @@ static ErlNifFunc functions[] = {
     {"quit", 1, nif_quit, 0},
     {"crash", 0, nif_crash, 0},
     {"access", 1, nif_access, 0},
+    {"read_setting", 2, nif_read_setting, ERL_NIF_DIRTY_JOB_IO_BOUND},
     {"relay", 1, nif_relay, 0},
     {"documents", 0, nif_documents, 0},
     {"touch", 1, nif_touch, 0},

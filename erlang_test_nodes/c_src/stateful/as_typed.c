@@ -1,6 +1,9 @@
 /* stateful.h as typed functions. src/stateful_nif.erl describes them. */
+#include <fcntl.h>
 #include <hermod/native.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 #include "stateful.h"
@@ -22,7 +25,52 @@ HM_SETUP((optional_int, setting)) {
         stateful_set(setting.value);
 }
 
+#ifdef NEXT_BUILD
+HM_DEF(void, set, (string, value)) { stateful_set(value[0]); }
+#else
 HM_DEF(void, set, (int, value)) { stateful_set(value); }
+
+/* Removes an entry, and returns whether it was there. It waits like `wait` while it still is. */
+HM_DEF(boolean, forget, (int, entry), (string, path)) {
+    static bool is_gone[4];
+    bool was_there = !is_gone[entry];
+    if (was_there && *path)
+        stateful_wait(path);
+    is_gone[entry] = true;
+    return was_there;
+}
+#endif
+
+HM_DEF(atom, read_setting, (string, path), (atom, failure)) {
+    if (stateful_read(path, failure))
+        return "ok";
+    if (strcmp(failure, "error") != 0)
+        hm_fail_argument("no such file");
+    return "error";
+}
+
+/* Sets the value, after it has locked the file if there is a path. */
+HM_DEF(void, attach, (int, value), (string, path)) {
+    if (*path && flock(open(path, O_CREAT | O_RDWR | O_CLOEXEC, 0600), LOCK_EX | LOCK_NB) != 0)
+        hm_fail("locked");
+    else
+        stateful_set(value);
+}
+
+/* Fails without the file. */
+HM_DEF_OK(void, watch, (pid, process), (string, path)) {
+    (void)process;
+    if (access(path, F_OK) != 0)
+        hm_fail("no such process");
+}
+
+HM_DEF(void, until_cancelled) {
+    while (hm_work_is_wanted())
+        usleep(2000);
+}
+
+HM_STREAM(wait_in_stream, (string, path)) { stateful_wait(path); }
+
 HM_DEF(void, wait, (string, path)) { stateful_wait(path); }
 HM_DEF(void, leak, (int, megabytes)) { stateful_leak(megabytes); }
 HM_DEF(void, journal, (string, path)) { stateful_journal(path); }

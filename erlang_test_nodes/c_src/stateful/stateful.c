@@ -1,6 +1,7 @@
 #include "stateful.h"
 
 #include <fcntl.h>
+#include <limits.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,6 +19,20 @@ void stateful_set(int value) {
     if (setting_count < STATEFUL_MAX_STATE - 1)
         settings[setting_count++] = value;
     pthread_mutex_unlock(&lock);
+}
+
+int stateful_read(const char *path, const char *failure) {
+    char slow[PATH_MAX];
+    (void)snprintf(slow, sizeof slow, "%s.slow", path);
+    while (truncate(slow, 1) == 0)
+        usleep(2000);
+    FILE *file = fopen(path, "re");
+    if (!file && strcmp(failure, "crash") == 0)
+        abort();
+    if (!file)
+        return 0;
+    stateful_set(fgetc(file) - '0');
+    return fclose(file) == 0;
 }
 
 unsigned stateful_state(int state[STATEFUL_MAX_STATE]) {

@@ -10,6 +10,9 @@ struct document {
 
 /* Appends a value to the settings. Values beyond STATEFUL_MAX_STATE are dropped. */
 void stateful_set(int value);
+/* Sets the digit that the file holds. Without the file it returns 0, or aborts if `failure` is "crash".
+ * It first waits while PATH.slow exists, and gives that file one byte. */
+int stateful_read(const char *path, const char *failure);
 /* Writes the OS pid and then the settings. Returns how many numbers that is. */
 unsigned stateful_state(int state[STATEFUL_MAX_STATE]);
 /* Creates the file, and returns when somebody has removed it. */
