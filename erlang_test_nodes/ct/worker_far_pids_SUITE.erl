@@ -133,24 +133,22 @@ try_frozen_node() ->
     act(observe, self()),
     Reader = reader(Far),
     OsPid = erpc:call(Far, os, getpid, []),
-    while_frozen(OsPid, fun() ->
-        flood(Reader),
-        Local = reader(node()),
-        call(count, [Local, 1, 50, padding()]),
-        expect_numbers(Local, 50),
-        act(monitor, Reader),
-        ?EXPECT({seen, {'DOWN', _, process, Reader, noconnection}})
+    Sender = while_frozen(OsPid, fun() ->
+        Flooding = flood(Reader),
+        hermod_courier:flush_unless_silent(Far), % returns when the node has read nothing for two seconds
+        Flooding
     end),
-    hermod_courier:flush(Far),
-    expect_numbers(Reader, 10),
+    expect_numbers(Reader, 1000),
+    ?EXPECT({'DOWN', Sender, _, _, normal}),
     call(tell_all, [[Reader], thawed]),
     ?EXPECT({Reader, thawed}),
     act(monitor, Reader),
     act(link, Reader),
     await(fun() -> info(Reader, links) =/= [] end),
     while_frozen(OsPid, fun() ->
-        flood(Reader),
-        os:cmd("kill -KILL " ++ OsPid)
+        Blocked = flood(Reader),
+        os:cmd("kill -KILL " ++ OsPid),
+        ?EXPECT({'DOWN', Blocked, _, _, normal})
     end),
     ?EXPECT({seen, {'DOWN', _, process, Reader, noconnection}}),
     ?EXPECT({seen, {'EXIT', Reader, noconnection}}),
@@ -161,13 +159,14 @@ while_frozen(OsPid, Fun) ->
     os:cmd("kill -STOP " ++ OsPid),
     try Fun() after os:cmd("kill -CONT " ++ OsPid) end.
 
-%% Sends 100 MB.
--spec flood(pid()) -> ok.
+%% Begins to send 100 MB, of which the VM takes little. Returns a monitor of the waiting caller.
+-spec flood(pid()) -> reference().
 flood(Reader) ->
     Before = erlang:memory(total),
-    call(count, [Reader, 1, 1000, padding()]),
-    unruly:logged("messages to the node .* are dropped"),
-    await(fun() -> erlang:memory(total) - Before < 20 * ?MAX_UNREAD end).
+    {_, Monitor} = spawn_monitor(fun() -> call(count, [Reader, 1, 1000, padding()]) end),
+    await(fun() -> hermod_courier:backlog(node(Reader)) >= ?MAX_UNREAD end),
+    await(fun() -> erlang:memory(total) - Before < 20 * ?MAX_UNREAD end),
+    Monitor.
 
 %% ---- nodes and receivers
 
