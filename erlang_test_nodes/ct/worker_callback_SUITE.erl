@@ -168,7 +168,7 @@ handles_go_both_ways(_) ->
     ok = hermod:close(lists:last(Boxes)),
     ?assertEqual({error, closed}, call(get, [Sum])),
     ?assertEqual({error, closed}, call(trade, [1, callback(fun(_) -> Sum end)])),
-    Closing = callback(fun(Box) -> ok = hermod:close(Box), hd(Boxes) end),
+    Closing = callback(fun(Box) -> {error, busy} = hermod:close(Box), hd(Boxes) end),
     ?assertEqual(10, value(get, [value(trade, [1, Closing])])).
 
 nested_calls(_) ->

@@ -11,7 +11,7 @@ all() ->
         hermod -> [a_status_is_no_signal, a_crash_names_its_line, a_signal_names_its_sender, a_crash_elsewhere_names_the_library,
                    folders_with_any_name, a_closed_connection_ends_the_worker, a_late_report_keeps_the_reason,
                    descendants_end_with_the_worker, descendants_end_with_the_vm, a_killed_watchdog_ends_the_worker, descendants_have_default_signals,
-                   a_cancelled_call_keeps_its_worker, a_stuck_worker_holds_nobody_up, a_worker_with_state_has_its_grace, stuck_workers_do_not_pile_up,
+                   a_cancelled_call_keeps_its_worker, an_exited_callers_call_outlasts_grace, a_worker_with_state_has_its_grace, a_hang_costs_its_worker,
                    a_timeout_holds_while_the_pool_is_suspended, busy_means_never_started, overload_is_refused_and_kills_nobody,
                    a_restart_keeps_the_old_worker_meanwhile, a_failed_restart_keeps_the_old_worker, a_restart_hands_over_the_servers,
                    a_suspended_caller_delays_no_replacement, a_suspended_caller_loses_its_socket, new_callers_pass_nobody,
@@ -159,9 +159,8 @@ descendants_have_default_signals(_) ->
 
 %% ---- cancelled calls
 
-%% The servers keep the worker from being replaced on a slow machine.
 a_cancelled_call_keeps_its_worker(_) ->
-    start([{grace, ?NEVER}, {servers, [unruly_server]}]),
+    start([{grace, ?NEVER}]),
     Worker = os_pid(),
     [begin
          {error, _} = call(Function, [], 100),
@@ -172,13 +171,12 @@ a_cancelled_call_keeps_its_worker(_) ->
          ?assertEqual(Worker, os_pid())
      end || Function <- [until_cancelled, until_cancelled_on_pool]].
 
-a_stuck_worker_holds_nobody_up(_) ->
-    start([{grace, ?NEVER}, {shutdown, 0}]),
-    Stuck = os_pid(),
-    exit(running_call(?NEVER, infinity), kill),
-    ?assertNotEqual(Stuck, os_pid()),
-    logged("is replaced, because .* cancelled call"),
-    ?assert(runs(Stuck)).
+%% The function ignores its cancellation, and another call waits for it.
+an_exited_callers_call_outlasts_grace(_) ->
+    start([]),
+    Worker = os_pid(),
+    exit(running_call(1500, default), kill),
+    ?assertEqual(Worker, os_pid()).
 
 a_worker_with_state_has_its_grace(_) ->
     start([{servers, [unruly_server]}, {grace, ?PATIENCE}]),
@@ -196,11 +194,18 @@ a_worker_with_state_has_its_grace(_) ->
     logged("was ended: the caller of its call had exited"),
     1 = gen_server:call(unruly_server, count).
 
-stuck_workers_do_not_pile_up(_) ->
-    start([{grace, ?NEVER}, {shutdown, 0}]),
-    Workers = [begin Worker = os_pid(), exit(running_call(?NEVER, infinity), kill), Worker end || _ <- lists:seq(1, 6)],
-    os_pid(),
-    target:wait(fun() -> lists:filter(fun unruly:runs/1, Workers) =:= [lists:last(Workers)] end).
+%% The next call does not wait for the timeout of an exited caller. With the defaults, its own timeout is long enough.
+a_hang_costs_its_worker(_) ->
+    ?assert(hermod_gate:max_grace_ms(hermod_options:default(grace)) < hermod_options:default(timeout)),
+    start([{grace, 100}]),
+    [begin
+         Worker = os_pid(),
+         Hang(),
+         ?assertMatch({ok, Next} when Next =/= Worker, call(os_pid, [], ?PATIENCE)),
+         gone(Worker)
+     end || Hang <- [fun() -> target:wait(fun() -> call(nap, [?NEVER, 0], 100) =:= {error, timeout} end) end,
+                     fun() -> exit(running_call(?NEVER, ?NEVER), kill) end,
+                     fun() -> exit(running_call(?NEVER, infinity), kill) end]].
 
 %% ---- timeouts and overload
 
@@ -250,11 +255,12 @@ a_restart_keeps_the_old_worker_meanwhile(_) ->
     start([{env, [{"TEST_GATE", Gate}]}]),
     Old = os_pid(),
     ok = file:write_file(Gate, ""),
-    ok = hermod:restart(unruly),
-    ?assertEqual(Old, os_pid()),
+    {Restarter, Monitor} = spawn_monitor(fun() -> exit({hermod:restart(unruly), os_pid()}) end),
     Caller = running_call(1000, infinity),
+    ?assertEqual(Old, os_pid()),
+    ?assert(is_process_alive(Restarter)),
     ok = file:delete(Gate),
-    target:wait(fun() -> os_pid() =/= Old end),
+    ?assertNotEqual(Old, ?EXPECT({'DOWN', Monitor, _, _, {ok, New}}, New)),
     ?EXPECT({Caller, {ok, ok}}),
     gone(Old).
 
@@ -263,6 +269,7 @@ a_failed_restart_keeps_the_old_worker(_) ->
     start([{env, [{"TEST_BROKEN", Broken}]}]),
     Old = os_pid(),
     ok = file:write_file(Broken, ""),
+    ?assertEqual({error, load_failed}, hermod:restart(unruly)),
     ok = hermod:reload(unruly:library()),
     logged("ended: exit status 3"),
     logged("the restart has failed"),

@@ -37,10 +37,10 @@ a_stopped_child_leaves_no_term(_) ->
     Before = [Key || {Key, _} <- persistent_term:get()],
     [Old, Other] = lists:map(Play, [1, 2]),
     ?assertEqual([], [Key || {Key, _} <- persistent_term:get()] -- Before),
-    ?assertEqual(ok, hermod:close(Other)),
+    ?assertEqual({error, stale_handle}, hermod:close(Other)),
     Pool = start_game(1),
     ?assertEqual({error, stale_handle}, hermod:call(Pool, touch, [Old])),
-    ?assertEqual(ok, hermod:close(Old)),
+    ?assertEqual({error, stale_handle}, hermod:close(Old)),
     ok = gen_server:stop(Pool).
 
 a_crash_keeps_the_count_of_atoms(_) ->

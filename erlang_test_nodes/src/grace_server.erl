@@ -1,4 +1,4 @@
-%% A dependent whose start the test can watch. It crashes on any failed call of `stateful'.
+%% A dependent whose start the test can watch.
 %% This module is also the callback module of its supervisor, and of its application.
 -module(grace_server).
 -export([child_spec/2, supervise/2, start_link/2]).
@@ -34,7 +34,9 @@ stop([]) -> ok.
 init({Strategy, Children}) -> {ok, {#{strategy => Strategy, intensity => 3, period => 5}, Children}};
 init(Open) -> {ok, Open()}.
 
--spec handle_call({touch, timeout()}, gen_server:from(), reference()) -> {reply, ok, reference()}.
+-spec handle_call({touch, timeout()} | {run, fun(() -> term())}, gen_server:from(), reference()) -> {reply, term(), reference()}.
+handle_call({run, Fun}, _, Document) ->
+    {reply, Fun(), Document};
 handle_call({touch, Timeout}, _, Document) ->
     {ok, _} = hermod:call(stateful, touch, [Document], Timeout),
     {reply, ok, Document}.

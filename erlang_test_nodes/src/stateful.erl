@@ -94,7 +94,7 @@ stop() ->
 -spec info() -> hermod:info().
 info() -> hermod:info(name()).
 
--spec restart() -> ok.
+-spec restart() -> ok | {error, atom()}.
 restart() -> hermod:restart(name()).
 
 -spec call(atom(), [term()]) -> {ok, term()} | {error, hermod:reason()}.

@@ -1,5 +1,5 @@
 %% A fixed sample of small trees with `dependents'. In each, one dependent's call crashes the worker or hangs.
-%% Options have their defaults, unless a tree has `options'. The module uses only public functions, so it also runs with earlier releases.
+%% Options have their defaults. The module uses only public functions, so it also runs with earlier releases.
 -module(tree_table).
 -export([all_trees/0, sample/0, choices/1, play_all/2]).
 -export([start/2, stop/1, init/1, handle_call/3]).
@@ -81,7 +81,7 @@ play({Number, #{inits := Inits, fault := Fault, position := Position} = Tree}, L
 
 name(Prefix, Suffix) -> list_to_atom(lists:concat([Prefix, "_", Suffix])).
 
-children(Pool, #{strategy := Strategy, listed := Listed, supervisors := Count, inits := Inits} = Tree, Library) ->
+children(Pool, #{strategy := Strategy, listed := Listed, supervisors := Count, inits := Inits}, Library) ->
     Servers = [child(gen_server, name(Pool, Part), [{Pool, Init, Part}, []]) || {Part, Init} <- lists:enumerate(Inits)],
     Groups = case Count of
         1 -> [{only, Servers}];
@@ -89,7 +89,7 @@ children(Pool, #{strategy := Strategy, listed := Listed, supervisors := Count, i
     end,
     Supervisors = [maps:put(type, supervisor, child(supervisor, name(Pool, Name), [{Strategy, Group}])) || {Name, Group} <- Groups],
     Dependents = [Id || #{id := Id} <- case Listed of name -> Servers; supervisor -> Supervisors end],
-    [hermod:child_spec([{name, Pool}, {load, Library}, {dependents, Dependents} | maps:get(options, Tree, [])]) | Supervisors].
+    [hermod:child_spec([{name, Pool}, {load, Library}, {dependents, Dependents}]) | Supervisors].
 
 child(Behaviour, Name, Arguments) -> #{id => Name, start => {Behaviour, start_link, [{local, Name}, ?MODULE | Arguments]}}.
 

@@ -7,6 +7,7 @@
 
 -record(stream, {
     buffer :: pid() | undefined,
+    pool :: pid() | undefined, % of a child on this node
     consumer = self() :: pid(),
     key = {?MODULE, make_ref()} :: {?MODULE, reference()}, % of {Span, Items, StartedAt} in the process dictionary
     token = atomics:new(1, []) :: atomics:atomics_ref(), % lives while a process holds the stream
@@ -24,7 +25,10 @@
 -spec open(hermod_children:child(), atom(), [term()], timeout() | default) -> {ok, stream()} | {error, hermod:reason()}.
 open(Child, Function, Arguments, Timeout) ->
     Prepare = fun(Exported, Sent) -> prepare(Child, Exported, Sent, Timeout) end,
-    open_with(Prepare, Child, Function, Arguments).
+    case open_with(Prepare, Child, Function, Arguments) of
+        {ok, Stream} -> {ok, Stream#stream{pool = map_get(pool, Child)}};
+        Error -> Error
+    end.
 
 prepare(Child = #{claims := Claims}, Exported, Sent, Timeout) ->
     case hermod_call:prepare(Child, Exported, Sent, Timeout, stream) of
@@ -84,14 +88,32 @@ take({callback, Question, From}, Deadline, Stream = #stream{callbacks = Callback
     gen_server:reply(From, hermod_callbacks:run(Question, Callbacks)),
     case hermod_deadline:time_left(Deadline) of
         _ when IsSource -> next(Stream); % reading input is progress, so the timeout starts again
-        0 -> cancel({error, timeout}, Stream);
+        0 -> give_up(timeout, Stream);
         _ -> next(Deadline, Stream)
     end;
+take({error, Reason}, _, Stream = #stream{pool = Pool}) when is_pid(Pool), Reason =:= timeout orelse Reason =:= busy ->
+    give_up(Reason, Stream);
 take(Answer, _, Stream = #stream{module = Module, function = Function, arguments = Arguments}) ->
     case finish(fun() -> hermod_result:of_answer(Answer, Module, Function, Arguments) end, Stream) of
         {ok, _} -> done;
         Error -> Error
     end.
+
+%% The consumer keeps its own timeout, so it passes the gate like the caller of a function.
+-spec give_up(timeout | busy, stream()) -> {error, hermod:reason()}.
+give_up(Reason, Stream = #stream{pool = Pool, buffer = Buffer}) ->
+    hermod_stream_buffer:stop(Buffer),
+    _ = hermod_crash:take_os_pid(Reason), % forgets an earlier call's worker
+    Explained = case is_pid(Pool) andalso hermod_children:find(Pool) of
+        Child = #{loss := Loss} ->
+            hermod_loss:mark({timed_out, self()}, Reason =:= timeout, Loss),
+            hermod_gate:pass(if Reason =:= timeout -> cancelled; true -> busy end, any, infinity, Child),
+            hermod_loss:mark({timed_out, self()}, false, Loss),
+            Reason;
+        _ ->
+            Reason
+    end,
+    finish(fun() -> {error, Explained} end, Stream).
 
 -spec close(stream()) -> ok.
 close(Stream) -> cancel(ok, Stream).

@@ -28,8 +28,8 @@ any_event(Workers) ->
 
 possible(starting) -> [ready, ready, outdated, unfit];
 possible(ready) -> [outdated];
-possible(serving) -> [outdated, unfit, last_call, cancelled, stuck, recovered];
-possible(retired) -> [idle, cancelled, stuck, recovered].
+possible(serving) -> [outdated, unfit, last_call, cancelled];
+possible(retired) -> [idle, cancelled].
 
 orderly_event(Workers) ->
     Exits = [{exited, Worker, false, 0} || {Worker, retired} <- Workers],
@@ -45,11 +45,11 @@ update({ready, Worker}, Workers) -> Workers#{Worker := ready};
 update({last_call, Worker}, Workers) -> Workers#{Worker := retired};
 update(_, Workers) -> Workers.
 
-effect({start, Role}, {Slot, Workers}) ->
+effect(start, {Slot, Workers}) ->
     ?assertNot(lists:member(starting, maps:values(Workers))),
     ?assertNot(lists:member(ready, maps:values(Workers))),
     New = erlang:unique_integer([positive]),
-    event({started, Role, New}, {Slot, Workers#{New => starting}});
+    event({started, New}, {Slot, Workers#{New => starting}});
 effect({serve, Worker}, {Slot, Workers}) ->
     ?assertEqual(ready, map_get(Worker, Workers)),
     ?assertNot(lists:member(serving, maps:values(Workers))),
