@@ -61,13 +61,14 @@ run(Saved = #{kind := Kind, function := Function}, Flags = #{before_call := Befo
     Found = #{options := Options, output := Output} = find_child(Saved, Flags),
     Child = Found#{options := Options#{save_crashes := false}},
     {Setup, Replay} = setup(Saved, Child, Flags),
-    Result = hermod_isolate:enter(Child, worker_options(Saved, Options#{setup := Setup}, Flags, Block), fun() ->
+    Result = hermod_isolate:enter(Child, worker_options(Saved, Options#{setup := hermod_secret:hide(Setup)}, Flags, Block), fun() ->
         lists:foreach(fun(Call) -> replay(Child, Call) end, Replay),
         debug(Child, Flags, fun() -> BeforeCall(), call(Kind, Child, Function, Arguments) end)
     end),
     hermod_output:flush(Output),
     case Result of
         {error, {sandbox, Text}} -> refuse("~ts", [Text]);
+        {error, {replay, Text}} -> refuse("~ts", [Text]);
         {error, load_failed} -> refuse("the worker's set-up has failed, and the log says why" ?OWN_SETUP, []);
         {error, Reason} -> refuse("the call got no worker: ~0tp", [Reason]);
         {debugged, Gdb, Outcome} -> hermod_gdb:await(Gdb), check_defined(Outcome, Saved);
@@ -121,7 +122,7 @@ ready(Name) ->
     end.
 
 setup(_, #{options := #{setup := Setup}}, #{own_setup := true}) ->
-    {Setup, []};
+    {hermod_secret:reveal(Setup), []};
 setup(#{setup := Setup, replay := Replay}, #{pool := Pool}, _) ->
     Recorded = hermod_children:recorded(Pool),
     restore({Setup, without_prefix(Recorded, Replay)}, "the saved set-up has ~s" ?OWN_SETUP).
@@ -132,7 +133,8 @@ without_prefix(_, Saved) -> Saved.
 
 worker_options(Saved, Options = #{env := Env}, Flags, Block) ->
     Own = Options#{sandbox := sandbox(Saved, Options, Flags), memory_limit := memory_limit(Saved, Options),
-                   env := Env ++ sanitizer(Options), timeout := infinity, fork := false},
+                   env := hermod_secret:hide(hermod_secret:reveal(Env) ++ sanitizer(Options)),
+                   timeout := infinity, fork := false},
     case hermod_options:read_block(Block, Own) of
         {ok, Read} -> Read;
         {error, Problem} -> refuse("~ts", [hermod_options:explain(Problem)])

@@ -105,11 +105,11 @@ give_up(Reason, Stream = #stream{pool = Pool, buffer = Buffer}) ->
     hermod_stream_buffer:stop(Buffer),
     _ = hermod_crash:take_os_pid(Reason), % forgets an earlier call's worker
     Explained = case is_pid(Pool) andalso hermod_children:find(Pool) of
-        Child = #{loss := Loss} ->
+        Child = #{loss := Loss, outage := Outage} ->
             hermod_loss:mark({timed_out, self()}, Reason =:= timeout, Loss),
             hermod_gate:pass(if Reason =:= timeout -> cancelled; true -> busy end, any, infinity, Child),
             hermod_loss:mark({timed_out, self()}, false, Loss),
-            Reason;
+            hermod_outage:explain(Reason, Outage);
         _ ->
             Reason
     end,

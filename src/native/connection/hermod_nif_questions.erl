@@ -9,7 +9,7 @@
 -record(questions, {
     max_monitors :: pos_integer(),
     max_inflated :: pos_integer(),
-    env :: [{string(), string() | false}] | all, % what the library may see of the VM's environment
+    env :: hermod_secret:secret([{string(), string() | false}]) | all, % what the library may see of the VM's environment
     monitors = #{} :: #{non_neg_integer() => reference()}
 }).
 -opaque questions() :: #questions{}.
@@ -48,10 +48,10 @@ answer({print, _}, Bytes, Questions) when Bytes > ?MAX_PRINTED ->
     {<<"(a term that is too large to print)">>, Questions};
 answer({inflate, {Size, _}}, _, Questions = #questions{max_inflated = Max}) when Size > Max ->
     {false, Questions};
-answer({getenv, <<"TMPDIR">>}, _, Questions = #questions{env = Env}) when is_list(Env) ->
+answer({getenv, <<"TMPDIR">>}, _, Questions = #questions{env = Env}) when Env =/= all ->
     {own, Questions}; % the watchdog has set it
-answer({getenv, Name}, _, Questions = #questions{env = Env}) when is_list(Env) ->
-    Given = [Value || {Key, Value} <- Env, hermod_system:file_bytes(Key) =:= Name],
+answer({getenv, Name}, _, Questions = #questions{env = Env}) when Env =/= all ->
+    Given = [Value || {Key, Value} <- hermod_secret:reveal(Env), hermod_system:file_bytes(Key) =:= Name],
     case Given of
         [false | _] -> {false, Questions};
         [Value | _] -> {hermod_system:file_bytes(Value), Questions};

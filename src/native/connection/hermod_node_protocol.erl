@@ -57,7 +57,8 @@ digest(Cookie, Challenge) ->
     erlang:md5([Cookie, integer_to_list(Challenge)]).
 
 -spec init(node(), hermod_home:home(), hermod_pool:context()) -> result().
-init(Peer, Home, Context = #{options := #{setup := Setup}}) ->
+init(Peer, Home, Context = #{options := #{setup := Hidden}}) ->
+    Setup = hermod_secret:reveal(Hidden),
     Syntax = case code:is_loaded('Elixir.Kernel') of false -> erlang; _ -> elixir end,
     Encoded = hermod_home:encode([0, hermod_typed, setup, [Setup, Syntax]], Home),
     Request = request(?SETUP_ID, self(), Encoded, Home),

@@ -47,7 +47,7 @@ describe(Child = #{name := Name, pool := Pool, options := Options}, Call, Argume
     #{module := Module, setup := Setup, sandbox := Sandbox, memory_limit := Limit} = Options,
     {Kind, Function} = function(Child, Call),
     #{child => hermod_text:label(Name), module => Module, kind => Kind, function => Function,
-      arguments => Arguments, setup => Setup, replay => recorded(Pool),
+      arguments => Arguments, setup => hermod_secret:reveal(Setup), replay => recorded(Pool),
       sandbox => Sandbox =/= false, memory_limit => if is_integer(Limit) -> Limit; true -> infinity end,
       reason => Reason, os_pid => OsPid, time => os:system_time(second)}.
 

@@ -6,8 +6,9 @@
 %% Returns a worker's executable with its arguments, and the variables that it needs.
 -spec of_options(hermod_options:options()) -> {[string()], [{string(), string() | false}]}.
 of_options(#{nif := #{}, env := Env}) ->
-    {[hermod_system:nif_program()], Env};
-of_options(#{module := Module, load := Files, env := Env, args := Args}) ->
+    {[hermod_system:nif_program()], hermod_secret:reveal(Env)};
+of_options(#{module := Module, load := Files, env := Hidden, args := Args}) ->
+    Env = hermod_secret:reveal(Hidden),
     Load = lists:append([["--load", File ++ ":" ++ atom_to_list(Module)] || File <- Files]),
     %% The node's own info messages are of no interest to an application
     Defaults = ["--child", "--log-level", "warn" | frame_limit(Env)],
@@ -24,4 +25,4 @@ frame_limit(Env) ->
 -spec needs_address_space(hermod_options:options()) -> boolean().
 needs_address_space(#{nif := Nif, env := Env}) ->
     lists:member(os:getenv("HERMOD_SANITIZE"), ["address", "thread"])
-        andalso (Nif =:= undefined orelse hermod_sanitizer:is_in(Env)).
+        andalso (Nif =:= undefined orelse hermod_sanitizer:is_in(hermod_secret:reveal(Env))).
