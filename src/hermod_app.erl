@@ -8,16 +8,16 @@
 
 -spec start(application:start_type(), term()) -> {ok, pid()} | {error, term()}.
 start(_, _) ->
-    warn_of_mix_project(),
+    check_mix_project(),
     case {hermod_nif_reloads:check_all(), hermod_nif_libraries:activate_all()} of
         {ok, ok} -> {ok, _} = supervisor:start_link(?MODULE, []);
         {ok, Error} -> Error;
         {Error, _} -> Error
     end.
 
-warn_of_mix_project() ->
+check_mix_project() ->
     case whereis('Elixir.Mix.ProjectStack') =/= undefined andalso code:ensure_loaded('Elixir.Hermod.Compiler.Nifs') of
-        {module, Compiler} -> Compiler:warn_without_compiler();
+        {module, Compiler} -> Compiler:check_compiler();
         _ -> ok
     end.
 

@@ -12,7 +12,7 @@
 %% So local calls, private NIFs and fallbacks written in Erlang behave as they do with erlang:load_nif/2.
 %% The original file is kept in a chunk of the patched one. Stripping a release removes that chunk.
 -module(hermod_nif_patch).
--export([patch/3, original/1, options/1, loads_nif/1, is_patched/1]).
+-export([patch/3, original/1, loads_nif/1, is_patched/1]).
 
 -import(hermod_nif_format, [instruction/2]).
 
@@ -51,18 +51,6 @@ original(Beam) ->
     case beam_lib:chunks(Beam, [?ORIGINAL]) of
         {ok, {_, [{_, Original}]}} -> Original;
         {error, beam_lib, _} -> Beam
-    end.
-
-%% Returns the options that patch/3 got, also from a stripped file. An unpatched file has none.
--spec options(Beam :: binary()) -> list().
-options(Beam) ->
-    case is_patched(Beam) of
-        true ->
-            {ok, {Module, [{_, Chunk}]}} = beam_lib:chunks(Beam, ["LitT"]),
-            Literals = lists:map(fun binary_to_term/1, hermod_nif_format:literals(Chunk)),
-            lists:last([[] | [Options || {{Name, _, Options}, #{}} <- Literals, Name =:= Module]]);
-        false ->
-            []
     end.
 
 %% Returns true if the module calls erlang:load_nif/2, or is patched.

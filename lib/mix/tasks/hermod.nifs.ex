@@ -26,7 +26,7 @@ defmodule Mix.Tasks.Hermod.Nifs do
   @impl true
   def run(arguments) do
     Mix.Task.run("compile", arguments)
-    Nifs.warn_without_compiler()
+    Nifs.check_compiler()
 
     case Nifs.candidates() do
       [] -> Mix.shell().info("No module of this project or its dependencies loads a NIF")
@@ -48,6 +48,7 @@ defmodule Mix.Tasks.Hermod.Nifs do
     defaults = for {key, value} <- :hermod_packages.defaults(module), do: "default #{key}: #{inspect(value)}"
 
     problems = :hermod_nif_build.problems({module, "lib/#{app}", []}, Nifs.project())
-    defaults ++ for text <- problems, do: "warning: #{text}"
+    refusals = for text <- :hermod_packages.refusals(module), do: "has to stay in the VM: #{text}"
+    defaults ++ refusals ++ for text <- problems, do: "warning: #{text}"
   end
 end

@@ -255,15 +255,13 @@ defmodule MyApp.NifsTest do
 
   test "known packages get their defaults and warnings" do
     with_project(fn app ->
-      for module <- [Exile.Process.Nif, Pythonx.NIF, Explorer.PolarsBackend.Native] do
+      for module <- [Pythonx.NIF, Explorer.PolarsBackend.Native] do
         write("lib/#{module}.ex", "defmodule #{module} do def load, do: :erlang.load_nif([], 0) end")
       end
 
       project(app, [{app, size: 2}], [])
       output = with_hermod("env -u MIX_QUIET mix hermod.nifs")
-      assert output =~ "warning: hermod: Exile.Process.Nif: every command fails"
       assert output =~ "warning: hermod: Pythonx.NIF: a size above 1"
-      assert output =~ "Exile.Process.Nif (in a worker)\n    warning: every command fails"
       assert output =~ "    default dependents: [:pythonx]\n    default replay: [:init]\n"
       assert output =~ "warning: hermod: Pythonx.NIF: the default of replay names init, which this version"
       assert output =~ "    warning: the default of replay names init"
@@ -272,7 +270,7 @@ defmodule MyApp.NifsTest do
       write("rebar.config", "{hermod, [{nifs, [#{app}]}]}.")
 
       assert with_hermod("REBAR_DEPS_DIR=_build/test/lib erl -noinput -s hermod_nif_rebar3 main") =~
-               "hermod: warning: Exile.Process.Nif: every command fails"
+               "hermod: warning: Pythonx.NIF: the default of replay names init"
     end)
 
     on_exit(fn -> Application.delete_env(:pythonx, :uv_init) end)
@@ -280,16 +278,21 @@ defmodule MyApp.NifsTest do
     assert :hermod_packages.defaults(Pythonx.NIF) == [dependents: [:pythonx]]
   end
 
-  test "warnings of known packages pass --warnings-as-errors" do
+  test "known packages are refused, or pass --warnings-as-errors" do
     with_project(fn app ->
-      for module <- [:bcrypt_nif, :bitcask_nifs, :fxml_stream] do
+      for module <- [:bitcask_nifs, :fxml_stream] do
         write("src/#{module}.erl", "-module(#{module}). -export([load/0]). load() -> erlang:load_nif([], 0).")
       end
 
-      project(app, [{app, sandbox: true}], [])
-      output = with_hermod("mix compile --warnings-as-errors")
-      assert output =~ "bcrypt_nif: after a crash, callers wait forever"
-      assert output =~ "bitcask_nifs: after a crash, a stale lock file"
+      write("lib/exile.ex", "defmodule Exile.Process.Nif do def load, do: :erlang.load_nif([], 0) end")
+      project(app, [app], [])
+      output = with_hermod("! mix compile")
+      assert output =~ "has to stay in the VM: after a crash, a stale lock file"
+      assert output =~ "has to stay in the VM: every command fails"
+
+      project(app, [fxml_stream: [sandbox: true]], [])
+      output = with_hermod("env -u MIX_QUIET mix do compile --warnings-as-errors + hermod.nifs")
+      assert output =~ ":bitcask_nifs (in the VM)\n    has to stay in the VM: after a crash"
       assert output =~ "fxml_stream: in a sandbox, a stream ends the worker"
     end)
   end
@@ -305,7 +308,7 @@ defmodule MyApp.NifsTest do
       write("config/config.exs", """
       import Config
       config :#{app}, :mdex, size: 9
-      config :mdex, sandbox: true
+      config :mdex, max_lines: 10
       """)
 
       output =
@@ -317,9 +320,7 @@ defmodule MyApp.NifsTest do
         true = File.read!("/proc/\#{MDExNative.Native.os_pid()}/environ") =~ "FROM=list"
         false = Hermod.isolate(:mdex, &MDExNative.Native.os_pid/0) in shared
         :ok = Hermod.restart(:mdex)
-        # restart/1 waits only 250 ms, which may not be enough for nine workers.
-        serving = fn -> for worker <- Hermod.info(:mdex).programs, do: worker.os_pid end
-        true = Enum.any?(1..3000, fn _ -> Process.sleep(10) && shared -- serving.() == shared end)
+        ^shared = shared -- for worker <- Hermod.info(:mdex).programs, do: worker.os_pid
         false = MDExNative.Native.os_pid() in shared
 
         project = Hermod.Compiler.Nifs.project()
@@ -329,7 +330,7 @@ defmodule MyApp.NifsTest do
         Logger.flush()
         """)
 
-      assert output =~ ~s(sandbox in "config :mdex" has no effect)
+      assert output =~ ~s(max_lines in "config :mdex" has no effect)
     end)
   end
 
@@ -417,14 +418,13 @@ defmodule MyApp.NifsTest do
     end)
   end
 
-  test "a missing compiler and mistakes in the configuration are logged" do
+  test "a missing compiler and mistakes in the configuration are refused or logged" do
     with_project(fn app ->
       mix_dependency("vendor/tiny")
       deps = [deps: [{:tiny, path: "vendor/tiny"}]]
       write("mix.exs", mix_file(app, [app: app, hermod: [nifs: [:tiny]]] ++ deps))
 
-      assert run("Application.ensure_all_started(:hermod); Logger.flush()") =~
-               "nifs: has no effect"
+      assert run("{:error, _} = IO.inspect(Application.ensure_all_started(:hermod))") =~ "nifs: has no effect"
 
       project(app, [:tiny], deps)
 
@@ -436,8 +436,12 @@ defmodule MyApp.NifsTest do
         Application.put_env(#{inspect(app)}, :tiny, size: 2, timout: 5, own_setting: 1)
         Application.put_env(#{inspect(app)}, Tiny.Nif, pool_size: 3)
         Application.put_env(#{inspect(app)}, Tiny, sandbox: true)
+        Application.put_all_env(tiny: [max_calls: 1])
+        {:error, _} = Code.ensure_loaded(Tiny.Nif)
+        Application.delete_env(#{inspect(app)}, Tiny)
+        {:error, _} = Code.ensure_loaded(Tiny.Nif)
         Application.put_env(:logger, Tiny.Nif, size: 3)
-        Application.put_all_env(tiny: [max_calls: 1, timeout: 5])
+        Application.put_all_env(tiny: [max_calls: 1000, timeout: 5])
         [_, _] = Hermod.info(Tiny.Nif).programs
         Logger.flush()
         """)
@@ -573,11 +577,12 @@ defmodule MyApp.NifsTest do
 
       project("apps/first/mix.exs", :first, [:tiny], config)
       write("config/config.exs", "import Config\nconfig :second, Web.Endpoint, code_reloader: true")
-      write("mix.exs", mix_file(:all, apps_path: "apps", compilers: [:hermod], hermod: [nifs: [:tiny]]))
-
       output = run("Application.ensure_all_started(:hermod); Logger.flush()")
-      assert output =~ "nifs: has no effect in the root of an umbrella"
       assert output =~ "add :hermod to reloadable_compilers of Web.Endpoint"
+
+      write("mix.exs", mix_file(:all, apps_path: "apps", compilers: [:hermod], hermod: [nifs: [:tiny]]))
+      output = run("{:error, _} = IO.inspect(Application.ensure_all_started(:hermod))")
+      assert output =~ "nifs: has no effect in the root of an umbrella"
     end)
   end
 

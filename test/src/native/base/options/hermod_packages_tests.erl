@@ -1,12 +1,9 @@
 -module(hermod_packages_tests).
 -include_lib("eunit/include/eunit.hrl").
 
-bcrypt_warns_without_its_dependent_test() ->
-    ?assertEqual([], hermod_packages:defaults(bcrypt_nif)),
-    ?assertMatch([_], hermod_packages:problems(bcrypt_nif, [], [])),
-    ?assertMatch([_], hermod_packages:problems(bcrypt_nif, [{dependents, [shop]}], [])),
-    ?assertEqual([], hermod_packages:problems(bcrypt_nif, [{dependents, [shop, bcrypt]}], [])),
-    ?assertEqual([], hermod_packages:problems(bcrypt_nif, [{dependents, []}], [])).
+bcrypt_is_its_own_dependent_test() ->
+    ?assertEqual([{dependents, [bcrypt]}], hermod_packages:defaults(bcrypt_nif)),
+    ?assertEqual([], hermod_packages:problems(bcrypt_nif, [], [])).
 
 xml_streams_warn_only_in_a_sandbox_test() ->
     ?assertEqual([], hermod_packages:problems(fxml_stream, [], [])),
