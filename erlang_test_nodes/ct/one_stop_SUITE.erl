@@ -11,7 +11,7 @@
 all() ->
     case target:kind() of
         beam -> [gen_server];
-        hermod -> [{group, places}, a_rolling_restart_loses_nothing]
+        hermod -> [{group, places}, steps_end_with_the_time, a_rolling_restart_loses_nothing]
     end.
 
 groups() ->
@@ -81,6 +81,18 @@ a_long_backlog(Place) ->
 
 cast_rows(Server, Count, Ms) -> [gen_server:cast(Server, {row, Number, Ms, <<0:800>>}) || Number <- lists:seq(1, Count)].
 numbers(Count) -> [integer_to_list(Number) || Number <- lists:seq(1, Count)].
+
+steps_end_with_the_time(_) ->
+    supervised:vm(named(), fun() ->
+        Run = fun(Count) ->
+            Host = #{server := Server} = start(sidecar, [short_time || Count < 0]),
+            gen_server:cast(Server, {steps, Count, 50}),
+            target:wait(fun() -> journal(Host) =/= [] end),
+            maps:get(journal, stop(Host))
+        end,
+        ?assertEqual(numbers(10) ++ ["terminate"], Run(10)),
+        ?assertEqual("terminate", lists:last(Run(-1)))
+    end).
 
 %% Callers choose a member for each request, while each of two sidecars stops and starts.
 a_rolling_restart_loses_nothing(_) ->

@@ -58,6 +58,15 @@ crashes_in_a_row(Count) ->
          await_log("ended: SIGABRT")
      end || _ <- lists:seq(1, Count)].
 
+%% The requests reach each new node before its start has returned. Without pauses, the fourth crash would end the supervisor.
+crashes_during_the_start() ->
+    start([sidecar([])]),
+    Old = call(pid),
+    Poison = spawn(fun Loop() -> supervised:send(crash), timer:sleep(2), Loop() end),
+    [await_log("SIGABRT") || _ <- lists:seq(1, 5)],
+    exit(Poison, kill),
+    await_successor(Old).
+
 %% No supervisor starts this child again, so it has to stop its node itself.
 a_temporary_child_ends() ->
     start([(sidecar([]))#{restart => temporary}]),
@@ -111,3 +120,14 @@ recompiles(File) ->
     Compile(Good),
     ?assertNotEqual(Old, call(pid)),
     ?assertEqual(call(pid), sys:get_state(a)).
+
+%% The new code loads, but crashes at the call in a sibling's init.
+a_failed_sibling_stops_the_node() ->
+    persistent_term:put(request, pid),
+    Start = fun() -> call(persistent_term:get(request)), pg:start_link() end,
+    start([sidecar([]), #{id => sibling, start => {erlang, apply, [Start, []]}}]),
+    persistent_term:put(request, crash),
+    ?assertEqual({error, load_failed}, hermod:restart(native)),
+    ?assertEqual([undefined, undefined], [Pid || {_, Pid, _, _} <- supervisor:which_children(top)]),
+    persistent_term:put(request, pid),
+    ?assertEqual({ok, true}, {hermod:restart(native), is_pid(whereis(pg))}).

@@ -7,6 +7,7 @@
  *   quit         sends SIGTERM to its own node
  *   log          logs from the handler and from a job
  *   fatal        logs from a thread, which then aborts
+ *   hold         keeps signals pending for half a second, as a wait for a disk does
  *   size         is answered with $PROBE_SIZE
  *   overflow     writes behind a buffer
  *   print        writes 600 lines
@@ -47,6 +48,15 @@ static void *probe_log_and_abort(void *node) {
     abort();
 }
 
+static void probe_hold_signals(void) {
+    sigset_t all, before;
+    sigfillset(&all);
+    sigprocmask(SIG_SETMASK, &all, &before);
+    fputs("signals are held\n", stderr);
+    usleep(500000);
+    sigprocmask(SIG_SETMASK, &before, NULL);
+}
+
 static void probe_fail(hm_process *self, hm_term request) {
     pthread_t thread;
     if (hm_is_atom(request, "crash"))
@@ -70,6 +80,8 @@ static enum hm_verdict probe_call(hm_process *self, hm_term request, const hm_fr
         hm_log(self, HM_LOG_INFO, "http.fetched", "from a handler");
         hm_work(self, probe_log_in_job, probe_job_done, self);
     }
+    if (hm_is_atom(request, "hold"))
+        probe_hold_signals();
     if (hm_is_atom(request, "overflow"))
         probe_overflow(request.size);
     for (int line = 0; line < 600 && hm_is_atom(request, "print"); line++)

@@ -10,6 +10,7 @@
  *   {calls, Pid, Count, Timeout}  makes one call after the other
  *   {rpc, Pid, [Ms]}              calls timer:sleep/1 on that node
  *   {jobs, Count, Ms}             hm_work; terminate waits for these
+ *   {steps, Count, Ms}            hm_continue
  *   endless_job                   runs while it is wanted
  *   {terminate, Ms}               terminate will take that long
  *   {last_words, Pid, Count}      terminate will send that many messages of 10 KB
@@ -111,6 +112,13 @@ static enum hm_verdict answer_later(hm_process *self, const hm_from *from, int64
     return HM_CONTINUE;
 }
 
+static enum hm_verdict finisher_next(hm_process *self) {
+    spend(job_ms);
+    if (note_piece())
+        hm_continue(self);
+    return HM_CONTINUE;
+}
+
 static int neighbour_init(hm_process *self, void *arg) {
     (void)arg;
     hm_finish_at_stop(self, true);
@@ -150,6 +158,8 @@ static enum hm_verdict finisher_cast(hm_process *self, hm_term request) {
     } else if (hm_match(request, "{jobs, ~i, ~i}", &job_count, &job_ms)) {
         for (int64_t i = 0; i < job_count; i++)
             hm_work(self, job_run, job_done, NULL);
+    } else if (hm_match(request, "{steps, ~i, ~i}", &count, &job_ms)) {
+        hm_continue(self);
     } else if (hm_is_atom(request, "endless_job")) {
         hm_work(self, job_run_endless, job_done, NULL);
     } else {
@@ -197,6 +207,7 @@ static int finisher_init(hm_process *self, void *arg) {
 }
 
 static const struct hm_server_class finisher = {
-    .module = "finisher", .init = finisher_init, .call = finisher_call, .cast = finisher_cast, .terminate = finisher_terminate};
+    .module = "finisher", .init = finisher_init, .call = finisher_call, .cast = finisher_cast, .next = finisher_next,
+    .terminate = finisher_terminate};
 
 HM_NATIVE(HM_SERVER("finisher", finisher))

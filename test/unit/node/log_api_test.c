@@ -3,6 +3,7 @@
 #include "support/between.h"
 
 #include <hermod/log.h>
+#include <pthread.h>
 #include <string.h>
 
 static char line[2048];
@@ -42,10 +43,34 @@ static void a_long_line_is_cut(void **state) {
     fixture_free(node);
 }
 
+static void cancel_and_keep(void *arg, enum log_level level, const char *id, const char *text) {
+    pthread_cancel(pthread_self());
+    pthread_testcancel();
+    keep(arg, level, id, text);
+}
+
+static void *log_once(void *node) {
+    hm_node_log(node, HM_LOG_INFO, "shop.order", "from a thread");
+    return NULL;
+}
+
+static void a_cancelled_thread_finishes_its_line(void **state) {
+    (void)state;
+    struct hm_node *node = fixture_new();
+    pthread_t thread;
+    node->log = (struct log){.level = LOG_INFO, .write = cancel_and_keep};
+    assert_int_equal(pthread_create(&thread, NULL, log_once, node), 0);
+    pthread_join(thread, NULL);
+    assert_string_equal(line, "from a thread");
+    node->log.write = keep;
+    fixture_free(node);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_a_peer_said_stays_in_its_line),
         cmocka_unit_test(a_long_line_is_cut),
+        cmocka_unit_test(a_cancelled_thread_finishes_its_line),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
