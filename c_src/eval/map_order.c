@@ -24,6 +24,9 @@ static const struct {
 };
 
 static enum enumerated order_find_enumerated(const struct heap *heap, value module, value function, long arity) {
+    if (arity >= 1 && ((value_is_atom_text(heap, module, "Elixir.Keyword") && value_is_atom_text(heap, function, "new")) ||
+                       (value_is_atom_text(heap, module, "Elixir.URI") && value_is_atom_text(heap, function, "encode_query"))))
+        return ENUMERATES_FIRST;
     if (arity < 1 || (!value_is_atom_text(heap, module, "Elixir.Enum") && !value_is_atom_text(heap, module, "Elixir.Stream")))
         return ENUMERATES_NOTHING;
     for (size_t i = 0; i < sizeof EXCEPTIONS / sizeof *EXCEPTIONS; i++)

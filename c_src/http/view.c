@@ -201,9 +201,10 @@ static void restart_search_in(void *arg, const struct child_view *child) {
     search->is_found |= child->state == CHILD_RESTARTING && strcmp(child->id, search->name) == 0;
 }
 
-static bool process_is_chat(const hm_process *process) {
+/* The application's own server may have the name of a service that does not run. */
+static bool process_is_service(const hm_process *process, enum table_kind kind) {
     const struct gen_server *server = process->class == &gen_server_class ? process->state : NULL;
-    return server && server->class->state && strcmp(server->class->module, KINDS[CHAT].server) == 0;
+    return server && strcmp(server->class->module, KINDS[kind].server) == 0 && (kind != CHAT || server->class->state);
 }
 
 /* A suspended service gets no call, which would only wait in its mailbox. */
@@ -216,7 +217,7 @@ static enum table_state table_expected_state(const struct table *table) {
         supervisor_each(hm_node_of(table->view->shared->self), restart_search_in, &search);
         return search.is_found ? TABLE_SILENT : TABLE_OFF;
     }
-    if (table->kind == CHAT && !process_is_chat(process))
+    if (KINDS[table->kind].server && !process_is_service(process, table->kind))
         return TABLE_OFF;
     return process->suspended || process->exiting ? TABLE_SILENT : TABLE_ANSWERS;
 }

@@ -296,7 +296,7 @@ paths_are_text(C) ->
 unknown_commands_are_refused(C) ->
     [A, B] = [nick(N) || N <- ["ann", "bob"]],
     Bob = joined(C, B),
-    [?assertEqual(2, pipe(C, A, Input)) || Input <- ["/pm nobody\n", "/leave\nsesame\n", "/msg bob sesame\n/PM bob sesame\ndone\n"]],
+    [?assertEqual(2, pipe(C, A, Input)) || Input <- ["/pm nobody\n", "/leave\nsesame\n", "/msg bob sesame\n/PM bob sesame\n/pm/bob sesame\ndone\n"]],
     sees(Bob, line(C, A, "done")),
     sees_not(Bob, "sesame"),
     quit(Bob).

@@ -8,7 +8,7 @@
 -define(FAILED, 1).
 
 all() -> [counters_move, format, documented, status, limits_have_values, values_are_text, probes, paths_and_methods, other_hosts, junk, large_headers, pipelined, silent_and_slow,
-          thousand_connections, unread_answers, silent_service, report_is_killed, under_load, token, token_is_needed, token_file, https, port_taken, address_mistakes,
+          thousand_connections, unread_answers, silent_service, a_name_is_no_service, report_is_killed, under_load, token, token_is_needed, token_file, https, port_taken, address_mistakes,
           stops_while_asked].
 
 init_per_suite(C) ->
@@ -316,6 +316,15 @@ silent_service(C) ->
     ?ON(P, ok = sys:resume({pubsub, N})),
     target:wait(fun() -> binary:match(status_json(C), <<"\"silent\":[\"pubsub\"]">>) =:= nomatch end),
     still_serves(C).
+
+%% The application's own server has the name of a service that does not run.
+a_name_is_no_service(C) ->
+    T = #{node := N} = target:start(#{args => ["--metrics", "0", "--without", "user_list"]}),
+    try
+        ?ON(given:peer(C), ok = sys:suspend(given:child(N, user_list))),
+        ?assertEqual(nomatch, binary:match(status_json([{http, listens(T)}]), <<"\"silent\":[\"user_list\"]">>))
+    after target:stop(T)
+    end.
 
 report_is_killed(C) ->
     P = given:peer(C), N = given:target(C),
