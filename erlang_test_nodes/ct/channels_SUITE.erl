@@ -24,7 +24,8 @@ all() ->
      what_is_no_push_harms_nobody, the_reason_of_its_end_is_what_the_browser_sees,
      %% the server
      a_killed_server_is_an_error_until_it_is_back, a_node_that_goes_is_an_error_until_it_is_back, a_crash_is_an_error_for_its_own_browsers,
-     a_slow_server_keeps_nobody_else_waiting, an_answer_that_is_none_is_an_error, a_browser_may_go_while_it_is_answered,
+     a_slow_server_keeps_nobody_else_waiting, uploads_wait_for_a_paused_application,
+     an_answer_that_is_none_is_an_error, a_browser_may_go_while_it_is_answered,
      %% broadcasts and presence
      all_who_joined_hear_in_order_and_once, a_phoenix_application_is_heard, what_was_broadcast_before_the_end_is_heard, one_can_be_left_out,
      what_is_no_json_is_not_sent, who_comes_and_goes_is_heard, what_is_no_json_hides_nobody_else, many_come_at_once, who_waits_for_the_list_is_spared_changes,
@@ -465,6 +466,26 @@ a_slow_server_keeps_nobody_else_waiting(C) ->
     ?EXPECT({answered, {error, #{}}}),
     ?ON(given:peer(C), rooms:answer(rooms, T, {reply, {ok, #{too => late}}})),
     [silent(B, T) || B <- [Slow, Other]].
+
+%% The uploads are twice --output-max. Each uploader has either sent everything, or is blocked, when the application resumes.
+uploads_wait_for_a_paused_application(C) ->
+    #{ospid := OsPid} = given:peer(C),
+    T = room(C, fun({handle_in, _, _, _}) -> {reply, ok}; (_) -> ok end),
+    Chunk = {binary, binary:copy(<<0>>, 1000000)},
+    node_with(C, ["--output-high", "2M", "--output-max", "32M"], fun(_, Port) ->
+        [Bystander | Uploaders] = [element(1, joined(C, Port, T)) || _ <- lists:seq(1, 5)],
+        os:cmd("kill -STOP " ++ integer_to_list(OsPid)),
+        try
+            [browser:cast(B, T, <<"chunk">>, Chunk) || B <- Uploaders, _ <- lists:seq(1, 16)],
+            target:wait(fun() ->
+                {ok, _} = browser:heartbeat(Bystander),
+                lists:all(fun(B) -> lists:member(element(2, process_info(B, status)), [waiting, suspended]) end, Uploaders)
+            end)
+        after os:cmd("kill -CONT " ++ integer_to_list(OsPid))
+        end,
+        [?assertMatch({ok, _}, browser:push(B, T, <<"last">>, #{})) || B <- [Bystander | Uploaders]],
+        ?assertEqual(64, ?ON(given:peer(C), length([Event || {handle_in, <<"chunk">> = Event, _, _} <- rooms:asked(rooms, T)])))
+    end).
 
 an_answer_that_is_none_is_an_error(C) ->
     T = room(C, fun

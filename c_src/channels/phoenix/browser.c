@@ -9,6 +9,7 @@
 #include "channels/phoenix/params.h"
 #include "channels/phoenix/presences.h"
 #include "channels/websocket/upgrade.h"
+#include "node/peers.h"
 
 enum {
     CHANNELS_MAX = 100, /* of one browser, as in Phoenix */
@@ -277,7 +278,37 @@ static bool has_seat(const struct visitor *visitor) {
     return visitor->has_seat;
 }
 
+static const hm_node_name *server_node(const struct channels *all, const struct channel_route *route) {
+    hm_address server = channel_route_has_server(route) ? channel_route_address(route, all->node) : hm_to_pid(HM_NO_PID);
+    return server.name ? server.node : server.pid.node;
+}
+
+/* The frame's topic is not known yet. It may be that of one of its channels, or one to join. */
+static bool browser_must_wait(struct browser *browser, size_t size_bytes) {
+    struct channels *all = browser->all;
+    const struct channel *channel;
+    if (!peers_any_is_busy(all->node))
+        return false;
+    TAILQ_FOREACH(channel, &browser->channels, in_browser)
+        if (pressure_must_wait(all, &browser->visitor.allowance, server_node(all, channel->asked->route), size_bytes))
+            return true;
+    for (size_t i = 0; i < all->options.route_count; i++)
+        if (pressure_must_wait(all, NULL, server_node(all, &all->options.routes[i]), size_bytes))
+            return true;
+    return false;
+}
+
+static bool must_wait(void *arg, size_t size_bytes) {
+    struct visitor *visitor = arg;
+    const struct seat *seat = arg;
+    pressure_begin(&visitor->allowance);
+    if (!has_seat(visitor))
+        return browser_must_wait(arg, size_bytes);
+    return seat->link && pressure_must_wait(seat->all, &visitor->allowance, seat->session.node, size_bytes);
+}
+
 static void on_message(void *visitor, bool binary, struct bytes frame) {
+    pressure_count(&((struct visitor *)visitor)->allowance, frame.size);
     if (has_seat(visitor))
         seat_hear(visitor, binary, frame);
     else
@@ -285,6 +316,7 @@ static void on_message(void *visitor, bool binary, struct bytes frame) {
 }
 
 static void on_control(void *visitor, bool pong, struct bytes payload) {
+    pressure_count(&((struct visitor *)visitor)->allowance, payload.size);
     if (has_seat(visitor))
         seat_hear_control(visitor, pong, payload);
 }
@@ -296,4 +328,5 @@ static void on_close(void *visitor) {
         leave(visitor);
 }
 
-const struct websocket_events browser_events = {.on_open = on_open, .on_message = on_message, .on_control = on_control, .on_close = on_close};
+const struct websocket_events browser_events = {
+    .on_open = on_open, .must_wait = must_wait, .on_message = on_message, .on_control = on_control, .on_close = on_close};
