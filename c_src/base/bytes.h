@@ -31,6 +31,21 @@ static inline bool bytes_equal(struct bytes a, struct bytes b) {
     return a.size == b.size && (a.size == 0 || memcmp(a.at, b.at, a.size) == 0);
 }
 
+enum { LONG_TEXT_BYTES = 128 };
+
+/* For a text of at least LONG_TEXT_BYTES. */
+static inline bool bytes_are_long_ascii(struct bytes text) {
+    typedef uint64_t vector __attribute__((vector_size(16), aligned(1), may_alias));
+    const uint8_t *last = text.at + text.size - LONG_TEXT_BYTES; /* this block may overlap the one before it */
+    vector all = {0};
+    for (const uint8_t *at = text.at;; at += LONG_TEXT_BYTES) {
+        const vector *block = (const vector *)(at < last ? at : last);
+        all |= block[0] | block[1] | block[2] | block[3] | block[4] | block[5] | block[6] | block[7];
+        if (at >= last)
+            return ((all[0] | all[1]) & 0x8080808080808080u) == 0;
+    }
+}
+
 /* Nearly all text is ASCII: eight bytes at a time, the last ones with some of those before. */
 static inline bool bytes_are_ascii(struct bytes text) {
     uint64_t eight, all = 0;
@@ -39,6 +54,8 @@ static inline bool bytes_are_ascii(struct bytes text) {
             all |= text.at[i];
         return all < 0x80;
     }
+    if (text.size >= LONG_TEXT_BYTES)
+        return bytes_are_long_ascii(text);
     for (size_t i = 0; i < text.size - 8; i += 8) {
         memcpy(&eight, text.at + i, 8);
         all |= eight;

@@ -75,8 +75,8 @@ static void blocks_live_as_long_as_somebody_holds_them(void **state) {
 /* Each byte counts, wherever it stands, and none beside the text does. */
 static void one_byte_that_is_not_ascii_is_found(void **state) {
     (void)state;
-    uint8_t room[42];
-    for (size_t size = 0; size <= 40; size++) {
+    uint8_t room[3 * LONG_TEXT_BYTES + 2];
+    for (size_t size = 0; size <= 3 * LONG_TEXT_BYTES; size++) {
         memset(room, 0xFF, sizeof room);
         memset(room + 1, 0x7F, size);
         struct bytes text = bytes_of(room + 1, size);

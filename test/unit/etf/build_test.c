@@ -46,6 +46,23 @@ static void builds_each_kind(void **state) {
     expect("{abc,true,-0.5,<<>>,<<\"text\">>,\"é\",[26085],[],#{k => []}}");
 }
 
+static void a_long_charlist_is_read_back(void **state) {
+    static char text[UINT16_MAX + 3], read[sizeof text];
+    for (size_t size = UINT16_MAX; size < sizeof text; size++) {
+        hm_term checked;
+        memset(text, 'a', size);
+        text[size - 1] = 'z';
+        hm_put_charlist(build, text);
+        hm_term term = hm_build_term(build);
+        assert_int_equal(hm_term_check(term.bytes, term.size, true, NULL, &checked), HM_OK);
+        assert_int_equal(hm_list_length(checked), size);
+        assert_false(hm_get_text(checked, read, size, NULL));
+        assert_true(hm_get_text(checked, read, size + 1, NULL));
+        assert_string_equal(read, text);
+        hm_build_reset(build);
+    }
+}
+
 static void builds_integers(void **state) {
     static const struct { int64_t value; const char *text;
     } cases[] = {
@@ -189,6 +206,7 @@ static void formats(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(builds_each_kind, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_long_charlist_is_read_back, set_up, tear_down),
         cmocka_unit_test_setup_teardown(builds_integers, set_up, tear_down),
         cmocka_unit_test_setup_teardown(builds_lists_of_unknown_length, set_up, tear_down),
         cmocka_unit_test_setup_teardown(gives_room_for_a_binary, set_up, tear_down),
