@@ -1,5 +1,5 @@
 %% The benchmark `ei' runs the same server and client on Hermod and on erl_interface.
-%% Some rows also run on a BEAM, and on a node that does no work.
+%% Some rows also run on a sidecar, on a BEAM, and on a node that does no work.
 %% The programs are in ei/, and the rows are in bench_ei_rows. BENCH_ROWS selects rows by name.
 -module(bench_ei).
 -export([run/0]).
@@ -13,8 +13,8 @@
 -define(START_TRIES, 1200).
 
 -type role() :: bench_ei_rows:role().
--type library() :: hermod | ei | beam | floor.
--type program() :: #{address := bench_ei_rows:address(), port := port(), os_pid := string()}.
+-type library() :: hermod | sidecar | ei | beam | floor.
+-type program() :: #{address := bench_ei_rows:address(), owner := port() | pid(), os_pid := string()}.
 -type programs() :: #{library() => program()}.
 -type comparison() :: fun((bench_ei_rows:row(), programs()) -> [bench_goals:miss()]).
 -type figures() :: #{us := number(), cpu_us := float()}.
@@ -34,7 +34,7 @@ run([]) ->
     exit({no_such_rows, os:getenv("BENCH_ROWS")});
 run(Rows) ->
     io:format("~nHermod and ei: us for each operation~n"),
-    print("", ["Hermod", "ei", "H/ei", "CPU Hermod", "CPU ei", "CPU H/ei", "BEAM", "floor", "H/floor"], ""),
+    print("", ["Hermod", "ei", "H/ei", "CPU Hermod", "CPU ei", "CPU H/ei", "sidecar", "S/ei", "BEAM", "floor", "H/floor"], ""),
     Senders = [start_sender() || lists:keymember(cluster, 1, Rows), _ <- lists:seq(1, ?SENDERS)],
     persistent_term:put(bench_senders, [Node || {_, Node} <- Senders]),
     Missed = compare(Rows, fun(Command) -> Command end, fun compare_times/2),
@@ -63,7 +63,7 @@ compare(Rows, Wrap, Comparison) ->
     lists:flatmap(CompareRole, [Role || Role <- ?ROLES, lists:keymember(Role, 1, Rows)]).
 
 -spec libraries(bench_ei_rows:row()) -> [library()].
-libraries({_, _, _, Goals}) -> [hermod, ei | [Library || Library <- [beam, floor], is_map_key(Library, Goals)]].
+libraries({_, _, _, Goals}) -> [hermod, ei | [Library || Library <- [sidecar, beam, floor], is_map_key(Library, Goals)]].
 
 -spec compare_times(bench_ei_rows:row(), programs()) -> [bench_goals:miss()].
 compare_times({Name, Count, _, Goals} = Row, Programs) ->
@@ -75,10 +75,15 @@ compare_times({Name, Count, _, Goals} = Row, Programs) ->
     Results = lists:append([Turns(Count) || _ <- lists:seq(1, ?TURNS_IN_ROUND * Rounds)]),
     Median = fun(Library, Key) -> median([maps:get(Key, Turn) || Turn <- proplists:get_all_values(Library, Results)]) end,
     Versus = fun(Library, Key) -> with_ratio(Median(hermod, Key), Median(Library, Key)) end,
-    Floor = [Figure || #{floor := _} <- [Goals], Figure <- tl(Versus(floor, us))],
-    Targets = [{["time, H/", atom_to_list(Library)], lists:last(Versus(Library, us)), {target, at_most, Target}}
+    Optional = fun(Library, Cells) -> [case Goals of #{Library := _} -> Cell(); #{} -> none end || Cell <- Cells] end,
+    Ratio = fun(Ours, Theirs) -> Median(Ours, us) / Median(Theirs, us) end,
+    Others = Optional(sidecar, [fun() -> Median(sidecar, us) end, fun() -> Ratio(sidecar, ei) end])
+        ++ Optional(beam, [fun() -> Median(beam, us) end])
+        ++ Optional(floor, [fun() -> Median(floor, us) end, fun() -> Ratio(hermod, floor) end]),
+    Targets = [{["time, H/", atom_to_list(Library)], Ratio(hermod, Library), {target, at_most, Target}}
                || {Library, Key} <- [{ei, time}, {floor, floor}], #{Key := Target} <- [Goals]],
-    report(Name, Versus(ei, us) ++ Versus(ei, cpu_us) ++ [Median(beam, us) || #{beam := _} <- [Goals]] ++ Floor, Targets).
+    Bounds = [{"time, S/ei", Ratio(sidecar, ei), Goal} || Goal <- maps:get(sidecar, Goals, [])],
+    report(Name, Versus(ei, us) ++ Versus(ei, cpu_us) ++ Others, Targets ++ Bounds).
 
 %% Hermod is counted last, so that --profile keeps its profile.
 -spec compare_instructions(bench_ei_rows:row(), programs()) -> [bench_goals:miss()].
@@ -109,11 +114,11 @@ median(Figures) -> lists:nth(length(Figures) div 2 + 1, lists:sort(Figures)).
 -spec with_ratio(number(), number()) -> [number(), ...].
 with_ratio(Ours, Theirs) -> [Ours, Theirs, Ours / max(Theirs, 1.0e-9)].
 
--spec report(atom(), [number()], [{unicode:chardata(), number(), bench_goals:goal()}]) -> [bench_goals:miss()].
+-spec report(atom(), [number() | none], [{unicode:chardata(), number(), bench_goals:goal()}]) -> [bench_goals:miss()].
 report(Name, Figures, Goals) ->
     {Verdicts, Missed} = lists:unzip([bench_goals:judge([atom_to_list(Name), ": ", Quantity], Ratio, [Goal])
                                       || {Quantity, Ratio, Goal} <- Goals]),
-    print(atom_to_list(Name), [number(Figure) || Figure <- Figures], lists:join("; ", Verdicts)),
+    print(atom_to_list(Name), [case Figure of none -> ""; _ -> number(Figure) end || Figure <- Figures], lists:join("; ", Verdicts)),
     lists:append(Missed).
 
 -spec print(string(), [unicode:chardata()], unicode:chardata()) -> ok.
@@ -123,6 +128,11 @@ print(Name, Cells, Verdict) ->
 %% ---- the programs ----
 
 -spec start(role(), library(), fun((string()) -> string())) -> program().
+start(_, sidecar, _) ->
+    Library = filename:join(os:getenv("HOME"), "hermod_server.so"),
+    {ok, Child} = hermod:start_link([{sidecar, bench}, {load, Library}, {log_level, error}]),
+    #{programs := [#{os_pid := Number}]} = hermod:info(bench),
+    #{address => {bench, hermod:sidecar(bench)}, owner => Child, os_pid => integer_to_list(Number)};
 start(Role, Library, Wrap) ->
     Name = peer:random_name(Library),
     [_, Host] = string:split(atom_to_list(node()), "@"),
@@ -136,7 +146,7 @@ start(Role, Library, Wrap) ->
                   client -> Port;
                   _ -> await_server(listens(Role, Library), list_to_atom(Name ++ "@" ++ Host), Port, ?START_TRIES)
               end,
-    #{address => Address, port => Port, os_pid => OsPid}.
+    #{address => Address, owner => Port, os_pid => OsPid}.
 
 -spec command(role(), library()) -> string().
 command(client, Library) -> "\"$HOME/struct_client\" " ++ atom_to_list(Library) ++ " $NODE $PEER";
@@ -172,6 +182,8 @@ start_sender() ->
     {Peer, Node}.
 
 -spec stop(program()) -> ok.
-stop(#{port := Port, os_pid := OsPid}) ->
+stop(#{owner := Child}) when is_pid(Child) ->
+    gen_server:stop(Child);
+stop(#{owner := Port, os_pid := OsPid}) ->
     _ = os:cmd("kill -KILL " ++ OsPid),
     receive {Port, {exit_status, _}} -> ok end.

@@ -14,7 +14,8 @@
 -type work() :: fun((address(), pos_integer()) -> term()).
 %% `time' is a target, and `instructions' is a limit. Both are multiples of ei's figure.
 %% `floor' is a target, as a multiple of the time of ei/floor_node.c. With `beam', a BEAM is measured too.
--type goals() :: #{time => number(), instructions => number(), floor => number(), beam => true}.
+%% With `sidecar', so is a sidecar of the calling VM. Its goals are multiples of ei's time.
+-type goals() :: #{time => number(), instructions => number(), floor => number(), beam => true, sidecar => [bench_goals:goal()]}.
 %% The rows of a cluster use other nodes, which bench_ei names in the persistent term bench_senders.
 -type role() :: server | own_main | client | cluster.
 -type row() :: {Name :: atom(), OperationsInTurn :: pos_integer(), work(), goals()}.
@@ -29,22 +30,26 @@ rows(client) ->
     [{client_structs, 10, fun fetch/2, #{time => 1.2, instructions => 0.5}}];
 rows(cluster) ->
     [{beside_requests, 50, fun beside_requests/2, #{beam => true}},
-     {beside_replies, 50, fun beside_replies/2, #{beam => true}},
+     {beside_replies, 50, fun beside_replies/2, #{beam => true, sidecar => []}},
      {casts_four_nodes, 40000, fun casts_of_senders/2, #{beam => true}}].
 
 -spec message_rows() -> [row()].
 message_rows() ->
     Megabyte = binary:copy(<<0>>, 1 bsl 20),
     Call = ask(ignore, [], ok),
-    [{casts_in, 10000, fun casts/2, #{time => 0.75, instructions => 1.25}},
+    [{casts_in, 10000, fun casts/2, #{time => 0.75, instructions => 1.25, sidecar => bounds(0.6, 0.35)}},
      {messages_out, 10000, fun stream/2, #{time => 0.75, instructions => 1.8}},
-     {fan_out, 20 * ?RECEIVERS, fun fan_out/2, #{time => 0.75, instructions => 0.45}},
-     {call, 500, Call, #{floor => 1.1, beam => true, instructions => 2.3}},
+     {fan_out, 20 * ?RECEIVERS, fun fan_out/2, #{time => 0.75, instructions => 0.45, sidecar => []}},
+     {call, 500, Call, #{floor => 1.1, beam => true, instructions => 2.3, sidecar => []}},
      {call_no_monitor, 500, fun unmonitored_calls/2, #{}},
-     {callers, 30 * ?CALLERS, concurrently(Call), #{floor => 1.1, beam => true}},
-     {callers_no_monitor, 30 * ?CALLERS, concurrently(fun unmonitored_calls/2), #{}},
-     {megabyte_in, 30, ask(ignore, Megabyte, ok), #{floor => 1.1, beam => true}},
+     {four_callers, 1000, concurrently(4, Call), #{beam => true, sidecar => bounds(1.5, 1)}},
+     {callers, 30 * ?CALLERS, concurrently(?CALLERS, Call), #{floor => 1.1, beam => true, sidecar => bounds(1, 0.5)}},
+     {callers_no_monitor, 30 * ?CALLERS, concurrently(?CALLERS, fun unmonitored_calls/2), #{}},
+     {megabyte_in, 30, ask(ignore, Megabyte, ok), #{floor => 1.1, beam => true, sidecar => []}},
      {megabyte_out, 30, ask(megabyte, [], Megabyte), #{}}].
+
+-spec bounds(Limit :: number(), Target :: number()) -> [bench_goals:goal()].
+bounds(Limit, Target) -> [{limit, at_most, Limit}, {target, at_most, Target}].
 
 -spec term_rows() -> [row()].
 term_rows() ->
@@ -58,7 +63,7 @@ term_rows() ->
     TupleSum = lists:sum([Integer + Float || {row, Integer, Float} <- Tuples]),
     Row = fun(Name, Argument, Answer, Goals) -> {Name, 10, ask(Name, Argument, Answer), Goals} end,
     [{receive_structs, 10, ask(ignore, Users, ok), #{}},
-     Row(read_structs, Users, Sum, #{time => 1.05, beam => true, instructions => 1.3}),
+     Row(read_structs, Users, Sum, #{time => 1.05, beam => true, instructions => 1.3, sidecar => []}),
      Row(match_structs, Users, Sum, #{time => 1.3, instructions => 1.95}),
      Row(read_nested, Nested, Sum, #{time => 1.05, instructions => 1.3}),
      Row(read_text_keys, TextKeys, Sum, #{time => 1.2, instructions => 1.7}),
@@ -136,9 +141,9 @@ unmonitored_calls(Server, Count) ->
         receive {Tag, ok} -> ok after ?PATIENCE_MS -> exit(no_answer) end
     end).
 
--spec concurrently(work()) -> work().
-concurrently(Work) ->
-    fun(Server, Count) -> join(start(?CALLERS, fun() -> Work(Server, Count div ?CALLERS) end)) end.
+-spec concurrently(Callers :: pos_integer(), work()) -> work().
+concurrently(Callers, Work) ->
+    fun(Server, Count) -> join(start(Callers, fun() -> Work(Server, Count div Callers) end)) end.
 
 -spec casts(address(), pos_integer()) -> pos_integer().
 casts(Server, Count) ->

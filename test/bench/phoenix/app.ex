@@ -103,15 +103,19 @@ end
 
 defmodule Bench do
   # Serves until standard input ends. Each line of it asks for broadcasts.
-  def main(port) do
+  def main(scheme, port) do
     Logger.configure(level: :warning)
     :persistent_term.put({Bench, "random bytes"}, :rand.bytes(100_000))
     :persistent_term.put({Bench, "HTML"}, html(100_000))
 
+    files = [certfile: Path.expand("cert.pem"), keyfile: Path.expand("key.pem")]
+    listener = [ip: {127, 0, 0, 1}, port: port]
+
     Application.put_env(:bench, Bench.Endpoint,
       adapter: Bandit.PhoenixAdapter,
       server: true,
-      http: [ip: {127, 0, 0, 1}, port: port],
+      http: scheme == :http && listener,
+      https: scheme == :https && listener ++ files,
       pubsub_server: Bench.PubSub,
       secret_key_base: String.duplicate("bench", 13),
       live_view: [signing_salt: "benchmark"]

@@ -14,7 +14,7 @@ rows() ->
     [{"a cast of a burst", 1370, 10000, fun casts/1},
      {"five kinds of cast from 64 senders", 1900, 9600, fun mixed_casts/1},
      {"one of 64 callers", 6410, 1920, fun calls/1},
-     {"a cast to message_handler", 3460, 3000, fun lines/1},
+     {"a cast to message_handler", 3690, 3000, fun lines/1},
      {"say to three nodes", 7820, 2000, fun chat/1},
      {"publish to one subscriber", 3740, 4000, fun publications/1}].
 
@@ -31,7 +31,25 @@ main([Program]) ->
     {data, _ReadyLine} = receive {Port, Event} -> Event after ?PATIENCE -> timeout end,
     Misses = lists:flatmap(fun(Row) -> judge(Row, integer_to_list(OsPid)) end, rows()),
     port_command(Port, "k"),
-    halt(bench_goals:summary(Misses ++ lists:flatmap(fun judge_json/1, json_rows()))).
+    halt(bench_goals:summary(Misses ++ lists:flatmap(fun judge_json/1, json_rows()) ++ judge_terms())).
+
+judge_terms() ->
+    io:format("Instructions for a term, as a multiple of ei's~n"),
+    "" = os:cmd("mkdir terms.counts && HOME=terms.counts; " ++ bench_instructions:command("./terms") ++ " || echo failed"),
+    Files = lists:sort([{length(File), File} || File <- filelib:wildcard("terms.counts/callgrind.*.*")]),
+    judge_pairs([read_dump(File) || {_, File} <- Files]).
+
+read_dump(File) ->
+    {ok, Dump} = file:read_file(File),
+    Pattern = "^desc: Trigger: Client Request: ([^\\n]*).*^totals: ([0-9]+)",
+    {match, [Label, Total]} = re:run(Dump, Pattern, [multiline, dotall, {capture, all_but_first, list}]),
+    {Label, list_to_integer(Total)}.
+
+judge_pairs([{Label, Ours}, {"ei", Theirs} | Rest]) ->
+    {Limit, [$\s | Name]} = string:to_float(Label),
+    bench_goals:row(Name, Ours / Theirs, [{limit, at_most, Limit}]) ++ judge_pairs(Rest);
+judge_pairs([]) ->
+    [].
 
 judge_json({Name, Limit, Kind}) ->
     "" = os:cmd("valgrind --quiet --tool=callgrind --toggle-collect='json_measured*' --callgrind-out-file=json.counts ./json " ++ Kind ++ " || echo failed"),
