@@ -73,7 +73,7 @@ jobs:
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
-      - run: brew install pkgconf elixir libevent c-ares utf8proc libmd libtommath openssl@3 jansson wslay libbsd uthash
+      - run: brew install pkgconf elixir libevent c-ares utf8proc libmd libtommath openssl@3 libbsd uthash
       - run: scripts/bootstrap run
       - run: make -j3 all priv examples
       - run: make test
@@ -126,7 +126,7 @@ jobs:
           path: prebuilt
       - run: brew install elixir pkgconf cmake
       - if: matrix.programs == 'source'
-        run: brew install libevent c-ares utf8proc libmd libtommath openssl@3 jansson wslay libbsd uthash
+        run: brew install libevent c-ares utf8proc libmd libtommath openssl@3 libbsd uthash
       - working-directory: ${{ matrix.project }}
         env:
           HERMOD_GIT: ${{ github.workspace }}
