@@ -57,6 +57,14 @@ HM_DEF(void, attach, (int, value), (string, path)) {
         stateful_set(value);
 }
 
+/* Returns the previous value. */
+HM_DEF(boolean, swap, (boolean, is_on)) {
+    static bool flag;
+    bool was_on = flag;
+    flag = is_on;
+    return was_on;
+}
+
 /* Fails without the file. */
 HM_DEF_OK(void, watch, (pid, process), (string, path)) {
     (void)process;

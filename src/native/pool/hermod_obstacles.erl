@@ -9,8 +9,8 @@
 %%     run it for its caller, so it is recorded first. A proposal that fails is forgotten.
 %%   - A restart drops the call.
 %%
-%% A call that has a later call of its function is no obstacle, because its setting may have been
-%% replaced. A worker skips it after a refusal. If it has ended two workers, later ones avoid it.
+%% A call is no obstacle if a later call of its function has succeeded, and so may have replaced its
+%% setting. A worker skips it after a refusal. If it has ended two workers, later ones avoid it.
 -module(hermod_obstacles).
 -export([new/0, obstacle/1, is_proposal/2, is_skipped/2, is_avoided/3]).
 -export([passed/2, skipped/2, cleared/1, ended/5, propose/3, drop/2]).
