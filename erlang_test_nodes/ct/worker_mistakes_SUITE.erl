@@ -8,7 +8,8 @@
 
 all() ->
     [Case || target:kind() =:= hermod,
-             Case <- [a_misspelt_protection_stops_a_child, own_keys_are_no_mistake, replay_names_functions,
+             Case <- [a_misspelt_protection_stops_a_child, a_misplaced_protection_stops_a_child,
+                      own_keys_are_no_mistake, replay_names_functions,
                       a_misspelt_protection_stops_a_package, a_misplaced_protection_needs_the_right_place_too,
                       crash_reports_hide_secrets, a_packages_crash_reports_hide_secrets]].
 
@@ -34,6 +35,12 @@ start_configured(Keys, Options) ->
 a_misspelt_protection_stops_a_child(_) ->
     Mistakes = [{sandbx, true}, {repaly, [set]}, {dependants, [store]}, {after_strat, {m, f, []}}, {max_call, 1}],
     [?assertError(badarg, start_configured([Mistake], [])) || Mistake <- Mistakes].
+
+a_misplaced_protection_stops_a_child(_) ->
+    ok = application:set_env(probe_web, stateful, [{replay, [set]}, {timeout, 1}]),
+    ?assertError(badarg, start_configured([], [])),
+    ?assertError(badarg, stateful:start(typed, [])),
+    ?assertEqual(ok, start_configured([{replay, [set]}], [])).
 
 own_keys_are_no_mistake(_) ->
     Near = [{delay, 100}, {relay, "mail.example"}, {reply, true}, {deploy, blue}, {max_cols, 80}, {max_fails, 3},
