@@ -11,7 +11,7 @@ all() ->
              Case <- [a_misspelt_protection_stops_a_child, a_misplaced_protection_stops_a_child,
                       own_keys_are_no_mistake, replay_names_functions,
                       a_misspelt_protection_stops_a_package, a_misplaced_protection_needs_the_right_place_too,
-                      crash_reports_hide_secrets, a_packages_crash_reports_hide_secrets]].
+                      crash_reports_hide_secrets, a_packages_crash_reports_hide_secrets, a_refusal_hides_secrets]].
 
 init_per_suite(Config) ->
     unruly:load_application(),
@@ -86,6 +86,19 @@ crash_reports_hide_secrets(_) ->
 a_packages_crash_reports_hide_secrets(_) ->
     ok = stateful:start(nif, options()),
     check_reports().
+
+a_refusal_hides_secrets(_) ->
+    Env = {env, [{"PASSWORD", ?SECRET}, {"LEVEL", 5}]},
+    [try hermod:child_spec(Options) of
+         _ -> ct:fail(accepted)
+     catch
+         error:badarg:Stack ->
+             Text = erl_error:format_exception(error, badarg, Stack),
+             {_, _, _, Info} = hd(Stack),
+             #{cause := #{1 := Cause}} = proplists:get_value(error_info, Info),
+             assert_no_secret([Text, Cause]),
+             ?assertMatch({match, _}, re:run(Cause, "LEVEL"))
+     end || Options <- [[{name, stateful}, {load, "a.so"}, Env], [{sidecar, native}, Env]]].
 
 options() ->
     [{env, [{"PASSWORD", ?SECRET}]}, {replay, [set]}, {dependents, [{module, ?MODULE}]}, {start_timeout, ?PATIENCE}].
