@@ -54,7 +54,7 @@ static const char optional[] =
     {.name = call, .conditions = {{argument, UINT32_MAX, value}}, .error = number}
 #define UNIX_STREAM(call) ALLOW_IF(call, {0, UINT64_MAX, AF_UNIX}, {1, SOCKET_TYPE_MASK, SOCK_STREAM})
 
-enum { SOCKET_TYPE_MASK = 0xf, NAME_A_MAPPING = 0x53564d41 /* PR_SET_VMA */ };
+enum { SOCKET_TYPE_MASK = 0xf, NAME_A_MAPPING = 0x53564d41 /* PR_SET_VMA */, COUNT_UNSENT = 0x894B /* SIOCOUTQNSD */ };
 
 static const struct rule conditional[] = {
     /* Shared anonymous memory stays allocated while one page of it is mapped, so it would evade the memory limit. */
@@ -79,6 +79,7 @@ static const struct rule conditional[] = {
     EQUALS("ioctl", 1, FIOCLEX),
     EQUALS("ioctl", 1, FIONCLEX),
     EQUALS("ioctl", 1, TIOCOUTQ),
+    EQUALS("ioctl", 1, COUNT_UNSENT), /* a stop asks whether the VM is still reading */
     EQUALS("prctl", 0, PR_SET_NAME),
     EQUALS("prctl", 0, PR_GET_NAME),
     EQUALS("prctl", 0, PR_GET_DUMPABLE),
