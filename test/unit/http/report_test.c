@@ -95,7 +95,7 @@ static enum hm_verdict on_call(hm_process *self, hm_term request, const hm_from 
     return world->answer ? hm_reply(self, from, world->answer) : HM_CONTINUE;
 }
 
-static const struct hm_server_class false_class = {.module = "false", .init = init, .call = on_call};
+static const struct hm_server_class false_class = {.module = "pubsub", .init = init, .call = on_call};
 
 static void pretend(struct world *world, const char *name) {
     assert_int_equal(hm_server_start(world->node, &false_class, &(struct hm_start){.name = name}, world, NULL), 0);
