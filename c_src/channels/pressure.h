@@ -25,7 +25,7 @@ LIST_HEAD(awaited_nodes, awaited_node);
 /* Call it before asking about the servers for a frame. */
 void pressure_begin(struct allowance *allowance);
 /* Returns true if a frame of this size has to wait for the connection to this node, which may be NULL. The browser resumes when that is ready.
- * A browser that may only join a topic there has no allowance to use, and waits only at the limit for all. */
+ * Without an allowance, it waits only at the limit for all. */
 bool pressure_must_wait(struct channels *all, struct allowance *allowance, const hm_node_name *node, size_t size_bytes);
 /* Counts a message, at its inflated size. */
 void pressure_count(struct allowance *allowance, size_t size_bytes);

@@ -24,7 +24,8 @@ all() ->
      what_is_no_push_harms_nobody, the_reason_of_its_end_is_what_the_browser_sees,
      %% the server
      a_killed_server_is_an_error_until_it_is_back, a_node_that_goes_is_an_error_until_it_is_back, a_crash_is_an_error_for_its_own_browsers,
-     a_slow_server_keeps_nobody_else_waiting, uploads_wait_for_a_paused_application,
+     a_slow_server_keeps_nobody_else_waiting, uploads_wait_for_a_paused_application, a_stop_reports_a_waiting_browser,
+     a_closed_tab_is_read_to_its_end,
      an_answer_that_is_none_is_an_error, a_browser_may_go_while_it_is_answered,
      %% broadcasts and presence
      all_who_joined_hear_in_order_and_once, a_phoenix_application_is_heard, what_was_broadcast_before_the_end_is_heard, one_can_be_left_out,
@@ -474,17 +475,51 @@ uploads_wait_for_a_paused_application(C) ->
     Chunk = {binary, binary:copy(<<0>>, 1000000)},
     node_with(C, ["--output-high", "2M", "--output-max", "32M"], fun(_, Port) ->
         [Bystander | Uploaders] = [element(1, joined(C, Port, T)) || _ <- lists:seq(1, 5)],
+        {Joiner, Params} = {browser(Port, #{}), #{text => binary:copy(<<"x">>, 1000000)}},
         os:cmd("kill -STOP " ++ integer_to_list(OsPid)),
         try
             [browser:cast(B, T, <<"chunk">>, Chunk) || B <- Uploaders, _ <- lists:seq(1, 16)],
+            [browser:cast(Joiner, T, Event, Payload) || _ <- lists:seq(1, 16), {Event, Payload} <- [{<<"phx_join">>, Params}, {<<"phx_leave">>, #{}}]],
             target:wait(fun() ->
                 {ok, _} = browser:heartbeat(Bystander),
-                lists:all(fun(B) -> lists:member(element(2, process_info(B, status)), [waiting, suspended]) end, Uploaders)
-            end)
+                lists:all(fun(B) -> lists:member(element(2, process_info(B, status)), [waiting, suspended]) end, [Joiner | Uploaders])
+            end),
+            [{ok, _} = browser:heartbeat(Bystander) || _ <- lists:seq(1, 50)]
         after os:cmd("kill -CONT " ++ integer_to_list(OsPid))
         end,
         [?assertMatch({ok, _}, browser:push(B, T, <<"last">>, #{})) || B <- [Bystander | Uploaders]],
         ?assertEqual(64, ?ON(given:peer(C), length([Event || {handle_in, <<"chunk">> = Event, _, _} <- rooms:asked(rooms, T)])))
+    end).
+
+a_stop_reports_a_waiting_browser(C) ->
+    #{ospid := OsPid} = given:peer(C),
+    T = room(C, fun(_) -> ok end),
+    Frame = browser:mask({1, 0, 1, <<"[null,null,\"", T/binary, "\",\"chunk\",\"", (binary:copy(<<"x">>, 1000000))/binary, "\"]">>}),
+    node_with(C, ["--output-high", "2M"], fun(Node, Port) ->
+        #{socket := {gen_tcp, Socket}} = sys:get_state(element(1, joined(C, Port, T))),
+        ok = inet:setopts(Socket, [{send_timeout, 500}]),
+        os:cmd("kill -STOP " ++ integer_to_list(OsPid)),
+        try
+            target:wait(fun() -> gen_tcp:send(Socket, Frame) =:= {error, timeout} end),
+            target:shutdown(Node)
+        after os:cmd("kill -CONT " ++ integer_to_list(OsPid))
+        end,
+        target:await_line(Node, "channels.unread")
+    end).
+
+%% The node's pong draws a reset, while most of the pushes are still unread.
+a_closed_tab_is_read_to_its_end(C) ->
+    T = room(C, fun(_) -> ok end),
+    node_with(C, [], fun(#{ospid := OsPid}, Port) ->
+        {B, _} = joined(C, Port, T),
+        os:cmd("kill -STOP " ++ integer_to_list(OsPid)),
+        try
+            [begin browser:frame(B, 9, <<>>), browser:cast(B, T, <<"save">>, {binary, <<0:16000>>}) end || _ <- lists:seq(1, 20)],
+            #{socket := {gen_tcp, Socket}} = sys:get_state(B),
+            ok = gen_tcp:close(Socket)
+        after os:cmd("kill -CONT " ++ integer_to_list(OsPid))
+        end,
+        target:wait(fun() -> ?ON(given:peer(C), length([Event || {handle_in, <<"save">> = Event, _, _} <- rooms:asked(rooms, T)])) =:= 20 end)
     end).
 
 an_answer_that_is_none_is_an_error(C) ->

@@ -283,17 +283,21 @@ static const hm_node_name *server_node(const struct channels *all, const struct 
     return server.name ? server.node : server.pid.node;
 }
 
-/* The frame's topic is not known yet. It may be that of one of its channels, or one to join. */
+/* The frame's topic is not known yet. It may be that of one of its channels, or one to join.
+ * A browser that has a server keeps its pace while another server is busy. Any other can only join, which uses its allowance. */
 static bool browser_must_wait(struct browser *browser, size_t size_bytes) {
     struct channels *all = browser->all;
     const struct channel *channel;
     if (!peers_any_is_busy(all->node))
         return false;
-    TAILQ_FOREACH(channel, &browser->channels, in_browser)
+    struct allowance *for_joins = &browser->visitor.allowance;
+    TAILQ_FOREACH(channel, &browser->channels, in_browser) {
         if (pressure_must_wait(all, &browser->visitor.allowance, server_node(all, channel->asked->route), size_bytes))
             return true;
+        for_joins = channel_route_has_server(channel->asked->route) ? NULL : for_joins;
+    }
     for (size_t i = 0; i < all->options.route_count; i++)
-        if (pressure_must_wait(all, NULL, server_node(all, &all->options.routes[i]), size_bytes))
+        if (pressure_must_wait(all, for_joins, server_node(all, &all->options.routes[i]), size_bytes))
             return true;
     return false;
 }
