@@ -1,6 +1,7 @@
 /* stateful.h as typed functions. src/stateful_nif.erl describes them. */
 #include <fcntl.h>
 #include <hermod/native.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -150,6 +151,17 @@ HM_DEF(void, subscribe, (term, ignored)) {
 HM_DEF(void, publish) {
     for (size_t i = 0; i < subscriber_count; i++)
         hm_sendf(hm_current_call()->self, hm_to_pid(subscribers[i]), "event");
+}
+
+/* Leaves a line in a file's buffer, and then sends to its caller without end. */
+HM_DEF(void, note_and_flood, (string, path)) {
+    static const char zeros[65536];
+    const struct hm_function_call *call = hm_current_call();
+    FILE *file = fopen(path, "we");
+    if (!file || fputs("noted", file) < 0)
+        abort();
+    for (;;)
+        hm_sendf(call->self, hm_to_pid(call->caller), "~b", zeros, sizeof zeros);
 }
 
 /* Sends its argument to each subscriber. */
