@@ -296,7 +296,7 @@ paths_are_text(C) ->
 unknown_commands_are_refused(C) ->
     [A, B] = [nick(N) || N <- ["ann", "bob"]],
     Bob = joined(C, B),
-    [?assertEqual(2, pipe(C, A, Input)) || Input <- ["/pm nobody\n", "/leave\nsesame\n", "/msg bob sesame\n/PM bob sesame\n/pm/bob sesame\ndone\n"]],
+    [?assertEqual(2, pipe(C, A, Input)) || Input <- ["/pm nobody\n", "/leave\nsesame\n", "/msg bob sesame\n/PM bob sesame\n/pm/bob sesame\n/pm,bob/carl sesame\ndone\n"]],
     sees(Bob, line(C, A, "done")),
     sees_not(Bob, "sesame"),
     quit(Bob).
@@ -323,7 +323,8 @@ a_regained_connection_is_a_loss(C) ->
 a_notice_is_no_refusal(C) ->
     #{node := Node} = Ann = joined(C, nick("ann")),
     says(Ann, "hello"),
-    ?ON(given:peer(C), gen_server:cast({message_handler, list_to_atom(Node)}, {message, <<"server">>, <<"restart at noon">>})),
+    Notice = [{message_handler, list_to_atom(Node)}, {'$gen_cast', {message, <<"server">>, <<"restart at noon">>}}],
+    ?ON(given:peer(C), erpc:call(list_to_atom(room_of(C)), erlang, send, Notice)), % only the room is connected to the client
     sees(Ann, "restart at noon"),
     quit(Ann).
 
