@@ -88,10 +88,13 @@ steps_end_with_the_time(_) ->
             Host = #{server := Server} = start(sidecar, [short_time || Count < 0]),
             gen_server:cast(Server, {steps, Count, 50}),
             target:wait(fun() -> journal(Host) =/= [] end),
-            maps:get(journal, stop(Host))
+            stop(Host)
         end,
-        ?assertEqual(numbers(10) ++ ["terminate"], Run(10)),
-        ?assertEqual("terminate", lists:last(Run(-1)))
+        #{journal := Whole, losses := []} = Run(10),
+        ?assertEqual(numbers(10) ++ ["terminate"], Whole),
+        #{journal := Cut, losses := Losses} = Run(-1),
+        ?assertEqual("terminate", lists:last(Cut)),
+        ?assertMatch([_], [Line || Line <- Losses, string:find(Line, "messages=1 ") =/= nomatch])
     end).
 
 %% Callers choose a member for each request, while each of two sidecars stops and starts.
