@@ -24,10 +24,14 @@ start(Flags, Children) ->
     {ok, Top} = supervisor:start_link({local, top}, ?MODULE, {All, Children}),
     Top.
 
-init({Flags, Children}) -> {ok, {Flags, Children}};
+init({Flags = #{}, Children}) -> {ok, {Flags, Children}};
+init(manager) -> {ok, manager};
+init({client, Manager}) -> ok = gen_server:call(Manager, setting, infinity), init(caller);
 init(caller) -> process_flag(trap_exit, true), {ok, call(pid)}.
 
-handle_call(restart, _, State) -> {reply, hermod:restart(native), State}.
+handle_call(restart, _, State) -> {reply, hermod:restart(native), State};
+handle_call(setting, _, State) -> {reply, ok, State};
+handle_call({ask, Server}, _, State) -> {reply, gen_server:call(Server, restart, infinity), State}.
 handle_cast(Request, _) -> {noreply, call(Request)}.
 
 %% Waits for another node than Old, and until the supervisor has started all children.
@@ -98,6 +102,19 @@ restarts(Strategy) ->
     ok = gen_server:call(a, restart, ?PATIENCE),
     await_successor(Old),
     ok = gen_server:stop(top).
+
+%% The manager restarts the sidecar, as Phoenix's code reloader does. The client asks it in init, and would never stop during its call.
+restarts_beside_clients() ->
+    {ok, Manager} = gen_server:start_link(?MODULE, manager, []),
+    Client = #{id => client, shutdown => infinity, start => {gen_server, start_link, [{local, client}, ?MODULE, {client, Manager}, []]}},
+    [begin
+         start(#{strategy => Strategy, intensity => 0}, [sidecar([]), Client]),
+         Old = call(pid),
+         ok = gen_server:call(Server, Request, ?PATIENCE),
+         _ = Strategy =:= one_for_one andalso ?assertNotEqual(Old, call(pid)),
+         await_successor(Old),
+         ok = gen_server:stop(top)
+     end || Strategy <- [rest_for_one, one_for_one], {Server, Request} <- [{Manager, restart}, {client, {ask, Manager}}]].
 
 restarts_under_a_dynamic_supervisor() ->
     start(#{strategy => simple_one_for_one}, [sidecar([])]),
