@@ -97,9 +97,10 @@ a_refusal_hides_secrets(_) ->
              {_, _, _, Info} = hd(Stack),
              #{cause := #{1 := Cause}} = proplists:get_value(error_info, Info),
              assert_no_secret([Text, Cause]),
-             ?assertMatch({match, _}, re:run(Cause, "LEVEL|pair"))
+             ?assertMatch({match, _}, re:run(Cause, "LEVEL|pair|did you mean"))
      end || Options <- [[{name, stateful}, {load, "a.so"}, Env], [{sidecar, native}, Env],
-                        [sandbox, {name, stateful}, Env], [hidden, {sidecar, native}, Env], [{name, stateful}, [Env]]]].
+                        [sandbox, {name, stateful}, Env], [hidden, {sidecar, native}, Env], [{name, stateful}, [Env]],
+                        [{sidecar, native}, {envv, [{"PASSWORD", ?SECRET}]}]]].
 
 options() ->
     [{env, [{"PASSWORD", ?SECRET}]}, {replay, [set]}, {dependents, [{module, ?MODULE}]}, {start_timeout, ?PATIENCE}].
