@@ -64,10 +64,13 @@ crashes_in_a_row(Count) ->
 
 %% The requests reach each new node before its start has returned. Without pauses, the fourth crash would end the supervisor.
 crashes_during_the_start() ->
-    start([sidecar([])]),
+    Test = self(),
+    #{start := {Module, Function, Arguments}} = Spec = sidecar([]),
+    Start = fun() -> Test ! starts, apply(Module, Function, Arguments) end,
+    start([Spec#{start := {erlang, apply, [Start, []]}}]),
     Old = call(pid),
     Poison = spawn(fun Loop() -> supervised:send(crash), timer:sleep(2), Loop() end),
-    [await_log("SIGABRT") || _ <- lists:seq(1, 5)],
+    [?EXPECT(starts) || _ <- lists:seq(1, 6)],
     exit(Poison, kill),
     await_successor(Old).
 
