@@ -101,10 +101,11 @@ static void flush_each(file_flusher *flush) {
 
 #endif
 
+/* The lock is recursive. So the caller may be inside the write function of a file of fopencookie, which has no descriptor. */
 static int flush_if_unlocked(FILE *file) {
     if (ftrylockfile(file) != 0)
         return 0;
-    int result = fflush(file);
+    int result = fileno(file) < 0 ? 0 : fflush(file);
     funlockfile(file);
     return result;
 }

@@ -49,9 +49,25 @@ static bool has_size(FILE *file, off_t size) {
     return fstat(fileno(file), &status) == 0 && status.st_size == size;
 }
 
+/* A worker's send can flush in this way. */
+static ssize_t count_and_flush(void *written, const char *bytes, size_t size) {
+    (void)bytes;
+    *(size_t *)written += size;
+    if (*(size_t *)written == 1)
+        platform_flush_unlocked_files();
+    return (ssize_t)size;
+}
+
+static void flush_inside_a_write(void) {
+    size_t written = 0;
+    FILE *file = fopencookie(&written, "w", (cookie_io_functions_t){.write = count_and_flush});
+    require(file && fputc('x', file) == 'x' && fflush(file) == 0 && fclose(file) == 0 && written == 1, "write a custom file's byte once");
+}
+
 int main(void) {
     static char null[] = "/dev/null";
     pthread_t thread;
+    flush_inside_a_write();
     FILE *older = tmpfile();
     start_reader();
     FILE *newer = tmpfile();
