@@ -25,7 +25,7 @@ start(Flags, Children) ->
     Top.
 
 init({Flags = #{}, Children}) -> {ok, {Flags, Children}};
-init(manager) -> {ok, manager};
+init(manager) -> process_flag(trap_exit, true), {ok, manager};
 init({client, Manager}) -> ok = gen_server:call(Manager, setting, infinity), init(caller);
 init(caller) -> process_flag(trap_exit, true), {ok, call(pid)}.
 
@@ -118,6 +118,22 @@ restarts_beside_clients() ->
          await_successor(Old),
          ok = gen_server:stop(top)
      end || Strategy <- [rest_for_one, one_for_one], {Server, Request} <- [{Manager, restart}, {client, {ask, Manager}}]].
+
+%% The supervisor gets its stop while it waits for the slow child. It then waits for the manager, which has asked for the restart.
+stops_during_a_restart() ->
+    Test = self(),
+    Linger = fun() -> process_flag(trap_exit, true), Test ! ready, ?EXPECT({'EXIT', _, shutdown}), Test ! {stopping, self()}, ?EXPECT(go) end,
+    Manager = #{id => manager, shutdown => infinity, start => {gen_server, start_link, [{local, manager}, ?MODULE, manager, []]}},
+    Slow = #{id => slow, shutdown => infinity, start => {erlang, apply, [fun() -> {ok, spawn_link(Linger)} end, []]}},
+    Top = start(#{strategy => rest_for_one}, [Manager, sidecar([]), Slow]),
+    ?EXPECT(ready),
+    Request = gen_server:send_request(manager, restart),
+    Child = ?EXPECT({stopping, Pid}, Pid),
+    {_, Stop} = spawn_monitor(fun() -> ok = gen_server:stop(Top) end),
+    target:wait(fun() -> lists:keymember(system, 1, element(2, process_info(Top, messages))) end),
+    Child ! go,
+    ?assertEqual({reply, ok}, gen_server:wait_response(Request, ?PATIENCE)),
+    ?EXPECT({'DOWN', Stop, _, _, normal}).
 
 restarts_under_a_dynamic_supervisor() ->
     start(#{strategy => simple_one_for_one}, [sidecar([])]),
