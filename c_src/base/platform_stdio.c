@@ -2,7 +2,11 @@
  * Flushes all files. fflush(NULL) takes the lock of each FILE, and a thread that waits in fgets holds one for ever.
  * So this code visits only the files that have buffered output. Each C library lists its files in its own way.
  */
+#include <pthread.h>
+#include <signal.h>
+#include <stdatomic.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "base/platform.h"
 
@@ -101,7 +105,7 @@ static void flush_each(file_flusher *flush) {
 
 #endif
 
-/* The lock is recursive. So the caller may be inside the write function of a file of fopencookie, which has no descriptor. */
+/* A file of fopencookie has no descriptor. Its write function may work only on its own thread. */
 static int flush_if_unlocked(FILE *file) {
     if (ftrylockfile(file) != 0)
         return 0;
@@ -117,4 +121,35 @@ void platform_flush_unlocked_files(void) {
 void platform_flush_files(void) {
     platform_flush_unlocked_files(); /* a writer that never releases its file must not cost the others */
     flush_each(fflush);
+}
+
+static atomic_bool is_flushing;
+
+static void *run_flusher(void *unused) {
+    platform_flush_unlocked_files();
+    is_flushing = false;
+    return unused;
+}
+
+/* The caller waits, because its code may write a file without the lock, as with putc_unlocked. */
+void platform_flush_files_on_thread(void) {
+    enum { WAIT_MS = 1000 };
+    if (atomic_exchange(&is_flushing, true))
+        return;
+    pthread_t thread;
+    sigset_t all, before;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    bool is_started = pthread_create(&thread, NULL, run_flusher, NULL) == 0;
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (!is_started) {
+        is_flushing = false;
+        return;
+    }
+    for (int ms = 0; is_flushing && ms < WAIT_MS; ms++)
+        usleep(1000);
+    if (is_flushing)
+        pthread_detach(thread);
+    else
+        pthread_join(thread, NULL);
 }

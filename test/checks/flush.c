@@ -54,7 +54,7 @@ static ssize_t count_and_flush(void *written, const char *bytes, size_t size) {
     (void)bytes;
     *(size_t *)written += size;
     if (*(size_t *)written == 1)
-        platform_flush_unlocked_files();
+        platform_flush_files_on_thread();
     return (ssize_t)size;
 }
 
@@ -64,10 +64,35 @@ static void flush_inside_a_write(void) {
     require(file && fputc('x', file) == 'x' && fflush(file) == 0 && fclose(file) == 0 && written == 1, "write a custom file's byte once");
 }
 
+static ssize_t announce(void *pipe_end, const char *bytes, size_t size) {
+    return write(*(int *)pipe_end, bytes, size);
+}
+
+static void *flush_all(void *unused) {
+    fflush(NULL);
+    return unused;
+}
+
+/* fflush(NULL) visits the newer file first. It then waits for the older one, and keeps the list of files locked. */
+static void flush_with_a_wanted_lock(void) {
+    int ends[2];
+    char byte;
+    pthread_t thread;
+    FILE *older = tmpfile();
+    FILE *newer = fopencookie(&ends[1], "w", (cookie_io_functions_t){.write = announce});
+    require(older && newer && pipe(ends) == 0 && fputc('x', newer) == 'x', "open two files");
+    flockfile(older);
+    require(pthread_create(&thread, NULL, flush_all, NULL) == 0 && read(ends[0], &byte, 1) == 1, "start fflush(NULL)");
+    platform_flush_files_on_thread();
+    funlockfile(older);
+    require(pthread_join(thread, NULL) == 0, "finish fflush(NULL)");
+}
+
 int main(void) {
     static char null[] = "/dev/null";
     pthread_t thread;
     flush_inside_a_write();
+    flush_with_a_wanted_lock();
     FILE *older = tmpfile();
     start_reader();
     FILE *newer = tmpfile();
