@@ -13,16 +13,16 @@
                  sni_hosts, supported_groups, verify_fun]).
 
 %% With a certificate of the user's, all TLS options are the user's.
--spec rules(hermod_sidecar_keeper:dialler()) -> [hermod_member_plan:rule()].
+-spec rules(hermod_sidecar_keeper:dialler()) -> [hermod_sidecar_plan:rule()].
 rules(Dialler) ->
     unless(tls_cert, fun() -> rules(Dialler, hermod_vm_dist:tls_options(server), hermod_vm_dist:tls_options(client)) end).
 
 %% Neither these rules nor a refusal that they throw apply if the user has given this option.
--spec unless(atom(), fun(() -> [Rule])) -> [Rule] when Rule :: hermod_member_plan:rule().
+-spec unless(atom(), fun(() -> [Rule])) -> [Rule] when Rule :: hermod_sidecar_plan:rule().
 unless(Key, Rules) ->
     try [{Keys ++ ([Key] -- Keys), Value} || {Keys, Value} <- Rules()] catch throw:Refusal -> [{[Key], Refusal}] end.
 
--spec rules(hermod_sidecar_keeper:dialler(), Server :: ssl_options(), Client :: ssl_options()) -> [hermod_member_plan:rule()].
+-spec rules(hermod_sidecar_keeper:dialler(), Server :: ssl_options(), Client :: ssl_options()) -> [hermod_sidecar_plan:rule()].
 rules(Dialler, Server, Client) ->
     case [Key || {Key, Value} <- Server ++ Client, lists:member(Key, ?REFUSED), Value =/= false] of
         [] -> ok;
@@ -42,7 +42,7 @@ rules(Dialler, Server, Client) ->
         ++ [{[tls_peer_name], Name} || Verify =/= none, Name <- value(server_name_indication, Client), Name =/= disable]
         ++ [{[tls_verify], {refuse, NoCertificate}} || Dialler =:= vm, Verify =:= all, not lists:keymember(certfile, 1, Client)].
 
--spec client_files(ssl_options()) -> [hermod_member_plan:rule()].
+-spec client_files(ssl_options()) -> [hermod_sidecar_plan:rule()].
 client_files(Client) ->
     [{[tls_client_cert], File} || File <- value(certfile, Client)]
         ++ [{[tls_client_key], File} || File <- value(keyfile, Client)].

@@ -1,11 +1,11 @@
 %% @private
-%% The process that restarts a full node on request, with the siblings that its supervisor would restart.
+%% The process that restarts a supervised node on request, with the siblings that its supervisor would restart.
 %%
 %% It stops and starts them by their ids. That uses up none of the supervisor's restarts, and a failed
 %% start does not end the supervisor. The process then stays, and tries again until they run.
 %% It is a process of its own, because the caller may be one of those siblings.
--module(hermod_member_restart).
--export([restart/1, members/0]).
+-module(hermod_sidecar_restart).
+-export([restart/1, sidecars/0]).
 
 -type result() :: ok | {error, load_failed | not_started}.
 -type caller() :: {Alias :: reference(), Ancestry :: [pid()]}.
@@ -16,23 +16,23 @@
 
 %% A caller that the restart stops gets `ok' at once. Otherwise it could not run its terminate.
 %% So does a caller for which the restart has to wait, as for Phoenix's code reloader, and one that the supervisor is stopping.
--spec restart(hermod_members:member()) -> result().
+-spec restart(hermod_sidecars:sidecar()) -> result().
 restart(#{supervisor := undefined}) ->
     {error, not_started};
-restart(Member = #{name := Name}) ->
+restart(Sidecar = #{name := Name}) ->
     Pid = case hermod_registry:find({?MODULE, Name}) of
               {Known, _} -> Known;
-              undefined -> proc_lib:spawn(fun() -> init(Member) end)
+              undefined -> proc_lib:spawn(fun() -> init(Sidecar) end)
           end,
     Alias = monitor(process, Pid, [{alias, reply_demonitor}]),
     Pid ! {restart, {Alias, ancestry(self())}},
-    await(Alias, Member).
+    await(Alias, Sidecar).
 
--spec await(Alias :: reference(), hermod_members:member()) -> result().
-await(Alias, Member = #{supervisor := Supervisor}) ->
+-spec await(Alias :: reference(), hermod_sidecars:sidecar()) -> result().
+await(Alias, Sidecar = #{supervisor := Supervisor}) ->
     receive
         {Alias, Result} -> Result;
-        {'DOWN', Alias, _, _, Reason} when Reason =:= normal; Reason =:= noproc -> restart(Member);
+        {'DOWN', Alias, _, _, Reason} when Reason =:= normal; Reason =:= noproc -> restart(Sidecar);
         {'DOWN', Alias, _, _, _} -> {error, not_started}
     after ?LOOK_MS ->
         case lists:any(fun(Client) -> waits_for(Supervisor, Client) end, [self() | hermod_supervisor:callers(self())]) of
@@ -40,7 +40,7 @@ await(Alias, Member = #{supervisor := Supervisor}) ->
                 demonitor(Alias, [flush]),
                 receive {Alias, Result} -> Result after 0 -> ok end;
             false ->
-                await(Alias, Member)
+                await(Alias, Sidecar)
         end
     end.
 
@@ -49,9 +49,9 @@ waits_for(Supervisor, Client) ->
     Client =:= Supervisor orelse hermod_supervisor:waits_for(Supervisor, ancestry(Client)).
 
 %% Returns the nodes that are being restarted, or have failed to start.
--spec members() -> [hermod_members:member()].
-members() ->
-    [Member || {_, Member} <- hermod_registry:match({?MODULE, '_'})].
+-spec sidecars() -> [hermod_sidecars:sidecar()].
+sidecars() ->
+    [Sidecar || {_, Sidecar} <- hermod_registry:match({?MODULE, '_'})].
 
 -spec ancestry(pid()) -> [pid()].
 ancestry(Pid) ->
@@ -60,41 +60,41 @@ ancestry(Pid) ->
     [Pid | [case is_atom(Other) of true -> whereis(Other); false -> Other end || Other <- Others]].
 
 %% If another request has come first, this process exits, and its caller finds the other one.
--spec init(hermod_members:member()) -> ok.
-init(Member = #{name := Name, supervisor := Supervisor}) ->
+-spec init(hermod_sidecars:sidecar()) -> ok.
+init(Sidecar = #{name := Name, supervisor := Supervisor}) ->
     hermod_registry:detach(),
     monitor(process, Supervisor),
-    case hermod_registry:add({?MODULE, Name}, {self(), Member}) of
-        true -> serve(Member, [], infinity);
+    case hermod_registry:add({?MODULE, Name}, {self(), Sidecar}) of
+        true -> serve(Sidecar, [], infinity);
         false -> ok
     end.
 
 %% Stopped has the ids that the last request could not start again, in the order of their starts.
--spec serve(hermod_members:member(), Stopped :: [term()], PauseMs :: timeout()) -> ok.
+-spec serve(hermod_sidecars:sidecar(), Stopped :: [term()], PauseMs :: timeout()) -> ok.
 serve(_, [], PauseMs) when PauseMs =/= infinity ->
     ok;
-serve(Member = #{name := Name}, Stopped, PauseMs) ->
+serve(Sidecar = #{name := Name}, Stopped, PauseMs) ->
     receive
         {restart, Caller = {Alias, _}} ->
-            {Result, Left} = run(hermod_members:running(Name), Member, Stopped, Caller),
+            {Result, Left} = run(hermod_sidecars:running(Name), Sidecar, Stopped, Caller),
             Alias ! {Alias, Result},
-            serve(Member, Left, ?FIRST_PAUSE_MS);
+            serve(Sidecar, Left, ?FIRST_PAUSE_MS);
         {'DOWN', _, process, _, _} ->
             exit(shutdown)
     after PauseMs ->
-        case hermod_members:running(Name) of
-            undefined -> serve(Member, element(2, cycle(Member, [], Stopped)), min(2 * PauseMs, ?MAX_PAUSE_MS));
-            _ -> serve(Member, Stopped, infinity) % somebody else has started the node, and a failed attempt would stop it
+        case hermod_sidecars:running(Name) of
+            undefined -> serve(Sidecar, element(2, cycle(Sidecar, [], Stopped)), min(2 * PauseMs, ?MAX_PAUSE_MS));
+            _ -> serve(Sidecar, Stopped, infinity) % somebody else has started the node, and a failed attempt would stop it
         end
     end.
 
--spec run(Running :: hermod_members:member() | undefined, hermod_members:member(), Stopped :: [term()], caller()) ->
+-spec run(Running :: hermod_sidecars:sidecar() | undefined, hermod_sidecars:sidecar(), Stopped :: [term()], caller()) ->
     {result(), Stopped :: [term()]}.
-run(undefined, Member, Stopped = [_ | _], _) ->
-    cycle(Member, [], Stopped);
+run(undefined, Sidecar, Stopped = [_ | _], _) ->
+    cycle(Sidecar, [], Stopped);
 run(undefined, _, [], _) ->
     {{error, not_started}, []};
-run(Member = #{pid := Pid, supervisor := Supervisor}, _, Stopped, {Alias, Ancestry}) ->
+run(Sidecar = #{pid := Pid, supervisor := Supervisor}, _, Stopped, {Alias, Ancestry}) ->
     case hermod_supervisor:child(Supervisor, Pid) of
         #{restart := temporary} ->
             {{error, not_started}, []};
@@ -103,14 +103,14 @@ run(Member = #{pid := Pid, supervisor := Supervisor}, _, Stopped, {Alias, Ancest
                                  State =/= undefined orelse lists:member(Each, Stopped)],
             _ = [Alias ! {Alias, ok} || {_, Child} <- Children, lists:member(Child, Ancestry)],
             Ids = [Each || {Each, _} <- Children],
-            cycle(Member, lists:reverse(Ids), Ids);
+            cycle(Sidecar, lists:reverse(Ids), Ids);
         undefined ->
-            {replace_dynamic(Member), []}
+            {replace_dynamic(Sidecar), []}
     end.
 
 %% The first start is in the supervisor's mailbox before the first stop has ended. So under
 %% one_for_one, a caller that has crashed meanwhile restarts only when the node is back.
--spec cycle(hermod_members:member(), Stop :: [term()], Start :: [term(), ...]) -> {result(), Stopped :: [term()]}.
+-spec cycle(hermod_sidecars:sidecar(), Stop :: [term()], Start :: [term(), ...]) -> {result(), Stopped :: [term()]}.
 cycle(#{name := Name, supervisor := Supervisor}, Stop, Start) ->
     case start_each(Supervisor, ask_to_stop(Supervisor, Stop), Start) of
         ok ->
@@ -154,11 +154,11 @@ explain({program, Status, LastLines}) -> lists:join($\n, [io_lib:format("~0tp", 
 explain(Reason) -> io_lib:format("~0tP", [Reason, 30]).
 
 %% A dynamic supervisor restarts a child only after its exit.
--spec replace_dynamic(hermod_members:member()) -> result().
+-spec replace_dynamic(hermod_sidecars:sidecar()) -> result().
 replace_dynamic(#{name := Name, pid := Pid, supervisor := Supervisor}) ->
     ok = gen_server:call(Pid, replace, infinity),
     _ = sys:statistics(Supervisor, get, infinity),
-    case hermod_members:running(Name) of
+    case hermod_sidecars:running(Name) of
         #{pid := New} when New =/= Pid -> ok;
         _ -> {error, load_failed}
     end.

@@ -1,10 +1,10 @@
 %% @private
-%% Keeps a full node that crashes again and again from using up its supervisor's restarts.
+%% Keeps a supervised node that crashes again and again from using up its supervisor's restarts.
 %%
 %% A restart waits only if one more exit would end the supervisor. It then waits until the first of
 %% those exits is six seconds old. That outlasts the default period of five seconds, which a
 %% supervisor counts in whole seconds.
--module(hermod_member_pace).
+-module(hermod_sidecar_pace).
 -export([await_turn/1, note_exit/1, forget_exit/1]).
 -export_type([pace/0]).
 

@@ -1,15 +1,15 @@
 %% @private
-%% Decides which of the VM's settings a full node gets. A setting that the user has given always wins.
+%% Decides which of the VM's settings a supervised node gets. A setting that the user has given always wins.
 %% Only the node reads its variables and its configuration file. So the plan consists of rules, which the node applies.
 %%
 %% Without the option `listen', a node accepts no more than the VM. If it cannot take over one of the
 %% VM's restrictions, a sidecar does not listen, and a node with a fixed name does not start.
--module(hermod_member_plan).
+-module(hermod_sidecar_plan).
 -export([make/1, refusals/2, sidecar_name/2]).
 -export_type([plan/0, rule/0]).
 
 %% `options' go before the user's own. Only a sidecar has a `connection'.
--type plan() :: #{options := hermod_member_options:options(), rules := [rule()],
+-type plan() :: #{options := hermod_sidecar_options:options(), rules := [rule()],
                   connection => hermod_sidecar_keeper:connection()}.
 %% Unless the user has given one of these options, the first gets this value, or the node does not start.
 -type rule() :: {[atom(), ...], {refuse, binary()} | term()}.
@@ -26,7 +26,7 @@ sidecar_name(Name, Vm) ->
     [Prefix, Host] = string:split(atom_to_list(Vm), "@"),
     list_to_atom(Prefix ++ "_" ++ atom_to_list(Name) ++ "@" ++ Host).
 
--spec make(hermod_member_options:options()) -> {ok, plan()} | {error, {sidecar, binary()}}.
+-spec make(hermod_sidecar_options:options()) -> {ok, plan()} | {error, {sidecar, binary()}}.
 make(Options) ->
     try
         case lists:keyfind(sidecar, 1, Options) of
@@ -73,15 +73,15 @@ listen(Dialler, Listener) ->
 
 %% ---- a fixed name
 
--spec fixed(hermod_member_options:options()) -> [rule()].
+-spec fixed(hermod_sidecar_options:options()) -> [rule()].
 fixed(Options) ->
-    HasVmCookie = lists:all(fun(Cookie) -> Cookie =:= atom_to_list(erlang:get_cookie()) end, hermod_member_options:cookie(Options)),
+    HasVmCookie = lists:all(fun(Cookie) -> Cookie =:= atom_to_list(erlang:get_cookie()) end, hermod_sidecar_options:cookie(Options)),
     [Rule || is_alive(), HasVmCookie, Rule <- listen(vm, hermod_vm_dist:listener()) ++ carrier(vm)].
 
 %% ---- a sidecar
 
 %% Throws a text if the VM cannot have a sidecar.
--spec sidecar(atom(), hermod_member_options:options()) -> plan().
+-spec sidecar(atom(), hermod_sidecar_options:options()) -> plan().
 sidecar(_, _) when node() =:= nonode@nohost ->
     throw("the VM has no node name. Start it with one, as in iex --sname dev -S mix, or erl -sname dev. "
           "Or call net_kernel:start/2 first, as in docs/node/sidecar.md");
@@ -96,7 +96,7 @@ sidecar(Name, Options) ->
     #{rules => [{[hidden], true} | ticktime()] ++ listen(Dialler, Listener) ++ carrier(Dialler) ++ ports(Listener),
       options => [{name_key(), Node}, {kept, true} | parent(Listener)],
       connection => #{vm => node(), node => Node, dialler => Dialler,
-                      limit_ms => max(?CONNECT_MS, hermod_member_options:start_ms(Options))}}.
+                      limit_ms => max(?CONNECT_MS, hermod_sidecar_options:start_ms(Options))}}.
 
 %% A VM starts with -name app@localhost too, although it cannot dial that host.
 -spec name_key() -> name | sname.
@@ -144,7 +144,7 @@ ports(Listener) ->
     end.
 
 %% The node dials the VM's socket, because the VM's host name may lead elsewhere, or nowhere yet.
--spec parent(listener()) -> hermod_member_options:options().
+-spec parent(listener()) -> hermod_sidecar_options:options().
 parent(none) -> [{parent, node()} || is_alive()];
 parent({Address, Port}) -> [{parent, lists:concat([node(), "/", inet:ntoa(hermod_vm_dist:reachable(Address)), "/", Port])}].
 

@@ -1,8 +1,8 @@
 %% @private
-%% Checks the options of a full node as a child, and turns them into arguments of `hermod start'.
+%% Checks the options of a supervised node as a child, and turns them into arguments of `hermod start'.
 %% The node checks its own options and their values.
--module(hermod_member_options).
--export([is_member/1, check/1, name/1, start_ms/1, finish_ms/1, max_lines/1, env/1, cookie/1, hide_secrets/1]).
+-module(hermod_sidecar_options).
+-export([is_supervised_node/1, check/1, name/1, start_ms/1, finish_ms/1, max_lines/1, env/1, cookie/1, hide_secrets/1]).
 -export([command/2, loaded/1]).
 -export_type([options/0]).
 
@@ -15,13 +15,13 @@
 -define(SHARED_KEYS, [name, load, max_processes]). % `hermod start' and workers both have these
 -define(SECRET_KEYS, [argument, discover]).
 
-%% Returns true if these options describe a full node. The `name' of workers is never a string.
--spec is_member(term()) -> boolean().
-is_member(Options) when is_list(Options) ->
+%% Returns true if these options describe a supervised node. The `name' of workers is never a string.
+-spec is_supervised_node(term()) -> boolean().
+is_supervised_node(Options) when is_list(Options) ->
     Name = proplists:get_value(name, Options),
     lists:keymember(sname, 1, Options) orelse lists:keymember(sidecar, 1, Options)
         orelse is_binary(Name) orelse (is_list(Name) andalso Name =/= []);
-is_member(_) ->
+is_supervised_node(_) ->
     false.
 
 %% ---- checks
@@ -115,7 +115,7 @@ reveal(Value) -> Value.
 %% ---- the node's options
 
 %% Returns the node's arguments, and the variables with its secrets. Other users can read a command line.
--spec command(options(), [hermod_member_plan:rule()]) -> {[string()], [{string(), string()}]}.
+-spec command(options(), [hermod_sidecar_plan:rule()]) -> {[string()], [{string(), string()}]}.
 command(Options, Rules) ->
     {Secret, Public} = lists:partition(fun({Key, _}) -> lists:member(Key, ?SECRET_KEYS) end, Options),
     Variables = [{"HERMOD_SECRET_" ++ integer_to_list(N), Argument} || {N, Argument} <- lists:enumerate(arguments(Secret))],
@@ -123,7 +123,7 @@ command(Options, Rules) ->
      Variables ++ [{"HERMOD_COOKIE", Cookie} || Cookie <- cookie(Options)]}.
 
 %% c_src/cli/daemon/sidecar.h has the syntax.
--spec from_vm(hermod_member_plan:rule()) -> string().
+-spec from_vm(hermod_sidecar_plan:rule()) -> string().
 from_vm({Keys, Value}) ->
     Action = case Value of {refuse, Text} -> "!" ++ text(Text); _ -> "=" ++ text(Value) end,
     "--from-vm=" ++ lists:append(lists:join(",", lists:map(fun option_name/1, Keys))) ++ Action.
