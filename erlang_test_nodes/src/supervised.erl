@@ -1,6 +1,6 @@
 %% Runs a case of sidecar_SUITE in a VM of its own, and has the steps of those cases. The node's server is c_src/sidecar/probe.c.
 %%
-%%   vm(Flags, Fun), vm(Flags, Options, Fun)   fails if Fun raises in a new VM with these flags. Options: env, netns
+%%   vm(Flags, Fun), vm(Flags, Options, Fun)   fails if Fun raises in a new VM with these flags. Options: env, netns, timeout
 %%
 %% The other functions run in that VM. Its supervisor `top' has the child {sidecar, native}, and the caller gets its log.
 -module(supervised).
@@ -20,7 +20,7 @@ vm(Flags, Options, Fun) ->
                          #{netns := Net} -> netns:command(Net, 1, Erl, Arguments);
                          _ -> {Erl, Arguments}
                      end,
-    {Status, Output, Errors} = target:run(Program, All, #{env => maps:get(env, Options, []), timeout => 200000}),
+    {Status, Output, Errors} = target:run(Program, All, #{env => maps:get(env, Options, []), timeout => maps:get(timeout, Options, 200000)}),
     Status =:= 0 orelse ct:pal("~ts~ts", [Output, Errors]),
     ?assertEqual(0, Status).
 

@@ -11,11 +11,13 @@
  *   {rpc, Pid, [Ms]}              calls timer:sleep/1 on that node
  *   {jobs, Count, Ms}             hm_work; terminate waits for these
  *   {steps, Count, Ms}            hm_continue
+ *   sleep                         sleeps until a signal arrives. With $FINISHER_SIGURG, init has installed a handler
  *   endless_job                   runs while it is wanted
  *   {terminate, Ms}               terminate will take that long
  *   {last_words, Pid, Count}      terminate will send that many messages of 10 KB
  */
 #include <fcntl.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -160,6 +162,9 @@ static enum hm_verdict finisher_cast(hm_process *self, hm_term request) {
             hm_work(self, job_run, job_done, NULL);
     } else if (hm_match(request, "{steps, ~i, ~i}", &count, &job_ms)) {
         hm_continue(self);
+    } else if (hm_is_atom(request, "sleep")) {
+        dprintf(journal, "sleep\n");
+        pause();
     } else if (hm_is_atom(request, "endless_job")) {
         hm_work(self, job_run_endless, job_done, NULL);
     } else {
@@ -197,8 +202,15 @@ static void finisher_terminate(hm_process *self, hm_term reason) {
     dprintf(journal, "terminate\n");
 }
 
+static void note_sigurg(int number) {
+    if (number != SIGURG || write(journal, "SIGURG\n", 7) != 7)
+        abort();
+}
+
 static int finisher_init(hm_process *self, void *arg) {
     (void)arg;
+    if (getenv("FINISHER_SIGURG"))
+        signal(SIGURG, note_sigurg);
     hm_finish_at_stop(self, getenv("FINISHER_ASKS") != NULL);
     const char *path = getenv("FINISHER_JOURNAL");
     if (path)

@@ -1,0 +1,47 @@
+%% Generated programs stop as GenServers under a supervisor, and as Hermod's servers in each place.
+%% src/stop_oracle.erl compares their journals, and src/generated.erl has the variables.
+-module(stop_oracle_SUITE).
+-include("conformance.hrl").
+-compile([export_all, nowarn_export_all]).
+
+all() ->
+    IsChosen = os:getenv("TEST_PROGRAM") =/= false orelse os:getenv("TEST_ROUNDS") =/= false
+        orelse os:getenv("TEST_SEED") =/= false,
+    case target:kind() of
+        hermod when IsChosen -> [generated];
+        hermod -> [{group, stops}];
+        beam -> []
+    end.
+
+groups() ->
+    [{stops, [parallel], [generated, a_poller_sends_its_state, a_late_collector_costs_no_output,
+                          crowds]}].
+
+generated(_) ->
+    ct:timetrap(infinity),
+    places:vm(fun() ->
+        generated:check(stop_oracle, stop_run:open(), #{suite => ?MODULE, seeds => lists:seq(1, 40)})
+    end).
+
+%% The generator draws the programs below too seldom for a short run.
+
+a_poller_sends_its_state(_) ->
+    Poller = #{endless => [{poll, s1}], extras => [{slow_peer, s1}],
+               lasts => [{s2, {5, [{cast, s1, {6, []}}]}}]},
+    check([Poller#{place => {daemon, signal}, finishes => [s1]}, Poller#{place => sidecar}]).
+
+a_late_collector_costs_no_output(_) ->
+    check([#{place => {hm_main, signal}, inputs => [{late, s1, {5, []}}],
+             extras => [{long_handler, s1}, {slow_peer, s1}]}]).
+
+crowds(_) ->
+    check([#{place => Place, extras => [{crowd, Kind}]}
+           || {Place, Kind} <- [{{daemon, signal}, relay}, {sidecar, room}, {worker, s1}]]).
+
+check(Programs) ->
+    places:vm(fun() ->
+        Context = stop_run:open(),
+        [?assertEqual({Program, []},
+                      {Program, stop_oracle:findings(stop_program:plain(Program), Context)})
+         || Program <- Programs]
+    end).

@@ -1,0 +1,102 @@
+%% Runs one expanded program of stop_program, as GenServers or as Hermod's servers, and stops it.
+-module(stop_run).
+-include("conformance.hrl").
+-export([open/0, twin/2, hermod/3]).
+
+-define(SLOW_BYTES_PER_SECOND, 2500000).
+
+%% Returns what all runs of this VM share.
+open() ->
+    ok = logger:set_handler_config(default, level, none),
+    stop_twin:open_journal(),
+    #{journal => filename:join(target:log_dir(), target:unique("journal"))}.
+
+%% Returns the ids that were played.
+twin(#{crowd := Crowd} = Program, Pace) ->
+    Names = [s4 | [list_to_atom(lists:concat([s, 4 + N])) || N <- lists:seq(1, length(Crowd))]],
+    Members = [stop_twin:child_spec(Name, 0, #{older => Older, last => Last})
+               || {Name, Older, Last} <- lists:zip3(tl(Names), lists:droplast(Names), Crowd)],
+    Stop = places:supervise([stop_twin:child_spec(Name, Pace, #{})
+                             || Name <- [vm | stop_program:servers()]] ++ Members),
+    _ = send(Program, node(), set_up(Program, node()), lists:last(Names)),
+    _ = Stop(),
+    _ = given:mailbox(),
+    stop_twin:take_journal().
+
+%% Returns the node's journal, the ids that were played outside the node, the answers to the
+%% calls, the log, and the milliseconds until the last terminate. Options go to places:start/2.
+hermod(#{place := Place, extras := Extras} = Program, #{journal := File}, Options) ->
+    ok = file:write_file(File, ""),
+    StopVm = places:supervise([stop_twin:child_spec(vm, 0, #{})]),
+    {Node, Stop} = places:start(Place, Options#{load => supervised:fixture("players.so"),
+                                                env => [{"PLAYERS_JOURNAL", File}],
+                                                servers => stop_program:servers()}),
+    Pids = set_up(Program, Node),
+    Far = [meet_far(Node) || {slow_peer, _} <- Extras],
+    Calls = send(Program, Node, Pids, set_up_node(Program, Node)),
+    Began = os:system_time(millisecond),
+    Log = Stop(),
+    _ = Node =:= node() orelse ?EXPECT({nodedown, Node}),
+    Answers = [gen_server:receive_response(Call, ?PATIENCE) || Call <- Calls],
+    _ = StopVm(),
+    _ = given:mailbox(),
+    {ok, Journal} = file:consult(File),
+    #{journal => Journal, answers => Answers, log => Log,
+      outside => lists:append([stop_twin:take_journal() | [leave_far(Peer) || Peer <- Far]]),
+      ms => hd([Ms - Began || {ended, Ms} <- Journal] ++ [0])}.
+
+call(Server, Node, Request) -> gen_server:call({Server, Node}, Request, ?PATIENCE).
+
+set_up(#{lasts := Lasts, finishes := Finishing}, Node) ->
+    [{Server, element(1, call(Server, Node, {set_up, whereis(vm), Finishes, Step}))}
+     || {Server, Step} <- Lasts, Finishes <- [lists:member(Server, Finishing)]].
+
+%% Returns the youngest server. The subscription also shows that `pubsub' knows all earlier ones.
+set_up_node(#{crowd := Crowd, extras := Extras}, Node) ->
+    [call(s1, Node, Extra) || Extra <- Extras, is_atom(Extra)],
+    {_, Youngest} = call(s4, Node, {crowd, Crowd}),
+    [call(pubsub, Node, {subscribe, vm, whereis(vm)}) || Node =/= node()],
+    [monitor_node(Node, true) || Node =/= node()],
+    Youngest.
+
+%% Returns the calls that have not been collected.
+send(#{inputs := Inputs, endless := Endless, pause := Pause}, Node, Pids, Youngest) ->
+    [gen_server:cast({Server, Node}, Kind) || {Kind, Server} <- Endless],
+    [gen_server:cast({A, Node}, {ball, proplists:get_value(B, Pids)}) || {ball, A, B} <- Endless],
+    Calls = lists:append([send_input(Input, Node, Youngest) || Input <- Inputs]),
+    timer:sleep(Pause),
+    Calls.
+
+send_input({late, Server, Step}, Node, _) ->
+    [gen_server:send_request({Server, Node}, {late, Step})];
+send_input({relay, _, Step}, _, Youngest) ->
+    gen_server:cast(Youngest, {relay, Step}),
+    [];
+send_input({_, Server, Step}, Node, _) ->
+    gen_server:cast({Server, Node}, {bulk, <<0:800>>, Step}),
+    [].
+
+%% ---- a peer that reads slowly
+
+meet_far(Node) ->
+    Test = self(),
+    Owner = spawn_link(fun() -> Test ! {link, slow_link:start(65536)}, receive stop -> ok end end),
+    Link = ?EXPECT({link, Started}, Started),
+    Arguments = ["-hidden", "+S", "1", "-setcookie", target:cookie(), "-pa", os:getenv("TEST_EBIN"),
+                 "-start_epmd", "false"],
+    {ok, Peer, _} = peer:start_link(
+        #{name => target:unique("far"), host => "localhost", connection => standard_io,
+          args => Arguments, wait_boot => ?PATIENCE,
+          env => [{"ERL_EPMD_PORT", integer_to_list(slow_link:epmd_port(Link))}]}),
+    _ = call(s1, Node, {meet, peer:call(Peer, stop_twin, start_far, [], ?PATIENCE)}),
+    target:wait(fun() -> peer:call(Peer, erlang, nodes, [connected], ?PATIENCE) =/= [] end),
+    slow_link:set_rate(Link, ?SLOW_BYTES_PER_SECOND),
+    {Peer, Owner}.
+
+leave_far({Peer, Owner}) ->
+    target:wait(fun() -> peer:call(Peer, erlang, nodes, [connected], ?PATIENCE) =:= [] end),
+    _ = peer:call(Peer, sys, get_state, [far], ?PATIENCE),
+    Ids = peer:call(Peer, stop_twin, take_journal, [], ?PATIENCE),
+    peer:stop(Peer),
+    Owner ! stop,
+    Ids.
