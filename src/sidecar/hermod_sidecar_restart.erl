@@ -104,8 +104,10 @@ run(Sidecar = #{pid := Pid, supervisor := Supervisor}, _, Stopped, {Alias, Ances
             _ = [Alias ! {Alias, ok} || {_, Child} <- Children, lists:member(Child, Ancestry)],
             Ids = [Each || {Each, _} <- Children],
             cycle(Sidecar, lists:reverse(Ids), Ids);
+        #{} ->
+            {replace_dynamic(Sidecar), []};
         undefined ->
-            {replace_dynamic(Sidecar), []}
+            {await_successor(Sidecar), Stopped} % the node has failed meanwhile
     end.
 
 %% The first start is in the supervisor's mailbox before the first stop has ended. So under
@@ -134,8 +136,12 @@ start_each(Supervisor, Stops, [Id | Later]) ->
     Request = hermod_supervisor:request_start(Supervisor, Id),
     lists:foreach(fun reply/1, Stops),
     case hermod_supervisor:start_result(reply(Request)) of
-        {error, Reason} -> {Id, Reason};
-        ok -> start_each(Supervisor, [], Later)
+        {error, Reason} ->
+            {Id, Reason};
+        ok ->
+            %% If the node has failed meanwhile, the next child must not start between two of the supervisor's own attempts.
+            hermod_supervisor:await_retries(Supervisor),
+            start_each(Supervisor, [], Later)
     end.
 
 -spec reply(gen_server:request_id()) -> term().
@@ -155,9 +161,13 @@ explain(Reason) -> io_lib:format("~0tP", [Reason, 30]).
 
 %% A dynamic supervisor restarts a child only after its exit.
 -spec replace_dynamic(hermod_sidecars:sidecar()) -> result().
-replace_dynamic(#{name := Name, pid := Pid, supervisor := Supervisor}) ->
-    ok = gen_server:call(Pid, replace, infinity),
-    _ = sys:statistics(Supervisor, get, infinity),
+replace_dynamic(Sidecar = #{pid := Pid}) ->
+    try gen_server:call(Pid, replace, infinity) catch exit:_ -> ok end,
+    await_successor(Sidecar).
+
+-spec await_successor(hermod_sidecars:sidecar()) -> result().
+await_successor(#{name := Name, pid := Pid, supervisor := Supervisor}) ->
+    hermod_supervisor:await_retries(Supervisor),
     case hermod_sidecars:running(Name) of
         #{pid := New} when New =/= Pid -> ok;
         _ -> {error, load_failed}
