@@ -4,8 +4,8 @@
 %% A log handler may block, and locating a crash takes time, so no other process waits for this one. Its mailbox and the rate of events both
 %% have limits. Anything over a limit is dropped, and the dropped items are counted in a warning once a second.
 %%
-%% Events have the metadata `hermod' (the child's name) and `os_pid'. They have no domain, because OTP's default handler drops events of other domains than
-%% its own.
+%% Events have the metadata `hermod' (the child's name) and `os_pid'. A line of the node's own log also has `log_id'.
+%% They have no domain, because OTP's default handler drops events of other domains than its own.
 -module(hermod_output).
 -behaviour(gen_server).
 
@@ -202,7 +202,7 @@ log({crash, Report}, State = #state{os_pid = OsPid, locations = Locations, loade
 %% The lines of the node's log keep their level.
 log_line(Line, State) ->
     case re:run(Line, "^\\d\\S+T\\S+ (error|warn|info|debug) +(\\S+) +(.*)", [{capture, all_but_first, binary}]) of
-        {match, [Level, Id, Text]} -> log(level(Level), "~ts (~ts)", [Text, Id], State);
+        {match, [Level, Id, Text]} -> log(level(Level), "~ts (~ts)", [Text, Id], #{log_id => Id}, State);
         nomatch -> log(notice, "~ts", [Line], State)
     end.
 
