@@ -26,6 +26,7 @@ vm(Flags, Options, Fun) ->
 
 main([File]) ->
     unruly:load_application(),
+    code:add_pathsz(string:lexemes(os:getenv("TEST_PATHS"), ":")),
     process_flag(trap_exit, true),
     ok = logger:set_primary_config(level, info),
     ok = logger:set_handler_config(default, level, notice),
@@ -58,6 +59,9 @@ warnings() ->
 await_log(Words) ->
     Text = ?EXPECT({logged, _, Line}, Line),
     string:find(Text, Words) =/= nomatch orelse await_log(Words).
+
+%% A release halts as soon as its application has stopped, so the line has to be there already.
+has_logged(Words) -> has(lists:join($\n, warnings()), Words).
 
 has(Text, Words) -> ?assertNotEqual(nomatch, string:find(Text, Words), Text).
 
@@ -123,12 +127,6 @@ stays_connected(Ms) ->
 refused(Options, Words) ->
     {error, {shutdown, {failed_to_start_child, _, Reason}}} = try_start(Options),
     has(io_lib:format("~0tp", [Reason]), Words).
-
-%% Starts and stops a sidecar, and returns its warnings.
-sidecar_warnings(Options) ->
-    start(Options),
-    stop(),
-    warnings().
 
 %% ---- a child with a fixed name
 

@@ -6,6 +6,7 @@
 -define(SCOPE, 'Elixir.Phoenix.PubSub').
 -define(PUBSUB, 'Elixir.Shop.PubSub').
 -define(ADAPTER, 'Elixir.Shop.PubSub.Adapter').
+-define(LEDGERS, 'Elixir.App.PubSub.Adapter').
 
 %% Runs Fun(Vms) in the first of two connected VMs. Both have a sidecar.
 with_vms(Flags, OtherFlags = [_, OtherName | _], Fun) ->
@@ -77,3 +78,52 @@ an_unreachable_sidecar_is_logged() ->
     supervised:await_log("Give each sidecar a port"),
     supervised:stop(),
     ?assertEqual([], supervised:warnings()).
+
+%% ---- the broadcasts that a starting sidecar holds. The server of ledger.so broadcasts each {book, Id}
+
+join(Groups) ->
+    {ok, _} = pg:start(?SCOPE),
+    [ok = pg:join(?SCOPE, Group, self()) || Group <- Groups].
+
+ledger() -> [{load, supervised:fixture("ledger.so")}, {phoenix_pubsub, "App.PubSub"}].
+
+%% Without Phoenix.PubSub in the VM, with a pool of two there, and with a fixed name, which has no keeper.
+holding_delays_no_broadcast() ->
+    Sidecar = hermod:sidecar(native),
+    {ok, Alone} = hermod:start_link([{sidecar, native} | ledger()]),
+    ok = gen_server:call({'Elixir.App.PubSub', Sidecar}, {subscribe, <<"ledger">>}),
+    gen_server:call({ledger, Sidecar}, {book, 1}),
+    ?EXPECT(1),
+    ok = gen_server:stop(Alone),
+    join([?LEDGERS, 'Elixir.App.PubSub.Adapter_2']),
+    {ok, Pooled} = hermod:start_link([{sidecar, native} | ledger()]),
+    ?assertMatch([_, _], pg:get_members(?SCOPE, 'Elixir.App.PubSub.Adapter_2')),
+    ok = gen_server:stop(Pooled),
+    {_, Fixed} = supervised:start_fixed(ledger()),
+    target:wait(fun() -> gen_server:call({ledger, Fixed}, {book, 2}), receive {forward_to_local, _, 2, _} -> true after 0 -> false end end).
+
+%% The VM's scope is suspended, so the start waits while a call broadcasts and a server fails.
+a_failed_start_sends_its_broadcasts() ->
+    join([?LEDGERS]),
+    ok = sys:suspend(?SCOPE),
+    Call = fun(Request) -> gen_server:call({ledger, hermod:sidecar(native)}, Request) end,
+    spawn_link(fun() ->
+        target:wait(fun supervised:is_connected/0),
+        Call({book, 1}),
+        ?assertExit(_, Call({stop, broken})),
+        timer:sleep(200), % a node that stops at once is gone by then
+        ok = sys:resume(?SCOPE)
+    end),
+    ?assertMatch({error, {program, {exit_status, 1}, _}}, hermod:start_link([{sidecar, native} | ledger()])),
+    ?EXPECT({forward_to_local, _, 1, _}).
+
+a_frozen_vm_holds_no_start() ->
+    join([?LEDGERS]),
+    Other = target:start_peer(#{host => "localhost"}),
+    Own = node(),
+    ?ON(Other, begin true = net_kernel:connect_node(Own), spawn(fun() -> join([?LEDGERS]), timer:sleep(infinity) end) end),
+    target:wait(fun() -> length(pg:get_members(?SCOPE, ?LEDGERS)) =:= 2 end),
+    target:sigstop(Other),
+    {Ms, {ok, _}} = try target:ms(fun() -> hermod:start_link([{sidecar, native} | ledger()]) end) after target:kill(Other) end,
+    ?assert(Ms < 6500), % an attempt to connect takes seven seconds
+    ?EXPECT({forward_to_local, _, _, _}).

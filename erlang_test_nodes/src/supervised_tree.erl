@@ -53,15 +53,6 @@ costs_one_restart(Strategy, Request) ->
     ?assertEqual(call(pid), sys:get_state(c)),
     ok = gen_server:stop(top).
 
-crashes_in_a_row(Count) ->
-    start([sidecar([]), caller(a)]),
-    [begin
-         Old = call(pid),
-         ?assertExit(_, call(crash)),
-         await_successor(Old),
-         await_log("ended: SIGABRT")
-     end || _ <- lists:seq(1, Count)].
-
 %% The requests reach each new node before its start has returned. Without pauses, the fourth crash would end the supervisor.
 crashes_during_the_start() ->
     Test = self(),
@@ -73,22 +64,6 @@ crashes_during_the_start() ->
     [?EXPECT(starts) || _ <- lists:seq(1, 6)],
     exit(Poison, kill),
     await_successor(Old).
-
-%% No supervisor starts this child again, so it has to stop its node itself.
-a_temporary_child_ends() ->
-    start([(sidecar([]))#{restart => temporary}]),
-    OsPid = call(pid),
-    ?assertEqual({error, not_started}, hermod:restart(native)),
-    ?assertExit(_, call(typo)),
-    target:wait(fun() -> not unruly:runs(OsPid) end),
-    ?assertEqual([], supervisor:which_children(top)).
-
-a_stopped_server_leaves_the_node() ->
-    start([sidecar([])]),
-    {OsPid, Node} = {call(pid), hermod:sidecar(native)},
-    ok = gen_server:stop({probe, Node}),
-    ?assertEqual(integer_to_list(OsPid), erpc:call(Node, os, getpid, [])),
-    ?assertMatch(#{programs := [#{os_pid := OsPid}]}, hermod:info(native)).
 
 %% ---- planned restarts. The supervisor allows no restart at all
 
@@ -135,13 +110,6 @@ stops_during_a_restart() ->
     ?assertEqual({reply, ok}, gen_server:wait_response(Request, ?PATIENCE)),
     ?EXPECT({'DOWN', Stop, _, _, normal}).
 
-restarts_under_a_dynamic_supervisor() ->
-    start(#{strategy => simple_one_for_one}, [sidecar([])]),
-    {ok, _} = supervisor:start_child(top, []),
-    Old = call(pid),
-    ok = hermod:restart(native),
-    ?assertNotEqual(Old, call(pid)).
-
 %% Mix calls hermod:reload/1 after it has replaced the file.
 recompiles(File) ->
     {ok, Good} = file:read_file(fixture("probe.so")),
@@ -167,3 +135,58 @@ a_failed_sibling_stops_the_node() ->
     ?assertEqual([undefined, undefined], [Pid || {_, Pid, _, _} <- supervisor:which_children(top)]),
     persistent_term:put(request, pid),
     ?assertEqual({ok, true}, {hermod:restart(native), is_pid(whereis(pg))}).
+
+%% This child's start fails while the term `is_broken' is true.
+fragile() ->
+    persistent_term:put(is_broken, false),
+    Start = fun() -> case persistent_term:get(is_broken) of true -> {error, broken}; false -> pg:start_link() end end,
+    #{id => fragile, start => {erlang, apply, [Start, []]}}.
+
+%% Mix reloads the C code before it compiles the Elixir files. So a later child first starts with its old code.
+a_reload_heals() ->
+    start(#{intensity => 0}, [sidecar([]), fragile()]),
+    Old = call(pid),
+    persistent_term:put(is_broken, true),
+    hermod:reload(fixture("probe.so")),
+    await_log("did not start again"),
+    persistent_term:put(is_broken, false),
+    await_successor(Old).
+
+%% No attempt follows a start by hand, a good restart, or the supervisor's end.
+no_late_attempt() ->
+    start(#{intensity => 0}, [sidecar([]), fragile()]),
+    Fail = fun() -> persistent_term:put(is_broken, true), {error, load_failed} = hermod:restart(native) end,
+    IsOver = fun() -> hermod_sidecar_restart:sidecars() =:= [] end,
+    Fail(),
+    {ok, _} = supervisor:restart_child(top, {hermod, native}),
+    OsPid = call(pid),
+    timer:sleep(2000), % longer than the first pause
+    ?assertEqual(OsPid, call(pid)),
+    persistent_term:put(is_broken, false),
+    ok = hermod:restart(native),
+    target:wait(IsOver),
+    Fail(),
+    ok = gen_server:stop(top),
+    target:wait(IsOver).
+
+%% The stop of the linked child makes the server fail. That costs no restart, so the next start must not pause for six seconds.
+a_linked_child_delays_no_restart() ->
+    Link = fun() -> link(erpc:call(hermod:sidecar(native), erlang, whereis, [probe])), proc_lib:init_ack({ok, self()}), timer:sleep(infinity) end,
+    Save = fun() -> process_flag(trap_exit, true), proc_lib:init_ack({ok, self()}), ?EXPECT({'EXIT', _, _}), timer:sleep(100) end,
+    start([sidecar([]) | [#{id => Fun, start => {proc_lib, start_link, [erlang, apply, [Fun, []]]}} || Fun <- [Save, Link]]]),
+    [?assertMatch({Ms, ok} when Ms < 4000, target:ms(fun() -> hermod:restart(native) end)) || _ <- lists:seq(1, 5)].
+
+%% While hermod:restart/1 starts the second child, a server fails, and so does the supervisor's first attempt to restart the node.
+a_failure_during_a_restart() ->
+    Ledger = {ledger, hermod:sidecar(native)},
+    Test = self(),
+    Fail = fun() ->
+        ok = file:write_file("ledger1", ""),
+        ?assertExit(_, gen_server:call(Ledger, {stop, broken})),
+        target:wait(fun() -> lists:keymember('EXIT', 1, element(2, process_info(self(), messages))) end)
+    end,
+    Second = fun() -> _ = put(has_started, true) =:= true andalso put(has_failed, true) =:= undefined andalso Fail(), pg:start_link(a) end,
+    Third = fun() -> Test ! {started, catch gen_server:call(Ledger, who)}, pg:start_link(b) end,
+    start([sidecar([{load, fixture("ledger.so")}]) | [#{id => Fun, start => {erlang, apply, [Fun, []]}} || Fun <- [Second, Third]]]),
+    ?assertEqual(ok, hermod:restart(native)),
+    [?assertMatch({_, OsPid} when is_integer(OsPid), ?EXPECT({started, Answer}, Answer)) || _ <- [first, second]].

@@ -1,0 +1,122 @@
+%% The cases of sidecar_SUITE about how a supervised node ends, and what is reported. Each runs in a VM of supervised.erl.
+-module(supervised_ends).
+-include("conformance.hrl").
+-compile([export_all, nowarn_export_all]).
+-import(supervised, [call/1, fixture/1, has_logged/1]).
+-import(supervised_tree, [sidecar/1]).
+
+-define(DYNAMIC, 'Elixir.DynamicSupervisor').
+
+probe(Argument) -> [{load, fixture("probe.so:" ++ Argument)}].
+
+%% ---- reports
+
+%% No process of Hermod's crashes beside a failed start.
+crashes_outside_of_handlers() ->
+    Test = self(),
+    Spy = fun(Event = #{meta := Metadata}, _) -> [Test ! crashed || #{error_logger := #{emulator := true}} <- [Metadata]], Event end,
+    ok = logger:add_primary_filter(crashes, {Spy, []}),
+    [?assertMatch({error, _}, supervisor:start_link(supervised_tree, {#{}, [sidecar(probe(How))]})) || How <- ["broken", "crash"]],
+    has_logged("hermod_load at probe.c"),
+    supervised:start([]),
+    call(doom),
+    ok = gen_server:stop(top),
+    has_logged("probe_terminate at probe.c"),
+    ?assertNot(lists:member(crashed, given:mailbox())).
+
+%% A monitor and a parent that is no supervisor get the node's status.
+ends_of_the_child() ->
+    supervised:start([]),
+    Monitor = monitor(process, supervised:child()),
+    supervised:crash(),
+    ?EXPECT({'DOWN', Monitor, _, _, {shutdown, {signal, sigabrt}}}),
+    supervised:stop(),
+    {ok, Child} = hermod:start_link([{sidecar, native} | probe("0")]),
+    ?assertExit(_, call(typo)),
+    ?EXPECT({'EXIT', Child, {shutdown, {exit_status, 1}}}).
+
+%% ---- failures, and ends that are none
+
+%% In the supervisor's mailbox, the request to stop the child is ahead of that child's failure.
+a_busy_dynamic_supervisor() ->
+    {ok, Top} = ?DYNAMIC:start_link([{strategy, one_for_one}]),
+    {ok, Child} = ?DYNAMIC:start_child(Top, sidecar([])),
+    Queued = fun() -> element(2, process_info(Top, messages)) end,
+    Barrier = hermod_supervisor:barrier(),
+    Hold = #{id => hold, start => {hermod_supervisor, hold, [Barrier]}},
+    spawn(fun() -> ?DYNAMIC:start_child(Top, Hold) end),
+    target:wait(fun() -> process_info(Top, current_function) =:= {current_function, {hermod_supervisor, hold, 1}} end),
+    Request = gen_server:send_request(Top, {terminate_child, Child}),
+    ?assertExit(_, call(typo)),
+    target:wait(fun() -> lists:keymember('EXIT', 1, Queued()) end),
+    exit(Barrier, kill),
+    ?assertEqual({reply, ok}, gen_server:wait_response(Request, ?PATIENCE)).
+
+a_lost_vm_breaks_a_link() ->
+    supervised:start([]),
+    {Old, Node} = {supervised:child(), hermod:sidecar(native)},
+    Other = target:start_peer(#{host => "localhost"}),
+    ?ON(Other, begin
+        Probe = erpc:call(Node, erlang, whereis, [probe]),
+        proc_lib:start(erlang, apply, [fun() -> link(Probe), proc_lib:init_ack(gen_server:call(Probe, pid)), timer:sleep(infinity) end, []])
+    end),
+    target:kill(Other),
+    supervised:await_restart(Old).
+
+%% The node with the greater name loses. Its stop would remove the server `probe' too.
+a_lost_global_name_is_no_failure() ->
+    yes = global:register_name(leader, self()),
+    {_, Node} = supervised:start_fixed(probe("leader")),
+    target:wait(fun() -> erpc:call(Node, erlang, whereis, [leader]) =:= undefined end),
+    ?assertMatch([_], lists:usort([gen_server:call({probe, Node}, pid) || _ <- lists:seq(1, 50)])),
+    ?assertEqual([], [Text || Text <- supervised:warnings(), string:find(Text, "server.exit") =/= nomatch]).
+
+%% A restart would fail, and end the supervisor.
+a_vm_without_a_name() ->
+    {ok, _} = net_kernel:start([list_to_atom(target:unique("app") ++ "@localhost"), shortnames]),
+    supervised_tree:start(#{intensity => 0}, [(sidecar([]))#{restart => transient}]),
+    ok = net_kernel:stop(),
+    target:wait(fun() -> supervised:child() =:= undefined end, 2 * ?PATIENCE).
+
+%% ---- `shutdown'
+
+%% The child asks its supervisor for `shutdown' after its start.
+start_with_shutdown(Kind, Spec, Shutdown) ->
+    Top = start_top(Kind, Spec#{shutdown := Shutdown}),
+    [{_, Child, _, _}] = supervisor:which_children(Top),
+    Wanted = if Shutdown =:= infinity -> infinity; true -> Shutdown - 5000 end,
+    target:wait(fun() -> lists:member(Wanted, tuple_to_list(sys:get_state(Child))) end),
+    Top.
+
+start_top(rest_for_one, Spec) ->
+    supervised_tree:start([Spec]);
+start_top(dynamic, Spec) ->
+    {ok, Top} = ?DYNAMIC:start_link([{strategy, one_for_one}]),
+    {ok, _} = ?DYNAMIC:start_child(Top, Spec),
+    Top;
+start_top(Strategy, Spec) ->
+    {ok, Top} = supervisor:start_link(supervised_tree, {#{strategy => Strategy}, [Spec]}),
+    _ = [{ok, _} = supervisor:start_child(Top, []) || Strategy =:= simple_one_for_one],
+    Top.
+
+%% Each server's job outlasts the default `shutdown', and its terminate still runs.
+a_longer_shutdown() ->
+    Load = {load, fixture("finisher.so")},
+    Fixed = target:unique("fixed") ++ "@localhost",
+    Nodes = [{one_for_one, {sidecar, a}, hermod:sidecar(a), 30000}, {one_for_one, {sidecar, b}, hermod:sidecar(b), infinity},
+             {dynamic, {sidecar, c}, hermod:sidecar(c), infinity}, {simple_one_for_one, {sidecar, d}, hermod:sidecar(d), infinity},
+             {one_for_one, {sname, Fixed}, list_to_atom(Fixed), infinity}],
+    Workers = hermod:child_spec([{name, native}, Load, {servers, [finisher]}, {shutdown, infinity}, {start_timeout, ?PATIENCE}]),
+    ?assertMatch(#{shutdown := infinity}, Workers),
+    Trees = [{start_top(one_for_one, Workers), finisher}
+             | [{start_with_shutdown(Kind, hermod:child_spec([Name, Load]), Shutdown), {finisher, Node}}
+                || {Kind, Name, Node, Shutdown} <- Nodes]],
+    Stops = [spawn_monitor(fun() -> stop_beside_a_job(Top, Server) end) || {Top, Server} <- Trees],
+    [?assertEqual(normal, ?EXPECT({'DOWN', Monitor, _, _, Reason}, Reason)) || {_, Monitor} <- Stops].
+
+stop_beside_a_job(Top, Server) ->
+    Journal = filename:join(target:log_dir(), target:unique("journal")),
+    gen_server:cast(Server, {jobs, 1, 11000}),
+    ok = gen_server:call(Server, {journal, Journal}),
+    ok = gen_server:stop(Top),
+    ?assertEqual({Server, {ok, <<"job\nterminate\n">>}}, {Server, file:read_file(Journal)}).
