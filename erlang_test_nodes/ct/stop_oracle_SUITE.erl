@@ -5,20 +5,21 @@
 -compile([export_all, nowarn_export_all]).
 
 all() ->
-    IsChosen = os:getenv("TEST_PROGRAM") =/= false orelse os:getenv("TEST_ROUNDS") =/= false
-        orelse os:getenv("TEST_SEED") =/= false,
-    case target:kind() of
-        hermod when IsChosen -> [generated];
-        hermod -> [{group, stops}];
-        beam -> []
+    case {target:kind(), is_chosen()} of
+        {hermod, true} -> [generated];
+        {hermod, false} -> [{group, stops}];
+        {beam, _} -> []
     end.
+
+is_chosen() ->
+    lists:any(fun(Name) -> os:getenv(Name) =/= false end, ["TEST_PROGRAM", "TEST_ROUNDS", "TEST_SEED"]).
 
 groups() ->
     [{stops, [parallel], [generated, a_poller_sends_its_state, a_late_collector_costs_no_output,
-                          crowds]}].
+                          a_far_caller_gets_its_answer, crowds]}].
 
 generated(_) ->
-    ct:timetrap(infinity),
+    _ = is_chosen() andalso ct:timetrap(infinity),
     places:vm(fun() ->
         generated:check(stop_oracle, stop_run:open(), #{suite => ?MODULE, seeds => lists:seq(1, 40)})
     end).
@@ -26,13 +27,16 @@ generated(_) ->
 %% The generator draws the programs below too seldom for a short run.
 
 a_poller_sends_its_state(_) ->
-    Poller = #{endless => [{poll, s1}], extras => [{slow_peer, s1}],
+    Poller = #{endless => [{poll, s1}], extras => [{far, reads, s1}],
                lasts => [{s2, {5, [{cast, s1, {6, []}}]}}]},
     check([Poller#{place => {daemon, signal}, finishes => [s1]}, Poller#{place => sidecar}]).
 
 a_late_collector_costs_no_output(_) ->
     check([#{place => {hm_main, signal}, inputs => [{late, s1, {5, []}}],
-             extras => [{long_handler, s1}, {slow_peer, s1}]}]).
+             extras => [{long_handler, s1}, {far, reads, s1}]}]).
+
+a_far_caller_gets_its_answer(_) ->
+    check([#{place => {daemon, signal}, extras => [{far, Kind, s1}]} || Kind <- [calls, pauses]]).
 
 crowds(_) ->
     check([#{place => Place, extras => [{crowd, Kind}]}

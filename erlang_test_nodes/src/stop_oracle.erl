@@ -59,7 +59,7 @@ polls(#{endless := Endless}) -> lists:keymember(poll, 1, Endless).
 compare(#{steps := Steps} = Program, #{journal := Journal, outside := Outside} = Result) ->
     Inside = [Id || Id <- Journal, is_integer(Id)],
     Played = Inside ++ Outside,
-    InOrder = [{Id, map_get(Id, Steps)} || Id <- Inside],
+    InOrder = [{Id, Step} || Id <- Inside, #{Id := Step} <- [Steps]],
     losses(Program, Played, Result)
         ++ [{played_twice, Id} || Id <- Played -- lists:usort(Played)]
         ++ wrong_order(InOrder) ++ faults(Program, Result) ++ wrong_log(Program, Result).
@@ -96,8 +96,11 @@ after_terminate([{Id, {Player, _, _}} | Later], Ended) ->
 faults(#{place := Place} = Program, #{journal := Journal, answers := Answers} = Result) ->
     [{Fault, none} || {fault, Fault} <- lists:usort(Journal),
                       not (Fault =:= interrupted andalso places:gets_signal(Place))]
-        ++ [{unanswered, Answer} || Answer <- Answers, Answer =/= {reply, ok}]
+        ++ [{unanswered, Answer} || Answer <- Answers, not is_reply(Answer)]
         ++ [{takes_all_its_time, Ms} || #{is_late := true, ms := Ms} <- [Result], not polls(Program)].
+
+is_reply({reply, _}) -> true;
+is_reply(_) -> false.
 
 wrong_log(#{place := Place}, #{log := Log}) ->
     Cause = case places:gets_signal(Place) of true -> "on SIGTERM"; false -> "parent has ended" end,

@@ -13,7 +13,9 @@
 %%   extras    takes_sigterm: a library handles that signal
 %%             shares: each handler reads what the first terminate frees
 %%             {long_handler | backlog, Server}
-%%             {slow_peer, Server}: its terminate sends 3 MB to `far', over a slow link
+%%             {far, reads, Server}: its terminate sends 3 MB to the VM `far', over a slow link
+%%             {far, calls, Server}: a job answers that VM's call with 3 MB, during the stop
+%%             {far, pauses, Server}: that VM stands still while it gets a small answer
 %%             {crowd, relay}: a step passes a job in each of 1000 younger servers without a name
 %%             {crowd, room}: the terminate of each publishes to all the others, and to `vm'
 %%             {crowd, Target}: the terminate of each casts to Target
@@ -68,7 +70,8 @@ extras(Place, Shares) ->
     Crowds = [relay, vm] ++ [Kind || not Shares, Kind <- [server() | [room || Place =/= worker]]],
     [takes_sigterm || one_in(4), not places:gets_signal(Place)]
         ++ [{long_handler, server()} || one_in(12)] ++ [{backlog, server()} || one_in(8)]
-        ++ [{crowd, pick(Crowds)} || one_in(8)] ++ [{slow_peer, server()} || one_in(20), HasLink].
+        ++ [{crowd, pick(Crowds)} || one_in(8)]
+        ++ [{far, pick([reads, reads, calls, pauses]), server()} || one_in(15), HasLink].
 
 step(Server, {_, _, Kinds} = Shape) -> step(Server, Shape, Kinds).
 
@@ -126,7 +129,7 @@ expand({long_handler, Server}, #{inputs := Inputs} = Program) ->
 expand({backlog, Server}, #{place := Place, inputs := Inputs} = Program) ->
     Ids = lists:seq(100001, 100000 + 2 * places:work_ms(Place)),
     Program#{inputs := [{backlog, Server, {Id, []}} || Id <- Ids] ++ Inputs};
-expand({slow_peer, Server}, #{lasts := Lasts} = Program) ->
+expand({far, reads, Server}, #{lasts := Lasts} = Program) ->
     {_, {Id, Actions}} = lists:keyfind(Server, 1, Lasts),
     Step = {Id, Actions ++ [{cast, far, {10001, []}}]},
     Program#{lasts := lists:keyreplace(Server, 1, Lasts, {Server, Step})};

@@ -3,8 +3,6 @@
 -include("conformance.hrl").
 -export([open/0, twin/2, hermod/3]).
 
--define(SLOW_BYTES_PER_SECOND, 2500000).
-
 %% Returns what all runs of this VM share.
 open() ->
     ok = logger:set_handler_config(default, level, none),
@@ -32,8 +30,9 @@ hermod(#{place := Place, extras := Extras} = Program, #{journal := File}, Option
                                                 env => [{"PLAYERS_JOURNAL", File}],
                                                 servers => stop_program:servers()}),
     Pids = set_up(Program, Node),
-    Far = [meet_far(Node) || {slow_peer, _} <- Extras],
+    Far = [stop_far:meet({Server, Node}, Kind) || {far, Kind, Server} <- Extras],
     Calls = send(Program, Node, Pids, set_up_node(Program, Node)),
+    [stop_far:call(Peer) || Peer <- Far],
     Began = os:system_time(millisecond),
     Log = Stop(),
     _ = Node =:= node() orelse ?EXPECT({nodedown, Node}),
@@ -41,8 +40,9 @@ hermod(#{place := Place, extras := Extras} = Program, #{journal := File}, Option
     _ = StopVm(),
     _ = given:mailbox(),
     {ok, Journal} = file:consult(File),
-    #{journal => Journal, answers => Answers, log => Log,
-      outside => lists:append([stop_twin:take_journal() | [leave_far(Peer) || Peer <- Far]]),
+    {FarIds, FarAnswers} = lists:unzip([stop_far:leave(Peer) || Peer <- Far]),
+    #{journal => Journal, answers => lists:append([Answers | FarAnswers]), log => Log,
+      outside => lists:append([stop_twin:take_journal() | FarIds]),
       ms => hd([Ms - Began || {ended, Ms} <- Journal] ++ [0])}.
 
 call(Server, Node, Request) -> gen_server:call({Server, Node}, Request, ?PATIENCE).
@@ -68,35 +68,10 @@ send(#{inputs := Inputs, endless := Endless, pause := Pause}, Node, Pids, Younge
     Calls.
 
 send_input({late, Server, Step}, Node, _) ->
-    [gen_server:send_request({Server, Node}, {late, Step})];
+    [gen_server:send_request({Server, Node}, {late, 3, 0, Step})];
 send_input({relay, _, Step}, _, Youngest) ->
     gen_server:cast(Youngest, {relay, Step}),
     [];
 send_input({_, Server, Step}, Node, _) ->
     gen_server:cast({Server, Node}, {bulk, <<0:800>>, Step}),
     [].
-
-%% ---- a peer that reads slowly
-
-meet_far(Node) ->
-    Test = self(),
-    Owner = spawn_link(fun() -> Test ! {link, slow_link:start(65536)}, receive stop -> ok end end),
-    Link = ?EXPECT({link, Started}, Started),
-    Arguments = ["-hidden", "+S", "1", "-setcookie", target:cookie(), "-pa", os:getenv("TEST_EBIN"),
-                 "-start_epmd", "false"],
-    {ok, Peer, _} = peer:start_link(
-        #{name => target:unique("far"), host => "localhost", connection => standard_io,
-          args => Arguments, wait_boot => ?PATIENCE,
-          env => [{"ERL_EPMD_PORT", integer_to_list(slow_link:epmd_port(Link))}]}),
-    _ = call(s1, Node, {meet, peer:call(Peer, stop_twin, start_far, [], ?PATIENCE)}),
-    target:wait(fun() -> peer:call(Peer, erlang, nodes, [connected], ?PATIENCE) =/= [] end),
-    slow_link:set_rate(Link, ?SLOW_BYTES_PER_SECOND),
-    {Peer, Owner}.
-
-leave_far({Peer, Owner}) ->
-    target:wait(fun() -> peer:call(Peer, erlang, nodes, [connected], ?PATIENCE) =:= [] end),
-    _ = peer:call(Peer, sys, get_state, [far], ?PATIENCE),
-    Ids = peer:call(Peer, stop_twin, take_journal, [], ?PATIENCE),
-    peer:stop(Peer),
-    Owner ! stop,
-    Ids.

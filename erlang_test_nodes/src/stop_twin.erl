@@ -2,7 +2,7 @@
 %% continuations inside its handlers. It writes each step's id to the table `stop_journal'.
 %% The servers `vm' and `far' are twins too, also beside Hermod's servers.
 -module(stop_twin).
--export([child_spec/3, open_journal/0, take_journal/0, start_far/0]).
+-export([child_spec/3, open_journal/0, take_journal/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 
 %% Pace is the milliseconds that each action takes.
@@ -17,18 +17,13 @@ take_journal() ->
     true = ets:delete_all_objects(stop_journal),
     Ids.
 
-start_far() ->
-    {ok, Far} = gen_server:start({local, far}, ?MODULE, #{name => far, pace => 0}, []),
-    true = ets:give_away(open_journal(), Far, journal),
-    Far.
-
 init(State) ->
     process_flag(trap_exit, true),
     {ok, State}.
 
 handle_call({set_up, _, _, Step}, _, State) ->
     {reply, {self(), none}, State#{last => Step}};
-handle_call({late, Step}, From, State) ->
+handle_call({late, _, _, Step}, From, State) ->
     handle_call(Step, From, State);
 handle_call(Step, _, State) ->
     play(Step, State),
@@ -47,7 +42,6 @@ handle({relay, _} = Relay, #{older := Older}) -> Older ! Relay;
 handle({relay, Step}, State) -> play(Step, State);
 handle({bulk, _, Step}, State) -> play(Step, State);
 handle({meet, _}, _) -> ok;
-handle({'ETS-TRANSFER', _, _, _}, _) -> ok;
 handle(Step, State) -> play(Step, State).
 
 terminate(_, #{last := Step} = State) -> play(Step, State);

@@ -29,11 +29,13 @@ struct job {
     hm_node *node;
     hm_term step;
     hm_from *caller;
+    int64_t answer_ms, answer_bytes;
     char post_to[16];
 };
 
 static struct player players[4 + CROWD];
 static size_t player_count;
+static char bulk[BULK_BYTES];
 static int journal;
 static hm_pid vm, far;
 static bool has_pubsub;
@@ -94,6 +96,10 @@ static void job_post(void *arg) {
     hm_post(job->node, hm_to_name(job->post_to, NULL), job->step);
 }
 
+static void job_answer(void *job) {
+    usleep((useconds_t)((const struct job *)job)->answer_ms * 1000);
+}
+
 static void job_fork(void *arg) {
     int status = 0;
     pid_t child = fork();
@@ -112,7 +118,7 @@ static enum hm_verdict job_play(hm_process *self, void *arg) {
     if (self && !job->post_to[0])
         play(self, job->step);
     if (self && job->caller)
-        hm_reply(self, job->caller, "ok");
+        hm_reply(self, job->caller, "~b", bulk, (size_t)job->answer_bytes);
     return job_free(job);
 }
 
@@ -154,7 +160,6 @@ static hm_address address_of(const char *name) {
 }
 
 static void act(hm_process *self, hm_term action) {
-    static char bulk[BULK_BYTES];
     hm_term kind, target, step, then;
     char name[16];
     size_t size;
@@ -306,10 +311,13 @@ static bool set_up(hm_process *self, hm_term request) {
 
 static enum hm_verdict on_call(hm_process *self, hm_term request, const hm_from *from) {
     hm_term step;
-    if (hm_match(request, "{late, ~t}", &step)) {
+    int64_t ms, bytes;
+    if (hm_match(request, "{late, ~i, ~i, ~t}", &ms, &bytes, &step)) {
         struct job *job = job_new(self, step);
         job->caller = hm_from_keep(from);
-        hm_work_for(self, from, job_sleep, job_play, job);
+        job->answer_ms = ms;
+        job->answer_bytes = bytes;
+        hm_work_for(self, from, job_answer, job_play, job);
         return HM_CONTINUE;
     }
     if (!set_up(self, request))
