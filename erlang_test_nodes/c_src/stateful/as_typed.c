@@ -153,15 +153,15 @@ HM_DEF(void, publish) {
         hm_sendf(hm_current_call()->self, hm_to_pid(subscribers[i]), "event");
 }
 
-/* Leaves a line in a file's buffer, and then sends to its caller without end. */
-HM_DEF(void, note_and_flood, (string, path)) {
+/* Leaves a line in a file's buffer, and then sends to the receiver without end. */
+HM_DEF(void, note_and_flood, (string, path), (pid, receiver)) {
     static const char zeros[65536];
     const struct hm_function_call *call = hm_current_call();
     FILE *file = fopen(path, "we");
     if (!file || fputs("noted", file) < 0)
         abort();
     for (;;)
-        hm_sendf(call->self, hm_to_pid(call->caller), "~b", zeros, sizeof zeros);
+        hm_sendf(call->self, hm_to_pid(receiver), "~b", zeros, sizeof zeros);
 }
 
 /* Sends its argument to each subscriber. */
