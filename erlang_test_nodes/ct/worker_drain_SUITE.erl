@@ -1,15 +1,16 @@
-%% max_calls and max_memory hold while a worker drains. The library is c_src/stateful.
+%% A replaced worker keeps its limits while it drains, and its calls get their time. The library is c_src/stateful.
 -module(worker_drain_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).
 -import(stateful, [call/2, value/2, os_pid/0, os_pid/1]).
--import(worker_recovery_SUITE, [hold/1, wear_out/1, await_exit/1, max_memory/0, leak/0]).
+-import(worker_recovery_SUITE, [hold/1, wear_out/1, await_exit/1, max_memory/0, leak/0, block/0, finish/1, await/1]).
 
 all() -> [{group, Kind} || target:kind() =:= hermod, Kind <- [nif, typed]].
 
 groups() ->
     Cases = [max_calls_holds_for_a_holder, growth_ends_a_drain, calls_do_not_collect_a_large_heap],
-    [{nif, Cases}, {typed, [signatures_choose_the_worker | Cases]}].
+    Nifs = [a_running_nif_gets_its_time, a_hung_nif_loses_its_worker, a_hung_nif_of_a_package_loses_its_worker],
+    [{nif, Cases ++ Nifs}, {typed, [signatures_choose_the_worker | Cases]}].
 
 init_per_suite(Config) ->
     unruly:load_application(),
@@ -21,6 +22,7 @@ end_per_group(_, _) -> ok.
 
 end_per_testcase(_, _) ->
     _ = logger:remove_handler(unruly),
+    stateful_owner:stop(),
     stateful:stop().
 
 start(Config, Limit) ->
@@ -74,3 +76,50 @@ calls_do_not_collect_a_large_heap(Config) ->
     Tracer ! stop,
     Seconds = (erlang:monotonic_time(millisecond) - BeganMs) div 1000,
     ?assert(length([Event || Event = {trace, _, gc_major_start, _} <- Events]) =< Seconds + 3).
+
+%% ---- a NIF that runs during a restart
+
+start_with_owner(Options) ->
+    ok = stateful:start(nif, Options),
+    ok = stateful_owner:supervise(self()),
+    ?EXPECT({owner, started}).
+
+%% Each call outlasts the shorter of `drain' and `shutdown'. Without dependents it outlasts both.
+a_running_nif_gets_its_time(_) ->
+    Owner = {dependents, [stateful_owner]},
+    [begin
+         start_with_owner(Options),
+         Call = block(),
+         {_, Monitor} = spawn_monitor(fun() -> ok = stateful:restart() end),
+         case lists:member(Owner, Options) of
+             true -> ?EXPECT({owner, stopped});
+             false -> target:wait(fun() -> map_get(draining, stateful:info()) =/= [] end)
+         end,
+         timer:sleep(200),
+         ?assertEqual({ok, ok}, finish(Call)),
+         ?EXPECT({'DOWN', Monitor, _, _, normal}),
+         [?EXPECT({owner, started}) || lists:member(Owner, Options)],
+         stateful_owner:stop(),
+         ?EXPECT({owner, stopped}),
+         stateful:stop()
+     end || Options <- [[Owner, {shutdown, 50}], [Owner, {drain, 0}, {shutdown, ?PATIENCE}], [{drain, 0}, {shutdown, 50}]]].
+
+a_hung_nif_loses_its_worker(_) -> restart_during_hang([{dependents, [stateful_owner]}]).
+
+a_hung_nif_of_a_package_loses_its_worker(_) ->
+    ok = stateful:make_known([stateful_owner]),
+    restart_during_hang([]).
+
+%% The worker would keep its locks. It stops gracefully, so the document's destructor runs.
+restart_during_hang(Options) ->
+    start_with_owner([{drain, 100}, {shutdown, 1500} | Options]),
+    stateful:search_dependents(),
+    Journal = stateful:new_path(),
+    ok = value(journal, [Journal]),
+    Old = hold(document),
+    {Caller, _} = block(),
+    ok = stateful:restart(),
+    ?assertEqual({error, stale_handle}, await(Caller)),
+    ?EXPECT({owner, started}),
+    await_exit(Old),
+    ?assertEqual({ok, <<"closed\n">>}, file:read_file(Journal)).
