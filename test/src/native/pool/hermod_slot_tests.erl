@@ -29,7 +29,7 @@ any_event(Workers) ->
 possible(starting) -> [ready, ready, outdated, unfit];
 possible(ready) -> [outdated];
 possible(serving) -> [outdated, unfit, last_call, cancelled];
-possible(retired) -> [idle, cancelled].
+possible(retired) -> [idle, cancelled, overdue].
 
 orderly_event(Workers) ->
     Exits = [{exited, Worker, false, 0} || {Worker, retired} <- Workers],
