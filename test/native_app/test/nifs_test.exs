@@ -529,6 +529,10 @@ defmodule MyApp.NifsTest do
       project(app, [tiny: [sandbox: [optional: true]]], deps)
       with_hermod("mix compile")
       assert without_hermod.(refused) =~ "Delete _build"
+
+      # This command restores the original module, and runs no compiler of the project.
+      with_hermod("mix deps.compile tiny --force")
+      assert without_hermod.(refused) =~ "Delete _build"
     end)
   end
 
