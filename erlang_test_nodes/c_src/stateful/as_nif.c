@@ -61,6 +61,16 @@ NIF(access) {
     return get_path(env, argv[0], path) ? enif_make_atom(env, stateful_access(path)) : enif_make_badarg(env);
 }
 
+NIF(delete) {
+    char path[PATH_MAX];
+    return get_path(env, argv[0], path) ? enif_make_int(env, unlink(path)) : enif_make_badarg(env);
+}
+
+NIF(enter) {
+    char path[PATH_MAX];
+    return get_path(env, argv[0], path) ? enif_make_int(env, chdir(path)) : enif_make_badarg(env);
+}
+
 NIF(read_setting) {
     char path[PATH_MAX], failure[16];
     if (!get_path(env, argv[0], path) || !enif_get_atom(env, argv[1], failure, sizeof failure, ERL_NIF_LATIN1))
@@ -187,6 +197,8 @@ static ErlNifFunc functions[] = {
     {"quit", 1, nif_quit, 0},
     {"crash", 0, nif_crash, 0},
     {"access", 1, nif_access, 0},
+    {"delete", 1, nif_delete, 0},
+    {"enter", 1, nif_enter, 0},
     {"read_setting", 2, nif_read_setting, ERL_NIF_DIRTY_JOB_IO_BOUND},
     {"relay", 1, nif_relay, 0},
     {"documents", 0, nif_documents, 0},
