@@ -1,7 +1,7 @@
 %% Runs c_src/stateful as a NIF library or as typed functions, behind one interface.
 -module(stateful).
 -export([start/2, stop/0, info/0, restart/0, call/2, value/2, os_pid/0, os_pid/1, settings/0]).
--export([start_link/2, make_known/1, reload/0, restarter/0, search_dependents/0]).
+-export([start_nif/3, start_link/2, make_known/1, reload/0, restarter/0, search_dependents/0]).
 -export([name/0, megabytes_of_limit/0, new_path/0]).
 -export_type([kind/0]).
 
@@ -17,18 +17,23 @@ start(Kind, Options) ->
     start_kind(Kind, maps:to_list(maps:merge(Defaults, maps:from_list(Options)))).
 
 start_kind(nif, Options) ->
-    persistent_term:erase({hermod_nif_libraries, ?NAME}),   % or this would count as a reload
-    ok = hermod_nif_libraries:activate_all(),
-    {?NAME, Original, File} = code:get_object_code(?NAME),
-    {ok, Beam} = hermod_nif_patch:patch(Original, probe, Options),
-    _ = code:purge(?NAME),
-    {module, ?NAME} = code:load_binary(?NAME, File, Beam),
-    stateful_nif:load(built("stateful_nif"));
+    start_nif(?NAME, "stateful_nif", Options);
 start_kind(typed, Options) ->
     case hermod:start_link([{name, ?MODULE}, {load, built("stateful.so")} | Options]) of
         {ok, Pool} -> unlink(Pool), ok;
         Error -> Error
     end.
+
+%% Moves a module that has load/1 into a worker.
+-spec start_nif(module(), Library :: string(), [{atom(), term()}]) -> ok | {error, term()}.
+start_nif(Module, Library, Options) ->
+    persistent_term:erase({hermod_nif_libraries, Module}),   % or this would count as a reload
+    ok = hermod_nif_libraries:activate_all(),
+    {Module, Original, File} = code:get_object_code(Module),
+    {ok, Beam} = hermod_nif_patch:patch(Original, probe, Options),
+    _ = code:purge(Module),
+    {module, Module} = code:load_binary(Module, File, Beam),
+    Module:load(built(Library)).
 
 %% Starts the typed functions under a supervisor, with these modules as a package's defaults.
 -spec start_link([{atom(), term()}], [module()]) -> {ok, pid()}.

@@ -1,0 +1,143 @@
+%% Generates histories of settings, subscribers, missing files, crashes and restarts, and plays them on src/replayed_nif.erl.
+%% After each step, the library has the state of src/replay_model.erl, or it names the call that keeps it down.
+-module(replay_histories).
+-behaviour(generated).
+-export([draw/0, findings/2, smaller/1]).
+-import(generated, [pick/1]).
+
+-type program() :: {Options :: [{fork, true}], [replay_model:step()]}.
+
+-define(LIBRARY, replayed_nif).
+-define(REPLAY, [add_list, {load_model, last}, tune, subscribe, unsubscribe, claim, set_listener, start_listener]).
+-define(PATIENCE, 30000).
+-define(STEPS, 40).
+-define(OUTAGE_MS, 20). % the timeout of a call that no worker should take
+
+-spec draw() -> program().
+draw() -> {pick([[], [], [{fork, true}]]), [draw_step() || _ <- lists:seq(1, ?STEPS)] ++ [crash]}.
+
+draw_step() ->
+    {File, Actor, How} = {pick(replay_model:files()), rand:uniform(3), pick([caller, argument])},
+    Settings = [{add_list, File}, {load_model, File}, {tune, rand:uniform(9)}],
+    Processes = [{Verb, Actor, How} || Verb <- [subscribe, unsubscribe, claim, listen]] ++ [{exit, Actor}, {exit, Actor}],
+    Files = [{remove, File}, {restore, File}, {restore, File}],
+    Ends = [crash, crash, pick([restart, restart, {forget, add_list}, {forget, load_model}])],
+    pick(Settings ++ Processes ++ Files ++ Ends).
+
+-spec smaller(program()) -> [program()].
+smaller({Options, Steps}) -> [{[], Steps} || Options =/= []] ++ [{Options, Fewer} || Fewer <- generated:without_one(Steps)].
+
+-spec findings(program(), term()) -> [{atom(), term()}].
+findings({Options, Steps}, _) ->
+    Folder = binary_to_list(stateful:new_path()),
+    ok = file:make_dir(Folder),
+    put(folder, Folder),
+    lists:foreach(fun restore/1, replay_model:files()),
+    Common = [{replay, ?REPLAY}, {start_timeout, ?PATIENCE}, {busy_wait, false}],
+    ok = stateful:start_nif(?LIBRARY, "replayed_nif", Common ++ Options),
+    _ = ?LIBRARY:state(), % later calls don't count as those of on_load
+    try lists:foldl(fun play/2, replay_model:new(), Steps) of
+        _ -> []
+    catch
+        throw:Finding -> [Finding]
+    after
+        hermod_nif_libraries:stop_all(),
+        [end_actor(Actor) || {{actor, Actor}, _} <- get()]
+    end.
+
+play(Step, Before) ->
+    case replay_model:allows(Step, Before) of
+        true ->
+            After = replay_model:step(Step, Before),
+            perform(Step, After),
+            check(Step, After, erlang:monotonic_time(millisecond) + ?PATIENCE),
+            After;
+        false ->
+            Before
+    end.
+
+%% ---- steps
+
+perform({tune, Threshold}, Model) ->
+    call(tune, [Threshold], Model);
+perform({Function, File}, Model) when Function =:= add_list; Function =:= load_model ->
+    try call(Function, [path(File)], Model) catch error:badarg -> no_file end;
+perform({listen, Actor, How}, Model) ->
+    [perform({Function, Actor, How}, Model) || Function <- [set_listener, start_listener]];
+perform(Step = {Function, Actor, argument}, Model) ->
+    expect(Step, {ok, ok}, call(Function, [actor(Actor)], Model));
+perform(Step = {Function, Actor, caller}, Model) ->
+    Test = self(),
+    actor(Actor) ! fun() -> Test ! {called, call(Function, [], Model)} end,
+    expect(Step, {ok, ok}, receive {called, Result} -> Result end);
+perform({exit, Actor}, _) ->
+    end_actor(Actor);
+perform({remove, File}, _) ->
+    ok = file:delete(path(File));
+perform({restore, File}, _) ->
+    restore(File);
+perform(crash, _) ->
+    #{programs := [#{os_pid := OsPid}]} = hermod:info(?LIBRARY),
+    _ = os:cmd("kill -KILL " ++ integer_to_list(OsPid)),
+    target:wait(fun() -> [Old || Old = #{os_pid := Pid} <- map_get(programs, hermod:info(?LIBRARY)), Pid =:= OsPid] =:= [] end);
+perform(restart, Model) ->
+    restart([], Model);
+perform({forget, Function}, Model) ->
+    restart([{forget, [Function]}], Model).
+
+restart(Options, Model) ->
+    case {hermod:restart(?LIBRARY, Options), replay_model:can_start(Model), replay_model:has_exited_listener(Model)} of
+        {{error, load_failed}, true, true} -> expect(restart, ok, hermod:restart(?LIBRARY));
+        {Result, true, _} -> expect(restart, ok, Result);
+        {Result, false, _} -> expect(restart, {error, load_failed}, Result)
+    end.
+
+expect(_, Same, Same) -> ok;
+expect(Step, _, Result) -> throw({result, {Step, Result}}).
+
+call(Function, Arguments, Model) ->
+    Timeout = case replay_model:obstacle(Model) of none -> ?PATIENCE; _ -> ?OUTAGE_MS end,
+    hermod:call(?LIBRARY, Function, Arguments, Timeout).
+
+path(File) -> filename:join(get(folder), integer_to_list(File)).
+
+%% A starting worker must not find a file that is still empty.
+restore(File) ->
+    New = path(File) ++ ".new",
+    ok = file:write_file(New, integer_to_list(File)),
+    ok = file:rename(New, path(File)).
+
+actor(Actor) ->
+    _ = [put({actor, Actor}, spawn(fun Act() -> receive Fun -> Fun(), Act() end end)) || get({actor, Actor}) =:= undefined],
+    get({actor, Actor}).
+
+end_actor(Actor) ->
+    Monitor = monitor(process, actor(Actor)),
+    exit(erase({actor, Actor}), kill),
+    receive {'DOWN', Monitor, _, _, _} -> ok end.
+
+%% ---- the comparison
+
+%% Wrong settings are a finding at once. The library may need time to start, and to learn of an exit.
+check(Step, Model, EndMs) ->
+    Answer = call(state, [], Model),
+    case {compare(Answer, Model), erlang:monotonic_time(millisecond) < EndMs} of
+        {same, _} -> ok;
+        {Kind, true} when Kind =/= settings -> timer:sleep(2), check(Step, Model, EndMs);
+        {Kind, _} -> throw({Kind, {Step, Answer, replay_model:settings(Model), replay_model:roles(Model)}})
+    end.
+
+compare({ok, {Settings, Roles}}, Model) ->
+    Expected = [{Role, actor(Actor)} || {Role, Actor} <- replay_model:roles(Model)],
+    case {Settings =:= replay_model:settings(Model), lists:sort(Roles) =:= lists:sort(Expected)} of
+        {false, _} -> settings;
+        {true, false} -> roles;
+        {true, true} -> same
+    end;
+compare({error, {replay, Text}}, Model) ->
+    case string:prefix(Text, ["replay of ", atom_to_list(replay_model:obstacle(Model)), "/1 fails"]) of
+        nomatch -> outage;
+        _ -> same
+    end;
+compare({error, _}, _) ->
+    outage.

@@ -1,0 +1,58 @@
+%% The module of c_src/replayed/replayed_nif.c: a library with the kinds of setting that `replay' has to restore.
+%% A function that takes a pid concerns that process. Without the argument, it concerns its caller.
+-module(replayed_nif).
+-export([load/1, add_list/1, load_model/1, tune/1, state/0]).
+-export([subscribe/0, subscribe/1, unsubscribe/0, unsubscribe/1, claim/0, claim/1]).
+-export([set_listener/0, set_listener/1, start_listener/0, start_listener/1]).
+
+-spec load(file:filename()) -> ok | {error, {atom(), string()}}.
+load(Path) -> erlang:load_nif(Path, 0).
+
+%% Appends the digit that the file holds. Raises badarg without the file.
+-spec add_list(Path :: string()) -> ok.
+add_list(_) -> erlang:nif_error(not_loaded).
+
+%% Makes the file's digit the model, and sets the threshold to 50. Raises badarg without the file.
+-spec load_model(Path :: string()) -> ok.
+load_model(_) -> erlang:nif_error(not_loaded).
+
+-spec tune(Threshold :: integer()) -> ok.
+tune(_) -> erlang:nif_error(not_loaded).
+
+%% The library monitors each process that has a role. The role ends when that process exits.
+-spec state() -> {{Lists :: [1..9], Model :: 0..9, Threshold :: integer()}, [{subscriber | owner | listener, pid()}]}.
+state() -> erlang:nif_error(not_loaded).
+
+-spec subscribe() -> ok | error.
+subscribe() -> erlang:nif_error(not_loaded).
+
+-spec subscribe(pid()) -> ok | error.
+subscribe(_) -> erlang:nif_error(not_loaded).
+
+%% Fails for a process that has not subscribed.
+-spec unsubscribe() -> ok | error.
+unsubscribe() -> erlang:nif_error(not_loaded).
+
+-spec unsubscribe(pid()) -> ok | error.
+unsubscribe(_) -> erlang:nif_error(not_loaded).
+
+%% Fails while there is an owner.
+-spec claim() -> ok | error.
+claim() -> erlang:nif_error(not_loaded).
+
+-spec claim(pid()) -> ok | error.
+claim(_) -> erlang:nif_error(not_loaded).
+
+%% Only stores the pid.
+-spec set_listener() -> ok | error.
+set_listener() -> erlang:nif_error(not_loaded).
+
+-spec set_listener(pid()) -> ok | error.
+set_listener(_) -> erlang:nif_error(not_loaded).
+
+%% Fails unless this is the stored pid.
+-spec start_listener() -> ok | error.
+start_listener() -> erlang:nif_error(not_loaded).
+
+-spec start_listener(pid()) -> ok | error.
+start_listener(_) -> erlang:nif_error(not_loaded).
