@@ -48,7 +48,7 @@ bool accepted_has_work(const hm_process *process, unsigned kinds) {
         kinds &= ACCEPTED_CALLS;
     return ((kinds & ACCEPTED_MESSAGES) && (has_step || accepted_marked_mail(process))) ||
            ((kinds & ACCEPTED_CALLS) && monitors_has_marked_caller(process)) ||
-           ((kinds & ACCEPTED_JOBS) && pool_has_job(process, false)) ||
+           ((kinds & ACCEPTED_JOBS) && (pool_has_job(process, false) || process->has_typed_call)) ||
            ((kinds & ACCEPTED_WAITS) && !process->suspended && accepted_has_wait(process));
 }
 
@@ -62,8 +62,10 @@ static size_t accepted_count_mail(const hm_process *process, const struct messag
 
 struct accepted_work accepted_count(hm_process *process) {
     size_t mail = accepted_count_mail(process, &process->mailbox.list) + accepted_count_mail(process, &process->deferred);
-    return (struct accepted_work){.messages = mail + gen_server_wants_next(process),
-                                  .calls = monitors_mark_callers(process),
+    size_t calls = monitors_mark_callers(process);
+    bool has_waiting_cast = process->has_typed_call && !calls && !pool_has_job(process, true);
+    return (struct accepted_work){.messages = mail + gen_server_wants_next(process) + has_waiting_cast,
+                                  .calls = calls,
                                   .jobs = pool_count_jobs(process, process->finishes),
                                   .waits_to_send = process->ready_waits != 0,
                                   .waits_for_reply = process->timed_calls != 0};

@@ -9,7 +9,8 @@ all() ->
     case target:kind() of
         hermod -> [values_come_back, mismatches_say_where, depth_is_bounded, functions, exceptions_keep_the_worker, an_exception_fails_the_setup,
                    classes_are_handles, cancel_keeps_the_worker, streams_yield_values, a_crash_names_the_function, signatures_are_in_the_file,
-                   enums_are_atoms, binaries_have_many_forms, handles_keep_bytes, binaries_are_aligned, aligned_binaries_are_not_copied];
+                   enums_are_atoms, binaries_have_many_forms, handles_keep_bytes, binaries_are_aligned, aligned_binaries_are_not_copied,
+                   functions_run_on_a_node];
         beam -> []
     end.
 
@@ -42,6 +43,19 @@ values_come_back(_) ->
     ?assertEqual([{caseless, true}, {levels, [1, 2]}], same(options, [])),
     ?assertEqual([{caseless, true}, {levels, [3]}], same(options, [{levels, [3]}])),
     ?assertEqual(#{from => 0, to => 5}, value(in_c, [[{step, 5}]])).
+
+-spec functions_run_on_a_node(list()) -> term().
+functions_run_on_a_node(_) ->
+    Arguments = ["--load", library() ++ ":cxx", "--setup", "[{bytes, <<>>}, {how, not_at_all}]"],
+    #{node := Node} = Daemon = target:start(hermod, #{hidden => true, subject => false, args => Arguments}),
+    Place = place(),
+    Peer = target:start_peer(),
+    ?ON(Peer, begin
+        ?assertEqual(tree(3), erpc:call(Node, cxx, same_tree, [tree(3)])),
+        ?assertEqual(ok, erpc:call(Node, cxx, tell, [self(), Place])),
+        ?EXPECT(Place)
+    end),
+    lists:foreach(fun target:stop/1, [Peer, Daemon]).
 
 enums_are_atoms(_) ->
     start(),

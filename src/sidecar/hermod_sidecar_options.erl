@@ -11,7 +11,7 @@
 -define(START_MS, 15000).
 -define(FINISH_MS, 3000). % as at a signal
 -define(MAX_FINISH_MS, 16#7fffffff).
--define(OWN_KEYS, [sidecar, env, start_timeout, finish_timeout, max_lines]). % the node gets none of these
+-define(OWN_KEYS, [sidecar, env, start_timeout, finish_timeout, max_lines, '$route']). % the node gets none of these
 -define(SHARED_KEYS, [name, load, max_processes]). % `hermod start' and workers both have these
 -define(SECRET_KEYS, [argument, discover]).
 
@@ -45,6 +45,8 @@ problems({max_lines, Count}, _) ->
     [{wrong, max_lines, Count} || not is_integer(Count) orelse Count < 1];
 problems({env, Env}, _) ->
     [{wrong, env, Env} || not (is_list(Env) andalso lists:all(fun hermod_options:is_variable/1, Env))];
+problems({'$route', _}, _) -> % from hermod_node_call
+    [];
 problems({sidecar, Name}, Options) ->
     Allowed = "an atom of letters, digits, _ and -, such as native",
     [{wrong, sidecar, Name, Allowed} || not is_sidecar_name(Name)]

@@ -1,16 +1,17 @@
 %% @private
 %% Finds the supervised nodes of this VM, for hermod:info/1, restart/1 and reload/1.
 -module(hermod_sidecars).
--export([add/3, running/1, find/1, loading/1, info/1]).
+-export([add/4, running/1, find/1, loading/1, info/1]).
 -export_type([sidecar/0]).
 
--type sidecar() :: #{name := atom(), pid := pid(), supervisor := pid() | undefined,
+-type sidecar() :: #{name := atom(), aliases := [atom()], pid := pid(), supervisor := pid() | undefined,
                     os_pid := non_neg_integer(), load := [file:filename()]}.
 
-%% Adds the calling process, until it exits.
--spec add(atom(), OsPid :: non_neg_integer(), Loaded :: [file:filename()]) -> boolean().
-add(Name, OsPid, Loaded) ->
-    Sidecar = #{name => Name, pid => self(), supervisor => hd(hermod_supervisor:parent(self()) ++ [undefined]),
+%% Adds the calling process, until it exits. The module of its typed functions is an alias.
+-spec add(atom(), Aliases :: [atom()], OsPid :: non_neg_integer(), Loaded :: [file:filename()]) -> boolean().
+add(Name, Aliases, OsPid, Loaded) ->
+    Sidecar = #{name => Name, aliases => Aliases, pid => self(),
+               supervisor => hd(hermod_supervisor:parent(self()) ++ [undefined]),
                os_pid => OsPid, load => [filename:absname(File) || File <- Loaded]},
     hermod_registry:add({?MODULE, Name}, Sidecar).
 
@@ -22,7 +23,8 @@ running(Name) ->
 -spec find(hermod:child()) -> sidecar() | undefined.
 find(Name) ->
     case is_atom(Name) andalso hermod_children:find(Name) of
-        undefined -> hd([Sidecar || Sidecar = #{name := Own} <- all(), Own =:= Name] ++ [undefined]);
+        undefined -> hd([Sidecar || Sidecar = #{name := Own, aliases := Aliases} <- all(),
+                                    lists:member(Name, [Own | Aliases])] ++ [undefined]);
         _ -> undefined
     end.
 

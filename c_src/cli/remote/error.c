@@ -1,5 +1,6 @@
 #include "cli/remote/error.h"
 
+#include <hermod/text.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -163,11 +164,42 @@ static bool put_known(FILE *out, hm_term reason, enum hm_syntax syntax) {
     return false;
 }
 
+static void put_clean(FILE *out, hm_term binary) {
+    char cleaned[HM_CLEAN_GROWTH * PRINTED_BYTES];
+    const void *bytes;
+    size_t size;
+    if (hm_get_binary(binary, &bytes, &size))
+        fwrite(cleaned, 1, hm_clean(cleaned, bytes, size < PRINTED_BYTES ? size : PRINTED_BYTES), out);
+}
+
+/* The failures of typed functions, as a generated function raises them. A C++ parameter may have no name. */
+static bool put_typed_failure(FILE *out, hm_term reason, enum hm_syntax syntax) {
+    bool elixir = syntax == HM_SYNTAX_ELIXIR;
+    hm_term name, path, text;
+    const void *bytes;
+    size_t size;
+    int64_t position;
+    bool has_place = hm_match(reason, "{hermod_badarg, ~i, ~t, ~t, ~t}", &position, &name, &path, &text);
+    bool is_argument = has_place || hm_match(reason, "{hermod_badarg, ~t}", &text);
+    if (!(is_argument || hm_match(reason, "{hermod_failed, ~t}", &text)) || !hm_get_binary(text, &bytes, &size))
+        return false;
+    fputs(is_argument ? elixir ? "(ArgumentError) " : "bad argument: " : elixir ? "(RuntimeError) " : "failed: ", out);
+    if (has_place) {
+        if (hm_get_binary(name, &bytes, &size) && !size)
+            fprintf(out, "argument %lld", (long long)position);
+        put_clean(out, name);
+        put_clean(out, path);
+        fputs(": ", out);
+    }
+    put_clean(out, text);
+    return true;
+}
+
 static void put_error(FILE *out, const struct remote_error *error, enum hm_syntax syntax) {
     bool elixir = syntax == HM_SYNTAX_ELIXIR;
     hm_term top[4];
     bool undef = hm_is_atom(error->reason, "undef"), clause = hm_is_atom(error->reason, "function_clause");
-    if (put_exception(out, error->reason, syntax))
+    if (put_exception(out, error->reason, syntax) || put_typed_failure(out, error->reason, syntax))
         return;
     if ((undef || clause) && first_frame(error->stack, top)) {
         fputs(undef    ? elixir ? "(UndefinedFunctionError) function " : "undefined function "

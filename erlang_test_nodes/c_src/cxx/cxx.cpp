@@ -55,6 +55,10 @@ SAME(place, geo::Place)
 SAME(span, geo::Span)
 SAME(options, Options)
 SAME(tree, Tree)
+HM_PARALLEL(same_tree)
+
+void tell(hm_pid to, const geo::Place &place) { hm_send(hm_current_call()->self, hm_to_pid(to), hermod::make(place)); }
+HM_EXPORT(tell, to, place)
 
 Tree grow(int levels) { return levels ? Tree{Branch{{grow(levels - 1)}}} : Tree{0}; }
 HM_EXPORT(grow)

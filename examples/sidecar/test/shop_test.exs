@@ -17,6 +17,16 @@ defmodule ShopTest do
     assert Shop.total() == 350
   end
 
+  test "a typed function takes and returns a struct" do
+    price = %Shop.Price{net: 250, percent: 19}
+    assert Shop.Native.add_tax(price) == %{price | gross: 298}
+    assert Shop.Native.add_tax(price, node: Hermod.sidecar(:native)).gross == 298
+
+    assert_raise ArgumentError, "price.net: expected uint32, got 2.5", fn ->
+      Shop.Native.add_tax(%{price | net: 2.5})
+    end
+  end
+
   test "a crash of the C code restarts the node" do
     Shop.sell(250)
     [{_, child, _, _}] = Supervisor.which_children(Shop.Supervisor)

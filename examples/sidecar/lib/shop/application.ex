@@ -10,10 +10,6 @@ defmodule Shop.Application do
       {:ok, _} = :net_kernel.start(name, %{name_domain: :shortnames, dist_listen: false})
     end
 
-    children = [
-      {Hermod, sidecar: :native, load: Application.app_dir(:shop, "priv/native.so")}
-    ]
-
-    Supervisor.start_link(children, strategy: :rest_for_one, name: Shop.Supervisor)
+    Supervisor.start_link([Shop.Native], strategy: :rest_for_one, name: Shop.Supervisor)
   end
 end

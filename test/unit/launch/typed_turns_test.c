@@ -1,0 +1,244 @@
+/* When a node runs its typed functions. `make tsan` runs this too. Only the main thread may assert. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <cmocka.h>
+
+#include <event2/event.h>
+#include <hermod/define.h>
+#include <hermod/rpc.h>
+#include <pthread.h>
+#include <sched.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+
+#include "launch/drain.h"
+#include "otp/otp.h"
+#include "otp/typed/call.h"
+#include "support/between.h"
+
+enum { ROUNDS = 40, REQUESTS = 150, NO_TIMEOUT = -1 };
+
+#define RUN_UNTIL(condition) \
+    while (!(condition))     \
+    event_base_loop(base, EVLOOP_NONBLOCK), sched_yield()
+
+/* A call or a cast. Its function gets its index. */
+struct request {
+    bool must_run, is_answered;
+    int error;
+    unsigned runs;
+};
+
+static struct event_base *base;
+static hm_node *node;
+static hm_process *caller;
+static struct stop_order order;
+static struct request requests[REQUESTS];
+static int count, dropped_casts;
+static atomic_bool may_return;
+/* These are relaxed, so that they hide no race from ThreadSanitizer. */
+static atomic_int readers, faults;
+static int latest_change; /* has no lock */
+
+static int add_relaxed(atomic_int *counter, int amount) {
+    return atomic_fetch_add_explicit(counter, amount, memory_order_relaxed);
+}
+
+HM_DEF(void, change, (int, index)) {
+    add_relaxed(&faults, add_relaxed(&readers, 0) != 0 || latest_change >= index);
+    latest_change = index;
+    requests[index].runs++;
+}
+
+HM_DEF(void, look, (int, index)) {
+    add_relaxed(&readers, 1);
+    int seen = latest_change;
+    sched_yield();
+    add_relaxed(&faults, seen > index || latest_change != seen);
+    requests[index].runs++;
+    add_relaxed(&readers, -1);
+}
+HM_PARALLEL(look)
+
+HM_DEF(void, hold, (int, index)) {
+    add_relaxed(&readers, 1);
+    while (!may_return && hm_work_is_wanted())
+        sched_yield();
+    requests[index].runs++;
+    add_relaxed(&readers, -1);
+}
+HM_PARALLEL(hold)
+
+/* An export takes the definitions, so each further node needs their constructors again. */
+static void register_again(void) {
+    hm_register_change();
+    hm_register_look();
+    hm_register_hm_parallel_look();
+    hm_register_hold();
+    hm_register_hm_parallel_hold();
+}
+
+static void on_log(void *arg, enum hm_log_level level, const char *id, const char *text) {
+    dropped_casts += strcmp(id, "node.unfinished") == 0 && strstr(text, "messages=1 calls=0");
+}
+
+static int caller_init(hm_process *self, void *arg) {
+    caller = self;
+    return HM_OK;
+}
+
+static int setup(void **state) {
+    static const struct hm_server_class class = {.module = "caller", .init = caller_init};
+    struct hm_options options = HM_OPTIONS_INIT;
+    options.name = "typed@localhost";
+    options.cookie = "c";
+    options.no_listen = true;
+    options.log = on_log;
+    options.log_level = HM_LOG_WARN;
+    memset(requests, 0, sizeof requests);
+    order = (struct stop_order){0};
+    count = dropped_casts = 0;
+    latest_change = -1;
+    may_return = false;
+    base = event_base_new();
+    if (hm_node_new(base, &options, &node, NULL, 0) || hm_server_start(node, &class, &(struct hm_start){0}, NULL, NULL))
+        return 1;
+    node->stop_order = &order;
+    return hm_export_definitions(node, "turns") <= 0;
+}
+
+static int teardown(void **state) {
+    hm_node_free(node);
+    event_base_free(base);
+    register_again();
+    return faults;
+}
+
+static enum hm_verdict on_answer(hm_process *self, void *arg, const struct hm_rpc_result *result) {
+    struct request *request = arg;
+    request->is_answered = true;
+    request->error = result->error;
+    return HM_CONTINUE;
+}
+
+static struct request *request(const char *function, bool is_cast, int64_t timeout_ms) {
+    struct request *made = &requests[count];
+    hm_build *arguments = hm_build_new();
+    hm_put_format(arguments, "[~i]", (int64_t)count++);
+    struct hm_rpc rpc = HM_RPC(NULL, "turns", function, hm_build_term(arguments), timeout_ms);
+    made->must_run = is_cast || timeout_ms == NO_TIMEOUT;
+    assert_int_equal(is_cast ? hm_rpc_cast(caller, &rpc) : hm_rpc_call(caller, &rpc, on_answer, made), HM_OK);
+    hm_build_free(arguments);
+    return made;
+}
+
+static struct request *call(const char *function, int64_t timeout_ms) {
+    return request(function, false, timeout_ms);
+}
+
+static void parallel_calls_overlap_and_others_wait(void **state) {
+    call("hold", NO_TIMEOUT);
+    call("hold", NO_TIMEOUT);
+    struct request *change = call("change", NO_TIMEOUT), *look = call("look", NO_TIMEOUT);
+    RUN_UNTIL(readers >= 2);
+    assert_int_equal(change->runs + look->runs, 0);
+    may_return = true;
+    RUN_UNTIL(look->is_answered);
+    assert_int_equal(change->runs + look->runs, 2);
+}
+
+static void a_call_that_has_timed_out_does_not_begin(void **state) {
+    call("hold", NO_TIMEOUT);
+    struct request *change = call("change", 1), *look = call("look", 1), *cast = request("change", true, 0);
+    RUN_UNTIL(change->is_answered && look->is_answered);
+    may_return = true;
+    struct request *last = call("change", NO_TIMEOUT);
+    RUN_UNTIL(last->is_answered);
+    assert_int_equal(change->runs + look->runs, 0);
+    assert_int_equal(cast->runs, 1);
+}
+
+static void a_parallel_call_notices_its_timeout(void **state) {
+    call("hold", 20);
+    struct request *change = call("change", NO_TIMEOUT);
+    RUN_UNTIL(change->is_answered);
+    assert_int_equal(change->error, HM_OK);
+}
+
+static void kill_if_waiting(void *arg, hm_process *process) {
+    if (process->has_typed_call && RB_EMPTY(&process->jobs))
+        process_deliver_exit(process, caller->pid, ATOM_TERM("kill"), true);
+}
+
+static void a_killed_process_leaves_the_queue(void **state) {
+    const struct turns *turns = &otp_of(node)->typed->turns;
+    call("hold", NO_TIMEOUT);
+    struct request *change = call("change", NO_TIMEOUT);
+    RUN_UNTIL(!TAILQ_EMPTY(&turns->waiting));
+    process_each(node, kill_if_waiting, NULL);
+    RUN_UNTIL(change->is_answered);
+    assert_true(TAILQ_EMPTY(&turns->waiting));
+}
+
+static void a_stop_reports_each_cast_that_it_drops(void **state) {
+    assert_int_equal(setup(NULL), 0);
+    call("hold", NO_TIMEOUT);
+    for (int i = 0; i < 3; i++)
+        request("change", true, 0);
+    RUN_UNTIL(readers == 1 && turn_is_idle(node->turn));
+    stop_order_give(&order, 1);
+    drain_node(node);
+    assert_int_equal(teardown(NULL), 0);
+    assert_int_equal(dropped_casts, 3);
+}
+
+static void *set_up_and_free(void *failure) {
+    *(int *)failure = setup(NULL) || teardown(NULL);
+    return NULL;
+}
+
+static void another_thread_can_export(void **state) {
+    pthread_t thread;
+    int failure = 1;
+    assert_int_equal(pthread_create(&thread, NULL, set_up_and_free, &failure), 0);
+    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(failure, 0);
+}
+
+/* Every other round ends without a drain, as at a second signal. Only the others promise that requests run. */
+static void random_calls_casts_timeouts_and_a_stop(void **state) {
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        unsigned seed = round;
+        bool is_planned = round % 2;
+        assert_int_equal(setup(NULL), 0);
+        for (int left = 1 + rand_r(&seed) % REQUESTS; left > 0; left--) {
+            int kind = rand_r(&seed) % 3;
+            request(rand_r(&seed) % 3 ? "look" : "change", kind == 0, kind == 1 ? NO_TIMEOUT : rand_r(&seed) % 3);
+            if (rand_r(&seed) % 8 == 0)
+                event_base_loop(base, EVLOOP_NONBLOCK);
+        }
+        order.is_given = true;
+        if (is_planned)
+            drain_node(node);
+        assert_int_equal(teardown(NULL), 0);
+        for (int i = 0; i < count; i++)
+            assert_between(requests[i].runs, is_planned && requests[i].must_run, 1);
+    }
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void) {
+    const struct CMUnitTest tests[] = {
+        TEST(parallel_calls_overlap_and_others_wait),
+        TEST(a_call_that_has_timed_out_does_not_begin),
+        TEST(a_parallel_call_notices_its_timeout),
+        TEST(a_killed_process_leaves_the_queue),
+        cmocka_unit_test(a_stop_reports_each_cast_that_it_drops),
+        cmocka_unit_test(another_thread_can_export),
+        cmocka_unit_test(random_calls_casts_timeouts_and_a_stop),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
