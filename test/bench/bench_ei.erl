@@ -5,7 +5,7 @@
 -export([run/0]).
 -import(bench_goals, [number/1]).
 
--define(ROLES, [server, own_main, client, cluster]).
+-define(ROLES, [server, typed, own_main, client, cluster]).
 -define(SENDERS, 4).
 -define(TURNS_IN_ROUND, 3).
 %% A warm-up, and a count of instructions, do this fraction of a turn's operations.
@@ -142,15 +142,18 @@ start(Role, Library, Wrap) ->
     Port = open_port({spawn_executable, "/bin/sh"}, Options),
     {os_pid, Number} = erlang:port_info(Port, os_pid),
     OsPid = integer_to_list(Number),
-    Address = case Role of
-                  client -> Port;
-                  _ -> await_server(listens(Role, Library), list_to_atom(Name ++ "@" ++ Host), Port, ?START_TRIES)
+    Await = fun() -> await_server(listens(Role, Library), list_to_atom(Name ++ "@" ++ Host), Port, ?START_TRIES) end,
+    Address = case {Role, Library} of
+                  {client, _} -> Port;
+                  {typed, hermod} -> {functions, Await()};
+                  _ -> Await()
               end,
     #{address => Address, owner => Port, os_pid => OsPid}.
 
 -spec command(role(), library()) -> string().
 command(client, Library) -> "\"$HOME/struct_client\" " ++ atom_to_list(Library) ++ " $NODE $PEER";
 command(own_main, hermod) -> "\"$HOME/own_main\" $NODE 2>\"$HOME/own_main.log\"";
+command(typed, hermod) -> command(server, hermod) ++ " --load \"$HOME/typed_server.so:bench\"";
 command(_, hermod) -> "\"$BENCH_PROGRAM\" start --sname $NODE --log-level error --load \"$HOME/hermod_server.so\"";
 command(cluster, ei) -> "\"$HOME/ei_poll\" $NODE";
 command(_, ei) -> "\"$HOME/ei_server\" $NODE $PEER";

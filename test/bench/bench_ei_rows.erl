@@ -8,8 +8,8 @@
 -define(RECEIVERS, 1000).
 -define(PROBE_PAUSE_MS, 8).
 
-%% A server's name, or a client's port.
--type address() :: {atom(), node()} | port().
+%% A server's name, a module of typed functions, or a client's port.
+-type address() :: {atom(), node()} | {functions, {module(), node()}} | port().
 %% Does a number of operations, and fails on a wrong answer. It may return {us, Time} as the time of one.
 -type work() :: fun((address(), pos_integer()) -> term()).
 %% `time' is a target, and `instructions' is a limit. Both are multiples of ei's figure.
@@ -17,12 +17,19 @@
 %% With `sidecar', so is a sidecar of the calling VM. Its goals are multiples of ei's time.
 -type goals() :: #{time => number(), instructions => number(), floor => number(), beam => true, sidecar => [bench_goals:goal()]}.
 %% The rows of a cluster use other nodes, which bench_ei names in the persistent term bench_senders.
--type role() :: server | own_main | client | cluster.
+-type role() :: server | typed | own_main | client | cluster.
 -type row() :: {Name :: atom(), OperationsInTurn :: pos_integer(), work(), goals()}.
 
 -spec rows(role()) -> [row()].
 rows(server) ->
     message_rows() ++ term_rows() ++ application_rows();
+rows(typed) ->
+    Users = users(),
+    Megabyte = binary:copy(<<0>>, 1 bsl 20),
+    [{typed_structs_in, 10, ask(read_structs, Users, sum(Users)), #{time => 1.2}},
+     {typed_structs_out, 10, ask(put_structs, length(Users), Users), #{time => 1.2}},
+     {typed_megabyte_in, 30, ask(ignore, Megabyte, ok), #{time => 1.2}},
+     {typed_megabyte_out, 30, ask(megabyte, [], Megabyte), #{time => 1.2}}];
 rows(own_main) ->
     [{megabyte_own_main, 30, ask(megabyte, [], binary:copy(<<0>>, 1 bsl 20)), #{time => 1.2}}];
 rows(client) ->
@@ -124,6 +131,7 @@ weight(Number) -> Number.
 %% ---- the work ----
 
 -spec call(address(), {atom(), term()}) -> term().
+call({functions, {Module, Node}}, {Function, Argument}) -> erpc:call(Node, Module, Function, [Argument], ?PATIENCE_MS);
 call(Server, Request) -> gen_server:call(Server, Request, ?PATIENCE_MS).
 
 -spec ask(atom(), term(), term()) -> work().
