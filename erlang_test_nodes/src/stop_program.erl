@@ -5,7 +5,8 @@
 %%   place     one of places:all/0
 %%   lasts     the step of each terminate
 %%   inputs    what the VM sends: {cast | late, Server, Step}. A job answers the call `late',
-%%             and the VM collects that answer after the stop
+%%             and the VM collects that answer after the stop.
+%%             {typed_call | typed_cast, alone | parallel, Step} goes to a typed function of a node
 %%   endless   {tick | spin | flush | poll, Server}: a timer, casts to itself, jobs that a timer
 %%             starts, jobs that hm_continue starts. {ball, A, B}: two servers answer each other
 %%   finishes  the servers that call hm_finish_at_stop
@@ -56,7 +57,8 @@ draw() ->
       lasts => [{Server, step(Server, setelement(1, Shape, min(LastDepth, element(1, Shape))),
                               [cast, cast, publish])} || Server <- servers()],
       inputs => [{pick([cast, cast, cast, late]), Server, step(Server, Shape)}
-                 || _ <- lists:seq(1, rand:uniform(5)), Server <- [server()]],
+                 || _ <- lists:seq(1, rand:uniform(5)), Server <- [server()]]
+          ++ [typed_input() || Place =/= worker, _ <- lists:seq(1, pick([0, 0, 3, 12]))],
       endless => [{pick([tick, spin, flush]), server()} || one_in(2)]
           ++ [{ball, server(), server()} || one_in(5)] ++ [{poll, server()} || one_in(50)],
       finishes => pick([[], servers(), [server()]]),
@@ -64,6 +66,10 @@ draw() ->
       extras => [shares || Shares] ++ extras(Place, Shares)}.
 
 server() -> pick(servers()).
+
+typed_input() ->
+    Function = pick([alone, parallel]),
+    {pick([typed_call, typed_cast]), Function, step(Function, {1, [0, 1], [work]})}.
 
 extras(Place, Shares) ->
     HasLink = Place =/= worker andalso places:work_ms(Place) > 1000,

@@ -27,7 +27,8 @@ hermod(#{place := Place, extras := Extras} = Program, #{journal := File}, Option
     ok = file:write_file(File, ""),
     StopVm = places:supervise([stop_twin:child_spec(vm, 0, #{})]),
     {Node, Stop} = places:start(Place, Options#{load => supervised:fixture("players.so"),
-                                                env => [{"PLAYERS_JOURNAL", File}],
+                                                env => [{"PLAYERS_JOURNAL", File},
+                                                        {"HERMOD_ARGUMENT", "players"}],
                                                 servers => stop_program:servers()}),
     Pids = set_up(Program, Node),
     Far = [stop_far:meet({Server, Node}, Kind) || {far, Kind, Server} <- Extras],
@@ -36,7 +37,7 @@ hermod(#{place := Place, extras := Extras} = Program, #{journal := File}, Option
     Began = os:system_time(millisecond),
     Log = Stop(),
     _ = Node =:= node() orelse ?EXPECT({nodedown, Node}),
-    Answers = [gen_server:receive_response(Call, ?PATIENCE) || Call <- Calls],
+    Answers = lists:map(fun collect/1, Calls),
     _ = StopVm(),
     _ = given:mailbox(),
     {ok, Journal} = file:consult(File),
@@ -44,6 +45,11 @@ hermod(#{place := Place, extras := Extras} = Program, #{journal := File}, Option
     #{journal => Journal, answers => lists:append([Answers | FarAnswers]), log => Log,
       outside => lists:append([stop_twin:take_journal() | FarIds]),
       ms => hd([Ms - Began || {ended, Ms} <- Journal] ++ [0])}.
+
+collect({typed, Call}) ->
+    try {reply, erpc:receive_response(Call, ?PATIENCE)} catch _:Reason -> {error, Reason} end;
+collect({late, Call}) ->
+    gen_server:receive_response(Call, ?PATIENCE).
 
 call(Server, Node, Request) -> gen_server:call({Server, Node}, Request, ?PATIENCE).
 
@@ -68,7 +74,16 @@ send(#{inputs := Inputs, endless := Endless, pause := Pause}, Node, Pids, Younge
     Calls.
 
 send_input({late, Server, Step}, Node, _) ->
-    [gen_server:send_request({Server, Node}, {late, 3, 0, Step})];
+    [{late, gen_server:send_request({Server, Node}, {late, 3, 0, Step})}];
+send_input({Kind, _, Step}, Node, _)
+  when Node =:= node(), Kind =:= typed_call orelse Kind =:= typed_cast ->
+    gen_server:cast(vm, Step), % the twin has no functions
+    [];
+send_input({typed_call, Function, Step}, Node, _) ->
+    [{typed, erpc:send_request(Node, players, Function, [Step])}];
+send_input({typed_cast, Function, Step}, Node, _) ->
+    erpc:cast(Node, players, Function, [Step]),
+    [];
 send_input({relay, _, Step}, _, Youngest) ->
     gen_server:cast(Youngest, {relay, Step}),
     [];

@@ -12,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include <hermod/define.h>
 #include <hermod/pubsub.h>
 
 enum { JOB_US = 3000, CROWD = 1000, TOPIC_EVERY = 10, BULK_BYTES = 3000000, CALL_MS = 30000 };
@@ -202,6 +203,17 @@ static void play(hm_process *self, hm_term step) {
     play_actions(self, step);
 }
 
+/* ---- typed functions: their steps only work ---- */
+
+HM_DEF(void, alone, (term, step)) {
+    play(NULL, step);
+}
+
+HM_DEF(void, parallel, (term, step)) {
+    play(NULL, step);
+}
+HM_PARALLEL(parallel)
+
 /* ---- endless work ---- */
 
 static enum hm_verdict flush_done(hm_process *self, void *arg) {
@@ -376,7 +388,7 @@ HM_API int hermod_load(hm_node *node, const char *argument) {
     (void)argument;
     journal = path ? open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600) : -1;
     has_pubsub = hm_whereis(node, "pubsub").node != NULL; /* a worker has none */
-    int error = journal < 0 ? HM_ESYSTEM : HM_OK;
+    int error = journal < 0 || hm_export_definitions(node, "players") < 0 ? HM_ESYSTEM : HM_OK;
     while (!error && player_count < 4)
         error = player_start(node, true);
     return error;
