@@ -26,8 +26,8 @@ rows(server) ->
 rows(typed) ->
     Users = users(),
     Megabyte = binary:copy(<<0>>, 1 bsl 20),
-    [{typed_structs_in, 10, ask(read_structs, Users, sum(Users)), #{time => 1.2}},
-     {typed_structs_out, 10, ask(put_structs, length(Users), Users), #{time => 1.2}},
+    [{typed_structs_in, 10, ask(read_structs, Users, sum(Users)), #{time => 1.2, instructions => 3.7}},
+     {typed_structs_out, 10, ask(put_structs, length(Users), Users), #{time => 1.2, instructions => 1.2}},
      {typed_megabyte_in, 30, ask(ignore, Megabyte, ok), #{time => 1.2}},
      {typed_megabyte_out, 30, ask(megabyte, [], Megabyte), #{time => 1.2}}];
 rows(own_main) ->

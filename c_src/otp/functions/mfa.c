@@ -80,21 +80,23 @@ struct arguments {
     unsigned char small[MFA_ARGUMENTS][2];
 };
 
-static bool read_arguments(hm_term list, unsigned count, struct arguments *arguments) {
+/* Counts all arguments, and keeps the first MFA_ARGUMENTS. Returns false if the list is not proper. */
+static bool read_arguments(hm_term list, long *arity, struct arguments *arguments) {
     struct hm_list reader;
     hm_term element;
     if (!hm_list_begin(list, &reader))
         return false;
-    for (unsigned i = 0; i < count; i++) {
-        if (!hm_list_next(&reader, &element))
-            return false;
+    for (*arity = 0; hm_list_next(&reader, &element); ++*arity) {
+        long i = *arity;
+        if (i >= MFA_ARGUMENTS)
+            continue;
         arguments->term[i] = element;
         if (reader.string) {
             memcpy(arguments->small[i], element.bytes, sizeof arguments->small[i]);
             arguments->term[i] = (hm_term){arguments->small[i], sizeof arguments->small[i]};
         }
     }
-    return true;
+    return hm_list_end(&reader, NULL);
 }
 
 static enum mfa_outcome add_stack(hm_build *result, hm_term module, hm_term function, hm_term list) {
@@ -125,11 +127,10 @@ enum mfa_outcome mfa_apply(hm_process *self, hm_term module, hm_term function, h
     long arity;
     otp_of(self->node)->counters.functions++;
     while (true) {
-        if (!is_proper_list(list, &arity) || hm_term_type(module) != HM_TYPE_ATOM ||
+        if (!read_arguments(list, &arity, &arguments) || hm_term_type(module) != HM_TYPE_ATOM ||
             hm_term_type(function) != HM_TYPE_ATOM)
             return fail(result, "badarg", module, function, list);
-        if (arity < 2 || arity > 3 || !hm_is_atom(module, "erlang") || !hm_is_atom(function, "apply") ||
-            !read_arguments(list, (unsigned)arity, &arguments))
+        if (arity < 2 || arity > 3 || !hm_is_atom(module, "erlang") || !hm_is_atom(function, "apply"))
             break;
         /* Each round goes into the list of arguments, so this ends. */
         if (arity == 3) {
@@ -151,8 +152,7 @@ enum mfa_outcome mfa_apply(hm_process *self, hm_term module, hm_term function, h
     }
     const struct mfa_entry *entry = mfa_find(self->node, module, function, arity);
     bool allowed = terminal_is_exempt(self, module, function, list) || access_allows(self, module, function);
-    if (!entry && allowed && module_has_info(self->node, module, function, arity) &&
-        read_arguments(list, (unsigned)arity, &arguments))
+    if (!entry && allowed && module_has_info(self->node, module, function, arity))
         return tell_module_info(self->node, module, function, list, arity, arguments.term, result);
     const struct otp_evaluator *evaluator = otp_of(self->node)->evaluator;
     bool undef = !allowed || !evaluator;
@@ -166,8 +166,6 @@ enum mfa_outcome mfa_apply(hm_process *self, hm_term module, hm_term function, h
     if (!entry || !allowed)
         return fail(result, "undef", module, function, list);
     const struct mfa_row *row = mfa_entry_row(entry);
-    if (!read_arguments(list, row->arity, &arguments))
-        return fail(result, "badarg", module, function, list);
     struct mfa_call call = {self->node, self, row->arity, arguments.term, result, row->argument, entry, then,
                             self->node->trace ? otp_of(self->node)->trace->on_call(self, row, list) : 0};
     enum mfa_outcome outcome = row->handler(&call);
