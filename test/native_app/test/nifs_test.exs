@@ -530,7 +530,9 @@ defmodule MyApp.NifsTest do
       with_hermod("mix compile")
       assert without_hermod.(refused) =~ "Delete _build"
 
-      # This command restores the original module, and runs no compiler of the project.
+      # This command restores the original module. Hermod is no dependency here, so the project runs its script.
+      script = Path.join(System.fetch_env!("HERMOD_GIT"), "scripts/watch-patches.exs")
+      File.write!("mix.exs", "\nCode.eval_file(#{inspect(script)})\n", [:append])
       with_hermod("mix deps.compile tiny --force")
       assert without_hermod.(refused) =~ "Delete _build"
     end)
