@@ -99,10 +99,11 @@ stop_and_start_ledger(Program = #{supervisor := Supervisor}) ->
             [supervisor:restart_child(top, Id) || _ <- lists:seq(1, 9), Id <- ids()]
     end.
 
-%% Waits until the supervisor is free, and returns the number of restarts that it remembers.
+%% Waits until the supervisor repeats no failed start, and returns the number of restarts that it remembers.
 -spec restarts() -> non_neg_integer() | gone.
 restarts() ->
-    try sys:get_state(top, ?PATIENCE) of
+    try lists:keymember(restarting, 2, supervisor:which_children(top)) orelse sys:get_state(top, ?PATIENCE) of
+        true -> restarts();
         #{restarts := Times} -> length(Times);
         Record -> length(element(8, Record))
     catch
