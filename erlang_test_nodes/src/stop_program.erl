@@ -58,7 +58,7 @@ draw() ->
                               [cast, cast, publish])} || Server <- servers()],
       inputs => [{pick([cast, cast, cast, late]), Server, step(Server, Shape)}
                  || _ <- lists:seq(1, rand:uniform(5)), Server <- [server()]]
-          ++ [typed_input() || Place =/= worker, _ <- lists:seq(1, pick([0, 0, 3, 12]))],
+          ++ typed_inputs(Place),
       endless => [{pick([tick, spin, flush]), server()} || one_in(2)]
           ++ [{ball, server(), server()} || one_in(5)] ++ [{poll, server()} || one_in(50)],
       finishes => pick([[], servers(), [server()]]),
@@ -67,9 +67,11 @@ draw() ->
 
 server() -> pick(servers()).
 
-typed_input() ->
-    Function = pick([alone, parallel]),
-    {pick([typed_call, typed_cast]), Function, step(Function, {1, [0, 1], [work]})}.
+%% A stop that waits for a call has also waited for all earlier casts, so some programs only cast.
+typed_inputs(Place) ->
+    {Count, Kinds} = pick([{0, []}, {0, []}, {6, [typed_call, typed_cast]}, {100, [typed_cast]}]),
+    [{pick(Kinds), Function, step(Function, {1, [0, 0, 1], [work]})}
+     || Place =/= worker, _ <- lists:seq(1, Count), Function <- [pick([alone, parallel])]].
 
 extras(Place, Shares) ->
     HasLink = Place =/= worker andalso places:work_ms(Place) > 1000,

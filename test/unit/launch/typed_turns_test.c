@@ -182,6 +182,14 @@ static void a_killed_process_leaves_the_queue(void **state) {
     assert_true(TAILQ_EMPTY(&turns->waiting));
 }
 
+static void a_stop_finishes_the_casts_that_wait(void **state) {
+    for (int i = 0; i < REQUESTS; i++)
+        request(i % 2 ? "change" : "look", true, 0);
+    order.is_given = true;
+    drain_node(node);
+    assert_int_equal(latest_change, REQUESTS - 1);
+}
+
 static void a_stop_reports_each_cast_that_it_drops(void **state) {
     assert_int_equal(setup(NULL), 0);
     call("hold", NO_TIMEOUT);
@@ -236,6 +244,7 @@ int main(void) {
         TEST(a_call_that_has_timed_out_does_not_begin),
         TEST(a_parallel_call_notices_its_timeout),
         TEST(a_killed_process_leaves_the_queue),
+        TEST(a_stop_finishes_the_casts_that_wait),
         cmocka_unit_test(a_stop_reports_each_cast_that_it_drops),
         cmocka_unit_test(another_thread_can_export),
         cmocka_unit_test(random_calls_casts_timeouts_and_a_stop),
