@@ -46,5 +46,7 @@ int64_t tls_client_expiry(const struct tls *tls);
 /* The server's end of a connection, for who carries its bytes in another way than transport_tls.c (libevent): an SSL of OpenSSL, the caller's. NULL without
  * memory. */
 struct ssl_st *tls_accept(struct tls *tls);
+/* Sends close_notify, by which TLS tells a complete output from a cut one (RFC 8446, section 6.1). Call it only when all output has been written. */
+void tls_end_output(struct ssl_st *ssl);
 
 #endif
