@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text.h"
 #include "discovery/discovery.h"
 
 static int complain(char *why, size_t capacity, const char *format, ...) __attribute__((format(printf, 3, 4)));
@@ -82,9 +83,9 @@ static int check_value(const struct discovery_strategy *strategy, const struct d
         return HM_OK;
     default:
         if (!read_number(value, is_seconds, &number) || number < key->min || number > key->max)
-            return complain(why, capacity, "%s: %s is a number%s from %.10g to %.10g, not \"%.64s\"", strategy->kind,
-                            key->name, is_seconds ? " of seconds" : "", (double)key->min / unit,
-                            (double)key->max / unit, value);
+            return complain(why, capacity, "%s: %s is a number%s from %s to %s, not \"%.64s\"", strategy->kind,
+                            key->name, is_seconds ? " of seconds" : "", text_of_number((double)key->min / unit).text,
+                            text_of_number((double)key->max / unit).text, value);
         return HM_OK;
     }
 }
