@@ -10,6 +10,7 @@
 
 #include <hermod/function.h>
 #include <hermod/pg.h>
+#include <hermod/pubsub.h>
 #include <hermod/rpc.h>
 
 static hm_from *asker, **guests;
@@ -46,6 +47,67 @@ static enum hm_verdict timers(hm_process *self) {
     double taken = cpu_ns() - begun;
     hm_build_free(build);
     free(numbers);
+    return answer(self, taken, wanted);
+}
+
+/* ---- making and ending jobs, monitors, links, aliases and subscriptions, the oldest first ---- */
+
+struct thing {
+    hm_pid pid;
+    hm_ref monitor, alias, group_monitor;
+};
+
+static const struct hm_server_class member = {.module = "growth_member"};
+
+static void job_run(void *arg) {
+    (void)arg;
+}
+
+static enum hm_verdict job_done(hm_process *self, void *arg) {
+    (void)self, (void)arg;
+    return HM_CONTINUE;
+}
+
+static enum hm_verdict on_heard(hm_process *self, void *arg, hm_term topic, hm_term message) {
+    (void)self, (void)arg, (void)topic, (void)message;
+    return HM_CONTINUE;
+}
+
+static void thing_make(hm_process *self, struct thing *thing, hm_term name) {
+    hm_work(self, job_run, job_done, thing);
+    hm_work_in_order(self, job_run, job_done, thing);
+    hm_monitor(self, hm_to_pid(thing->pid), &thing->monitor);
+    hm_link(self, thing->pid);
+    hm_alias(self, &thing->alias);
+    hm_pg_monitor(self, NULL, name, &thing->group_monitor);
+    hm_pubsub_subscribe(self, &(struct hm_pubsub_subscription){.topic = name, .heard = on_heard});
+}
+
+static void thing_end(hm_process *self, struct thing *thing, hm_term name) {
+    unsigned char room[HM_ATOM_ROOM];
+    hm_work_cancel(self, thing);
+    hm_demonitor(self, &thing->monitor);
+    hm_unlink(self, thing->pid);
+    hm_unalias(self, &thing->alias);
+    hm_pg_demonitor(self, NULL, &thing->group_monitor);
+    hm_pubsub_unsubscribe(self, name);
+    hm_exit(self, thing->pid, hm_atom_in(room, "kill"));
+}
+
+static enum hm_verdict things(hm_process *self) {
+    struct thing *all = calloc((size_t)wanted, sizeof *all);
+    hm_build *name = hm_build_new();
+    for (int64_t i = 0; i < wanted; i++)
+        hm_server_start(hm_node_of(self), &member, NULL, NULL, &all[i].pid);
+    begun = cpu_ns();
+    for (int64_t i = 0; i < 2 * wanted; i++) {
+        hm_build_reset(name);
+        hm_put_int64(name, i % wanted);
+        (i < wanted ? thing_make : thing_end)(self, &all[i % wanted], hm_build_term(name));
+    }
+    double taken = cpu_ns() - begun;
+    hm_build_free(name);
+    free(all);
     return answer(self, taken, wanted);
 }
 
@@ -127,8 +189,6 @@ static enum hm_verdict plain_message(hm_process *self) {
 }
 
 /* ---- process groups ---- */
-
-static const struct hm_server_class member = {.module = "growth_member"};
 
 /* The members of one group exit, the oldest first. */
 static enum hm_verdict members(hm_process *self) {
@@ -215,6 +275,8 @@ static enum hm_verdict on_call(hm_process *self, hm_term request, const hm_from 
     arrived = done_count = 0;
     if (hm_is_atom(what, "timers"))
         return timers(self);
+    if (hm_is_atom(what, "things"))
+        return things(self);
     if (hm_is_atom(what, "calls"))
         return calls(self, what);
     if (hm_is_atom(what, "functions"))
