@@ -40,7 +40,8 @@ all() ->
      frames_that_no_browser_sends, messages_that_phoenix_js_does_not_send, requests_for_something_else, other_versions_are_refused, with_a_certificate,
      who_is_there_when_the_node_stops_comes_back, dead_connections_make_room, dead_connections_give_up_their_descriptors,
      a_burst_arrives_whole, a_given_output_limit_is_exact, a_stop_sends_the_last_output, a_stop_leaves_a_stuck_browser,
-     a_large_diff_follows_a_small_one].
+     a_large_diff_follows_a_small_one, a_greeting_may_come_through_another_node, a_frozen_node_delays_one_join, uploaders_take_turns,
+     tls_ends_with_its_alert].
 
 %% The case that needs the node `away' starts it.
 init_per_suite(C) ->
@@ -1151,6 +1152,86 @@ with_a_certificate(C) ->
         {error, _} = browser:connect(Url, #{cacertfile => filename:join(Dir, "other.pem")}),
         silent(B, T)
     end).
+
+tls_ends_with_its_alert(C) ->
+    Dir = filename:join(target:log_dir(), target:unique("wss")),
+    Pem = filename:join(Dir, "node.pem"),
+    ok = filelib:ensure_dir(Pem),
+    ok = certificates:issue(certificates:authority(Dir, "ca"), Pem, ["localhost"]),
+    Upgrade = fun(S) ->
+        ok = ssl:send(S, "GET /socket/websocket?vsn=2.0.0 HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
+                         "Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"),
+        {ok, <<"HTTP/1.1 101", _/binary>>} = ssl:recv(S, 0, ?PATIENCE)
+    end,
+    node_with(C, ["--channels-cert", Pem, "--channels-key", Pem], fun(Node, Port) ->
+        ?assert(tls_end:is_clean(Port, fun(S) -> ssl:send(S, "GET /health HTTP/1.0\r\n\r\n") end)),
+        ?assert(tls_end:is_clean(Port, fun(S) -> Upgrade(S), ssl:send(S, browser:mask({1, 0, 8, <<1000:16>>})) end)),
+        ?assert(tls_end:is_clean(Port, fun(S) -> Upgrade(S), target:term(Node) end))
+    end).
+
+%% Calls Fun(Other, Web, Port) when the browsers' node and another Hermod node share their topics.
+beside_another_node(C, Fun) ->
+    Other = #{node := OtherName} = target:start(#{subject => false}),
+    try
+        node_with(C, ["--connect", atom_to_list(OtherName)], fun(#{node := Web}, Port) ->
+            Count = fun(N) -> ?ON(given:peer(C), length(erpc:call(N, pg, get_members, [{hermod, pubsub}]))) end,
+            target:wait(fun() -> lists:min([Count(N) || N <- [Web, OtherName]]) =:= 3 end),
+            Fun(Other, Web, Port)
+        end)
+    after target:stop(Other)
+    end.
+
+%% The held reply stands for one that the greeting overtakes. A broadcast that takes the reply's own way is known to be earlier.
+a_greeting_may_come_through_another_node(C) ->
+    beside_another_node(C, fun(#{node := Other}, Web, Port) ->
+        B = browser(Port, #{}),
+        [begin
+             {ok, _} = browser:join(B, Topic),
+             ?assertEqual(1, publish_on(Other, C, Topic, {<<"hello">>, #{}})),
+             ?HEARS(B, {Topic, <<"hello">>, _})
+         end || _ <- lists:seq(1, 20), Topic <- [room()]],
+        T = room(C, fun({join, _, #{<<"late">> := _}, _}) -> later; (_) -> ok end),
+        {ok, _} = browser:join(B, T),
+        Newcomer = browser(Port, #{}),
+        browser:cast(Newcomer, T, <<"phx_join">>, #{late => true}),
+        ?ON(given:peer(C), target:wait(fun() -> length(rooms:asked(rooms, T)) =:= 2 end)),
+        [begin publish_on(N, C, T, {Event, #{}}), ?HEARS(B, {T, Event, _}) end || {N, Event} <- [{Other, <<"welcome">>}, {Web, <<"early">>}]],
+        ?ON(given:peer(C), rooms:answer(rooms, T, ok)),
+        ?assertMatch({_, <<"ok">>, _}, next_reply(Newcomer)),
+        publish_on(Web, C, T, {<<"last">>, #{}}),
+        [?HEARS(Newcomer, {T, Event, _}) || Event <- [<<"welcome">>, <<"last">>]]
+    end).
+
+%% If each join waited its second, they would outlast the patience.
+a_frozen_node_delays_one_join(C) ->
+    beside_another_node(C, fun(Other, _, Port) ->
+        B = browser(Port, #{}),
+        target:sigstop(Other),
+        try ?assertMatch({Ms, _} when Ms < ?PATIENCE, target:ms(fun() -> [{ok, _} = browser:join(B, room()) || _ <- lists:seq(1, 40)] end))
+        after target:sigcont(Other)
+        end
+    end).
+
+%% The application is behind a slow link. While one push waits, each other browser gets about one answer.
+uploaders_take_turns(_) ->
+    Link = slow_link:start(65536),
+    App = target:start_peer(#{hidden => true, epmd_port => slow_link:epmd_port(Link)}),
+    ?ON(App, begin rooms:start({local, rooms}), rooms:serve(rooms, <<"room:up">>, fun({join, _, _, _}) -> ok; (_) -> {reply, ok} end) end),
+    slow_link:set_rate(Link, 25000000),
+    node_with([{peer1, App}], ["--hidden", "--output-high", "2M"], fun(_, Port) ->
+        {Answers, Test, Chunk} = {counters:new(1, []), self(), {binary, <<0:8000000>>}},
+        Upload = fun Upload(B, Longest) ->
+            Before = counters:get(Answers, 1),
+            {ok, _} = browser:push(B, <<"room:up">>, <<"chunk">>, Chunk),
+            After = counters:get(Answers, 1),
+            counters:add(Answers, 1, 1),
+            case After < 80 of true -> Upload(B, max(Longest, After - Before)); false -> Test ! {waited, max(Longest, After - Before)} end
+        end,
+        Browsers = [begin B = browser(Port, #{}), {ok, _} = browser:join(B, <<"room:up">>), B end || _ <- lists:seq(1, 20)],
+        [spawn_link(fun() -> Upload(B, 0) end) || B <- Browsers],
+        ?assertMatch(Longest when Longest =< 2 * 20, lists:max([?EXPECT({waited, Others}, Others) || _ <- Browsers]))
+    end),
+    target:stop(App).
 
 %% Calls Fun(Node, Browser, Topic) without and with TLS. The browser is suspended, and 12 MB have been broadcast to it.
 %% ssl reads 100 buffers ahead, so the buffer is small.

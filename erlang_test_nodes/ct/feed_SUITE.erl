@@ -10,7 +10,7 @@ all() -> [{group, all}].
 groups() ->
     [{all, [parallel], [phoenix_is_followed, hermes_is_followed, pub_waits_for_a_slow_link, one_message_crosses_a_slow_link,
                         a_stalled_link_times_out, a_paused_member_delays_no_other, a_hidden_node_reports_later_nodes,
-                        an_unreachable_member_is_a_loss]}].
+                        an_unreachable_member_is_a_loss, pub_reaches_sub, a_frozen_sub_blocks_no_rex, each_count_leaves_before_the_next_line]}].
 
 init_per_suite(C) ->
     case target:kind() of
@@ -101,6 +101,42 @@ an_unreachable_member_is_a_loss(_) ->
     ?assertEqual([hello, hello], inbox(Open)),
     [target:stop(Peer) || Peer <- Peers],
     ?EXPECT({Sub, {exit_status, 3}}).
+
+%% Returns a member, and a `hermod sub' that it lists. The command's first line is its pid.
+member_with_sub() ->
+    Peer = #{node := Node} = member(),
+    Sub = command("echo $$; exec \"$@\"", ["sub", atom_to_list(Node), "in" | ?PHOENIX]),
+    target:wait(fun() -> ?ON(Peer, length(pg:get_members('Elixir.Phoenix.PubSub', 'Elixir.My.PubSub.Adapter'))) =:= 2 end),
+    {Peer, Sub, ?EXPECT({Sub, {data, {eol, OsPid}}}, OsPid)}.
+
+%% Neither command listens, so the member relays the lines.
+pub_reaches_sub(_) ->
+    {Peer = #{node := Node}, Sub, _} = member_with_sub(),
+    Pub = command("seq 5000 | \"$@\" >/dev/null", ["pub", atom_to_list(Node), "in" | ?PHOENIX]),
+    ?assertEqual(lists:seq(1, 5000), [?EXPECT({Sub, {data, {eol, Line}}}, list_to_integer(Line)) || _ <- lists:seq(1, 5000)]),
+    ?assertEqual(0, ?EXPECT({Pub, {exit_status, Status}}, Status)),
+    target:stop(Peer),
+    ?EXPECT({Sub, {exit_status, _}}).
+
+a_frozen_sub_blocks_no_rex(_) ->
+    {Peer = #{node := Node}, Sub, OsPid} = member_with_sub(),
+    os:cmd("kill -STOP " ++ OsPid),
+    Pub = command("seq -f %010000g 3000 | \"$@\" >/dev/null", ["pub", "--text", atom_to_list(Node), "in" | ?PHOENIX]),
+    ?assertEqual(3, ?EXPECT({Pub, {exit_status, Status}}, Status)),
+    ?assertEqual(["hermod: a `hermod sub' misses messages: it does not read fast enough"], printed(Pub)),
+    target:wait(fun() -> inbox_size(Peer) =:= 3000 end),
+    ?assertEqual(Node, ?ON(Peer, rpc:block_call(Node, erlang, node, [], ?PATIENCE))),
+    os:cmd("kill -KILL " ++ OsPid),
+    ?EXPECT({Sub, {exit_status, _}}),
+    target:stop(Peer).
+
+%% A program may wait for a count before it writes its next line. A line's end may be split between two reads.
+each_count_leaves_before_the_next_line(_) ->
+    Daemon = #{node := Node} = target:start(#{hidden => true}),
+    Pub = command("dd bs=1 count=11 status=none | \"$@\"", ["pub", "--in-flight", "256", atom_to_list(Node), "in"]),
+    [begin port_command(Pub, Text), ?assertEqual("0", ?EXPECT({Pub, {data, {eol, Line}}}, Line)) end || Text <- ["1\n2\r", "\n3", "\r\n", "44\n"]],
+    ?assertEqual({0, []}, {?EXPECT({Pub, {exit_status, Status}}, Status), printed(Pub)}),
+    target:stop(Daemon).
 
 a_paused_member_delays_no_other(_) ->
     Peers = [Reading = #{node := Node}, Paused] = [member(), member()],

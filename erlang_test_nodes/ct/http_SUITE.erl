@@ -94,6 +94,8 @@ https(_) ->
         ?assert(binary_to_integer(End) > os:system_time(second)),
         {200, _, Page} = Answer = Ask("/"),
         ?assertEqual(integer_to_binary(byte_size(Page)), header(<<"content-length">>, Answer)),
+        [?assert(tls_end:is_clean(Port, fun(S) -> ssl:send(S, ["GET ", Path, " HTTP/1.1\r\nHost: localhost\r\n\r\n"]) end), Path)
+         || Path <- ["/metrics", "/missing"]],
         Silent = [dial(Port) || _ <- lists:seq(1, 40)],
         ?assertEqual(nomatch, binary:match(raw(Port, "GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n"), <<"ok">>)),
         [gen_tcp:close(S) || S <- Silent],
