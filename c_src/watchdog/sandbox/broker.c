@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/resource.h>
@@ -67,11 +68,18 @@ const char *broker_start(pid_t worker, int listener) {
     snprintf(path, sizeof path, "/proc/%d", (int)worker);
     if (stat(path, &process) != 0 || process.st_uid != geteuid() || process.st_gid != getegid())
         return "the worker has changed its user";
-    if (sandbox_drop_capabilities() != 0)
+    if (sandbox_use_capabilities(false) != 0)
         return "it cannot drop its capabilities";
     if (lookup_read_memory(worker, 0, path, 0) < 0)
         return "it may not read the worker's memory; kernel.yama.ptrace_scope must be 0 or 1";
     return NULL;
+}
+
+int broker_stat_of_vm(const char *link, struct stat *status) {
+    int result = sandbox_use_capabilities(true) == 0 ? stat(link, status) : -1;
+    if (sandbox_use_capabilities(false) != 0)
+        abort(); /* it would open files for the worker as root */
+    return result;
 }
 
 /* ---- rules ---- */

@@ -6,6 +6,8 @@
 #ifndef HM_WATCHDOG_SANDBOX_BROKER_H
 #define HM_WATCHDOG_SANDBOX_BROKER_H
 
+#include <sys/stat.h>
+
 #include "watchdog/sandbox/lookup.h"
 
 /* The answers to a system call, besides an errno. */
@@ -29,8 +31,10 @@ struct attribute_change {
     int flags;
 };
 
-/* Drops this process's capabilities. Returns NULL, or why the broker cannot work here. */
+/* Turns this process's capabilities off. Returns NULL, or why the broker cannot work here. */
 const char *broker_start(pid_t worker, int listener);
+/* stat(2) for a link in the VM's /proc. Only a process that has the VM's capabilities may follow it. */
+int broker_stat_of_vm(const char *link, struct stat *status);
 
 /* Each returns an answer, and never PROCEED. */
 int broker_open(struct notification call, struct worker_path path, int flags, mode_t mode);

@@ -31,6 +31,18 @@ int sandbox_drop_capabilities(void) {
     return error_of(syscall(SYS_capset, &header, none));
 }
 
+int sandbox_use_capabilities(bool uses) {
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct held[2] = {{0}};
+    if (syscall(SYS_capget, &header, held) != 0)
+        return errno;
+    if (!held[0].permitted && !held[1].permitted)
+        return 0;
+    for (size_t i = 0; i < 2; i++)
+        held[i].effective = uses ? held[i].permitted : 0;
+    return error_of(syscall(SYS_capset, &header, held));
+}
+
 /* Before Linux 5.19, a signal can interrupt a call that the watchdog is already performing. */
 static int load_with_listener(struct sandbox_filter *filter) {
     int listener = load_filter(filter->code, filter->length, SECCOMP_FILTER_FLAG_NEW_LISTENER | WAIT_KILLABLE_RECV);

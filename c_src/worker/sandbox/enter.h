@@ -13,6 +13,8 @@ bool sandbox_enter_from(int watchdog);
 
 /* Only on Linux. Returns 0 or an errno. */
 int sandbox_drop_capabilities(void);
+/* Likewise, but it only turns the calling thread's capabilities off, or on again. */
+int sandbox_use_capabilities(bool uses);
 
 /* The second stage. A filter without a supervisor has to allow what a worker needs for its start, and these
  * take that back for all threads. They exit on failure. They do nothing under other filters, or none. */
