@@ -63,8 +63,8 @@ static uint64_t process_waiting(const hm_process *process) {
 static uint64_t process_weight(const hm_process *process, const struct load *load) {
     uint64_t weight = weight_append(0, process_waiting(process), 24);
     weight = weight_append(weight, process->suspended, 1);
-    weight = weight_append(weight, (uint64_t)(load->share * 100), 7);
-    weight = weight_append(weight, (uint64_t)(load->per_second * 20 + 1) / 2, 22); /* in tenths, as the page shows it */
+    weight = weight_append(weight, (uint64_t)(load->share * 2000 + 1) / 2, 10); /* in tenths of a percent, as the page shows it */
+    weight = weight_append(weight, (uint64_t)(load->per_second * 20 + 1) / 2, 19); /* in tenths too */
     weight = weight_append(weight, process->drops != 0, 1);
     weight = weight_append(weight, process->name != NULL, 1);
     return weight_append(weight, 64 - (uint64_t)__builtin_clzll(process->handled | 1), 6);

@@ -17,7 +17,7 @@ struct loads {
 void loads_fini(struct loads *loads);
 
 /* {Name, Waiting, Dropped, MessagesPerSecond, ShareOfTime, Messages, Calls, MeanSeconds, Suspended}. A value that is unknown is nil.
- * Processes rank by their waiting messages, then by their share of the time in whole percent, and then by their messages in a second. */
+ * Processes rank by their waiting messages, then by their share of the time in tenths of a percent, and then by their messages in a second. */
 #define TABLES_PROCESS_COLUMNS "nuurrurru"
 hm_build *tables_scan_processes(struct scan *scan, hm_node *node, struct loads *loads);
 

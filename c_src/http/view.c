@@ -192,13 +192,13 @@ static void table_begin_slice(struct table *table) {
 }
 
 struct restart_search {
-    const char *name;
+    const char *name, *module; /* module: NULL for any */
     bool is_found;
 };
 
 static void restart_search_in(void *arg, const struct child_view *child) {
     struct restart_search *search = arg;
-    search->is_found |= child->state == CHILD_RESTARTING && strcmp(child->id, search->name) == 0;
+    search->is_found |= !child->pid.node && strcmp(child->id, search->name) == 0 && (!search->module || strcmp(child->module, search->module) == 0);
 }
 
 /* The application's own server may have the name of a service that does not run. */
@@ -213,7 +213,7 @@ static enum table_state table_expected_state(const struct table *table) {
         return TABLE_ANSWERS;
     const hm_process *process = table_process(table);
     if (!process) {
-        struct restart_search search = {table->server, false};
+        struct restart_search search = {table->server, KINDS[table->kind].server, false};
         supervisor_each(hm_node_of(table->view->shared->self), restart_search_in, &search);
         return search.is_found ? TABLE_SILENT : TABLE_OFF;
     }
@@ -280,15 +280,24 @@ static void summary_add_scope(void *arg, struct bytes name, hm_process *process)
         json_text(summary->json, (struct hm_text){(const char *)name.at, name.size});
 }
 
+static void list_put_rows(struct json *json, const struct table *tables, size_t count, bool is_whole_match) {
+    for (size_t i = 0; i < count; i++) {
+        const struct listing_rows *rows = listing_shown(&tables[i].listing);
+        for (size_t row = 0; row < rows->count; row++)
+            if ((rows->at[row].rank >> SCAN_WEIGHT_BITS != 0) == is_whole_match)
+                json_ready(json, block_bytes(rows->at[row].json));
+    }
+}
+
 static void list_put(struct json *json, const struct table *tables, size_t count) {
     struct summary summary = {.json = json};
     json_begin(json, '{');
     json_key(json, "rows");
     json_begin(json, '[');
+    list_put_rows(json, tables, count, true);
+    list_put_rows(json, tables, count, false);
     for (size_t i = 0; i < count; i++) {
         const struct listing_rows *rows = listing_shown(&tables[i].listing);
-        for (size_t row = 0; row < rows->count; row++)
-            json_ready(json, block_bytes(rows->at[row].json));
         summary.total += rows->total;
         summary.found += rows->found;
         summary.runs |= tables[i].state != TABLE_OFF && tables[i].kind != GROUPS;
@@ -315,9 +324,44 @@ static void list_put(struct json *json, const struct table *tables, size_t count
     json_end(json, '}');
 }
 
+/* The names of servers in one state, up to SCAN_ROWS of them. */
+struct trouble {
+    hm_node *node;
+    struct json *json;
+    enum child_state state;
+    size_t count;
+};
+
+static void trouble_add_child(void *arg, const struct child_view *child) {
+    struct trouble *trouble = arg;
+    /* A fallback server is down while another process has its name. */
+    if (child->state == trouble->state && !registry_lookup(trouble->node, bytes_of(child->id, strlen(child->id))) && trouble->count++ < SCAN_ROWS)
+        json_string(trouble->json, child->id);
+}
+
+static void trouble_add_suspended(void *arg, struct bytes name, hm_process *process) {
+    struct trouble *trouble = arg;
+    if (process->suspended && trouble->count++ < SCAN_ROWS)
+        json_text(trouble->json, (struct hm_text){(const char *)name.at, name.size});
+}
+
+static void troubles_put(struct json *json, hm_node *node) {
+    struct trouble stopped = {node, json, CHILD_TERMINATED, 0}, stalled = {node, json, CHILD_RESTARTING, 0};
+    json_key(json, "stopped");
+    json_begin(json, '[');
+    supervisor_each(node, trouble_add_child, &stopped);
+    json_end(json, ']');
+    json_key(json, "stalled");
+    json_begin(json, '[');
+    supervisor_each(node, trouble_add_child, &stalled);
+    registry_each(node, trouble_add_suspended, &stalled);
+    json_end(json, ']');
+}
+
 void view_put(const struct view *view, struct json *json) {
     static const char *const KEYS[FIXED_TABLES] = {[PROCESSES] = "processes", [GROUPS] = "groups", [CHAT] = "chat", [TOPICS] = "topics", [USERS] = "users"};
     size_t at = 0;
+    troubles_put(json, hm_node_of(view->shared->self));
     for (; at < FIXED_TABLES; at++) {
         json_key(json, KEYS[at]);
         list_put(json, &view->tables[at], 1);

@@ -45,7 +45,7 @@ void view_refresh(struct view *view);
 bool view_is_walking(const struct view *view);
 /* Begins at most one slice of each table. Returns after how many milliseconds to call it again, or -1 if only a reply can bring progress. */
 int64_t view_step(struct view *view);
-/* Puts the lists, as members of an object. */
+/* Puts the stopped and stalled servers and the lists, as members of an object. */
 void view_put(const struct view *view, struct json *json);
 
 #endif

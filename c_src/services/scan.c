@@ -88,6 +88,8 @@ enum scan_match scan_match_term(struct scan *scan, hm_term name) {
         return SCAN_NO;
     }
     enum scan_match match = scan_match_text(scan, (struct hm_text){printed, strlen(printed)});
+    if (match == SCAN_PART && printed[0] == ':') /* `worker` is the whole name of :worker */
+        match = scan_match_text(scan, (struct hm_text){printed + 1, strlen(printed + 1)}) == SCAN_WHOLE ? SCAN_WHOLE : SCAN_PART;
     free(printed);
     return match;
 }

@@ -37,7 +37,7 @@ static const struct hm_server_class rooms_class = {.module = "rooms", .call = on
 /* `hermod start --load rooms.so` calls this in the daemon, and main in a program of its own. */
 hm_load_function hermod_load;
 int hermod_load(hm_node *node, const char *argument) {
-    struct hm_start start = {.name = "rooms"};
+    struct hm_start start = {.name = "rooms", .restart = true};
     (void)argument;
     return hm_server_start(node, &rooms_class, &start, NULL, NULL);
 }

@@ -50,9 +50,14 @@ if role == "crowd" do
   # Each scope is a named server.
   for n <- 1..1200, do: {:ok, _} = :erpc.call(node, :pg, :start, [:"worker_#{n}"])
 
-  spawn(fn ->
-    for _ <- Stream.interval(1), do: for(_ <- 1..2, do: GenServer.call({:worker_1150, node}, {:demonitor, :none}))
-  end)
+  repeat = fn ms, times, name, request ->
+    spawn(fn -> for _ <- Stream.interval(ms), _ <- 1..times, do: GenServer.call({name, node}, request, :infinity) end)
+  end
+
+  # The busiest server, which also makes this the busiest peer. Of the other two, the tracker has fewer messages, and takes more time.
+  repeat.(1, 5, :worker_1150, {:demonitor, <<0::8000>>})
+  repeat.(80, 1, :worker_7, {:demonitor, :none})
+  repeat.(200, 1, MyAppWeb.Presence, {:list, "hall"})
 end
 
 IO.puts("loaded")

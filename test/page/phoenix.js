@@ -38,7 +38,7 @@ export class Socket {
     this.topic = topic
     return {
       on: (event, hook) => this.events.set(event, hook),
-      onError: hook => this.events.set("phx_error", hook),
+      onError: hook => this.events.set("phx_error", () => { hook(); setTimeout(() => this.rejoin(), RETRY_MS) }),
       join: () => this.joining = new Push().receive("error", () => setTimeout(() => this.rejoin(), RETRY_MS)),
       push: (event, payload) => { const push = new Push(); this.send(event, payload, push); return push },
     }
