@@ -1,7 +1,7 @@
 %% The module of c_src/stateful/as_nif.c. c_src/stateful/stateful.h says what the functions do.
 -module(stateful_nif).
 -export([load/1, set/1, wait/1, leak/1, leak_and_wait/2, journal/1, quit/1, touch/1, open/0, state/1]).
--export([crash/0, access/1, delete/1, enter/1, relay/1, documents/0, listen/0, listener/0, set_and_confirm/2]).
+-export([crash/0, access/1, delete/1, enter/1, resolves/1, relay/1, documents/0, listen/0, listener/0, set_and_confirm/2]).
 -export([set_and_return/2, set_later_if_alive/1, set_and_monitor/2, subscribe/1, publish/0, read_setting/2]).
 
 -spec load(file:filename()) -> ok | {error, {atom(), string()}}.
@@ -61,6 +61,10 @@ access(_) -> erlang:nif_error(not_loaded).
 %% Returns the result of unlink(2).
 -spec delete(Path :: binary()) -> 0 | -1.
 delete(_) -> erlang:nif_error(not_loaded).
+
+%% Returns true if realpath(3) succeeds.
+-spec resolves(Path :: binary()) -> boolean().
+resolves(_) -> erlang:nif_error(not_loaded).
 
 %% Returns the result of chdir(2).
 -spec enter(Path :: binary()) -> 0 | -1.

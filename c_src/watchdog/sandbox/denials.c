@@ -47,7 +47,7 @@ static bool matches(const char *pattern, const char *path) {
 static bool has_file(const char *folder, const char *name) {
     char path[2 * PATH_MAX];
     snprintf(path, sizeof path, "%s/%s", folder, name);
-    return access(path, F_OK) == 0;
+    return faccessat(AT_FDCWD, path, F_OK, AT_EACCESS) == 0;
 }
 
 static bool contains_any(const char *folder, char *const *paths) {
@@ -125,7 +125,7 @@ static void run_check(struct check *check) {
     enum file_use use = check->use;
     if (use < USE_MAKE_FOLDER)
         check_open(check->path, use == USE_WRITE || use == USE_CREATE_TO_WRITE, use >= USE_CREATE_TO_READ);
-    else if (use == USE_REPLACE || (access(check->path, F_OK) == 0) == (use == USE_REMOVE))
+    else if (use == USE_REPLACE || (faccessat(AT_FDCWD, check->path, F_OK, AT_EACCESS) == 0) == (use == USE_REMOVE))
         check_entry(check->path);
 }
 

@@ -77,7 +77,7 @@ enum proc_owner lookup_proc_owner(int folder, pid_t worker) {
     char own[PROC_PATH_BYTES];
     snprintf(own, sizeof own, "/proc/%d", (int)worker);
     int at = dup(folder);
-    while (at >= 0 && is_in_proc(at) && faccessat(at, "task", F_OK, 0) != 0)
+    while (at >= 0 && is_in_proc(at) && faccessat(at, "task", F_OK, AT_EACCESS) != 0)
         at = lookup_parent(at);
     if (at < 0)
         return PROC_OTHER;
@@ -144,7 +144,7 @@ static int read_link(struct worker_path path, const struct entry *entry, char te
         snprintf(text, PATH_MAX, "%d", (int)path.worker);
     else if (strcmp(entry->name, "thread-self") == 0 && is_in_proc(entry->file))
         snprintf(text, PATH_MAX, "%d/task/%d", (int)path.worker, (int)path.thread);
-    else if (faccessat(entry->folder, entry->name, F_OK, 0) != 0 && (errno == EACCES || errno == ELOOP))
+    else if (faccessat(entry->folder, entry->name, F_OK, AT_EACCESS) != 0 && (errno == EACCES || errno == ELOOP))
         return errno; /* the kernel applies fs.protected_symlinks and nosymfollow */
     else if (readlinkat(entry->file, "", text, PATH_MAX - 1) <= 0)
         return ENOENT;

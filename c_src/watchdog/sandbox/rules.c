@@ -34,7 +34,7 @@ static const char always[] =
     /* The only sockets are Unix stream sockets, which ignore an address in sendto and sendmsg. */
     " accept accept4 recvfrom recvmsg sendto sendmsg shutdown getsockname getpeername getsockopt setsockopt"
     /* information */
-    " stat lstat fstat newfstatat statx statfs fstatfs access faccessat faccessat2 readlink readlinkat getcwd chdir fchdir umask"
+    " stat lstat fstat newfstatat statx statfs fstatfs access faccessat faccessat2 readlink readlinkat fchdir umask"
     " getpid gettid getppid getpgrp getuid geteuid getgid getegid getresuid getresgid getgroups getrlimit getrusage getpriority getcpu getrandom uname"
     " sysinfo sched_getaffinity sched_getparam sched_getscheduler sched_get_priority_min sched_get_priority_max wait4 waitid ";
 
@@ -134,7 +134,7 @@ static void visit_unsupervised(struct policy policy, rule_visitor *visit, void *
         visit(arg, &unsupervised[i]);
     visit_open("open", 1, visit, arg);
     visit_open("openat", 2, visit, arg);
-    visit_names("mkdir mkdirat rmdir unlink unlinkat rename renameat renameat2", 0, visit, arg);
+    visit_names("getcwd chdir mkdir mkdirat rmdir unlink unlinkat rename renameat renameat2", 0, visit, arg);
     visit(arg, &(struct rule)EQUALS("sched_setaffinity", 0, policy.worker));
     if (policy.landlock_covers_signals)
         visit_names("tkill", 0, visit, arg);

@@ -66,6 +66,11 @@ NIF(delete) {
     return get_path(env, argv[0], path) ? enif_make_int(env, unlink(path)) : enif_make_badarg(env);
 }
 
+NIF(resolves) {
+    char path[PATH_MAX], whole[PATH_MAX];
+    return get_path(env, argv[0], path) ? enif_make_atom(env, realpath(path, whole) ? "true" : "false") : enif_make_badarg(env);
+}
+
 NIF(enter) {
     char path[PATH_MAX];
     return get_path(env, argv[0], path) ? enif_make_int(env, chdir(path)) : enif_make_badarg(env);
@@ -198,6 +203,7 @@ static ErlNifFunc functions[] = {
     {"crash", 0, nif_crash, 0},
     {"access", 1, nif_access, 0},
     {"delete", 1, nif_delete, 0},
+    {"resolves", 1, nif_resolves, 0},
     {"enter", 1, nif_enter, 0},
     {"read_setting", 2, nif_read_setting, ERL_NIF_DIRTY_JOB_IO_BOUND},
     {"relay", 1, nif_relay, 0},
