@@ -108,6 +108,7 @@ one_option_moves_the_functions(_) ->
     #{node := Node} = Daemon = daemon(["--setup", "[word: \"sesame\"]"]),
     Setup = {setup, [{word, <<"sesame">>}]},
     supervised:vm(["-sname", target:unique("app")], fun() ->
+        ?assertError(badarg, init([{setup, [{word, binary:copy(<<"x">>, 35000)}]}, {sidecar, native}])),
         [begin
              {ok, Top} = supervisor:start_link(?MODULE, Options),
              same_everywhere(),

@@ -114,6 +114,15 @@ a_longer_shutdown() ->
     Stops = [spawn_monitor(fun() -> stop_beside_a_job(Top, Server) end) || {Top, Server} <- Trees],
     [?assertEqual(normal, ?EXPECT({'DOWN', Monitor, _, _, Reason}, Reason)) || {_, Monitor} <- Stops].
 
+a_failure_does_not_wait_for_a_long_shutdown() ->
+    start_with_shutdown(rest_for_one, sidecar([{load, fixture("probe.so")}, {load, fixture("finisher.so")}]), infinity),
+    {Server, Old} = {{finisher, hermod:sidecar(native)}, call(pid)},
+    gen_server:cast(Server, {jobs, 1, 600000}),
+    ok = gen_server:call(Server, ping),
+    ?assertExit(_, call(typo)),
+    target:wait(fun() -> case catch call(pid) of New when is_integer(New) -> New =/= Old; _ -> false end end),
+    supervised:stop().
+
 stop_beside_a_job(Top, Server) ->
     Journal = filename:join(target:log_dir(), target:unique("journal")),
     gen_server:cast(Server, {jobs, 1, 11000}),
