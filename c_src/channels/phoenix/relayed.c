@@ -2,51 +2,50 @@
 
 #include <stdlib.h>
 
-struct relayed {
-    size_t holds;
-    struct relayed *next; /* NULL at the end, which has no frame yet */
+struct relayed_frame {
+    TAILQ_ENTRY(relayed_frame) link;
     struct block *frame;
+    uint64_t number;
     hm_pid but;
 };
 
-static struct relayed *relayed_new(size_t holds) {
-    struct relayed *place = calloc(1, sizeof *place);
-    if (place)
-        place->holds = holds;
-    return place;
+void relayed_init(struct relayed *relayed) {
+    *relayed = (struct relayed){0};
+    TAILQ_INIT(&relayed->frames);
 }
 
-struct relayed *relayed_hold(struct relayed **end) {
-    if (!*end && !(*end = relayed_new(1)))
-        return NULL;
-    (*end)->holds++;
-    return *end;
-}
-
-void relayed_release(struct relayed *place) {
-    while (place && --place->holds == 0) {
-        struct relayed *next = place->next;
-        block_release(place->frame);
-        free(place);
-        place = next;
+static void relayed_trim(struct relayed *relayed, size_t max_bytes) {
+    for (struct relayed_frame *oldest = TAILQ_FIRST(&relayed->frames), *next; oldest && relayed->size_bytes > max_bytes; oldest = next) {
+        next = TAILQ_NEXT(oldest, link);
+        TAILQ_REMOVE(&relayed->frames, oldest, link);
+        relayed->size_bytes -= sizeof *oldest + oldest->frame->size;
+        block_release(oldest->frame);
+        free(oldest);
     }
 }
 
-bool relayed_add(struct relayed **end, struct block *frame, hm_pid but) {
-    struct relayed *last = *end;
-    if (!last || last->holds == 1) /* no channel waits */
-        return true;
-    if (!(last->next = relayed_new(2)))
+bool relayed_add(struct relayed *relayed, struct block *frame, hm_pid but, size_t max_bytes) {
+    struct relayed_frame *kept = malloc(sizeof *kept);
+    if (!kept)
         return false;
-    last->frame = block_hold(frame);
-    last->but = but;
-    last->holds--;
-    *end = last->next;
+    size_t size_bytes = sizeof *kept + frame->size;
+    relayed_trim(relayed, max_bytes > size_bytes ? max_bytes - size_bytes : 0);
+    *kept = (struct relayed_frame){.frame = block_hold(frame), .number = ++relayed->count, .but = but};
+    TAILQ_INSERT_TAIL(&relayed->frames, kept, link);
+    relayed->size_bytes += size_bytes;
     return true;
 }
 
-void relayed_send(const struct relayed *place, struct websocket *socket, hm_pid channel) {
-    for (; place && place->next; place = place->next)
-        if (!hm_pid_equal(place->but, channel))
-            websocket_send(socket, place->frame);
+void relayed_send(const struct relayed *relayed, uint64_t count, struct websocket *socket, hm_pid channel) {
+    const struct relayed_frame *first = NULL;
+    for (const struct relayed_frame *kept = TAILQ_LAST(&relayed->frames, relayed_frames); kept && kept->number > count;
+         kept = TAILQ_PREV(kept, relayed_frames, link))
+        first = kept;
+    for (; first; first = TAILQ_NEXT(first, link))
+        if (!hm_pid_equal(first->but, channel))
+            websocket_send(socket, first->frame);
+}
+
+void relayed_clear(struct relayed *relayed) {
+    relayed_trim(relayed, 0);
 }
