@@ -63,7 +63,9 @@ static size_t accepted_count_mail(const hm_process *process, const struct messag
 struct accepted_work accepted_count(hm_process *process) {
     size_t mail = accepted_count_mail(process, &process->mailbox.list) + accepted_count_mail(process, &process->deferred);
     size_t calls = monitors_mark_callers(process);
-    bool has_waiting_cast = process->has_typed_call && !calls && !pool_has_job(process, true);
+    bool has_not_begun = process->class->runs_one_call && !process->handled && process->mailbox.count && !process->given_up &&
+                         !process->node->dist.is_worker; /* a worker's caller gets an error */
+    bool has_waiting_cast = (process->has_typed_call || (has_not_begun && !mail)) && !calls && !pool_has_job(process, true);
     return (struct accepted_work){.messages = mail + gen_server_wants_next(process) + has_waiting_cast,
                                   .calls = calls,
                                   .jobs = pool_count_jobs(process, process->finishes),

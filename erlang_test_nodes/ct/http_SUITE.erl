@@ -152,7 +152,8 @@ format(C) ->
 documented(_) ->
     Port = target:free_port(),
     node_with(["--metrics", "0", "--trace-port", integer_to_list(Port), "--discover", "local-epmd", "--bus", "hermes",
-               "--phoenix-pubsub", "MyApp.PubSub", "--phoenix-presence", "MyAppWeb.Presence", "--channels", "0", "--channel", "news:*"], fun(_, Http) ->
+               "--phoenix-pubsub", "MyApp.PubSub", "--phoenix-presence", "MyAppWeb.Presence", "--channels", "0", "--channel", "news:*",
+               "--load", supervised:fixture("placed.so:placed")], fun(_, Http) ->
         {200, _, Body} = request(Http, "GET /metrics"),
         Told = names(Body, "^# HELP ([a-z_]+) "),
         {ok, Text} = file:read_file(filename:join(os:getenv("TEST_ROOT"), "docs/node/metrics.md")),

@@ -16,7 +16,7 @@ is_chosen() ->
 
 groups() ->
     [{stops, [parallel], [generated, a_poller_sends_its_state, a_late_collector_costs_no_output,
-                          a_far_caller_gets_its_answer, crowds]}].
+                          last_words_cost_no_output, a_far_caller_gets_its_answer, crowds]}].
 
 generated(_) ->
     _ = is_chosen() andalso ct:timetrap(infinity),
@@ -34,6 +34,11 @@ a_poller_sends_its_state(_) ->
 a_late_collector_costs_no_output(_) ->
     check([#{place => {hm_main, signal}, inputs => [{late, s1, {5, []}}],
              extras => [{long_handler, s1}, {far, reads, s1}]}]).
+
+%% An older server's work for a terminate takes nearly all of the sidecar's three seconds.
+last_words_cost_no_output(_) ->
+    check([#{place => sidecar, lasts => [{s4, {5, [{cast, s2, {6, [{work, 2700}]}}]}}],
+             extras => [{far, reads, s1}]}]).
 
 a_far_caller_gets_its_answer(_) ->
     check([#{place => {daemon, signal}, extras => [{far, Kind, s1}]} || Kind <- [calls, pauses]]).

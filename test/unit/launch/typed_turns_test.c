@@ -11,6 +11,7 @@
 #include <pthread.h>
 #include <sched.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "launch/drain.h"
@@ -37,6 +38,7 @@ static hm_process *caller;
 static struct stop_order order;
 static struct request requests[REQUESTS];
 static int count, dropped_casts;
+static char blocked[256];
 static atomic_bool may_return;
 /* These are relaxed, so that they hide no race from ThreadSanitizer. */
 static atomic_int readers, faults;
@@ -81,6 +83,8 @@ static void register_again(void) {
 }
 
 static void on_log(void *arg, enum hm_log_level level, const char *id, const char *text) {
+    if (strcmp(id, "server.blocked") == 0)
+        snprintf(blocked, sizeof blocked, "%s", text);
     dropped_casts += strcmp(id, "node.unfinished") == 0 && strstr(text, "messages=1 calls=0");
 }
 
@@ -100,6 +104,7 @@ static int setup(void **state) {
     memset(requests, 0, sizeof requests);
     order = (struct stop_order){0};
     count = dropped_casts = 0;
+    *blocked = '\0';
     latest_change = -1;
     may_return = false;
     base = event_base_new();
@@ -160,6 +165,28 @@ static void a_call_that_has_timed_out_does_not_begin(void **state) {
     assert_int_equal(cast->runs, 1);
 }
 
+static void a_call_that_has_timed_out_blocks_no_other(void **state) {
+    struct request *hold = call("hold", NO_TIMEOUT);
+    call("change", 1);
+    struct request *look = call("look", NO_TIMEOUT);
+    RUN_UNTIL(look->is_answered);
+    may_return = true;
+    RUN_UNTIL(hold->is_answered);
+    assert_int_equal(look->runs, 1);
+}
+
+static void a_long_wait_names_the_parallel_function(void **state) {
+    struct turns *turns = &otp_of(node)->typed->turns;
+    call("hold", NO_TIMEOUT);
+    struct request *change = call("change", NO_TIMEOUT);
+    RUN_UNTIL(turns->stuck.is_set);
+    alarm_set_ms(node->alarms, &turns->stuck, 0);
+    RUN_UNTIL(*blocked);
+    may_return = true;
+    RUN_UNTIL(change->is_answered);
+    assert_non_null(strstr(blocked, "for the parallel function turns:hold"));
+}
+
 static void a_parallel_call_notices_its_timeout(void **state) {
     call("hold", 20);
     struct request *change = call("change", NO_TIMEOUT);
@@ -197,6 +224,17 @@ static void a_stop_reports_each_cast_that_it_drops(void **state) {
         request("change", true, 0);
     RUN_UNTIL(readers == 1 && turn_is_idle(node->turn));
     stop_order_give(&order, 1);
+    drain_node(node);
+    assert_int_equal(teardown(NULL), 0);
+    assert_int_equal(dropped_casts, 3);
+}
+
+static void a_stop_reports_casts_that_have_not_begun(void **state) {
+    assert_int_equal(setup(NULL), 0);
+    for (int i = 0; i < 3; i++)
+        request("change", true, 0);
+    stop_order_give(&order, 1);
+    order.end = mono_now();
     drain_node(node);
     assert_int_equal(teardown(NULL), 0);
     assert_int_equal(dropped_casts, 3);
@@ -242,10 +280,13 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         TEST(parallel_calls_overlap_and_others_wait),
         TEST(a_call_that_has_timed_out_does_not_begin),
+        TEST(a_call_that_has_timed_out_blocks_no_other),
+        TEST(a_long_wait_names_the_parallel_function),
         TEST(a_parallel_call_notices_its_timeout),
         TEST(a_killed_process_leaves_the_queue),
         TEST(a_stop_finishes_the_casts_that_wait),
         cmocka_unit_test(a_stop_reports_each_cast_that_it_drops),
+        cmocka_unit_test(a_stop_reports_casts_that_have_not_begun),
         cmocka_unit_test(another_thread_can_export),
         cmocka_unit_test(random_calls_casts_timeouts_and_a_stop),
     };
