@@ -7,6 +7,7 @@ all() -> [Case || target:kind() =:= hermod, Case <- cases()].
 
 cases() ->
     [generated_histories_match_the_model, no_list_is_lost_in_an_outage, a_newer_model_replaces_the_old_one,
+     a_failed_call_in_an_outage_replaces_nothing,
      a_retry_keeps_its_place, a_subscriber_may_leave_and_exit, a_device_goes_to_its_last_owner, a_listener_may_exit].
 
 init_per_suite(Config) ->
@@ -23,10 +24,13 @@ no_list_is_lost_in_an_outage(_) ->
     play([{add_list, 1}, {add_list, 2}, {remove, 1}, restart, crash, {add_list, 3}, restart, {restore, 1},
           {remove, 2}, crash, {forget, add_list}]).
 
-%% The outage's first new model is missing too, and the application then returns to its old one.
+%% The outage's first new model is missing too. The second one ends it.
 a_newer_model_replaces_the_old_one(_) ->
     play([{load_model, 1}, {load_model, 2}, {remove, 1}, crash,
-          {remove, 2}, crash, {load_model, 1}, {restore, 2}, {load_model, 2}]).
+          {remove, 2}, crash, {load_model, 1}, {load_model, 3}, {restore, 2}, {load_model, 2}]).
+
+a_failed_call_in_an_outage_replaces_nothing(_) ->
+    play([{load_model, 1}, {tune, 9}, {remove, 1}, {remove, 2}, crash, {load_model, 2}, {restore, 1}]).
 
 a_retry_keeps_its_place(_) -> play([{load_model, 1}, {tune, 9}, {remove, 1}, crash, {load_model, 1}, {restore, 1}]).
 

@@ -61,7 +61,10 @@ play(Step, Before) ->
 perform({tune, Threshold}, Model) ->
     call(tune, [Threshold], Model);
 perform({Function, File}, Model) when Function =:= add_list; Function =:= load_model ->
-    try call(Function, [path(File)], Model) catch error:badarg -> no_file end;
+    _ = try call(Function, [path(File)], Model) catch error:badarg -> no_file end,
+    %% In an outage, two models are recorded until a worker has tried the new one.
+    Pool = hermod_children:where(?LIBRARY),
+    target:wait(fun() -> length([Call || Call = {load_model, _} <- hermod_children:recorded(Pool)]) =< 1 end);
 perform({listen, Actor, How}, Model) ->
     [perform({Function, Actor, How}, Model) || Function <- [set_listener, start_listener]];
 perform(Step = {Function, Actor, argument}, Model) ->

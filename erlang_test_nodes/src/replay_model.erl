@@ -38,6 +38,8 @@ allows({listen, Actor, _}, #model{roles = Roles}) -> not lists:member({listener,
 allows({remove, File}, #model{missing = Missing}) -> not lists:member(File, Missing);
 allows({restore, File}, #model{missing = Missing}) -> lists:member(File, Missing);
 allows(crash, #model{served = Served}) -> Served =/= down;
+allows({load_model, _}, Model = #model{served = down}) -> % a missing list would leave the new model untried
+    obstacle(Model) =/= load_model orelse length(failing(Model)) =:= 1;
 allows(_, _) -> true.
 
 -spec step(step(), model()) -> model().
@@ -60,8 +62,8 @@ step(restart, Model) ->
 step({forget, Function}, Model = #model{recorded = Recorded}) ->
     start(Model#model{recorded = [Call || Call = {Other, _} <- Recorded, Other =/= Function]});
 step(Call, Model = #model{served = down, recorded = Recorded}) ->
-    case {Call, hd(failing(Model))} of
-        {{load_model, New}, {load_model, Old}} when New =/= Old -> recover(Model#model{recorded = Recorded ++ [Call]});
+    case {Call, obstacle(Model), lacks_file(Call, Model)} of
+        {{load_model, _}, load_model, false} -> recover(Model#model{recorded = Recorded ++ [Call]});
         _ -> Model
     end;
 step(Call, Model = #model{served = Served, recorded = Recorded}) ->

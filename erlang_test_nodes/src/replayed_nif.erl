@@ -4,6 +4,7 @@
 -export([load/1, add_list/1, load_model/1, tune/1, state/0]).
 -export([subscribe/0, subscribe/1, unsubscribe/0, unsubscribe/1, claim/0, claim/1]).
 -export([set_listener/0, set_listener/1, start_listener/0, start_listener/1]).
+-export([ignore/1, connect/1, disconnect/1, peer/0, lease/1]).
 
 -spec load(file:filename()) -> ok | {error, {atom(), string()}}.
 load(Path) -> erlang:load_nif(Path, 0).
@@ -42,6 +43,24 @@ claim() -> erlang:nif_error(not_loaded).
 
 -spec claim(pid()) -> ok | error.
 claim(_) -> erlang:nif_error(not_loaded).
+
+-spec ignore(pid()) -> ok.
+ignore(_) -> erlang:nif_error(not_loaded).
+
+%% Makes a live process the peer, and does not monitor it.
+-spec connect(pid()) -> ok | error.
+connect(_) -> erlang:nif_error(not_loaded).
+
+%% Fails unless this is the peer.
+-spec disconnect(pid()) -> ok | error.
+disconnect(_) -> erlang:nif_error(not_loaded).
+
+-spec peer() -> pid() | none.
+peer() -> erlang:nif_error(not_loaded).
+
+%% Fails while there is a lease. A thread ends the lease 50 ms after its process has exited.
+-spec lease(pid()) -> ok | error.
+lease(_) -> erlang:nif_error(not_loaded).
 
 %% Only stores the pid.
 -spec set_listener() -> ok | error.

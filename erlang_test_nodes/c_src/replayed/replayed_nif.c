@@ -4,10 +4,11 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #define NIF(name) static ERL_NIF_TERM nif_##name(ErlNifEnv *env, int argc, const ERL_NIF_TERM argv[])
 
-enum { MAX_LISTS = 64, MAX_ROLES = 64, DEFAULT_THRESHOLD = 50 };
+enum { MAX_LISTS = 64, MAX_ROLES = 64, DEFAULT_THRESHOLD = 50, RELEASE_US = 50000 };
 
 /* A process has a role until it exits. */
 struct role {
@@ -19,7 +20,9 @@ struct role {
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* for the roles, which a callback changes too */
 static struct role roles[MAX_ROLES];
 static void *watcher;
-static ErlNifPid listener;
+static ErlNifPid listener, peer;
+static bool has_peer, is_leased; /* the lock guards is_leased */
+static void *lessor;
 static int lists[MAX_LISTS], list_count, model, threshold = DEFAULT_THRESHOLD;
 
 static ERL_NIF_TERM verdict(ErlNifEnv *env, bool is_ok) { return enif_make_atom(env, is_ok ? "ok" : "error"); }
@@ -104,6 +107,42 @@ NIF(start_listener) {
     return enif_compare_pids(&pid, &listener) == 0 ? add_role(env, "listener", pid, false) : verdict(env, false);
 }
 
+NIF(ignore) { return verdict(env, true); }
+
+NIF(connect) {
+    ErlNifPid pid = argument_or_caller(env, argc, argv);
+    if (!enif_is_process_alive(env, &pid))
+        return verdict(env, false);
+    peer = pid, has_peer = true;
+    return verdict(env, true);
+}
+
+NIF(disconnect) {
+    ErlNifPid pid = argument_or_caller(env, argc, argv);
+    bool is_peer = has_peer && enif_compare_pids(&pid, &peer) == 0;
+    has_peer = has_peer && !is_peer;
+    return verdict(env, is_peer);
+}
+
+NIF(peer) { return has_peer ? enif_make_pid(env, &peer) : enif_make_atom(env, "none"); }
+
+NIF(lease) {
+    ErlNifPid pid = argument_or_caller(env, argc, argv);
+    pthread_mutex_lock(&lock);
+    bool is_granted = !is_leased && enif_monitor_process(env, lessor, &pid, NULL) == 0;
+    is_leased = is_leased || is_granted;
+    pthread_mutex_unlock(&lock);
+    return verdict(env, is_granted);
+}
+
+static void *end_lease(void *unused) {
+    usleep(RELEASE_US);
+    pthread_mutex_lock(&lock);
+    is_leased = false;
+    pthread_mutex_unlock(&lock);
+    return NULL;
+}
+
 NIF(state) {
     ERL_NIF_TERM digits = enif_make_list(env, 0), held = digits;
     for (int left = list_count; left > 0; left--)
@@ -117,6 +156,12 @@ NIF(state) {
 }
 
 static void watcher_on_down(ErlNifEnv *env, void *object, ErlNifPid *pid, ErlNifMonitor *monitor) {
+    pthread_t thread;
+    if (object == lessor) {
+        if (pthread_create(&thread, NULL, end_lease, NULL) == 0)
+            pthread_detach(thread);
+        return;
+    }
     pthread_mutex_lock(&lock);
     for (struct role *role = roles; role < roles + MAX_ROLES; role++)
         if (role->name && enif_compare_pids(pid, &role->pid) == 0)
@@ -127,7 +172,8 @@ static void watcher_on_down(ErlNifEnv *env, void *object, ErlNifPid *pid, ErlNif
 static int load(ErlNifEnv *env, void **data, ERL_NIF_TERM info) {
     ErlNifResourceType *type = enif_open_resource_type_x(env, "watcher", &(ErlNifResourceTypeInit){.down = watcher_on_down}, ERL_NIF_RT_CREATE, NULL);
     watcher = type ? enif_alloc_resource(type, 1) : NULL;
-    return !watcher;
+    lessor = type ? enif_alloc_resource(type, 1) : NULL;
+    return !watcher || !lessor;
 }
 
 static ErlNifFunc functions[] = {
@@ -144,6 +190,11 @@ static ErlNifFunc functions[] = {
     {"set_listener", 1, nif_set_listener, 0},
     {"start_listener", 0, nif_start_listener, 0},
     {"start_listener", 1, nif_start_listener, 0},
+    {"ignore", 1, nif_ignore, 0},
+    {"connect", 1, nif_connect, 0},
+    {"disconnect", 1, nif_disconnect, 0},
+    {"peer", 0, nif_peer, 0},
+    {"lease", 1, nif_lease, 0},
     {"state", 0, nif_state, 0},
 };
 
