@@ -36,14 +36,16 @@ bool relayed_add(struct relayed *relayed, struct block *frame, hm_pid but, size_
     return true;
 }
 
-void relayed_send(const struct relayed *relayed, uint64_t count, struct websocket *socket, hm_pid channel) {
+bool relayed_send(const struct relayed *relayed, uint64_t count, struct websocket *socket, hm_pid channel) {
     const struct relayed_frame *first = NULL;
     for (const struct relayed_frame *kept = TAILQ_LAST(&relayed->frames, relayed_frames); kept && kept->number > count;
          kept = TAILQ_PREV(kept, relayed_frames, link))
         first = kept;
+    bool is_whole = !first || first->number == count + 1;
     for (; first; first = TAILQ_NEXT(first, link))
         if (!hm_pid_equal(first->but, channel))
             websocket_send(socket, first->frame);
+    return is_whole;
 }
 
 void relayed_clear(struct relayed *relayed) {

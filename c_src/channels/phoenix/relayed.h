@@ -22,8 +22,8 @@ struct relayed {
 void relayed_init(struct relayed *relayed);
 /* Keeps a frame for each channel except `but`. Drops the oldest frames beyond max_bytes. Returns false without memory. */
 bool relayed_add(struct relayed *relayed, struct block *frame, hm_pid but, size_t max_bytes);
-/* Sends the frames that were added since `count` had this value. */
-void relayed_send(const struct relayed *relayed, uint64_t count, struct websocket *socket, hm_pid channel);
+/* Sends the frames that were added since `count` had this value. Returns false if some of those have been dropped. */
+bool relayed_send(const struct relayed *relayed, uint64_t count, struct websocket *socket, hm_pid channel);
 void relayed_clear(struct relayed *relayed);
 
 #endif
