@@ -18,10 +18,11 @@ the_manual_has_the_defaults_of_a_sandbox_test() ->
     Documented = [{Key, value(Text)} || {Key, Text} <- rows("### Options of a sandbox", "\n#")],
     ?assertEqual(hermod_sandbox_options:read(true, hermod), maps:from_list(Documented)).
 
+%% With `sidecar' or `node', the child has no workers.
 the_type_has_each_option_test() ->
     {ok, Forms} = epp:parse_file(in_tree("src/hermod.erl"), []),
     [Union] = [Type || {attribute, _, type, {option, Type, []}} <- Forms],
-    ?assertEqual(hermod_options:keys(), lists:sort(tags(Union))).
+    ?assertEqual(lists:sort([node, sidecar | hermod_options:keys()]), lists:sort(tags(Union))).
 
 tags({type, _, union, Types}) -> lists:flatmap(fun tags/1, Types);
 tags({type, _, tuple, [Tag, _]}) -> tags(Tag);
