@@ -1,7 +1,7 @@
 //! The peer of foreign_SUITE on erl_dist.
 use erl_dist::epmd::{EpmdClient, NodeEntry};
 use erl_dist::handshake::{ClientSideHandshake, HandshakeStatus, ServerSideHandshake};
-use erl_dist::message::{channel, Message};
+use erl_dist::message::{Message, channel};
 use erl_dist::node::{Creation, LocalNode, NodeName, PeerNode};
 use erl_dist::term::{Atom, Pid, Term};
 use smol::net::{TcpListener, TcpStream};

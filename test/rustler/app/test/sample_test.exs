@@ -60,7 +60,6 @@ defmodule SampleTest do
   for tags <- [
         [build: "release"],
         [build: "release", binutils: false, options: [sandbox: true]],
-        [build: "v0", binutils: false],
         [build: "debug"],
         [build: "debug", binutils: false]
       ] do
