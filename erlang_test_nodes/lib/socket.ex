@@ -5,11 +5,12 @@ defmodule Conformance.Endpoint do
   @registry Conformance.PubSub
 
   def __sockets__ do
+    limits = [max_channels_per_transport: 3, max_parse_heap_size: 5000]
     team = [check_csrf: false, check_origin: ["http://app.test"], connect_info: [:protocols, :session]]
 
     [
       {"/socket", Conformance.Socket, websocket: [connect_info: [:peer_data, :session]]},
-      {"/team/:team/:_any", Conformance.Socket, auth_token: true, websocket: team},
+      {"/team/:team/:_any", Conformance.Socket, [auth_token: true, websocket: team] ++ limits},
       {"/orgs", Conformance.Socket, websocket: [path: "/org-:team/ws"]},
       {"/bare", Conformance.Socket, [websocket: [path: ""]] ++ :persistent_term.get(:mount_options, [])},
       {"/files", Conformance.Socket, websocket: [path: "/*team", fullsweep_after: 7]},
@@ -44,7 +45,7 @@ defmodule Conformance.Endpoint do
           send(pid, {:broadcast, message})
           encoded
         else
-          send(transport, encoded || serializer.fastlane!(message))
+          send(transport, encoded || flatten(serializer.fastlane!(message)))
         end
 
       {pid, _}, encoded ->
@@ -52,6 +53,9 @@ defmodule Conformance.Endpoint do
         encoded
     end)
   end
+
+  defp flatten({:socket_push, kind, data}), do: {:socket_push, kind, IO.iodata_to_binary(data)}
+  defp flatten(other), do: other
 end
 
 defmodule Conformance.PhoenixEndpoint do
@@ -120,7 +124,8 @@ defmodule Conformance.Socket do
 
   def connect(%{params: params, connect_info: info, options: options}) do
     [{serializer, "~> 2.0.0"}] = options[:serializer]
-    info = Map.put(info, :team, params["team"])
+    limits = Keyword.take(options, [:max_channels_per_transport, :max_parse_heap_size])
+    info = Enum.into([team: params["team"]] ++ limits, info)
     {:ok, %{user: params["user"], info: info, serializer: serializer, channels: %{}}}
   end
 
