@@ -24,7 +24,7 @@ report(Daemon, Beam, File, InFlight, Goals) ->
     {Ours, Theirs} = lists:unzip([{command_us(Daemon, File, InFlight),
                                    beam_us(Daemon, Beam, InFlight)} || _ <- Rounds]),
     Name = ["--in-flight ", integer_to_list(InFlight)],
-    bench_goals:row([Name, ": µs CPU for a line"], lists:min(Ours), []) ++
+    bench_goals:row([Name, ": us CPU for a line"], lists:min(Ours), []) ++
     bench_goals:row([Name, ": multiple of a BEAM's"], lists:min(Ours) / lists:min(Theirs), Goals).
 
 -spec command_us(node(), file:filename(), pos_integer()) -> float().
