@@ -4,6 +4,7 @@
 -export([load/1, add_list/1, load_model/1, tune/1, state/0]).
 -export([subscribe/0, subscribe/1, unsubscribe/0, unsubscribe/1, claim/0, claim/1]).
 -export([set_listener/0, set_listener/1, start_listener/0, start_listener/1]).
+-export([import/2, imports/0, check_import/0]).
 -export([ignore/1, connect/1, disconnect/1, peer/0, lease/1]).
 
 -spec load(file:filename()) -> ok | {error, {atom(), string()}}.
@@ -46,6 +47,17 @@ claim(_) -> erlang:nif_error(not_loaded).
 
 -spec ignore(pid()) -> ok.
 ignore(_) -> erlang:nif_error(not_loaded).
+
+%% Counts itself, and then fails unless the file exists.
+-spec import(file:filename_all(), Writer :: pid() | none) -> ok | error.
+import(_, _) -> erlang:nif_error(not_loaded).
+
+-spec imports() -> non_neg_integer().
+imports() -> erlang:nif_error(not_loaded).
+
+%% Fails before the first import.
+-spec check_import() -> ok | error.
+check_import() -> erlang:nif_error(not_loaded).
 
 %% Makes a live process the peer, and does not monitor it.
 -spec connect(pid()) -> ok | error.

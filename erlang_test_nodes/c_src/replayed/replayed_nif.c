@@ -109,6 +109,21 @@ NIF(start_listener) {
 
 NIF(ignore) { return verdict(env, true); }
 
+static int imports;
+
+NIF(import) {
+    char path[4096];
+    ErlNifBinary name;
+    if (!enif_inspect_iolist_as_binary(env, argv[0], &name))
+        return enif_make_badarg(env);
+    snprintf(path, sizeof path, "%.*s", (int)name.size, (const char *)name.data);
+    imports++;
+    return verdict(env, access(path, F_OK) == 0);
+}
+
+NIF(imports) { return enif_make_int(env, imports); }
+NIF(check_import) { return verdict(env, imports > 0); }
+
 NIF(connect) {
     ErlNifPid pid = argument_or_caller(env, argc, argv);
     if (!enif_is_process_alive(env, &pid))
@@ -190,6 +205,9 @@ static ErlNifFunc functions[] = {
     {"set_listener", 1, nif_set_listener, 0},
     {"start_listener", 0, nif_start_listener, 0},
     {"start_listener", 1, nif_start_listener, 0},
+    {"import", 2, nif_import, 0},
+    {"imports", 0, nif_imports, 0},
+    {"check_import", 0, nif_check_import, 0},
     {"ignore", 1, nif_ignore, 0},
     {"connect", 1, nif_connect, 0},
     {"disconnect", 1, nif_disconnect, 0},
