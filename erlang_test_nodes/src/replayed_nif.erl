@@ -4,7 +4,7 @@
 -export([load/1, add_list/1, load_model/1, tune/1, state/0]).
 -export([subscribe/0, subscribe/1, unsubscribe/0, unsubscribe/1, claim/0, claim/1]).
 -export([set_listener/0, set_listener/1, start_listener/0, start_listener/1]).
--export([import/2, imports/0, check_import/0]).
+-export([import/2, import_more/2, take_over/1, imports/0, check_import/0]).
 -export([ignore/1, connect/1, disconnect/1, peer/0, lease/1]).
 
 -spec load(file:filename()) -> ok | {error, {atom(), string()}}.
@@ -51,6 +51,13 @@ ignore(_) -> erlang:nif_error(not_loaded).
 %% Counts itself, and then fails unless the file exists.
 -spec import(file:filename_all(), Writer :: pid() | none) -> ok | error.
 import(_, _) -> erlang:nif_error(not_loaded).
+
+-spec import_more(file:filename_all(), none) -> ok | error.
+import_more(_, _) -> erlang:nif_error(not_loaded).
+
+%% Claims the device for the caller.
+-spec take_over(PreviousOwner :: pid()) -> ok | error.
+take_over(_) -> erlang:nif_error(not_loaded).
 
 -spec imports() -> non_neg_integer().
 imports() -> erlang:nif_error(not_loaded).

@@ -121,6 +121,7 @@ NIF(import) {
     return verdict(env, access(path, F_OK) == 0);
 }
 
+NIF(take_over) { return nif_claim(env, 0, argv); }
 NIF(imports) { return enif_make_int(env, imports); }
 NIF(check_import) { return verdict(env, imports > 0); }
 
@@ -206,6 +207,8 @@ static ErlNifFunc functions[] = {
     {"start_listener", 0, nif_start_listener, 0},
     {"start_listener", 1, nif_start_listener, 0},
     {"import", 2, nif_import, 0},
+    {"import_more", 2, nif_import, 0},
+    {"take_over", 1, nif_take_over, 0},
     {"imports", 0, nif_imports, 0},
     {"check_import", 0, nif_check_import, 0},
     {"ignore", 1, nif_ignore, 0},
