@@ -10,6 +10,7 @@ every_format_keeps_its_point(_) ->
         false -> {skip, "it needs localedef, and module_main, which `make beam' builds"};
         Localedef ->
             Env = [{"LOCPATH", build_locale(Localedef)},
+                   {"ASAN_OPTIONS", "detect_leaks=0"}, % glibc's setlocale leaks its copy of LOCPATH
                    {"TEST_MODULE", supervised:fixture("comma.so")}],
             options_keep_it(Env),
             a_node_keeps_it(Env)

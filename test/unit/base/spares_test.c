@@ -63,6 +63,13 @@ static void spares_await_idle(void) {
         assert_int_equal(event_base_loop(base, EVLOOP_ONCE), 0);
 }
 
+/* The loop can wake before the alarm is due. */
+static void spares_await_period(void) {
+    uint64_t number = spares.alarm.number;
+    while (spares.alarm.is_set && spares.alarm.number == number)
+        assert_int_equal(event_base_loop(base, EVLOOP_ONCE), 0);
+}
+
 static void a_buffer_returns_with_the_last_release(void **state) {
     (void)state;
     struct block *message = message_of_size(SIZE);
@@ -113,7 +120,7 @@ static void a_trickle_keeps_only_one_buffer(void **state) {
     block_release(message_of_size(SIZE));
     for (int period = 0; period < 3; period++) {
         block_release(message);
-        assert_int_equal(event_base_loop(base, EVLOOP_ONCE), 0);
+        spares_await_period();
         message = message_of_size(SIZE);
     }
     assert_false(next_buffer_is_reused(SIZE));
@@ -125,7 +132,7 @@ static void small_messages_do_not_keep_a_large_buffer(void **state) {
     block_release(message_of_size(SPARE_MAX_BYTES));
     for (int period = 0; period < 2; period++) {
         block_release(message_of_size(SIZE));
-        assert_int_equal(event_base_loop(base, EVLOOP_ONCE), 0);
+        spares_await_period();
     }
     assert_false(next_buffer_is_reused(SPARE_MAX_BYTES));
 }
