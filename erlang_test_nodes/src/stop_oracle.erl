@@ -41,9 +41,11 @@ permitted({_, _, Way} = Step, Program) ->
         {[{post, _} | _], Cause, Follows} when Cause =:= terminate; Follows -> error_code;
         {_, _, true} -> log;
         {[{reply, _} | _], terminate, _} -> log;
-        {[{_, older}, terminate], _, _} -> case polls(Program) of true -> log; false -> no end;
-        _ -> no
+        _ -> case polls(Program) andalso follows_handover(lists:reverse(Way)) of true -> log; false -> no end
     end.
+
+follows_handover([terminate, {_, older} | _]) -> true;
+follows_handover(_) -> false.
 
 follows_unawaited_reply({Player, Parent, Way}, #{finishes := Finishing, steps := Steps} = Program) ->
     case {Way, lists:member(Player, Finishing)} of
