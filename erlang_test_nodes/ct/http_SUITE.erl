@@ -96,6 +96,8 @@ https(_) ->
         ?assertEqual(integer_to_binary(byte_size(Page)), header(<<"content-length">>, Answer)),
         [?assert(tls_end:is_clean(Port, fun(S) -> ssl:send(S, ["GET ", Path, " HTTP/1.1\r\nHost: localhost\r\n\r\n"]) end), Path)
          || Path <- ["/metrics", "/missing"]],
+        [?assert(tls_end:is_clean(Port, fun(S) -> ssl:send(S, Refused) end), Refused)
+         || Refused <- ["junk\r\n\r\n", "POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100000\r\n\r\n"]],
         Silent = [dial(Port) || _ <- lists:seq(1, 40)],
         ?assertEqual(nomatch, binary:match(raw(Port, "GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n"), <<"ok">>)),
         [gen_tcp:close(S) || S <- Silent],
