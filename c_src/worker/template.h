@@ -6,6 +6,9 @@
  *
  * Each connection of the VM to the template gets a fork, whose parent is a new watchdog (watchdog/adopt.h).
  * The template reads nothing from these connections, so no fork inherits anything about another one.
+ *
+ * A template's TMPDIR is /proc/self/fd/3, where each fork opens its own folder, because libraries cache that name. A fork's TMPDIR is the
+ * folder's real path, because some libraries refuse a link.
  */
 #ifndef HM_WORKER_TEMPLATE_H
 #define HM_WORKER_TEMPLATE_H

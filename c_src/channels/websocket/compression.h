@@ -4,7 +4,8 @@
  * All browsers wait while the node compresses. Compression may take half of the node's time, plus a burst. Beyond that, frames go out uncompressed
  * for a second (RFC 7692, section 6). The burst is short for a picture, which is any frame that barely shrinks. It is long for a page,
  * which is any other frame. A page stays compressed if it has many recipients, or if it would put its browser or the link behind.
- * So does any frame for a browser that has no room for it (channels/websocket/outbox). One thread.
+ * So does any frame for a browser that has no room for it (channels/websocket/outbox). An uncompressed page takes twelve times the bytes, so it
+ * could delay the heartbeat's reply until phoenix.js disconnects. One thread.
  */
 #ifndef HM_CHANNELS_WEBSOCKET_COMPRESSION_H
 #define HM_CHANNELS_WEBSOCKET_COMPRESSION_H

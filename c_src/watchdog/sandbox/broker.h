@@ -2,6 +2,7 @@
  * watchdog/sandbox/broker: enforces the rules for files on a system without Landlock. The watchdog performs the
  * worker's system call itself, on its own copy of the path. The kernel never runs the worker's call, because
  * another thread could change the path after the check. Changes of modes and times always come here, because Landlock does not check them.
+ * Rules match by inode, as those of Landlock do.
  */
 #ifndef HM_WATCHDOG_SANDBOX_BROKER_H
 #define HM_WATCHDOG_SANDBOX_BROKER_H

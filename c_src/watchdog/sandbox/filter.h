@@ -1,6 +1,8 @@
 /*
  * watchdog/sandbox/filter: from rules about named system calls to a seccomp filter. Nothing here changes
  * the process, so a test can make the filter of any architecture.
+ *
+ * Linking libseccomp instead would put the duties of the LGPL on everybody who ships a release.
  */
 #ifndef HM_WATCHDOG_SANDBOX_FILTER_H
 #define HM_WATCHDOG_SANDBOX_FILTER_H

@@ -1,6 +1,7 @@
 /*
  * watchdog/sandbox/lookup: finds the file that a worker's path names, as the kernel would for that worker.
  * The result is a pair of descriptors, so a later rename or link cannot change it. It checks no rules.
+ * It walks the path name by name, because systemd may forbid openat2.
  */
 #ifndef HM_WATCHDOG_SANDBOX_LOOKUP_H
 #define HM_WATCHDOG_SANDBOX_LOOKUP_H
