@@ -11,7 +11,7 @@ all() -> [{group, stops} || target:kind() =:= hermod].
 
 groups() ->
     [{stops, [parallel], [a_long_backlog_after_a_signal, a_long_backlog_under_a_parent, steps_end_with_the_time, a_rolling_restart_loses_nothing,
-                          a_signal_starts_the_time, a_sleeping_handler_costs_no_terminate]}].
+                          a_signal_starts_the_time, a_sleeping_handler_costs_no_terminate, a_sleeping_handler_costs_no_mail]}].
 
 init_per_suite(Config) -> unruly:load_application(), Config.
 end_per_suite(_) -> ok.
@@ -51,6 +51,16 @@ a_sleeping_handler_costs_no_terminate(_) ->
              target:wait(fun() -> journal(Host) =/= [] end),
              ?assertMatch(#{journal := Journal}, stop(Host))
          end || {Place, Env, Journal} <- [{worker, [], ["sleep", "terminate"]}, {sidecar, [{"FINISHER_SIGURG", "1"}], ["sleep", "SIGURG", "terminate"]}]]
+    end).
+
+a_sleeping_handler_costs_no_mail(_) ->
+    places:vm(fun() ->
+        Host = #{server := Server} = start(sidecar, []),
+        gen_server:cast(Server, sleep),
+        cast_rows(Server, 3, 0),
+        gen_server:cast(Server, sleep),
+        target:wait(fun() -> journal(Host) =/= [] end),
+        ?assertMatch(#{journal := ["sleep", "1", "2", "3", "sleep", "terminate"], losses := []}, stop(Host))
     end).
 
 cast_rows(Server, Count, Ms) -> [gen_server:cast(Server, {row, Number, Ms, <<0:800>>}) || Number <- lists:seq(1, Count)].
