@@ -78,6 +78,23 @@ a_vm_without_a_name() ->
     ok = net_kernel:stop(),
     target:wait(fun() -> supervised:child() =:= undefined end, 2 * ?PATIENCE).
 
+%% The supervisor never gives up on this sibling, as with a slow start beside a database that is down.
+a_failing_sibling_delays_no_restart() ->
+    Test = self(),
+    Db = fun() -> case put(has_started, true) of true -> timer:sleep(10), {error, timeout}; _ -> pg:start_link(db) end end,
+    [begin
+         {ok, Top} = Start(),
+         {ok, _} = Module:start_child(Top, sidecar([])),
+         {ok, Sibling} = Module:start_child(Top, #{id => db, start => {erlang, apply, [Db, []]}}),
+         Old = call(pid),
+         exit(Sibling, kill),
+         spawn(fun() -> Test ! {restarted, hermod:restart(native)} end),
+         ?EXPECT({restarted, ok}),
+         ?assertNotEqual(Old, call(pid)),
+         ok = gen_server:stop(Top)
+     end || {Module, Start} <- [{supervisor, fun() -> supervisor:start_link(supervised_tree, {#{intensity => 10000}, []}) end},
+                                {?DYNAMIC, fun() -> ?DYNAMIC:start_link([{max_restarts, 10000}]) end}]].
+
 %% ---- `shutdown'
 
 %% The child asks its supervisor for `shutdown' after its start.

@@ -113,8 +113,8 @@ run(Sidecar = #{pid := Pid, supervisor := Supervisor}, _, Stopped, {Alias, Ances
 %% The first start is in the supervisor's mailbox before the first stop has ended. So under
 %% one_for_one, a caller that has crashed meanwhile restarts only when the node is back.
 -spec cycle(hermod_sidecars:sidecar(), Stop :: [term()], Start :: [term(), ...]) -> {result(), Stopped :: [term()]}.
-cycle(#{name := Name, supervisor := Supervisor}, Stop, Start) ->
-    case start_each(Supervisor, ask_to_stop(Supervisor, Stop), Start) of
+cycle(Sidecar = #{name := Name, supervisor := Supervisor}, Stop, Start) ->
+    case start_each(Sidecar, ask_to_stop(Supervisor, Stop), Start) of
         ok ->
             {ok, []};
         {Id, Reason} ->
@@ -129,10 +129,10 @@ cycle(#{name := Name, supervisor := Supervisor}, Stop, Start) ->
 ask_to_stop(Supervisor, Ids) ->
     [hermod_supervisor:request_stop(Supervisor, Id) || Id <- Ids].
 
--spec start_each(pid(), Stops :: [gen_server:request_id()], Ids :: [term()]) -> ok | {Id :: term(), Reason :: term()}.
+-spec start_each(hermod_sidecars:sidecar(), Stops :: [gen_server:request_id()], Ids :: [term()]) -> ok | {Id :: term(), Reason :: term()}.
 start_each(_, _, []) ->
     ok;
-start_each(Supervisor, Stops, [Id | Later]) ->
+start_each(Sidecar = #{supervisor := Supervisor}, Stops, [Id | Later]) ->
     Request = hermod_supervisor:request_start(Supervisor, Id),
     lists:foreach(fun reply/1, Stops),
     case hermod_supervisor:start_result(reply(Request)) of
@@ -140,8 +140,8 @@ start_each(Supervisor, Stops, [Id | Later]) ->
             {Id, Reason};
         ok ->
             %% If the node has failed meanwhile, the next child must not start between two of the supervisor's own attempts.
-            hermod_supervisor:await_retries(Supervisor),
-            start_each(Supervisor, [], Later)
+            hermod_supervisor:await_retries(Supervisor, fun() -> Later =:= [] andalso has_successor(Sidecar) end),
+            start_each(Sidecar, [], Later)
     end.
 
 -spec reply(gen_server:request_id()) -> term().
@@ -166,9 +166,16 @@ replace_dynamic(Sidecar = #{pid := Pid}) ->
     await_successor(Sidecar).
 
 -spec await_successor(hermod_sidecars:sidecar()) -> result().
-await_successor(#{name := Name, pid := Pid, supervisor := Supervisor}) ->
-    hermod_supervisor:await_retries(Supervisor),
+await_successor(Sidecar = #{supervisor := Supervisor}) ->
+    hermod_supervisor:await_retries(Supervisor, fun() -> has_successor(Sidecar) end),
+    case has_successor(Sidecar) of
+        true -> ok;
+        false -> {error, load_failed}
+    end.
+
+-spec has_successor(hermod_sidecars:sidecar()) -> boolean().
+has_successor(#{name := Name, pid := Pid}) ->
     case hermod_sidecars:running(Name) of
-        #{pid := New} when New =/= Pid -> ok;
-        _ -> {error, load_failed}
+        #{pid := New} -> New =/= Pid;
+        undefined -> false
     end.
