@@ -140,6 +140,21 @@ a_failure_does_not_wait_for_a_long_shutdown() ->
     target:wait(fun() -> case catch call(pid) of New when is_integer(New) -> New =/= Old; _ -> false end end),
     supervised:stop().
 
+%% The start waits for the suspended scope, so the server fails before the start has returned.
+a_job_holds_no_failed_start() ->
+    Test = self(),
+    {ok, Scope} = pg:start_link(),
+    erlang:suspend_process(Scope),
+    Options = [{sidecar, native}, {pg_scope, pg}, {load, fixture("probe.so")}, {load, fixture("finisher.so")}],
+    spawn(fun() -> process_flag(trap_exit, true), Test ! {started, hermod:start_link(Options)} end),
+    target:wait(fun supervised:is_connected/0),
+    Server = {finisher, hermod:sidecar(native)},
+    gen_server:cast(Server, {jobs, 1, 600000}),
+    ok = gen_server:call(Server, ping),
+    ?assertExit(_, call(typo)),
+    erlang:resume_process(Scope),
+    ?EXPECT({started, {error, _}}).
+
 stop_beside_a_job(Top, Server) ->
     Journal = filename:join(target:log_dir(), target:unique("journal")),
     gen_server:cast(Server, {jobs, 1, 11000}),
