@@ -53,14 +53,15 @@ a_sleeping_handler_costs_no_terminate(_) ->
          end || {Place, Env, Journal} <- [{worker, [], ["sleep", "terminate"]}, {sidecar, [{"FINISHER_SIGURG", "1"}], ["sleep", "SIGURG", "terminate"]}]]
     end).
 
+%% The last handler outlasts the time, and gets no signal.
 a_sleeping_handler_costs_no_mail(_) ->
     places:vm(fun() ->
-        Host = #{server := Server} = start(sidecar, []),
+        Host = #{server := Server} = start(sidecar, [{work_ms, 6000}, {"FINISHER_SIGURG", "1"}]),
         gen_server:cast(Server, sleep),
         cast_rows(Server, 3, 0),
-        gen_server:cast(Server, sleep),
+        gen_server:cast(Server, {row, 4, 2500, none}),
         target:wait(fun() -> journal(Host) =/= [] end),
-        ?assertMatch(#{journal := ["sleep", "1", "2", "3", "sleep", "terminate"], losses := []}, stop(Host))
+        ?assertMatch(#{journal := ["sleep", "SIGURG", "1", "2", "3", "4", "terminate"], losses := []}, stop(Host))
     end).
 
 cast_rows(Server, Count, Ms) -> [gen_server:cast(Server, {row, Number, Ms, <<0:800>>}) || Number <- lists:seq(1, Count)].
@@ -117,8 +118,8 @@ call_members(Casts) ->
 
 start(Place, Options) ->
     File = filename:join(target:log_dir(), target:unique("journal")),
-    Env = [{"FINISHER_JOURNAL", File} | [Variable || Variable = {_, _} <- Options]],
-    Ms = case lists:member(short_time, Options) of true -> 1000; false -> ?PATIENCE end,
+    Env = [{"FINISHER_JOURNAL", File} | [Variable || Variable = {[_ | _], _} <- Options]],
+    Ms = case lists:member(short_time, Options) of true -> 1000; false -> proplists:get_value(work_ms, Options, ?PATIENCE) end,
     {Node, Stop} = places:start(Place, #{load => supervised:fixture("finisher.so"), env => Env, servers => [finisher], work_ms => Ms}),
     ok = gen_server:call({finisher, Node}, ping, ?PATIENCE),
     #{server => {finisher, Node}, stop => Stop, journal => File}.
