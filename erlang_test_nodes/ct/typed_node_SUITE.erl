@@ -14,7 +14,8 @@ all() -> [{group, all} || target:kind() =:= hermod].
 -spec groups() -> [{atom(), [atom()], [atom()]}].
 groups() ->
     [{all, [parallel], [a_bare_peer_calls, the_node_names_its_functions, waiting_calls_block_no_server,
-                        a_wrong_start_says_why, one_option_moves_the_functions, a_node_refuses_what_needs_workers]}].
+                        a_wrong_start_says_why, one_option_moves_the_functions, a_node_refuses_what_needs_workers,
+                        a_setup_needs_no_locale]}].
 
 -spec init_per_suite(list()) -> list().
 init_per_suite(Config) ->
@@ -118,6 +119,17 @@ one_option_moves_the_functions(_) ->
                                      {[{node, Node}], fun as_a_client/0}]]
     end),
     target:stop(Daemon).
+
+%% The node's refusal shows the atom that has arrived.
+-spec a_setup_needs_no_locale(list()) -> term().
+a_setup_needs_no_locale(_) ->
+    supervised:vm(["-sname", target:unique("app")], #{env => [{"LC_ALL", "C"}]}, fun() ->
+        process_flag(trap_exit, true),
+        {error, {shutdown, {failed_to_start_child, _, {program, _, Lines}}}} =
+            supervisor:start_link(?MODULE, [{setup, [{word, 'caf\x{e9}'}]}, {sidecar, native}]),
+        has(iolist_to_binary(Lines), <<"got :\"caf", 16#e9/utf8, $">>),
+        ?assertError(badarg, init([{setup, [{word, lists:duplicate(20000, '\x{e9}\x{e9}\x{e9}\x{e9}')}]}, {sidecar, native}]))
+    end).
 
 -spec same_everywhere() -> term().
 same_everywhere() ->
