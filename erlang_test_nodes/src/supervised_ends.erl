@@ -140,8 +140,12 @@ a_failure_does_not_wait_for_a_long_shutdown() ->
     target:wait(fun() -> case catch call(pid) of New when is_integer(New) -> New =/= Old; _ -> false end end),
     supervised:stop().
 
-%% The start waits for the suspended scope, so the server fails before the start has returned.
-a_job_holds_no_failed_start() ->
+a_job_holds_no_failed_start() -> ?assertEqual({signal, sigabrt}, end_during_the_start({jobs, 1, 600000}, typo)).
+a_job_holds_no_stopped_start() -> ?assertEqual({signal, sigabrt}, end_during_the_start({jobs, 1, 600000}, quit)).
+a_slow_terminate_keeps_the_starts_error() -> ?assertEqual({exit_status, 1}, end_during_the_start({terminate, 6000}, typo)).
+
+%% The start waits for the suspended scope, so the request arrives before the start has returned.
+end_during_the_start(Work, Request) ->
     Test = self(),
     {ok, Scope} = pg:start_link(),
     erlang:suspend_process(Scope),
@@ -149,11 +153,12 @@ a_job_holds_no_failed_start() ->
     spawn(fun() -> process_flag(trap_exit, true), Test ! {started, hermod:start_link(Options)} end),
     target:wait(fun supervised:is_connected/0),
     Server = {finisher, hermod:sidecar(native)},
-    gen_server:cast(Server, {jobs, 1, 600000}),
+    gen_server:cast(Server, Work),
     ok = gen_server:call(Server, ping),
-    ?assertExit(_, call(typo)),
+    _ = gen_server:receive_response(supervised:send(Request), ?PATIENCE),
+    timer:sleep(200), % the node has announced its stop by then
     erlang:resume_process(Scope),
-    ?EXPECT({started, {error, _}}).
+    ?EXPECT({started, {error, {program, Status, _}}}, Status).
 
 stop_beside_a_job(Top, Server) ->
     Journal = filename:join(target:log_dir(), target:unique("journal")),
