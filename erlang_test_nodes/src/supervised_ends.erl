@@ -95,6 +95,19 @@ a_failing_sibling_delays_no_restart() ->
      end || {Module, Start} <- [{supervisor, fun() -> supervisor:start_link(supervised_tree, {#{intensity => 10000}, []}) end},
                                 {?DYNAMIC, fun() -> ?DYNAMIC:start_link([{max_restarts, 10000}]) end}]].
 
+%% The last child has no process while the supervisor repeats the start of the one before it.
+a_restart_forgets_no_waiting_child() ->
+    Db = fun() -> case persistent_term:get(is_down, false) of true -> timer:sleep(10), {error, timeout}; false -> pg:start_link(db) end end,
+    Later = [#{id => db, start => {erlang, apply, [Db, []]}}, #{id => web, start => {pg, start_link, [web]}}],
+    supervised_tree:start(#{intensity => 10000}, [sidecar([]) | Later]),
+    persistent_term:put(is_down, true),
+    exit(whereis(db), kill),
+    target:wait(fun() -> whereis(web) =:= undefined end),
+    ?assertEqual({error, load_failed}, hermod:restart(native)),
+    persistent_term:put(is_down, false),
+    ?assertEqual(ok, hermod:restart(native)),
+    ?assert(is_pid(whereis(web))).
+
 %% ---- `shutdown'
 
 %% The child asks its supervisor for `shutdown' after its start.

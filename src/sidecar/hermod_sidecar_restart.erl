@@ -99,8 +99,7 @@ run(Sidecar = #{pid := Pid, supervisor := Supervisor}, _, Stopped, {Alias, Ances
         #{restart := temporary} ->
             {{error, not_started}, []};
         #{id := Id} ->
-            Children = [{Each, State} || {Each, State, _, _} <- hermod_supervisor:restarted_with(Supervisor, [Id]),
-                                 State =/= undefined orelse lists:member(Each, Stopped)],
+            Children = wanted(hermod_supervisor:restarted_with(Supervisor, [Id]), Stopped),
             _ = [Alias ! {Alias, ok} || {_, Child} <- Children, lists:member(Child, Ancestry)],
             Ids = [Each || {Each, _} <- Children],
             cycle(Sidecar, lists:reverse(Ids), Ids);
@@ -109,6 +108,13 @@ run(Sidecar = #{pid := Pid, supervisor := Supervisor}, _, Stopped, {Alias, Ances
         undefined ->
             {await_successor(Sidecar), Stopped} % the node has failed meanwhile
     end.
+
+%% A child without a process stays down, unless a restart has stopped it, or it waits behind a start that the supervisor repeats.
+-spec wanted([hermod_supervisor:child()], Stopped :: [term()]) -> [{Id :: term(), pid() | restarting | undefined}].
+wanted(Children, Stopped) ->
+    States = [{Id, State} || {Id, State, _, _} <- Children],
+    {Settled, Waiting} = lists:splitwith(fun({_, State}) -> State =/= restarting end, States),
+    [Child || Child = {Id, State} <- Settled, State =/= undefined orelse lists:member(Id, Stopped)] ++ Waiting.
 
 %% The first start is in the supervisor's mailbox before the first stop has ended. So under
 %% one_for_one, a caller that has crashed meanwhile restarts only when the node is back.
