@@ -40,6 +40,13 @@ HM_DEF(boolean, forget, (int, entry), (string, path)) {
     is_gone[entry] = true;
     return was_there;
 }
+
+/* Fails without the file. */
+HM_DEF_OK(void, watch, (pid, process), (string, path)) {
+    (void)process;
+    if (access(path, F_OK) != 0)
+        hm_fail("no such process");
+}
 #endif
 
 HM_DEF(atom, read_setting, (string, path), (atom, failure)) {
@@ -64,13 +71,6 @@ HM_DEF(boolean, swap, (boolean, is_on)) {
     bool was_on = flag;
     flag = is_on;
     return was_on;
-}
-
-/* Fails without the file. */
-HM_DEF_OK(void, watch, (pid, process), (string, path)) {
-    (void)process;
-    if (access(path, F_OK) != 0)
-        hm_fail("no such process");
 }
 
 HM_DEF(void, until_cancelled) {
