@@ -47,6 +47,21 @@ plain(Program) ->
 %% ---- drawing
 
 draw() ->
+    Program = draw_any(),
+    case fits_its_time(Program) of
+        true -> Program;
+        false -> draw()
+    end.
+
+%% A relay takes over 1000 turns, and a busy server blocks each for half a millisecond.
+%% That is about the second which the parent's end gives, and no option lengthens it.
+fits_its_time(#{place := {_, parent_ends}, extras := Extras, endless := Endless}) ->
+    IsBusy = lists:keymember(spin, 1, Endless) orelse lists:keymember(ball, 1, Endless),
+    not (IsBusy andalso lists:member({crowd, relay}, Extras));
+fits_its_time(_) ->
+    true.
+
+draw_any() ->
     put(id, 0),
     Place = pick([sidecar, worker | places:all()]),
     Shape = pick([{3, [0, 1, 1, 2, 2, 3], ?ALL_KINDS}, {3, [0, 0, 1, 2], [fork | ?ALL_KINDS]},
