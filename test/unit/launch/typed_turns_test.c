@@ -19,7 +19,7 @@
 #include "otp/typed/call.h"
 #include "support/between.h"
 
-enum { ROUNDS = 40, REQUESTS = 150, NO_TIMEOUT = -1 };
+enum { ROUNDS = 40, REQUESTS = 150, NO_TIMEOUT = -1, AMPLE_MS = 600000 };
 
 #define RUN_UNTIL(condition) \
     while (!(condition))     \
@@ -156,7 +156,8 @@ static void parallel_calls_overlap_and_others_wait(void **state) {
 
 static void a_call_that_has_timed_out_does_not_begin(void **state) {
     call("hold", NO_TIMEOUT);
-    struct request *change = call("change", 1), *look = call("look", 1), *cast = request("change", true, 0);
+    struct request *cast = request("change", true, 0); /* first, so that it keeps `look` waiting */
+    struct request *change = call("change", 1), *look = call("look", 1);
     RUN_UNTIL(change->is_answered && look->is_answered);
     may_return = true;
     struct request *last = call("change", NO_TIMEOUT);
@@ -212,7 +213,7 @@ static void a_killed_process_leaves_the_queue(void **state) {
 static void a_stop_finishes_the_casts_that_wait(void **state) {
     for (int i = 0; i < REQUESTS; i++)
         request(i % 2 ? "change" : "look", true, 0);
-    order.is_given = true;
+    stop_order_give(&order, AMPLE_MS);
     drain_node(node);
     assert_int_equal(latest_change, REQUESTS - 1);
 }
@@ -265,7 +266,7 @@ static void random_calls_casts_timeouts_and_a_stop(void **state) {
             if (rand_r(&seed) % 8 == 0)
                 event_base_loop(base, EVLOOP_NONBLOCK);
         }
-        order.is_given = true;
+        stop_order_give(&order, AMPLE_MS);
         if (is_planned)
             drain_node(node);
         assert_int_equal(teardown(NULL), 0);
