@@ -1,5 +1,6 @@
 #include "otp/accepted.h"
 
+#include "node/calls.h"
 #include "node/monitors.h"
 #include "node/pool.h"
 #include "node/stop_order.h"
@@ -70,5 +71,5 @@ struct accepted_work accepted_count(hm_process *process) {
                                   .calls = calls,
                                   .jobs = pool_count_jobs(process, process->finishes),
                                   .waits_to_send = process->ready_waits != 0,
-                                  .waits_for_reply = process->timed_calls != 0};
+                                  .waits_for_reply = process->timed_calls || calls_has_unread_outcome(process)};
 }
