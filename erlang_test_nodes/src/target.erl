@@ -74,6 +74,7 @@ on(T, Fun) -> on(T, Fun, 120000).
 on(#{owner := Owner}, Fun, Timeout) ->
     case ask(Owner, {on, Fun}, Timeout) of
         {ok, V} -> V;
+        {exit, R, []} -> exit(R); % Common Test loses a reason that has no stack trace
         {C, R, St} -> erlang:raise(C, R, St)
     end.
 
