@@ -31,6 +31,8 @@ defmodule ShopTest do
     Shop.sell(250)
     [{_, child, _, _}] = Supervisor.which_children(Shop.Supervisor)
     monitor = Process.monitor(child)
+    # A monitor is set asynchronously. This makes sure that it is in place before the crash.
+    assert Process.alive?(child)
 
     assert {{:nodedown, _}, _} = catch_exit(GenServer.call(Shop.till(), :crash))
     assert_receive {:DOWN, ^monitor, :process, _, {:shutdown, {:signal, :sigabrt}}}, 30_000
