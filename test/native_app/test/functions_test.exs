@@ -107,7 +107,8 @@ defmodule MyApp.FunctionsTest do
   end
 
   test "no call after a crash or a timeout has the error of the one before" do
-    name = start()
+    # Each hung call spins until its grace period ends.
+    name = start(grace: 10)
 
     for i <- 1..100 do
       assert {:error, {:signal, :sigsegv}} = Hermod.call(name, :parse, ["x"])
