@@ -20,6 +20,12 @@ static inline struct mono mono_now(void) {
     return (struct mono){(int64_t)now.tv_sec * 1000000000 + now.tv_nsec};
 }
 
+static inline int64_t thread_cpu_ns(void) {
+    struct timespec used = {0};
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
+    return (int64_t)used.tv_sec * 1000000000 + used.tv_nsec;
+}
+
 static inline int64_t mono_ms_between(struct mono earlier, struct mono later) {
     return (later.ns - earlier.ns) / 1000000;
 }

@@ -17,12 +17,6 @@ static struct {
     uint64_t least_allocated, least_resident; /* since the last report */
 } growth = {.lock = PTHREAD_MUTEX_INITIALIZER, .least_allocated = UINT64_MAX, .least_resident = UINT64_MAX};
 
-static int64_t thread_cpu_ns(void) {
-    struct timespec time = {0};
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
-    return (int64_t)time.tv_sec * 1000000000 + time.tv_nsec;
-}
-
 /* The step is proportional, so a worker whose objects are all in use causes few collections. */
 static bool has_grown(uint64_t *least, uint64_t bytes) {
     if (bytes < *least)
