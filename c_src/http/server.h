@@ -8,7 +8,7 @@
  * anew with every byte); when there are max_connections, the oldest that has not sent its request makes room for the next, so that whoever asks
  * is served; what waits to be written is bounded.
  *
- * Content is asked for on the node's thread. Callbacks must not close the server. One thread.
+ * Callbacks must not close the server. One thread, which http/thread provides.
  */
 #ifndef HM_HTTP_SERVER_H
 #define HM_HTTP_SERVER_H
@@ -16,17 +16,15 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "http/address.h"
+#include "http/request.h"
 
 struct event_base;
 struct http_server;
 struct tls;
 
 struct http_content {
-    /* The text of /metrics. An error: 503. */
-    int (*metrics)(void *arg, struct writer *out);
-    /* Asks for what the page shows: http_server_give_status follows, now or later. An error: 503. */
-    int (*ask_status)(void *arg, const char *search);
-    bool (*is_ready)(void *arg);
+    /* Asks for the response of any route except the page. http_server_give follows, now or later. Only the status has a search, the others have "". */
+    void (*ask)(void *arg, enum http_route route, const char *search);
     void *arg;
 };
 
@@ -51,8 +49,10 @@ int http_server_open(const struct http_options *options, struct http_server **se
 /* NULL is allowed. Ends all connections. */
 void http_server_close(struct http_server *server);
 
-/* Answers everybody who waits for the status with this search; json NULL: there is none (503). Holds the block while it is written. */
-void http_server_give_status(struct http_server *server, const char *search, struct block *json);
+/* Answers everybody who waits for this route and search, or for any search if that is NULL. Holds the body while it is written. The probes have none.
+ * An error gives 503: HM_ESTATE if the node is starting, HM_ENOPROC if the status has no process, HM_ELIMIT or HM_ENOMEM. */
+void http_server_give(struct http_server *server, enum http_route route, const char *search, int error, struct block *body);
+bool http_server_awaits(const struct http_server *server, enum http_route route);
 
 struct http_counters {
     uint64_t requests;  /* with an answer, whatever it was */

@@ -9,7 +9,7 @@
 
 /* ---- processes ---- */
 
-enum { LOAD_PERIOD_MS = 900, PROCESS_WORK = 8, LABEL_BYTES = HM_ATOM_BYTES + 32 };
+enum { LOAD_PERIOD_MS = 900, OWN_CALLS = 16, PROCESS_WORK = 8, LABEL_BYTES = HM_ATOM_BYTES + 32 };
 
 struct load {
     bool is_used, has_rates;
@@ -55,13 +55,19 @@ static uint64_t weight_append(uint64_t weight, uint64_t value, unsigned bits) {
     return weight << bits | (value < most ? value : most);
 }
 
-static uint64_t process_waiting(const hm_process *process) {
-    return (uint64_t)process->mailbox.count + process->deferred_count;
+/* The page has few calls open, so they hardly count in a long mailbox. */
+static uint64_t process_waiting(const hm_process *process, const hm_process *scanner) {
+    const struct message *message;
+    uint64_t count = process == scanner ? 0 : process->mailbox.count;
+    if (count && count <= OWN_CALLS)
+        STAILQ_FOREACH(message, &process->mailbox.list, link)
+            count -= message->kind == MESSAGE_TERM && hm_pid_equal(message->from, scanner->pid);
+    return count + process->deferred_count;
 }
 
 /* Among idle processes, the magnitude of all their messages decides. So they seldom change places. */
-static uint64_t process_weight(const hm_process *process, const struct load *load) {
-    uint64_t weight = weight_append(0, process_waiting(process), 24);
+static uint64_t process_weight(const hm_process *process, uint64_t waiting, const struct load *load) {
+    uint64_t weight = weight_append(0, waiting, 24);
     weight = weight_append(weight, process->suspended, 1);
     weight = weight_append(weight, (uint64_t)(load->share * 2000 + 1) / 2, 10); /* in tenths of a percent, as the page shows it */
     weight = weight_append(weight, (uint64_t)(load->per_second * 20 + 1) / 2, 19); /* in tenths too */
@@ -86,7 +92,12 @@ static enum scan_match process_match(struct scan *scan, const hm_process *proces
     struct bytes name = registry_name(process);
     struct hm_text text = process_text(process, label);
     enum scan_match match = scan_match_text(scan, text);
-    return match == SCAN_NO && name.size > text.size ? scan_match_text(scan, (struct hm_text){(const char *)name.at, name.size}) : match;
+    if (match == SCAN_NO && name.size > text.size)
+        match = scan_match_text(scan, (struct hm_text){(const char *)name.at, name.size});
+    if (match != SCAN_NO || !name.size)
+        return match;
+    snprintf(label, sizeof label, "<0.%u.%u>", process->pid.id, process->pid.serial);
+    return scan_match_text(scan, (struct hm_text){label, strlen(label)}) == SCAN_WHOLE ? SCAN_WHOLE : SCAN_NO;
 }
 
 static void real_put(hm_build *build, bool is_known, double value) {
@@ -96,14 +107,14 @@ static void real_put(hm_build *build, bool is_known, double value) {
         hm_put_atom(build, "nil");
 }
 
-static void process_put_row(hm_build *build, const hm_process *process, const struct load *load) {
+static void process_put_row(hm_build *build, const hm_process *process, uint64_t waiting, const struct load *load) {
     char label[LABEL_BYTES];
     struct hm_text name = process_text(process, label);
     const struct registry_times *times = registry_times(process);
     const struct gen_server *server = process->class == &gen_server_class ? process->state : NULL;
     hm_put_tuple(build, sizeof TABLES_PROCESS_COLUMNS - 1);
     hm_put_binary(build, name.at, name.size);
-    hm_put_uint64(build, process_waiting(process));
+    hm_put_uint64(build, waiting);
     hm_put_uint64(build, process->drops);
     real_put(build, load->has_rates, load->per_second);
     real_put(build, load->has_rates && times, load->share);
@@ -113,7 +124,8 @@ static void process_put_row(hm_build *build, const hm_process *process, const st
     hm_put_uint64(build, process->suspended);
 }
 
-hm_build *tables_scan_processes(struct scan *scan, hm_node *node, struct loads *loads) {
+hm_build *tables_scan_processes(struct scan *scan, const hm_process *scanner, struct loads *loads) {
+    const hm_node *node = scanner->node;
     struct mono now = mono_now();
     uint64_t id = scan->place ? scan->place : 1;
     if (!loads_reserve(loads, node->slot_capacity)) {
@@ -125,9 +137,10 @@ hm_build *tables_scan_processes(struct scan *scan, hm_node *node, struct loads *
         if (!process)
             continue;
         struct load *load = &loads->by_id[id];
+        uint64_t waiting = process_waiting(process, scanner);
         load_update(load, process, now);
-        if (scan_add(scan, scan_is_search(scan) ? process_match(scan, process) : SCAN_PART, process_weight(process, load)))
-            process_put_row(scan->build, process, load);
+        if (scan_add(scan, scan_is_search(scan) ? process_match(scan, process) : SCAN_PART, process_weight(process, waiting, load)))
+            process_put_row(scan->build, process, waiting, load);
     }
     return scan_end(scan, node->process_count, id < node->slot_count ? id : 0);
 }
@@ -164,6 +177,12 @@ hm_build *tables_scan_groups(struct scan *scan, hm_node *node, struct pg_walk *w
 
 /* ---- the chat ---- */
 
+static enum scan_match chat_user_match(struct scan *scan, hm_term nick, hm_term node) {
+    struct hm_text name;
+    enum scan_match match = scan_match_term(scan, nick);
+    return match == SCAN_NO && hm_get_atom(node, &name) ? scan_match_text(scan, name) : match;
+}
+
 hm_build *tables_scan_chat(struct scan *scan, hm_process *chat) {
     const struct gen_server *server = chat->state;
     hm_build *state = hm_build_new();
@@ -181,7 +200,7 @@ hm_build *tables_scan_chat(struct scan *scan, hm_process *chat) {
     for (; at <= scan->place || scan_goes_on(scan, 1); at++) {
         if (!hm_map_next(&left, &nick, &node))
             break;
-        if (at >= scan->place && scan_add(scan, scan_match_term(scan, nick), 1))
+        if (at >= scan->place && scan_add(scan, chat_user_match(scan, nick, node), 1))
             hm_put_format(scan->build, "{~t, ~t}", nick, node);
     }
     hm_build_free(state);

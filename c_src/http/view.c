@@ -165,7 +165,7 @@ static void table_read_slice(struct table *table, hm_term request) {
     hm_node *node = hm_node_of(view->shared->self);
     struct scan scan;
     scan_begin(&scan, request);
-    hm_build *reply = table->kind == PROCESSES ? tables_scan_processes(&scan, node, &view->shared->loads)
+    hm_build *reply = table->kind == PROCESSES ? tables_scan_processes(&scan, view->shared->self, &view->shared->loads)
                       : table->kind == GROUPS  ? tables_scan_groups(&scan, node, &view->groups)
                                                : tables_scan_chat(&scan, table_process(table));
     if (reply && !hm_build_error(reply))

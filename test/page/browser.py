@@ -119,6 +119,11 @@ class Browser:
     def click(self, selector):
         self.value(f"document.querySelector({json.dumps(selector)}).click()")
 
+    def click_three_times(self, selector: str) -> None:
+        box = self.value(f"(one => (one.scrollIntoView(), one.getBoundingClientRect().toJSON()))(document.querySelector({json.dumps(selector)}))")
+        for kind in ("mousePressed", "mouseReleased"):
+            self.call("Input.dispatchMouseEvent", type=kind, x=box["x"] + 5, y=box["y"] + 5, button="left", clickCount=3)
+
     def type(self, selector, text):
         """Replaces the content of a field, as a user does."""
         self.value(f"(field => {{ field.focus(); field.select(); }})(document.querySelector({json.dumps(selector)}))")

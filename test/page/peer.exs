@@ -1,5 +1,6 @@
 # A BEAM node that gives the status page something to show: group members, subscribers, presences, users, a chat, and traffic.
 # In the role "hostile", it adds only names that look like HTML. In the role "crowd", it adds more of everything than the page has rows.
+# In the role "shop", it calls the functions of shop.c.
 [target, role] = System.argv()
 node = String.to_atom(target)
 true = Node.connect(node)
@@ -58,6 +59,13 @@ if role == "crowd" do
   repeat.(1, 5, :worker_1150, {:demonitor, <<0::8000>>})
   repeat.(80, 1, :worker_7, {:demonitor, :none})
   repeat.(200, 1, MyAppWeb.Presence, {:list, "hall"})
+end
+
+if role == "shop" do
+  for name <- [:price, :tax, :discount, :shipping, :in_stock, :charge],
+      do: spawn(fn -> for n <- Stream.interval(50), do: :rpc.call(node, Shop, name, [n]) end)
+
+  spawn(fn -> for _ <- Stream.interval(1000), do: :rpc.call(node, Shop, :thumbnail, [150]) end)
 end
 
 IO.puts("loaded")
