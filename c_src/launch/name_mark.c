@@ -9,18 +9,18 @@
 #include "base/platform.h"
 
 /* A node's name may be longer than a socket's, so the address has its FNV-1a hash. */
-static socklen_t name_mark_address(struct sockaddr_un *address, const char *node) {
+socklen_t name_mark_address(struct sockaddr_un *address, const char *purpose, const char *node) {
     uint64_t hash = UINT64_C(0xcbf29ce484222325);
     for (const char *at = node; *at; at++)
         hash = (hash ^ (unsigned char)*at) * UINT64_C(0x100000001b3);
-    char name[32];
-    snprintf(name, sizeof name, "hermod-node-%016" PRIx64, hash);
+    char name[64];
+    snprintf(name, sizeof name, "hermod-%s-%016" PRIx64, purpose, hash);
     return platform_abstract_address(address, name);
 }
 
 void name_mark_set(const char *node) {
     struct sockaddr_un address;
-    socklen_t size = name_mark_address(&address, node);
+    socklen_t size = name_mark_address(&address, "node", node);
     int fd = size ? platform_socket(AF_UNIX, SOCK_DGRAM, 0) : -1;
     if (fd < 0)
         return;
@@ -31,7 +31,7 @@ void name_mark_set(const char *node) {
 
 bool name_mark_exists(const char *node) {
     struct sockaddr_un address;
-    socklen_t size = name_mark_address(&address, node);
+    socklen_t size = name_mark_address(&address, "node", node);
     int fd = size ? platform_socket(AF_UNIX, SOCK_DGRAM, 0) : -1;
     if (fd < 0)
         return false;

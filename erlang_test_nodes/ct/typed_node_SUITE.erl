@@ -15,7 +15,7 @@ all() -> [{group, all} || target:kind() =:= hermod].
 groups() ->
     [{all, [parallel], [a_bare_peer_calls, the_node_names_its_functions, waiting_calls_block_no_server,
                         a_wrong_start_says_why, one_option_moves_the_functions, a_node_refuses_what_needs_workers,
-                        a_setup_needs_no_locale]}].
+                        a_setup_needs_no_locale, calls_are_counted_by_outcome, a_function_that_holds_the_thread_is_named]}].
 
 -spec init_per_suite(list()) -> list().
 init_per_suite(Config) ->
@@ -68,6 +68,98 @@ the_node_names_its_functions(Config) ->
     ?assertEqual([{<<"block/1">>, 1}, {<<"width/1">>, 2}],
                  lists:sort([{Name, N} || #{module := <<"Placed">>, function := Name, value := N} <- Calls, N > 0])),
     ?assertEqual([<<"block/1">>], [Name || #{function := Name, value := Time} <- Seconds, Time >= 1]),
+    target:stop(Daemon).
+
+-spec values(Metrics :: map(), atom(), Key :: atom()) -> map().
+values(Metrics, Name, Key) ->
+    maps:from_list([{{Function, maps:get(outcome, Sample, none)}, Value}
+                    || #{function := Function, Key := Value} = Sample <- maps:get(Name, Metrics), Value > 0]).
+
+-spec calls_are_counted_by_outcome(list()) -> term().
+calls_are_counted_by_outcome(Config) ->
+    #{node := Node} = Daemon = daemon([]),
+    {Held, Ended} = ?ON(given:peer(Config), begin
+        [rpc:call(Node, ?MODULE_NAME, width, [#{from => 1, to => To}]) || To <- [2, 2, 0, x]],
+        {error, _} = rpc:call(Node, ?MODULE_NAME, refuse, []),
+        {badrpc, _} = rpc:call(Node, ?MODULE_NAME, divide, [1, 0]),
+        ok = erpc:cast(Node, ?MODULE_NAME, hold, []),
+        Request = erpc:send_request(Node, ?MODULE_NAME, mark, []),
+        {badrpc, timeout} = rpc:call(Node, ?MODULE_NAME, greeting, [], 100),
+        Node = erpc:call(Node, erlang, node, []), % the node has dropped that call
+        During = erpc:call(Node, hermod, metrics, []),
+        ok = gen_server:call({gate, Node}, open, ?PATIENCE),
+        1 = erpc:receive_response(Request),
+        {During, erpc:call(Node, hermod, metrics, [])}
+    end),
+    ?assertEqual(#{{<<"mark/0">>, none} => 1}, values(Held, hermod_typed_waiting_calls, value)),
+    ?assertEqual(#{{<<"hold/0">>, none} => 1}, values(Held, hermod_typed_running_calls, value)),
+    ?assertEqual([{<<"hold/0">>, none}], maps:keys(values(Held, hermod_typed_running_seconds, value))),
+    [?assertEqual(#{}, values(Ended, Gauge, value))
+     || Gauge <- [hermod_typed_waiting_calls, hermod_typed_running_calls, hermod_typed_running_seconds]],
+    ?assertEqual(#{{<<"width/1">>, <<"ok">>} => 2, {<<"width/1">>, <<"failed">>} => 1, {<<"width/1">>, <<"badarg">>} => 1,
+                   {<<"refuse/0">>, <<"error">>} => 1, {<<"divide/2">>, <<"failed">>} => 1, {<<"hold/0">>, <<"ok">>} => 1,
+                   {<<"mark/0">>, <<"ok">>} => 1, {<<"greeting/0">>, <<"abandoned">>} => 1},
+                 values(Ended, hermod_typed_outcomes_total, value)),
+    ?assertNot(is_map_key({<<"greeting/0">>, none}, values(Ended, hermod_typed_calls_total, value))),
+    #{{<<"mark/0">>, none} := WithWait} = values(Ended, hermod_typed_call_seconds, sum),
+    ?assert(WithWait > 2 * maps:get({<<"mark/0">>, none}, values(Ended, hermod_typed_seconds_total, value), 0)),
+    {0, Status, _} = command("status", Node, []),
+    has(Status, "thread busy "),
+    ?assertMatch({match, _}, re:run(Status, "Placed.width/1 +4 .* 0 +2 +0 +0  parallel")),
+    {0, Top, _} = command("top", Node, ["--count", "1"]),
+    has(Top, "Placed.width/1"),
+    target:stop(Daemon).
+
+-spec command(string(), node(), [string()]) -> {integer(), binary(), binary()}.
+command(Name, Node, Options) ->
+    target:run(target:hermod(), [Name, "--cookie", target:cookie(), atom_to_list(Node) | Options]).
+
+-spec http_get(inet:port_number(), Path :: string(), Token :: string()) -> binary().
+http_get(Port, Path, Token) ->
+    {ok, Socket} = gen_tcp:connect({127, 0, 0, 1}, Port, [binary, {active, false}]),
+    ok = gen_tcp:send(Socket, ["GET ", Path, " HTTP/1.0\r\nAuthorization: Bearer ", Token, "\r\n\r\n"]),
+    http_read(Socket, <<>>).
+
+-spec http_read(gen_tcp:socket(), binary()) -> binary().
+http_read(Socket, Before) ->
+    case gen_tcp:recv(Socket, 0, ?PATIENCE) of
+        {ok, More} -> http_read(Socket, <<Before/binary, More/binary>>);
+        {error, closed} -> Before
+    end.
+
+-spec await_held(inet:port_number(), Token :: string()) -> ok.
+await_held(Port, Token) ->
+    case string:find(http_get(Port, "/status.json", Token), "\"held\":true") of
+        nomatch -> timer:sleep(100), await_held(Port, Token);
+        _ -> ok
+    end.
+
+-spec a_function_that_holds_the_thread_is_named(list()) -> term().
+a_function_that_holds_the_thread_is_named(Config) ->
+    [TokenFile, Release] = [filename:join(proplists:get_value(priv_dir, Config), Name) || Name <- ["token", "release"]],
+    Token = "abcdefghijklmnop",
+    ok = file:write_file(TokenFile, Token),
+    ok = file:change_mode(TokenFile, 8#400),
+    Port = target:free_port(),
+    #{node := Node} = Daemon = daemon(["--metrics", integer_to_list(Port), "--metrics-token", TokenFile, "--metrics-timeout", "2"]),
+    ?ON(given:peer(Config), erpc:cast(Node, ?MODULE_NAME, block_until, [list_to_binary(Release)])),
+    try
+        await_held(Port, Token),
+        ?assertMatch(<<"HTTP/1.0 401", _/binary>>, http_get(Port, "/status.json", "wrong")),
+        Health = http_get(Port, "/health", "wrong"),
+        ?assertMatch({<<"HTTP/1.0 503", _/binary>>, nomatch}, {Health, string:find(Health, "block_until")}),
+        [begin
+             {Code, Table, Errors} = command(Name, Node, ["--timeout", "200"]),
+             ?assertNotEqual(0, Code),
+             has(Table, "Placed.width/1"),
+             has(Errors, "the function Placed.block_until/1 has held the node's thread for")
+         end || Name <- ["status", "top"], os:type() =:= {unix, linux}]
+    after
+        file:write_file(Release, "")
+    end,
+    #{hermod_thread_busy_seconds_total := Busy} = ?ON(given:peer(Config), erpc:call(Node, hermod, metrics, [])),
+    ?assert(Busy >= 1),
+    ?assertMatch(<<"HTTP/1.0 200", _/binary>>, http_get(Port, "/health", "wrong")),
     target:stop(Daemon).
 
 %% Task.ignore removes the monitor, as a caller does that gives up.

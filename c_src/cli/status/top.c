@@ -6,6 +6,7 @@
 
 #include <event2/event.h>
 
+#include "cli/status/functions.h"
 #include "cli/status/screen.h"
 #include "cli/status/top_view.h"
 #include "cli/term_type.h"
@@ -123,6 +124,11 @@ static void on_failing(struct tool *tool) {
     screen_restore(top->screen);
 }
 
+static bool explain_timeout(struct tool *tool) {
+    on_failing(tool);
+    return functions_explain_silence(tool);
+}
+
 static enum hm_verdict on_info(struct tool *tool, hm_term message) {
     struct top *top = tool->arg;
     return numbers_info(&top->question, message) ? HM_CONTINUE : HM_UNKNOWN;
@@ -238,7 +244,7 @@ static void start(struct tool *tool) {
 static int run(const struct settings *settings, int count, char **arguments) {
     struct top top = {.sort = (enum top_sort)settings->sort, .help = true};
     (void)count;
-    int code = tool_run(settings, "top", arguments[0], start, &top);
+    int code = tool_run_explained(settings, "top", arguments[0], start, explain_timeout, &top);
     numbers_question_fini(&top.question);
     numbers_free(top.before);
     numbers_free(top.now);
@@ -262,6 +268,9 @@ const struct command command_top = {
     .about = "Asks NODE every --interval and shows what it did in between: traffic with each connected node, and its processes with the messages "
              "that they handled, their calls, the share of time that they took, mailboxes and memory. q ends it; w, m, b and n sort by work, memory, "
              "mailbox and name, p shows or hides the nodes, h the line of keys, arrows scroll.\n\n"
+             "The head shows how busy the node's thread is. Typed functions are listed with their calls, failures and waiting calls, their mean time, and "
+             "their share of the node's thread. Those that hang come first, then those that fail, then the slowest. If a function holds the node's thread "
+             "until --timeout, top names it and exits, as hermod status does.\n\n"
              "Where standard input or output is not a terminal, each screen is printed as plain text.\n\n"
              "For a BEAM node it shows processes with reductions and what they run, if it has the application runtime_tools, and no traffic. Above "
              "50000 processes, only registered ones are shown.",

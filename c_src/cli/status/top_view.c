@@ -5,9 +5,10 @@
 #include <string.h>
 
 #include "cli/chat/text.h"
+#include "cli/status/functions.h"
 #include "cli/status/human.h"
 
-enum { LINE_BYTES = 1024, NAME_BYTES = 256, LEAST_NAME = 16, MOST_NAME = 48, HEAD_ROWS = 3, ALL_PEERS = 20 };
+enum { LINE_BYTES = 1024, NAME_BYTES = 256, LEAST_NAME = 16, MOST_NAME = 48, HEAD_ROWS = 3, ALL_PEERS = 20, ALL_FUNCTIONS = 20 };
 
 /* One process to show, of whichever kind. */
 struct row {
@@ -100,9 +101,10 @@ static void put_head(struct put *put) {
     double cpu = put->seconds > 0 ? (now->cpu - before->cpu) / put->seconds : -1;
     put_line(put, "%s  %s %s  up %s", put->view->node, now->is_hermod ? "Hermod" : "Erlang/OTP", now->version,
              human_duration(now->uptime).text);
-    put_line(put, "cpu %s  memory %s  processes %s  run queue %s  nodes %zu", cell_share(put, cpu).text,
+    double busy = thread_busy_share(before->metrics, now->metrics);
+    put_line(put, "cpu %s  memory %s  processes %s  run queue %s  nodes %zu%s%s", cell_share(put, cpu).text,
              human_bytes((double)(now->is_hermod ? now->resident : now->memory)).text, human_count((double)now->processes).text,
-             human_count((double)now->run_queue).text, now->peer_count);
+             human_count((double)now->run_queue).text, now->peer_count, busy < 0 ? "" : "  thread busy ", busy < 0 ? "" : cell_share(put, busy).text);
     double refused = metrics_sum(now->metrics, "hermod_connections_refused_total", NULL, NULL);
     double hits = metrics_sum(now->metrics, "hermod_limit_hits_total", NULL, NULL);
     char trouble[96] = "";
@@ -179,6 +181,41 @@ static int put_peers(struct put *put) {
         put_line(put, "and %zu more", now->peer_count - shown);
     free(rows);
     return HM_OK;
+}
+
+/* ---- typed functions ---- */
+
+static void put_function(struct put *put, const struct function_row *row, bool has_outcomes, double seconds, size_t width) {
+    char name[NAME_BYTES + MOST_NAME];
+    double per_second = seconds > 0 ? 1 / seconds : 0, share = row->run_seconds * per_second;
+    struct human unknown = {"-"}, mean = row->runs > 0 ? human_time(row->run_seconds / row->runs) : unknown;
+    struct human failures = cell_rate(put, (row->errors + row->failed + row->abandoned) * per_second);
+    struct human longest = row->running > 0 ? human_time(row->running_seconds) : unknown;
+    put_line(put, "%s %8s %8s %8s %7s %8s %9s", padded(row->name, width, name, sizeof name), cell_rate(put, row->runs * per_second).text,
+             has_outcomes ? failures.text : "-", mean.text, cell_share(put, !has_outcomes || row->is_parallel ? -1 : share < 1 ? share : 1).text,
+             has_outcomes ? human_count(row->waiting).text : "-", longest.text);
+}
+
+/* At most a third of a screen. */
+static int put_functions(struct put *put) {
+    const struct top_view *view = put->view;
+    size_t room = view->rows ? view->rows / 3 : ALL_FUNCTIONS + 2, width = name_width(put, 54);
+    char name[NAME_BYTES];
+    double seconds = view->before ? view->now->uptime - view->before->uptime : 0; /* the node's own time: a function delays its answers */
+    struct functions functions;
+    int error = functions_read(view->before ? view->before->metrics : (hm_term){0}, view->now->metrics, &functions);
+    if (functions.count > 0 && room > 3) {
+        size_t shown = functions.count > room - 2 ? room - 3 : functions.count;
+        put_line(put, "%s", "");
+        put_line(put, "%s %8s %8s %8s %7s %8s %9s", padded("TYPED FUNCTION", width, name, sizeof name), "CALLS/s", "FAILS/s", "MEAN", "THREAD", "WAITING",
+                 "RUNS FOR");
+        for (size_t i = 0; i < shown; i++)
+            put_function(put, &functions.rows[i], functions.has_outcomes, seconds, width);
+        if (shown < functions.count)
+            put_line(put, "and %zu more", functions.count - shown);
+    }
+    free(functions.rows);
+    return error;
 }
 
 /* ---- processes ---- */
@@ -345,5 +382,7 @@ int top_view_put(const struct top_view *view, FILE *out, size_t *processes) {
         put.seconds = (double)(view->now->at_us - view->before->at_us) / 1e6;
     put_head(&put);
     int error = put_peers(&put);
+    if (!error)
+        error = put_functions(&put);
     return error ? error : put_processes(&put, processes);
 }

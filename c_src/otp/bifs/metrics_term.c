@@ -82,9 +82,9 @@ static void put_sample(void *arg, const struct hm_metric *metric, const struct h
     put_number(build, sample);
 }
 
-void metrics_put_term(struct hm_node *node, hm_build *build) {
+void metrics_put_term(const struct metrics *metrics, hm_build *build) {
     struct writing writing = {.build = build};
-    hm_put_map(build, (uint32_t)metrics_count(&node->metrics));
-    metrics_read(&node->metrics, &(struct hm_metrics_reader){begin_metric, put_sample, &writing});
+    hm_put_map(build, (uint32_t)metrics_count(metrics));
+    metrics_read(metrics, &(struct hm_metrics_reader){begin_metric, put_sample, &writing});
     end_metric(&writing);
 }

@@ -11,6 +11,6 @@
 #include "node/node.h"
 
 /* One term; build's error tells when there was no memory. */
-void metrics_put_term(struct hm_node *node, hm_build *build);
+void metrics_put_term(const struct metrics *metrics, hm_build *build);
 
 #endif

@@ -21,6 +21,14 @@ HM_DEF(double, divide, (double, a), (double, b)) { return a / b; }
 HM_DEF(void, crash) { abort(); }
 HM_DEF(void, block, (int, ms)) { usleep(1000 * (unsigned)ms); }
 HM_DEF(boolean, passes_greeting_on) { return system("env | grep -q sesame") == 0; } /* NOLINT(cert-env33-c) */
+HM_DEF(void, block_until, (string, path)) {
+    while (access(path, F_OK) != 0)
+        usleep(1000);
+}
+HM_DEF_OK(int, refuse) {
+    hm_fail("no");
+    return 0;
+}
 HM_DEF(int, mark) { return ++marks; }
 
 HM_DEF(void, tell, (pid, to), (span, span)) {

@@ -20,7 +20,7 @@ static int scenario(struct hm_node *node) {
     hm_build *build = hm_build_new();
     error = HM_ENOMEM;
     if (build) {
-        metrics_put_term(node, build);
+        metrics_put_term(&node->metrics, build);
         error = hm_build_error(build);
     }
     hm_build_free(build);

@@ -57,7 +57,7 @@ static void each_metric_is_one_key(void **state) {
     struct hm_metrics *source;
     hm_build *build = hm_build_new();
     assert_int_equal(hm_metrics_add(fixture->node, METRICS, sizeof METRICS / sizeof *METRICS, collect, NULL, &source), HM_OK);
-    metrics_put_term(fixture->node, build);
+    metrics_put_term(&fixture->node->metrics, build);
     assert_int_equal(hm_build_error(build), HM_OK);
     hm_term map = hm_build_term(build), checked;
     assert_int_equal(hm_term_check(map.bytes, map.size, true, NULL, &checked), HM_OK); /* a peer would do so, too */
@@ -79,7 +79,7 @@ static void a_call_counts(void **state) {
     struct fixture *fixture = *state;
     fixture_call(fixture, hm_to_name("net_kernel", NULL), "{is_auth, a@b}");
     hm_build *build = hm_build_new();
-    metrics_put_term(fixture->node, build);
+    metrics_put_term(&fixture->node->metrics, build);
     struct hm_list list;
     hm_term sample, name;
     bool found = false;
