@@ -10,7 +10,7 @@ all() ->
         hermod -> [values_come_back, mismatches_say_where, depth_is_bounded, functions, exceptions_keep_the_worker, an_exception_fails_the_setup,
                    classes_are_handles, cancel_keeps_the_worker, streams_yield_values, a_crash_names_the_function, signatures_are_in_the_file,
                    enums_are_atoms, binaries_have_many_forms, handles_keep_bytes, binaries_are_aligned, aligned_binaries_are_not_copied,
-                   functions_run_on_a_node];
+                   functions_run_on_a_node, two_libraries_keep_their_types];
         beam -> []
     end.
 
@@ -29,6 +29,12 @@ place() -> #{'__struct__' => 'Elixir.MyApp.Place', name => <<"Zürich"/utf8>>, a
 
 tree(0) -> #{is => 0};
 tree(Levels) -> #{is => #{trees => [tree(Levels - 1)]}}.
+
+-spec two_libraries_keep_their_types(list()) -> term().
+two_libraries_keep_their_types(_) ->
+    unruly:start([{load, [supervised:fixture(File) || File <- ["twin_image.so", "twin_text.so"]]}, {timeout, ?PATIENCE}]),
+    ?assertEqual(#{area => 100}, value(area, [[{width, 2}]])),
+    ?assertEqual(#{text => <<"hi?">>}, value(shout, [[{suffix, <<"?">>}]])).
 
 values_come_back(_) ->
     start(),

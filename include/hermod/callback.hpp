@@ -26,6 +26,7 @@ struct callback_error : std::exception {
     const char *what() const noexcept override { return "a callback or source has failed"; }
 };
 
+#pragma GCC visibility push(hidden) /* see codec.hpp */
 namespace detail {
 
 /* On another thread, or while the stack unwinds, an exception would terminate the worker. */
@@ -56,6 +57,7 @@ bool run_callback(const hm_callback &callback, hm_callback_value result, Argumen
 }
 
 } // namespace detail
+#pragma GCC visibility pop
 
 /* An Enumerable of the caller. It is an input range, so each item can be read once. */
 template <class T> class source {
@@ -97,6 +99,7 @@ private:
     hm_callback callback{};
 };
 
+#pragma GCC visibility push(hidden) /* see codec.hpp */
 namespace detail {
 
 struct parameter_codec {
@@ -137,6 +140,7 @@ struct codec<std::function<Result(Parameter...)>> : parameter_codec {
 };
 
 } // namespace detail
+#pragma GCC visibility pop
 } // namespace hermod
 
 #endif

@@ -86,6 +86,9 @@ template <> struct std::hash<hermod::atom> {
     size_t operator()(const hermod::atom &atom) const { return hash<string>()(atom.name); }
 };
 
+/* g++ gives the static variables of templates symbols that the loader merges across libraries,
+ * whatever their flags. Two libraries that each have a `struct Options` would share one codec. */
+#pragma GCC visibility push(hidden)
 namespace hermod::detail {
 
 /* ---- texts that the compiler puts together ---- */
@@ -660,5 +663,6 @@ struct codec<T, std::void_t<members_of<T>>>
     : record_codec<T, std::make_index_sequence<std::tuple_size_v<members_of<T>>>> {};
 
 } // namespace hermod::detail
+#pragma GCC visibility pop
 
 #endif

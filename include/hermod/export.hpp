@@ -10,6 +10,7 @@
 
 #include <hermod/codec.hpp>
 
+#pragma GCC visibility push(hidden) /* see codec.hpp */
 namespace hermod::detail {
 
 /* ---- between the C runtime and the codecs. No exception passes through C ---- */
@@ -118,6 +119,7 @@ template <class T> const char *signature_of_record() {
 }
 
 } // namespace hermod::detail
+#pragma GCC visibility pop
 
 #define HM_NEW_NAME HM_PASTE(hm_definition_, __COUNTER__)
 #define HM_QUOTE_(name) #name
