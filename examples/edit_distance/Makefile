@@ -1,7 +1,6 @@
 # Builds a standalone program, and a module for `hermod start --load`. Hermod must be installed.
 PKG_CONFIG ?= pkg-config
 CFLAGS ?= -O2 -g -Wall -Wextra
-SHARED = -shared $(if $(filter Darwin,$(shell uname)),-undefined dynamic_lookup)
 
 all: edit_distance edit_distance.so
 
@@ -10,7 +9,7 @@ edit_distance: edit_distance.c
 
 # The module links no library. It gets Hermod's functions from the program that loads it.
 edit_distance.so: edit_distance.c
-	$(CC) $(CFLAGS) -fPIC $(SHARED) -o $@ $< $(shell $(PKG_CONFIG) --cflags hermod)
+	$(CC) $(CFLAGS) -o $@ $< $(shell $(PKG_CONFIG) --cflags --libs hermod-module)
 
 clean:
 	rm -f edit_distance edit_distance.so
