@@ -85,7 +85,7 @@ defmodule Hermod.Compiler.Objects do
 
     # Keep the digests from before the compiler ran, so a file that was saved in the meantime is compiled again
     digests = Inputs.digests(Map.merge(files, Map.take(known, inputs)))
-    diagnostics = Diagnostics.report(text, status, unit.source)
+    diagnostics = Diagnostics.report(:hermod_declarations.shorten(text), status, unit.source)
 
     {unit.object, %{recipe: recipe(unit), digests: digests, failed?: status != 0, diagnostics: diagnostics},
      files}
