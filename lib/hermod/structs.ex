@@ -1,0 +1,145 @@
+defmodule Hermod.Structs do
+  @moduledoc false
+  # Makes the structs that native code writes whole: they get the defaults of the fields that only the application
+  # has, and lose the keys that it lacks.
+  #
+  # The fields can differ in two ways. The declaration in C may differ from `defstruct`, and a daemon may run another
+  # version than the one that this application was compiled with. All values of one type in a result come from the same
+  # code, so the first one tells for all. A result that is whole already is neither copied nor read to its end.
+
+  @typedoc "A value of each `HM_STRUCT` that a result may hold, as its declaration writes it."
+  @type samples :: [struct()]
+
+  # ---- at compile time
+
+  @doc """
+  Returns the further arguments of `complete/3` for values of a type, or nil if they hold no struct.
+  A `term` may hold any struct of the library, which `HM_MAKE` has written.
+  """
+  @spec plan(:hermod_signature.type(), :hermod_signature.api()) :: {samples(), [module()]} | nil
+  def plan(type, %{types: types}) do
+    parts = parts([type], types, [])
+    typed = samples(parts)
+    possible = if :term in parts, do: samples(Map.values(types)), else: typed
+    if possible != [], do: {possible, typed |> Enum.map(& &1.__struct__) |> Enum.uniq()}
+  end
+
+  # Returns these types and all that occur in them. A struct of C++ may hold itself.
+  @spec parts([term()], map(), [term()]) :: [term()]
+  defp parts([], _, seen), do: seen
+
+  defp parts([type | rest], types, seen) do
+    if type in seen,
+      do: parts(rest, types, seen),
+      else: parts(inner(type, types) ++ rest, types, [type | seen])
+  end
+
+  @spec inner(term(), map()) :: [term()]
+  defp inner({:named, name}, types), do: [Map.fetch!(types, name)]
+  defp inner({kind, type}, _) when kind in [:list, :optional], do: [type]
+  defp inner({kind, members}, _) when kind in [:tuple, :variant], do: members
+  defp inner({:map, key, value}, _), do: [key, value]
+  defp inner({:keywords, pairs}, _), do: Enum.map(pairs, &elem(&1, 1))
+  defp inner({:struct, _, pairs}, types), do: inner({:keywords, pairs}, types)
+  defp inner(_, _), do: []
+
+  @spec samples([term()]) :: samples()
+  defp samples(meanings) do
+    for {:struct, module, pairs} <- meanings, module != "" do
+      pairs
+      |> Map.new(fn {name, _} -> {String.to_atom(name), nil} end)
+      |> Map.put(:__struct__, :hermod_api.struct_module(module))
+    end
+  end
+
+  @doc "Warns of members that results would lose, which are usually misspelt. It runs when all modules are compiled."
+  @spec verify(samples(), Exception.stacktrace()) :: :ok
+  def verify(samples, place) do
+    for %module{} = sample <- samples,
+        Code.ensure_loaded?(module) and function_exported?(module, :__struct__, 0),
+        name <- Map.keys(sample) -- Map.keys(module.__struct__()) do
+      IO.warn(
+        "hermod: HM_STRUCT has the member #{name}, but %#{inspect(module)}{} has no such field, so results lack it",
+        place
+      )
+    end
+
+    :ok
+  end
+
+  # ---- at run time
+
+  @doc "Returns the value with whole structs. `typed` has the modules that the value's type names."
+  @spec complete(term(), samples(), [module()]) :: term()
+  def complete(value, samples, typed) do
+    if Enum.all?(samples, &whole?/1) and unseen(value, typed) != :differs,
+      do: value,
+      else: fill(value, defaults(samples))
+  end
+
+  @doc "Like `complete/3`, for a stream's items. Streams run only in workers, whose library is the compiled one."
+  @spec complete_items(Enumerable.t(), samples()) :: Enumerable.t()
+  def complete_items(stream, samples) do
+    if Enum.all?(samples, &whole?/1), do: stream, else: Stream.map(stream, &complete(&1, samples, []))
+  end
+
+  @spec whole?(struct()) :: boolean()
+  defp whole?(%module{} = struct) do
+    default = default(module)
+    default == nil or (map_size(default) == map_size(struct) and has_keys?(Map.keys(default), struct))
+  end
+
+  @spec has_keys?([atom()], map()) :: boolean()
+  defp has_keys?(keys, map), do: Enum.all?(keys, &is_map_key(map, &1))
+
+  # Checks the first struct of each of these modules. Returns the modules that the value does not hold.
+  @spec unseen(term(), [module()] | :differs) :: [module()] | :differs
+  defp unseen(_, modules) when modules in [[], :differs], do: modules
+  defp unseen([head | tail], modules), do: unseen(tail, unseen(head, modules))
+  defp unseen(tuple, modules) when is_tuple(tuple), do: unseen(Tuple.to_list(tuple), modules)
+
+  defp unseen(%module{} = struct, modules) do
+    if module in modules and not whole?(struct),
+      do: :differs,
+      else: unseen(Map.values(struct), List.delete(modules, module))
+  end
+
+  defp unseen(map, modules) when is_map(map), do: unseen_entries(:maps.next(:maps.iterator(map)), modules)
+  defp unseen(_, modules), do: modules
+
+  @spec unseen_entries(term(), [module()] | :differs) :: [module()] | :differs
+  defp unseen_entries({key, value, rest}, [_ | _] = modules),
+    do: unseen_entries(:maps.next(rest), unseen(value, unseen(key, modules)))
+
+  defp unseen_entries(_, modules), do: modules
+
+  @spec fill(term(), %{module() => struct()}) :: term()
+  defp fill([head | tail], defaults), do: [fill(head, defaults) | fill(tail, defaults)]
+
+  defp fill(tuple, defaults) when is_tuple(tuple),
+    do: tuple |> Tuple.to_list() |> fill(defaults) |> List.to_tuple()
+
+  defp fill(%module{} = struct, defaults) when is_map_key(defaults, module) do
+    for {key, value} <- Map.to_list(struct), reduce: defaults[module] do
+      %{^key => _} = whole -> %{whole | key => fill(value, defaults)}
+      whole -> whole
+    end
+  end
+
+  defp fill(map, defaults) when is_map(map), do: map |> Map.to_list() |> fill(defaults) |> Map.new()
+  defp fill(other, _), do: other
+
+  @spec defaults(samples()) :: %{module() => struct()}
+  defp defaults(samples),
+    do: for(%module{} <- samples, default = default(module), into: %{}, do: {module, default})
+
+  # Returns nil if the application has no such struct. Searching the code path for it is slow, so that happens once.
+  @spec default(module()) :: struct() | nil
+  defp default(module) do
+    unless :erlang.module_loaded(module) or :persistent_term.get({__MODULE__, module}, false) do
+      Code.ensure_loaded?(module) or :persistent_term.put({__MODULE__, module}, true)
+    end
+
+    if function_exported?(module, :__struct__, 0), do: module.__struct__()
+  end
+end

@@ -1,0 +1,53 @@
+defmodule Hermod.StructsTest do
+  use ExUnit.Case, async: true
+  alias Hermod.Structs
+
+  defmodule Match, do: defstruct([:id, :place, severity: :low])
+  defmodule Place, do: defstruct(line: 1)
+
+  @types [
+    ~s|STRUCT(place, "Hermod.StructsTest.Place", (int, line))|,
+    "OPTIONAL(maybe_place, place)",
+    ~s|STRUCT(match, "Hermod.StructsTest.Match", (int, id), (maybe_place, place), (atom, severity))|,
+    "LIST(matches, match)",
+    "MAP(by_name, string, matches)",
+    ~s|STRUCT(span, "", (int, from))|,
+    ~s|STRUCT(tree, "No.Such.Tree", (list(tree), children))|
+  ]
+
+  defp plan(type) do
+    {:ok, api} = :hermod_signature.check(@types)
+    Structs.plan(type, api)
+  end
+
+  defp complete(value, type) do
+    {samples, typed} = plan({:named, type})
+    Structs.complete(value, samples, typed)
+  end
+
+  test "a type without a struct needs nothing" do
+    assert plan({:list, {:named, "span"}}) == nil
+  end
+
+  test "a result whose fields agree is not copied" do
+    matches = for id <- 1..3, do: %Match{id: id, place: %Place{line: id}}
+    assert :erts_debug.same(complete(matches, "matches"), matches)
+  end
+
+  test "an older daemon's struct gets the defaults, and a newer one's loses its extra key" do
+    assert complete({:ok, [%{__struct__: Match, id: 1, place: nil}]}, "matches") == {:ok, [%Match{id: 1}]}
+    assert complete(Map.put(%Match{id: 1}, :set, "mail"), "match") == %Match{id: 1}
+    assert complete(%{__struct__: Place, row: 5}, "place") == %Place{line: 1}
+  end
+
+  test "a struct that differs is found behind others that agree" do
+    value = %{"a" => [], "b" => [%Match{id: 1}, %Match{id: 2, place: %{__struct__: Place}}]}
+
+    assert complete(value, "by_name") == %{"a" => [], "b" => [%Match{id: 1}, %Match{id: 2, place: %Place{}}]}
+  end
+
+  test "a struct that the application lacks stays as it is" do
+    tree = %{__struct__: No.Such.Tree, children: []}
+    assert complete(tree, "tree") == tree
+  end
+end
