@@ -53,7 +53,11 @@ panic(#findings{panic = Lines}) -> Lines.
 kind(<<"thread '", _/binary>> = Line) -> if_matches(text(Line), " panicked at (?!.*/panicking\\.rs:)", panic);
 kind(<<"memory allocation of ", _/binary>> = Line) -> if_matches(Line, " failed$", allocation);
 kind(<<"WARNING: ThreadSanitizer: ", _/binary>>) -> warning;
-kind(<<"==", _/binary>> = Line) -> if_matches(Line, "^==\\d+== ?ERROR: \\w+Sanitizer", fatal);
+kind(<<"==", _/binary>> = Line) ->
+    case if_matches(Line, "^==\\d+== ?ERROR: LeakSanitizer", warning) of
+        none -> if_matches(Line, "^==\\d+== ?ERROR: \\w+Sanitizer", fatal);
+        Kind -> Kind
+    end;
 kind(Line) -> if_matches(Line, "\\d:\\d{1,5}: runtime error: ", single).
 
 if_matches(Line, Pattern, Kind) ->

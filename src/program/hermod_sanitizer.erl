@@ -1,10 +1,11 @@
 %% @private
 %% Gives a worker or a full node the variables that HERMOD_SANITIZE needs.
 -module(hermod_sanitizer).
--export([env/1, is_in/1]).
+-export([env/1, leak_check/0, is_in/1]).
 
-%% The legend would fill the last lines of a report. The leak check would report a worker that was told to exit at once.
--define(OPTIONS, "print_legend=0:detect_leaks=0").
+%% The legend would fill the last lines of a report. A leak check at exit would also run in a sandbox, which forbids it, and
+%% in each program that native code starts, whose exit status it changes. So a node checks by itself, at the end of its stop.
+-define(OPTIONS, "print_legend=0:leak_check_at_exit=0").
 
 %% Returns the variables for a program that loads these libraries.
 %%
@@ -25,12 +26,17 @@ env(Libraries) ->
             [options() | preload(Runtime ++ Cxx)]
     end.
 
+%% Returns the variables that make a worker or node look for leaks when it has stopped.
+-spec leak_check() -> [{string(), string()}].
+leak_check() -> [{"HERMOD_CHECK_LEAKS", "1"} || os:getenv("HERMOD_SANITIZE") =:= "address"].
+
 %% Returns true if these variables include those of env/1.
 -spec is_in([{string(), string() | false}]) -> boolean().
 is_in(Env) -> lists:member(options(), Env).
 
+%% The user's options come last, so they win.
 -spec options() -> {string(), string()}.
-options() -> {"ASAN_OPTIONS", os:getenv("ASAN_OPTIONS", ?OPTIONS)}.
+options() -> {"ASAN_OPTIONS", ?OPTIONS ++ ":" ++ os:getenv("ASAN_OPTIONS", "")}.
 
 -spec needed(file:filename()) -> [string()].
 needed(Library) ->

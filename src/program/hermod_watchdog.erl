@@ -43,6 +43,7 @@ node_command(Options) ->
 -spec open([string() | binary()], [{string(), string() | false}], all | group | template,
            MaxLines :: pos_integer(), hermod_output:output()) -> {ok, watchdog()} | {error, term()}.
 open(Arguments, Environment, Scope, MaxLines, Output) ->
+    hermod_leaks:watch(),
     Program = hermod_system:watchdog(),
     Command = [integer_to_list(MaxLines), atom_to_list(Scope) | Arguments],
     try open_port({spawn_executable, Program}, [binary, exit_status, stderr_to_stdout, {line, ?LINE_BYTES}, {args, Command}, {env, Environment}]) of
@@ -55,6 +56,7 @@ open(Arguments, Environment, Scope, MaxLines, Output) ->
 -spec fork(hermod_template:template(), [string() | binary()], MaxLines :: pos_integer(), hermod_output:output()) ->
     {ok, watchdog()} | {error, term()}.
 fork(Template, Arguments, MaxLines, Output) ->
+    hermod_leaks:watch(),
     case hermod_template:fork(Template, [integer_to_list(MaxLines), "all" | Arguments], ?LINE_BYTES) of
         {ok, Socket} -> {ok, #watchdog{port = Socket, is_fork = true, output = Output}};
         {error, _} = Error -> Error
@@ -202,4 +204,5 @@ log_finding(Watchdog = #watchdog{findings = Findings}) -> log_finding(hermod_fin
 log_finding([], _) ->
     ok;
 log_finding(Lines, #watchdog{output = Output, os_pid = OsPid}) ->
+    hermod_leaks:note(Lines),
     hermod_output:event(Output, OsPid, error, "in the worker (~b),~ts", [OsPid, hermod_report:output(#{finding => Lines})]).

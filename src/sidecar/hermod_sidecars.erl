@@ -1,7 +1,7 @@
 %% @private
 %% Finds the supervised nodes of this VM, for hermod:info/1, restart/1 and reload/1.
 -module(hermod_sidecars).
--export([add/4, running/1, find/1, loading/1, info/1]).
+-export([add/4, running/1, find/1, all/0, loading/1, info/1]).
 -export_type([sidecar/0]).
 
 -type sidecar() :: #{name := atom(), aliases := [atom()], pid := pid(), supervisor := pid() | undefined,

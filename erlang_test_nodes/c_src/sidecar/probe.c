@@ -20,6 +20,7 @@
  *   inherited    is answered with whether a program of the node has "sesame" in a variable
  *   doom         makes terminate abort
  *   overflow     writes behind a buffer
+ *   leak         loses a block of memory
  *   print        writes 600 lines
  *   Seconds      blocks the node for that long
  */
@@ -40,6 +41,12 @@ static bool is_doomed;
 static void probe_sleep(unsigned seconds) {
     while (seconds)
         seconds = sleep(seconds);
+}
+
+static void probe_leak(void) {
+    static void *volatile lost;
+    lost = malloc(128);
+    lost = lost ? NULL : lost;
 }
 
 static void probe_overflow(size_t size) {
@@ -102,6 +109,8 @@ static enum hm_verdict probe_call(hm_process *self, hm_term request, const hm_fr
     }
     if (hm_is_atom(request, "hold"))
         probe_hold_signals();
+    if (hm_is_atom(request, "leak"))
+        probe_leak();
     if (hm_is_atom(request, "overflow"))
         probe_overflow(request.size);
     for (int line = 0; line < 600 && hm_is_atom(request, "print"); line++)

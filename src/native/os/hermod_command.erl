@@ -12,7 +12,8 @@ of_options(Options = #{module := Module, load := Files, env := Hidden, args := A
     Load = lists:append([["--load", File ++ ":" ++ atom_to_list(Module)] || File <- Files]),
     %% The node's own info messages are of no interest to an application
     Defaults = ["--child", "--log-level", "warn"] ++ frame_limit(Env) ++ mailbox_limit(Options, Env),
-    {hermod_watchdog:node_command(Defaults ++ Load ++ Args), hermod_sanitizer:env(Files) ++ Env}.
+    LeakCheck = [Variable || map_get(sandbox, Options) =:= false, Variable <- hermod_sanitizer:leak_check()],
+    {hermod_watchdog:node_command(Defaults ++ Load ++ Args), hermod_sanitizer:env(Files) ++ LeakCheck ++ Env}.
 
 %% A worker's only peer is its own VM, so it accepts the largest frame that the VM can send.
 frame_limit(Env) ->
