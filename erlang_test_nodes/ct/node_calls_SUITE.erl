@@ -148,7 +148,8 @@ a_node_without_sessions_is_called(_) ->
         ?assertEqual([Plain], service:ready()),
         ok = service:stop(),
         service:start([{node, Strict}]),
-        ?assertError(badarg, call(count, []))
+        ?assertError(badarg, call(count, [])),
+        ?assertMatch(#{programs := [#{node := Strict, ready := false}]}, hermod:info(service))
     end),
     finish([Vm, Peer, Daemon]).
 

@@ -23,7 +23,7 @@
                   calls := ets:table()}. % {Alias, Caller :: pid() | cancelled}
 -type request() :: {Handles :: [non_neg_integer()], module(), atom(), Arguments :: [term()]}.
 -type event() :: {opened, link()} | ready | stopping.
--type ending() :: noconnection | no_session | stopping | {after_start, Text :: binary()}.
+-type ending() :: noconnection | {no_session, HasModule :: boolean()} | stopping | {after_start, Text :: binary()}.
 
 -record(state, {
     owner :: pid(),
@@ -126,10 +126,15 @@ handle_continue({Owner, Node, Plan = #{module := Module}}, undefined) ->
     try erpc:call(Node, Module, '$open', [self()]) of
         Session -> {noreply, open(Owner, Session, Plan)}
     catch
-        error:{exception, undef, _} -> {stop, {shutdown, no_session}, undefined};
+        error:{exception, undef, _} -> {stop, {shutdown, {no_session, has_module(Node, Module)}}, undefined};
         error:{exception, stopping, _} -> {stop, {shutdown, stopping}, undefined};
         _:_ -> {stop, {shutdown, noconnection}, undefined}
     end.
+
+%% A module that the node forbids looks like one that it lacks.
+-spec has_module(node(), module()) -> boolean().
+has_module(Node, Module) ->
+    try erpc:call(Node, Module, module_info, [module]) of _ -> true catch error:_ -> false end.
 
 -spec open(pid(), Session :: pid(), map()) -> #state{}.
 open(Owner, Session, #{name := Name, after_start := AfterStart}) ->

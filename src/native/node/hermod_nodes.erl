@@ -32,7 +32,7 @@
 
 -record(state, {
     plan :: plan(),
-    table :: ets:table(), % {links, [link()] | {no_session, node()}}, and {{Function, Arity}} for `plain'
+    table :: ets:table(), % {links, [link()] | {no_session, node()}}, {has_module, boolean()}, and {{Function, Arity}} for `plain'
     peers = #{} :: #{node() => #peer{}},
     waiting = #{} :: #{Alias :: reference() => {Wanted :: [node()], Untried :: [node()]}}
 }).
@@ -149,10 +149,10 @@ ask(Owner, Wanted, Deadline) ->
 
 %% Describes the connected nodes, for hermod:info/1.
 -spec info(route()) -> [#{node := node(), ready := boolean()}].
-info(Route) ->
+info(Route = #{table := Table}) ->
     case links(Route) of
         {no_session, Node} ->
-            [#{node => Node, ready => true}];
+            [#{node => Node, ready => try ets:lookup_element(Table, has_module, 2) catch error:badarg -> false end}];
         Links ->
             [#{node => Node, ready => hermod_node_link:state(Link) =:= ready} || Link = #{node := Node} <- Links]
     end.
@@ -258,7 +258,8 @@ hurry(Node, State) ->
     end.
 
 -spec on_ending(node(), ending(), #state{}) -> #state{}.
-on_ending(Node, no_session, State = #state{plan = #{nodes := [_], after_start := undefined}}) ->
+on_ending(Node, {no_session, HasModule}, State = #state{plan = #{nodes := [_], after_start := undefined}}) ->
+    ets:insert(State#state.table, {has_module, HasModule}),
     _ = Node =:= node() orelse monitor_node(Node, true),
     serve(Node, update(Node, (peer(Node, State))#peer{status = no_session}, State));
 on_ending(Node, Ending, State) ->
@@ -320,10 +321,10 @@ report(_, Same, Same, _) ->
 report(Node, {after_start, Text} = Ending, _, State) ->
     log(error, "does not use ~ts, because after_start has failed: ~ts", [Node, Text], State),
     Ending;
-report(Node, no_session, _, State = #state{plan = #{module := Module}}) ->
+report(Node, {no_session, _} = Ending, _, State = #state{plan = #{module := Module}}) ->
     log(warning, "does not use ~ts: that node has no typed functions in the module ~ts, forbids their calls, "
                  "or runs a Hermod before 0.15", [Node, Module], State),
-    no_session;
+    Ending;
 report(Node, noconnection, _, State = #state{plan = Plan}) when not is_map_key(is_sidecar, Plan) ->
     log(warning, "cannot reach ~ts, and keeps trying", [Node], State),
     noconnection;
