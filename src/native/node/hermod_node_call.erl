@@ -5,7 +5,7 @@
 %% A child's calls go through its links (hermod_nodes). A call whose option `node' names no node of
 %% a running child is a plain `erpc' request, and so is a call to a node that offers no session.
 -module(hermod_node_call).
--export([route/3, call/4, close/3]).
+-export([route/4, call/4, close/3]).
 -export_type([route/0]).
 
 -include("../hermod_dist.hrl").
@@ -26,12 +26,17 @@
     deadline :: hermod_deadline:deadline()
 }).
 
-%% Returns the route for a call that names its node. That needs no child.
--spec route(hermod:child(), module(), node()) -> route().
-route(Name, Module, Node) ->
+%% Returns the route for a call that names its node. That needs no child. Without one, the timeout
+%% comes from the options that the module would give its child.
+-spec route(hermod:child(), module(), node(), [hermod:option()]) -> route().
+route(Name, Module, Node, Options) ->
     case hermod_nodes:find(Name) of
         undefined ->
-            #{name => Name, module => Module, node => Node, timeout => hermod_options:default(timeout),
+            Timeout = case hermod_children:find(Name) of
+                #{timeout := OfWorkers} -> OfWorkers;
+                undefined -> proplists:get_value(timeout, Options, hermod_options:default(timeout))
+            end,
+            #{name => Name, module => Module, node => Node, timeout => Timeout,
               has_telemetry => erlang:module_loaded(telemetry)};
         Route ->
             Route#{node => Node}
