@@ -54,6 +54,14 @@ void scratch_put_binary(struct scratch *scratch, hm_build *build, const void *by
     hm_put_binary_lent(build, bytes, size, release_item, item);
 }
 
+void scratch_run_deferred(struct scratch *scratch) {
+    for (struct scratch_item *item = scratch->items; item; item = item->next) {
+        if (item->release)
+            item->release(item->object);
+        item->release = NULL;
+    }
+}
+
 void scratch_fini(struct scratch *scratch) {
     struct scratch_item *item;
     while ((item = scratch->items)) {

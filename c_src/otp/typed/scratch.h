@@ -21,6 +21,8 @@ void *scratch_alloc(struct scratch *scratch, size_t size);
 bool scratch_defer(struct scratch *scratch, void (*release)(void *), void *object);
 /* Writes a binary. If it is large and lies in the newest large block, that block lives on until the binary is sent. */
 void scratch_put_binary(struct scratch *scratch, hm_build *build, const void *bytes, size_t size);
+/* Runs the deferred releases, the newest first, and keeps the memory. */
+void scratch_run_deferred(struct scratch *scratch);
 /* Releases everything, the newest first. */
 void scratch_fini(struct scratch *scratch);
 
