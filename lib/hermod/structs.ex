@@ -86,11 +86,8 @@ defmodule Hermod.Structs do
   @spec whole?(struct()) :: boolean()
   defp whole?(%module{} = struct) do
     default = default(module)
-    default == nil or (map_size(default) == map_size(struct) and has_keys?(Map.keys(default), struct))
+    default == nil or Map.keys(default) == Map.keys(struct)
   end
-
-  @spec has_keys?([atom()], map()) :: boolean()
-  defp has_keys?(keys, map), do: Enum.all?(keys, &is_map_key(map, &1))
 
   # Checks the first struct of each of these modules. Returns the modules that the value does not hold.
   @spec unseen(term(), [module()] | :differs) :: [module()] | :differs
@@ -136,10 +133,11 @@ defmodule Hermod.Structs do
   # Returns nil if the application has no such struct. Searching the code path for it is slow, so that happens once.
   @spec default(module()) :: struct() | nil
   defp default(module) do
-    unless :erlang.module_loaded(module) or :persistent_term.get({__MODULE__, module}, false) do
-      Code.ensure_loaded?(module) or :persistent_term.put({__MODULE__, module}, true)
+    cond do
+      function_exported?(module, :__struct__, 0) -> module.__struct__()
+      :erlang.module_loaded(module) or :persistent_term.get({__MODULE__, module}, false) -> nil
+      Code.ensure_loaded?(module) -> default(module)
+      true -> with :ok <- :persistent_term.put({__MODULE__, module}, true), do: nil
     end
-
-    if function_exported?(module, :__struct__, 0), do: module.__struct__()
   end
 end
