@@ -68,7 +68,7 @@ spec:
         - name: hermod
           image: hermod
           imagePullPolicy: IfNotPresent
-          # The default limits don't fit into a small container. These suit 128 MiB (docs/node/limits.md):
+          # The default limits don't fit into a small container. These suit 128 MiB (docs/reference/limits.md):
           # args: [start, --pubsub-kept-memory, 32M, --output-max, 64M, --max-message, 16M, --eval-total-memory, 64M]
           # resources:
           #   requests: {memory: 128Mi}

@@ -5,7 +5,7 @@
 %% '''
 %%
 %% The call runs in a fresh worker of a child or NIF module of this VM. The library and the sandbox are that
-%% child's, and never come from the file. <a href="crashes.md">Crashes</a> is the guide.
+%% child's, and never come from the file. <a href="debug.md">Crashes</a> is the guide.
 -module(hermod_rerun).
 -export([read/1, run/2]).
 -export_type([saved/0, option/0, outcome/0]).
@@ -15,11 +15,11 @@
     setup := [{atom(), term()}], replay := [{atom(), [term()]}], sandbox := boolean(),
     memory_limit := pos_integer() | infinity, reason := term(), os_pid := integer(), time := integer()
 }.
-%% The <a href="crashes.md#the-file-format">contents</a> of a file.
+%% The contents of a file. An atom such as `$hermod_pid' stands where the call had a pid, a handle or a fun.
 
 -type option() :: {child, hermod:child()} | {gdb | wait | own_setup | sandbox, boolean()} | hermod:isolate_option()
                 | {before_call, fun(() -> term())}.
-%% These are the <a href="crashes.md#repeating-the-call">options of the Mix task</a>.
+%% These are the <a href="debug.md#repeating-the-call">options of the Mix task</a>.
 %% `before_call' runs just before the call, so not for a file that is refused.
 
 -type outcome() ::

@@ -65,7 +65,7 @@ jobs:
           elixir --sname me -e "true = Node.connect(:\"hermod@$(hostname -s)\")"
       - run: make test
 
-  # Builds a clone with Apple's make and compiler, as docs/node/install.md describes.
+  # Builds a clone with Apple's make and compiler, as docs/howto/install.md describes.
   macos-source:
     name: macOS, from source
     runs-on: macos-15

@@ -3,6 +3,13 @@
  *
  * Anything that depends on the node (processes, messages, IO, the clock, node()) is impure, because it behaves differently elsewhere. Modules that
  * are not in the list count as impure. Pure functions, one thread.
+ *
+ * A call of such a function is forwarded to the calling node, which checks its binaries, time and atoms every 10 ms. The size of a padded or repeated
+ * string is checked beforehand, but any other huge allocation completes first. If the call runs a fun back on this node, as Stream.run/1 does, that
+ * time counts toward the call's limit, and all such steps together toward --eval-steps. Both counts restart when the fun waits for a message.
+ *
+ * Enum, Stream, Keyword.new and URI.encode_query get a map or a MapSet as a list, so they keep this node's order. A map that a function returns
+ * there, or that maps:iterator/1 gets, has the calling node's order.
  */
 #ifndef HM_EVAL_PURE_H
 #define HM_EVAL_PURE_H

@@ -2,7 +2,7 @@
  * nif/call_sockets: the threads that read requests, run the calls and write the answers.
  *
  * Each index has one thread, which serves one socket after the other. The VM limits the number of calls, so
- * nothing is queued here. docs/call-sockets.md has the frames.
+ * nothing is queued here. docs/internals/call-sockets.md has the frames.
  */
 #ifndef HM_NIF_CALL_SOCKETS_H
 #define HM_NIF_CALL_SOCKETS_H

@@ -1,5 +1,5 @@
 /*
- * `tracer`: tracing of this node, for other nodes. What it is asked is in tracer_request.h; docs/node/tracing.md is for those who ask.
+ * `tracer`: tracing of this node, for other nodes. What it is asked is in tracer_request.h; docs/howto/trace.md is for those who ask.
  *
  * A session is a trace (<hermod/trace.h>) and who hears of it: a handler, which gets dbg's messages and at the end {trace_end, Id, Reason,
  * Events}; or, without one, the log of this node and the logger of the node that asked, in words. It ends with the process that asked and

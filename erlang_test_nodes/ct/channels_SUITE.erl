@@ -1,4 +1,4 @@
-%% Browsers on Hermod (docs/node/channels.md): what they may join, what they receive, and the server on a BEAM that answers them.
+%% Browsers on Hermod (docs/howto/channels.md): what they may join, what they receive, and the server on a BEAM that answers them.
 %% Some browsers are hostile, slow, silent or numerous. On a BEAM, a Phoenix application does this job.
 -module(channels_SUITE).
 -include("conformance.hrl").
@@ -890,7 +890,7 @@ what_was_broadcast_before_the_end_is_heard(C) ->
          ?assertEqual(Reason, fate(C, Pid))
      end || _ <- lists:seq(1, 20), Publish <- [Endpoint, Pubsub], Reason <- [normal, {shutdown, over}]].
 
-%% `pubsub' has patterns (docs/node/pubsub.md), but browsers have none. A browser that joins such a topic does not even receive what is published to it.
+%% `pubsub' has patterns (docs/reference/servers.md), but browsers have none. A browser that joins such a topic does not even receive what is published to it.
 a_topic_is_no_pattern(C) ->
     T = room(),
     [begin

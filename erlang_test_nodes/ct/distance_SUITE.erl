@@ -213,7 +213,7 @@ upload_explains_timeouts(_) ->
         assert_timeout("did not read them in time", ask(Client, close))
     end).
 
-%% The close needs over five seconds. This case and the next follow the recipes of docs/node/client.md.
+%% The close needs over five seconds. This case and the next follow the recipes of docs/howto/client.md.
 upload_ends_with_a_long_close(_) ->
     with_client(?UPLINK, #{}, fun(Client, _, Peer) ->
         ok = ask(Client, {send_timeout, 120000}),

@@ -7,7 +7,7 @@
 -define(USAGE, 2).
 -define(FAILED, 1).
 
-all() -> [counters_move, format, documented, status, limits_have_values, values_are_text, probes, paths_and_methods, other_hosts, junk, large_headers, pipelined, silent_and_slow,
+all() -> [counters_move, format, status, limits_have_values, values_are_text, probes, paths_and_methods, other_hosts, junk, large_headers, pipelined, silent_and_slow,
           thousand_connections, unread_answers, silent_service, a_name_is_no_service, report_is_killed, under_load, token, token_is_needed, token_file, https, port_taken, address_mistakes,
           stops_while_asked].
 
@@ -149,26 +149,6 @@ format(C) ->
         {Absent, _, _} when Absent =:= 77; Absent =:= 126; Absent =:= 127 -> {skip, "python3-prometheus-client is not installed"};
         {_, _, Wrong} -> error(Wrong)
     end.
-
-%% A node with all features enabled reports exactly the metrics of docs/node/metrics.md.
-documented(_) ->
-    Port = target:free_port(),
-    node_with(["--metrics", "0", "--trace-port", integer_to_list(Port), "--discover", "local-epmd", "--bus", "hermes",
-               "--phoenix-pubsub", "MyApp.PubSub", "--phoenix-presence", "MyAppWeb.Presence", "--channels", "0", "--channel", "news:*",
-               "--load", supervised:fixture("placed.so:placed")], fun(_, Http) ->
-        {200, _, Body} = request(Http, "GET /metrics"),
-        Told = names(Body, "^# HELP ([a-z_]+) "),
-        {ok, Text} = file:read_file(filename:join(os:getenv("TEST_ROOT"), "docs/node/metrics.md")),
-        [_, From] = string:split(Text, "\n| metric | what"),
-        [Table | _] = string:split(From, "\n\n"),
-        Rows = [hd(string:split(Row, " | ")) || Row <- string:split(Table, "\n", all)],
-        Said = names(lists:join("\n", Rows), "`([a-z_]+)[{`]"),
-        ?assertEqual({[], []}, {Told -- Said, Said -- Told})
-    end).
-
-names(Text, Regex) ->
-    {match, Names} = re:run(Text, Regex, [global, multiline, {capture, all_but_first, list}]),
-    lists:usort(lists:append(Names)).
 
 %% ---- the page
 

@@ -32,10 +32,10 @@ typed_lines(C) ->
     [ct:pal("~ts~n~0tp~n~0tp", [E, A, B]) || {E, A, B} <- Different],
     ?assertEqual([], [E || {E, _, _} <- Different]).
 
-%% The table in docs/node/eval.md lists the expressions that differ. Each of them still differs.
+%% The table in docs/howto/remote-shell.md lists the expressions that differ. Each of them still differs.
 known_differences(C) ->
     N = given:target(C),
-    {ok, Page} = file:read_file(filename:join([os:getenv("TEST_ROOT"), "docs", "node", "eval.md"])),
+    {ok, Page} = file:read_file(filename:join([os:getenv("TEST_ROOT"), "docs", "howto", "remote-shell.md"])),
     [_, Section | _] = string:split(Page, "## What differs"),
     {match, Rows} = re:run(hd(string:split(Section, "\n## ")), "^\\| `([^`]+)` \\|", [global, multiline, {capture, all_but_first, binary}]),
     Lines = lists:append(Rows),

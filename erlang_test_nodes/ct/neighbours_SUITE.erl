@@ -1,4 +1,4 @@
-%% Libraries that spread work over the nodes of a cluster, beside a node that does not run their application (docs/node/cluster.md).
+%% Libraries that spread work over the nodes of a cluster, beside a node that does not run their application (docs/guide/cluster.md).
 %% Each library's choice of nodes and its first request are restated here, from the source file that the comment names.
 -module(neighbours_SUITE).
 -include("conformance.hrl").
@@ -178,4 +178,4 @@ name_stays_text(C) ->
         noproc = given:death({Odd, N}),
         undefined = rpc:call(N, erlang, whereis, [Long])
     end),
-    says(["^[ -~]* a[ -~]+b[ -~]+\\[2J%s%n.Crdt: Horde [ -~]*$", "\\.\\.\\.: Quantum .*run_strategy \\(docs/node/cluster.md\\)$"], Lines).
+    says(["^[ -~]* a[ -~]+b[ -~]+\\[2J%s%n.Crdt: Horde [ -~]*$", "\\.\\.\\.: Quantum .*run_strategy \\(docs/guide/cluster.md\\)$"], Lines).

@@ -1,4 +1,4 @@
-%% The recipes of docs/node/serving.md, and the programs that a job starts. c_src/serving/recipes.c includes the page's C blocks.
+%% The recipes of docs/howto/serving.md, and the programs that a job starts. c_src/serving/recipes.c includes the page's C blocks.
 -module(serving_SUITE).
 -include("conformance.hrl").
 -compile([export_all, nowarn_export_all]).

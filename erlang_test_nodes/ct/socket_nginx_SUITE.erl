@@ -1,4 +1,4 @@
-%% Runs the section "Behind nginx" of docs/node/channels.md: its command, and its configuration in a real nginx.
+%% Runs the section "Behind nginx" of docs/howto/channels.md: its command, and its configuration in a real nginx.
 %% Only ports, files and the node's name are replaced. In Phoenix's place, a server answers "phoenix" and the Upgrade header.
 -module(socket_nginx_SUITE).
 -include("conformance.hrl").
@@ -68,7 +68,7 @@ ask(C, Path, Event) ->
 
 %% Returns the section's code block in this language. Each replaced text must occur in it.
 block(Language, Replacements) ->
-    {ok, Page} = file:read_file(filename:join(os:getenv("TEST_ROOT"), "docs/node/channels.md")),
+    {ok, Page} = file:read_file(filename:join(os:getenv("TEST_ROOT"), "docs/howto/channels.md")),
     {match, [Block]} = re:run(Page, ["## Behind nginx\n.*?```", Language, "\n(.*?)```"], [dotall, {capture, all_but_first, list}]),
     lists:foldl(fun({Old, New}, Text) -> lists:flatten([_, _ | _] = string:replace(Text, Old, New, all)) end, Block, Replacements).
 

@@ -1,4 +1,4 @@
-%% What docs/native/crashes.md promises: the report, saved calls, and hermod_rerun. The library is c_src/stateful.
+%% What docs/howto/debug.md promises: the report, saved calls, and hermod_rerun. The library is c_src/stateful.
 -module(worker_crash_SUITE).
 -include("conformance.hrl").
 -include_lib("kernel/include/file.hrl").

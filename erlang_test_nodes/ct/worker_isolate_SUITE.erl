@@ -1,4 +1,4 @@
-%% What docs/native/isolate.md promises about hermod:isolate/3. The library is c_src/stateful. The cases run with a NIF
+%% What docs/howto/uploads.md promises about hermod:isolate/3. The library is c_src/stateful. The cases run with a NIF
 %% library and with typed functions, in new workers and in forks.
 -module(worker_isolate_SUITE).
 -include("conformance.hrl").

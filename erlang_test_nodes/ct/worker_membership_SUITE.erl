@@ -1,4 +1,4 @@
-%% Which processes belong to a block, as docs/native/rules.md says. The tasks here have the
+%% Which processes belong to a block, as docs/reference/worker-rules.md says. The tasks here have the
 %% process dictionaries and parents of Elixir's.
 -module(worker_membership_SUITE).
 -include("conformance.hrl").

@@ -1,11 +1,11 @@
 defmodule SubscriberTest do
-  @moduledoc "The subscriber that docs/node/pubsub.md prints hears its topic again after each mishap."
+  @moduledoc "The subscriber that docs/guide/built-in-servers.md prints hears its topic again after each mishap."
   use ExUnit.Case
 
   if :target.kind() != :hermod, do: @moduletag(skip: "a BEAM has no pubsub service")
 
   setup_all do
-    page = File.read!(Path.join(System.fetch_env!("TEST_ROOT"), "docs/node/pubsub.md"))
+    page = File.read!(Path.join(System.fetch_env!("TEST_ROOT"), "docs/guide/built-in-servers.md"))
     [_, source] = Regex.run(~r/^(# subscriber\.exs\n.*?)^```/ms, page)
     [{module, _}] = Code.compile_string(source)
     %{subscriber: module}

@@ -1,4 +1,4 @@
-%% JSON for the browsers' messages, since OTP 25 has none. As in docs/node/channels.md, an object is a map with binary keys, and null is nil.
+%% JSON for the browsers' messages, since OTP 25 has none. As in docs/howto/channels.md, an object is a map with binary keys, and null is nil.
 %%
 %%   read(Text) -> Value      raises an error if the text is not JSON (RFC 8259)
 %%   write(Value) -> iodata   atoms become strings, and may be keys

@@ -1,4 +1,4 @@
-%% The server on a BEAM node that browsers reach through Hermod (docs/node/channels.md). A test gives it a function that answers the requests of a topic.
+%% The server on a BEAM node that browsers reach through Hermod (docs/howto/channels.md). A test gives it a function that answers the requests of a topic.
 %% In a topic without one, every browser may join, and its messages are echoed.
 %%
 %%   start(Name)                  ok; Name: {local, Name} or {global, Name}. The others take what gen_server:call does

@@ -80,7 +80,7 @@ serve_browsers() ->
     ok = rooms:start({local, rooms}),
     rooms:serve(rooms, ?ROOM, fun answer_browser/1).
 
-%% As in "Presence" of docs/node/channels.md.
+%% As in "Presence" of docs/howto/channels.md.
 -spec answer_browser(tuple()) -> ok | {reply, ok}.
 answer_browser({join, Topic, #{<<"name">> := Name}, #{channel_pid := Channel}}) ->
     gen_server:cast({?TRACKER, node(Channel)}, {track, Channel, Topic, Name, #{}}),

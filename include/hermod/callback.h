@@ -1,6 +1,6 @@
 /*
  * Functions and Enumerables as arguments of typed functions. <hermod/native.h> includes this
- * header. docs/native/callbacks.md is the manual.
+ * header. docs/howto/callbacks.md is the manual.
  *
  *     HM_CALLBACK(pricer, double, (string, item))
  *

@@ -13,7 +13,7 @@
  *     hm_call(self, hm_to_global(node, name), request, 5000, done, arg);
  *
  * Changes wait until a starting node has joined the nodes of hm_keep_connected that answer. They also wait while the node is outside global
- * because it has no connection to one member (docs/node/cluster.md).
+ * because it has no connection to one member (docs/howto/global.md).
  *
  * A hidden node, and one with no_connect_all, has names of its own only. Node thread only. Follows lib/kernel/src/global.erl of OTP.
  */

@@ -10,7 +10,7 @@
  * started again, nothing is tracked any more: who tracks monitors its name (hm_monitor).
  *
  * Each function asks the process of that name on this node and gives done its answer, as hm_call does; requests of one process are served
- * in their order. An answer {error, Reason} is one of those in docs/node/presence.md. done may be NULL where the answer does not matter: a
+ * in their order. An answer {error, Reason} is one of those in docs/reference/servers.md. done may be NULL where the answer does not matter: a
  * refusal is then logged. The terms are borrowed until the function returns. HM_ENOPROC (no such tracker on this node; done is not called),
  * HM_ENOMEM. Node thread only. Follows lib/phoenix/tracker.ex of phoenix_pubsub.
  */

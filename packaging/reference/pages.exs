@@ -1,19 +1,21 @@
 # Copies the manual to build/reference/pages, with links that work outside the repository.
-# A link to a public header leads to the C reference. A link to another file of the repository becomes its text and the path.
+# A link to a public header leads to the C reference, and one to a module's source to that module. A link to another file of the repository becomes its text and the path.
 pages = Path.wildcard("{README,CHANGELOG,SECURITY}.md") ++ Path.wildcard("docs/**/*.md")
 pictures = Path.wildcard("docs/**/*.png")
 headers = Path.wildcard("include/hermod/*.{h,hpp}")
 
-# ExDoc has no folders. A folder's first page gets the folder's name, and other names that occur twice get it
-# as a prefix: native.md and native-options.md.
-flat_name = fn file ->
-  name = Path.basename(file)
-  folder = file |> Path.dirname() |> Path.basename()
+# ExDoc has no folders.
+flat_name = fn
+  "docs/README.md" -> "manual.md"
+  file -> Path.basename(file)
+end
 
+# The source files whose documentation is on the same site
+module_page = fn file ->
   cond do
-    folder == "." or Enum.count(pages, &(Path.basename(&1) == name)) < 2 -> name
-    name == "README.md" -> "#{folder}.md"
-    true -> "#{folder}-#{name}"
+    file in ["src/hermod.erl", "src/hermod_rerun.erl"] -> "`m::#{Path.basename(file, ".erl")}`"
+    file =~ ~r/^lib\/.*\.ex$/ -> "`m:#{hd(Regex.run(~r/(?<=^defmodule )\S+/m, File.read!(file)))}`"
+    true -> nil
   end
 end
 
@@ -38,7 +40,7 @@ relink = fn page, text, target ->
     file in pages and anchor != [] -> "[#{text}](#{flat_name.(file)}##{ex_doc_anchor.(file, hd(anchor))})"
     file in pages or file in pictures -> "[#{text}](#{flat_name.(file)})"
     file in headers -> "[#{text}](#{c_page.(file)})"
-    file == "include/hermod" -> "[#{text}](c-api.md)"
+    module = module_page.(file) -> "[#{text}](#{module})"
     String.contains?(text, file) or file == String.trim(text, "`") <> "/README.md" -> text
     true -> "#{text} (`#{file}` in the repository)"
   end
@@ -60,11 +62,3 @@ for page <- pages do
 
   File.write!("build/reference/pages/" <> flat_name.(page), text)
 end
-
-File.write!("build/reference/pages/c-api.md", """
-# C reference
-
-The [C reference](c/files.html) is generated from the public headers. It has an [index of all names](c/globals.html).
-
-#{Enum.map_join(headers, "\n", &"- [`<hermod/#{Path.basename(&1)}>`](#{c_page.(&1)})")}
-""")

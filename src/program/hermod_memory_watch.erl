@@ -4,6 +4,11 @@
 %%
 %% NIF libraries may load before any application starts, so this process has no supervisor. The
 %% first worker starts it, and it exits with the last one. Workers join again if it exits earlier.
+%%
+%% A container's limit is the lower of the cgroup's memory.max and memory.high, or the limit of
+%% cgroup v1. With memory_limit set to container, the checks get more frequent near the limit, up to
+%% every 5 ms, but wait while all dirty I/O schedulers are busy. We prefer to kill workers that have
+%% finished their set-up, and never kill a template.
 -module(hermod_memory_watch).
 -behaviour(gen_server).
 

@@ -1,5 +1,5 @@
 %% @private
-%% The times that a VM gives its sidecars and workers at a stop. docs/node/stopping.md has them as a
+%% The times that a VM gives its sidecars and workers at a stop. docs/reference/stops.md has them as a
 %% table. c_src/node/stop_order.h has the times that a node keeps by itself.
 %%
 %% A stop first gives the servers time to finish their messages and jobs. What is left until the

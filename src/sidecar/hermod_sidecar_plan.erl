@@ -84,7 +84,7 @@ fixed(Options) ->
 -spec sidecar(atom(), hermod_sidecar_options:options()) -> plan().
 sidecar(_, _) when node() =:= nonode@nohost ->
     throw("the VM has no node name. Start it with one, as in iex --sname dev -S mix, or erl -sname dev. "
-          "Or call net_kernel:start/2 first, as in docs/node/sidecar.md");
+          "Or call net_kernel:start/2 first, as in docs/guide/sidecar.md");
 sidecar(Name, Options) ->
     Node = sidecar_name(Name, node()),
     Listener = hermod_vm_dist:listener(),

@@ -4,6 +4,9 @@
 %% It stops and starts them by their ids. That uses up none of the supervisor's restarts, and a failed
 %% start does not end the supervisor. The process then stays, and tries again until they run.
 %% It is a process of its own, because the caller may be one of those siblings.
+%%
+%% The pause between the attempts begins with a second, and doubles up to 30 seconds. If a sibling
+%% fails meanwhile and takes the node down, the request waits until both are back.
 -module(hermod_sidecar_restart).
 -export([restart/1, sidecars/0]).
 

@@ -1,26 +1,27 @@
 # Runs the commands on pages of the manual, and compares their output: elixir pages.exs PAGE[,PAGE]... ...
 #
 # A page's blocks show what a reader sees who follows it from top to bottom, in terminals that stay open.
-# Pages that are joined by commas share their terminals and their project.
 #
 #   ```console   Lines with `$ ` are commands, and the others are their output. A command may run until Ctrl-C
 #                (`^C` on its own line) or the end of the page. The next block begins once it has printed its
-#                lines. A block without a command shows that terminal's later output.
+#                lines. A block without a command shows later lines of the newest program that is no iex.
 #   ```elixir    Lines with `iex> ` go to the most recently started iex. If the page shows no result for a
 #                line, any value is accepted.
-#   a file       Its first line is a comment with its path, such as dice.c. A file in test/ is run by ExUnit.
+#   a file       Its first line is a comment with its path, such as dice.c.
 #
 # Any other block is skipped, and so is a block below the line `<!-- not played: REASON -->`. Below
 # `<!-- exits with 1 -->`, a block's commands have to exit with that status instead of 0.
 #
-# The pages of docs/native run in a Mix project (project.exs), and get `iex -S mix` when they need it.
+# A page begins in the clone, with nothing running. Pages that are joined by commas are played in turn, and
+# find each other's files. A marker in the first of them gives them more:
 #
-# For other pages, the node of `make run` runs from the beginning. If they start no iex, they get one that is
-# connected to that node, with the node's name in `node`. `hermod start` without a name replaces that node. A
-# command that is still running is stopped when it is typed again.
+#   <!-- played beside a node -->      the node of `make run`, and an iex with that node's name in `node`
+#   <!-- played in a Mix project -->   a project with all their files (project.exs), and one `iex -S mix`
+#
+# A node is stopped when another one of its name is started, and so is an iex.
 #
 # `...` matches anything. Pids, references, times, ports and amounts may differ from the page, and `vm` stands
-# for this machine. `make run` only starts the node. `make test` and lines with sudo are skipped.
+# for this machine. `make run` only starts the node. Other lines with make or sudo are skipped.
 
 for part <- ~w(terminal page printed project), do: Code.require_file("#{part}.exs", __DIR__)
 
@@ -29,22 +30,38 @@ defmodule Player do
 
   @patience 60_000
   @patience_with_mix 600_000
-  @goes_on ~r/^(iex|\.\/\w+|hermod (start|chat|watch|trace|top|sub))\b/
+  @goes_on ~r/^(\w+=\S+ )?(iex|\.\/\w+|hermod (start|chat|watch|trace|top|sub))\b/
+  @node ~r/^(\w+=\S+ )?(\.\/\w+|hermod start)\b/
 
-  @node ~r/^(\.\/\w+|hermod start)\b/
+  # These answers depend on something that happens in the background while a reader is still typing.
+  @settles ~r/get_members|get_state|:topics\)|Node\.list|Hermod\.info/
 
-  @doc "Plays pages in the same terminals, and returns how many steps they had"
+  @doc "Plays pages in turn, and returns how many steps they had"
   @spec play(Path.t(), [Path.t()]) :: non_neg_integer()
   def play(tree, pages) do
     texts = Enum.map(pages, &read(Path.join(tree, &1)))
-    blocks = Enum.map(texts, &Page.blocks/1)
-    native? = String.starts_with?(hd(pages), "docs/native/")
-    if native?, do: Project.create(tree, Enum.concat(blocks))
+    played = Enum.zip(pages, Enum.map(texts, &Page.blocks/1))
 
-    state = %{page: hd(pages), native?: native?, terminals: [], running: %{}, shell: nil, status: 0, steps: 0}
-    state = if native?, do: state, else: command({"hermod start", ""}, 1, state)
-    state = if native? or hd(texts) =~ "\n$ iex", do: state, else: connect(state)
-    state = pages |> Enum.zip(blocks) |> Enum.reduce(state, &page/2)
+    cond do
+      hd(texts) =~ "<!-- played in a Mix project -->" ->
+        Project.create(tree, Enum.flat_map(played, &elem(&1, 1)))
+        run(played, %{start() | folder: Project.folder(), has_files?: true})
+
+      hd(texts) =~ "<!-- played beside a node -->" ->
+        run(played, connect(command({"hermod start", ""}, 1, start())))
+
+      true ->
+        Enum.sum(for page <- played, do: run([page], start()))
+    end
+  end
+
+  defp start do
+    folder = Path.expand("hermod")
+    %{page: nil, folder: folder, has_files?: false, terminals: [], running: %{}, shell: nil, status: 0, steps: 0}
+  end
+
+  defp run(pages, state) do
+    state = Enum.reduce(pages, state, &page/2)
     Enum.each(state.terminals, &close/1)
     # The next pages use the same node names.
     for terminal <- state.terminals, do: wait(terminal, {"kill", 0, state}, "", &(elem(&1, 1) != nil))
@@ -56,10 +73,11 @@ defmodule Player do
 
     text =
       text
-      |> String.replace(~r/\bme@vm/, "me@" <> Printed.beam_host())
+      |> String.replace(~r/\b(me|shop|shop_native)@vm/, "\\1@" <> Printed.beam_host())
+      |> String.replace(~r/(?<=-L|-rpath,)build\/gcc/, System.fetch_env!("HERMOD_BUILD"))
       |> String.replace("@vm", "@" <> host())
 
-    text = String.replace(text, "4711", "#{free_port()}")
+    text = String.replace(text, ["4711", "4380"], "#{free_port()}")
 
     if System.get_env("NO_LANDLOCK"),
       do:
@@ -69,10 +87,7 @@ defmodule Player do
       else: text
   end
 
-  defp page({page, blocks}, state) do
-    shell = state.running["iex --sname me"] || state.shell
-    Enum.reduce(blocks, %{state | page: page, shell: shell}, &block/2)
-  end
+  defp page({page, blocks}, state), do: Enum.reduce(blocks, %{state | page: page}, &block/2)
 
   defp connect(state) do
     state = command({"iex --sname me", ""}, 1, state)
@@ -93,44 +108,39 @@ defmodule Player do
   defp block({"console exits with " <> status, line, lines}, state),
     do: %{block({"console", line, lines}, %{state | status: String.to_integer(status)}) | status: 0}
 
-  defp block({"elixir", line, ["# test/" <> file | _] = lines}, state) do
-    unless state.native?, do: write("test/#{file}", lines)
-    load = ~s[ExUnit.start(autorun: false); Code.require_file("test/#{file}")]
+  defp block({_, line, lines}, state) do
+    path = Page.file(lines)
+    if path && not state.has_files?, do: write(Path.join(state.folder, path), lines)
 
-    expression(
-      {load <> "; true = match?(%{failures: 0, total: n} when n > 0, ExUnit.run())", ""},
-      line,
-      state
-    )
-  end
-
-  defp block({"elixir", line, lines}, state) do
     if Enum.any?(lines, &String.starts_with?(&1, "iex> ")),
       do: lines |> Page.steps("iex> ", "...> ") |> Enum.reduce(state, &expression(&1, line, &2)),
       else: state
   end
 
-  defp block({_, _, lines}, state) do
-    if path = Page.file(lines), do: write(path, lines)
-    state
+  # A block without a command: later lines of a running program, between which there may be others
+  defp command({nil, printed}, line, state) do
+    terminal = hd(state.terminals -- [state.shell])
+    if String.starts_with?(printed, "^C"), do: Terminal.signal(terminal, "INT")
+    lines = printed |> String.replace_prefix("^C\n", "") |> String.replace(~r/\n(?!\^C)/, "...")
+    follow(terminal, lines, {"", line, state})
   end
 
-  # A block without a command: the later output of a running terminal
-  defp command({nil, printed}, line, state), do: state.terminals |> hd() |> follow(printed, {"", line, state})
+  defp command({"cd " <> folder, _}, _, state), do: %{state | folder: Path.expand(folder, state.folder)}
   defp command({"sudo " <> _, _}, _, state), do: state
-  defp command({"make test" <> _, _}, _, state), do: state
 
   defp command({"make run ARGS=" <> arguments, printed}, line, state),
     do: command({"hermod start " <> String.trim(arguments, "'"), printed}, line, state)
 
   defp command({"make run" <> _, printed}, line, state), do: command({"hermod start", printed}, line, state)
+  defp command({"make" <> _, _}, _, state), do: state
 
   defp command({typed, printed}, line, state) do
     step = {typed, line, state}
 
     if typed =~ @goes_on do
       state = again(typed, step, state)
-      terminal = Terminal.open("exec " <> typed, folder(state))
+      if typed =~ "-S mix", do: Project.mark_log(state.folder)
+      terminal = Terminal.open("exec env " <> typed, state.folder)
 
       state = %{
         state
@@ -144,7 +154,7 @@ defmodule Player do
         true -> follow(terminal, printed, {typed, line, state})
       end
     else
-      terminal = Terminal.open(typed, folder(state))
+      terminal = Terminal.open(typed, state.folder)
 
       wait(terminal, step, printed, fn {text, status} ->
         status == state.status and Printed.all?(printed, text)
@@ -160,7 +170,7 @@ defmodule Player do
     %{counted(state) | shell: terminal}
   end
 
-  # Stops the running program that this command replaces: the same command, or any node without a name
+  # Stops the running program that this command replaces
   defp again(typed, step, state) do
     case Map.pop(state.running, place(typed)) do
       {nil, _} ->
@@ -173,7 +183,14 @@ defmodule Player do
     end
   end
 
-  defp place(typed), do: if(typed =~ ~r/^hermod start\b(?!.*name )/, do: "hermod start", else: typed)
+  defp place("iex" <> _), do: "iex"
+
+  defp place(typed) do
+    case Regex.run(~r/hermod start\b(?:.*name (\S+))?/, typed, capture: :all_but_first) do
+      nil -> typed
+      name -> {:node, name}
+    end
+  end
 
   # Waits for a running command's output, and stops the command if the page shows Ctrl-C
   defp follow(terminal, printed, {_, _, state} = step) do
@@ -196,12 +213,20 @@ defmodule Player do
     do: expression(step, line, command({"iex -S mix", ""}, line, state))
 
   defp expression({typed, printed}, line, state) do
-    # A join reaches the other node in the background, while a reader is still typing.
-    if typed =~ "get_members",
-      do: evaluate("Enum.find(Stream.repeatedly(fn -> #{typed} end), &(&1 != []))", "", line, state)
-
+    if typed =~ @settles and printed != "", do: settle(typed, printed, {typed, line, state}, deadline(typed))
     evaluate(typed, printed, line, state)
     counted(state)
+  end
+
+  # Types a line again and again, until it gives the printed result
+  defp settle(typed, printed, {_, _, state} = step, until) do
+    Terminal.seen(state.shell)
+    Terminal.type(state.shell, typed <> "\n")
+    wait(state.shell, step, printed, &Printed.answered?(elem(&1, 0)))
+    {text, _} = Terminal.printed(state.shell)
+
+    if not Printed.all?(printed, text) and System.monotonic_time(:millisecond) < until,
+      do: settle(typed, printed, step, until)
   end
 
   defp evaluate(typed, printed, line, state) do
@@ -224,10 +249,11 @@ defmodule Player do
 
   defp counted(state), do: %{state | steps: state.steps + 1}
 
-  defp wait(terminal, {typed, _, _} = step, expected, good?) do
-    patience = if typed =~ ~r/\bmix( |$)/, do: @patience_with_mix, else: @patience
-    wait(terminal, step, expected, good?, System.monotonic_time(:millisecond) + patience)
-  end
+  defp deadline(typed),
+    do: System.monotonic_time(:millisecond) + if(typed =~ ~r/\bmix( |$)/, do: @patience_with_mix, else: @patience)
+
+  defp wait(terminal, {typed, _, _} = step, expected, good?),
+    do: wait(terminal, step, expected, good?, deadline(typed))
 
   # Fails at once if the program has exited, since it prints nothing more
   defp wait(terminal, step, expected, good?, until) do
@@ -253,8 +279,6 @@ defmodule Player do
   defp close(terminal) do
     Terminal.signal(terminal, "KILL")
   end
-
-  defp folder(state), do: if(state.native?, do: Project.folder(), else: File.cwd!())
 
   defp write(file, lines) do
     file |> Path.dirname() |> File.mkdir_p!()

@@ -1,12 +1,12 @@
 defmodule Project do
   @moduledoc false
-  # The Mix project in which the pages on native code are played. Its dependencies are compiled only once.
+  # The Mix project in which how-to and reference pages are played. Its dependencies are compiled only once.
   #
-  # It has the mix.exs of the setup page, and the files of the pages. A block that begins with
-  # `# in project/0 of mix.exs` adds its keys. Each module with `use Hermod` is a child, and C code without
-  # such a module gets MyApp.Native. The tests download nothing, so `image` and `vix` come from mocks/.
+  # It has the mix.exs of the guide, and the files of the pages. A block that begins with
+  # `# in project/0 of mix.exs` adds its keys. Each module with `use Hermod` is a child. Pages without their own
+  # MyApp.Native get the guide's, with its C code. The tests download nothing, so `image` and `vix` come from mocks/.
 
-  @setup "docs/native/README.md"
+  @guide ~w(docs/guide/where-code-runs.md docs/guide/workers.md)
 
   @spec folder() :: Path.t()
   def folder, do: Path.expand("my_app")
@@ -14,12 +14,9 @@ defmodule Project do
   @doc "Replaces the project's files with those of these blocks"
   @spec create(Path.t(), [Page.block()]) :: :ok
   def create(tree, blocks) do
-    clear(tree)
-    setup = tree |> Path.join(@setup) |> File.read!() |> Page.blocks() |> files()
-    own = files(blocks)
-    has_c? = Enum.any?(Map.keys(own), &String.starts_with?(&1, "c_src/"))
-    module = if has_c? and children(own) == [], do: ["lib/my_app/native.ex"], else: []
-    files = setup |> Map.take(["mix.exs" | module]) |> Map.merge(own)
+    clear()
+    guide = @guide |> Enum.flat_map(&(tree |> Path.join(&1) |> File.read!() |> Page.blocks())) |> files()
+    files = guide |> Map.take(~w(mix.exs lib/my_app/native.ex c_src/native.c)) |> Map.merge(files(blocks))
 
     files
     |> Map.update!("mix.exs", &mix_file(&1, blocks))
@@ -29,8 +26,13 @@ defmodule Project do
     |> Enum.each(&write/1)
   end
 
-  defp clear(tree) do
-    unless File.exists?("hermod"), do: File.ln_s!(tree, "hermod")
+  @doc "Gives a project that has no configuration the log format that `Printed` needs"
+  @spec mark_log(Path.t()) :: :ok
+  def mark_log(project) do
+    if File.exists?(Path.join(project, "config")), do: :ok, else: write({"config/config.exs", config(%{})})
+  end
+
+  defp clear do
     old = Path.wildcard("my_app/*") -- ["my_app/_build"]
     Enum.each(["my_app/_build/dev/lib/my_app" | old], &File.rm_rf!/1)
   end

@@ -3,6 +3,9 @@
  *
  * A browser that has no server left waits for a search: a check that begins after the browser's arrival. It is therefore not refused because of an old
  * answer. All waiting browsers share one search.
+ *
+ * The timer fires every second, and a search waits up to 500 ms for a node's answer. A node that has the name but does not answer in that time is
+ * tried last.
  */
 #include "channels/proxy/seat.h"
 

@@ -6,6 +6,10 @@
  * which is any other frame. A page stays compressed if it has many recipients, or if it would put its browser or the link behind.
  * So does any frame for a browser that has no room for it (channels/websocket/outbox). An uncompressed page takes twelve times the bytes, so it
  * could delay the heartbeat's reply until phoenix.js disconnects. One thread.
+ *
+ * A frame is a page if it is below 8 KiB, or if a sample of it shrinks by 30 %. Pictures don't shrink so much, even in Base64. Many recipients are 16
+ * or more. A browser is behind at 256 KiB, and the link at a quarter of a second's output or 8 MiB. We cannot see what waits in a proxy. Near a
+ * stop's time limit, only the rules for many recipients and for a full outbox apply.
  */
 #ifndef HM_CHANNELS_WEBSOCKET_COMPRESSION_H
 #define HM_CHANNELS_WEBSOCKET_COMPRESSION_H

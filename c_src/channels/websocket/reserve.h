@@ -3,6 +3,9 @@
  *
  * A new descriptor gets the lowest free number. So the reserve is the highest numbers below the limit, and nothing has to count the
  * process's descriptors. One thread.
+ *
+ * If `ulimit -n` is below 128, the reserve is a quarter of it. At the limit, the node answers 8 connections at a time, and the others wait in the
+ * kernel's backlog. While they wait, it closes a connection that sends no request within a second, or sooner if many are silent.
  */
 #ifndef HM_CHANNELS_WEBSOCKET_RESERVE_H
 #define HM_CHANNELS_WEBSOCKET_RESERVE_H

@@ -3,6 +3,15 @@
  *
  * A round tries the plan on the cluster, step by step. A step records findings, and corrects the plan where it can. If the plan has changed,
  * another round follows, so the recommended options have been tried themselves.
+ *
+ * The check uses two hidden nodes. The first reads each member's settings. The second listens as the daemon would, and each member is asked to
+ * connect to it. If the daemon would start epmd, the check runs one until it exits.
+ *
+ * For a hidden node, a member that cannot connect back is only a note. So is one that we cannot reach, unless --connect names it, and one that does
+ * not answer calls, unless it is the target. If the node shares groups, an unreachable member is asked through another one whether it has loaded pg.
+ * If it has not, it is usually a developer's shell, and a note. A name on the loopback has to be free on this machine, on the target and on the
+ * members of --connect, and only those are asked to connect back. With --discover or shared groups, all members count. A shorter tick time in the
+ * cluster is a note, and so are changing names without --discover.
  */
 #ifndef HM_CLI_CHECK_CHECK_H
 #define HM_CLI_CHECK_CHECK_H
@@ -88,7 +97,7 @@ void check_coverage(struct check *check);
 /* dial_back.c: makes the node hidden, because a visible one would not work. */
 void check_hide(struct check *check);
 
-/* The libraries of docs/node/cluster.md. An application of NULL ends them. */
+/* The libraries of docs/reference/differences.md. An application of NULL ends them. */
 struct known_library {
     const char *application, *name;
     bool needs_hidden;

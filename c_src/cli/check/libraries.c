@@ -1,4 +1,4 @@
-/* Libraries that give work to every node. The table follows docs/node/cluster.md. */
+/* Libraries that give work to every node. The table follows docs/reference/differences.md. */
 #include "cli/check/check.h"
 
 const struct known_library known_libraries[] = {

@@ -66,7 +66,7 @@ static void put_iex(FILE *out, const struct settings *settings, const struct hin
     }
     fputc('\n', out);
     if (tls)
-        fputs("     (dist.conf names the certificates for a BEAM: docs/node/tls.md)\n", out);
+        fputs("     (dist.conf names the certificates for a BEAM: docs/howto/tls.md)\n", out);
 }
 
 void start_hints(FILE *out, const struct settings *settings, const struct hint_facts *facts) {
@@ -78,7 +78,7 @@ void start_hints(FILE *out, const struct settings *settings, const struct hint_f
     put_iex(out, settings, facts);
     fprintf(out, "  iex> Node.connect(:\"%s\")\n", facts->node);
     if (facts->chat)
-        fprintf(out, "  iex> GenServer.call({:message_server, :\"%s\"}, {:connect, \"john\"})\n",
+        fprintf(out, "  iex> GenServer.call({:message_server, :\"%s\"}, {:connect, \"guest\"})\n",
                 facts->node);
     else
         fprintf(out, "  iex> :rpc.call(:\"%s\", :erlang, :registered, [])\n", facts->node);

@@ -8,6 +8,22 @@
  * uses a share, so a server that has asked once does not spend the share on its later replies.
  *
  * Owned by one channel. It does no I/O, and channel_pace.c compares the counts with their limits.
+ *
+ * On a full connection, a sender may go on in these cases:
+ *
+ * - After hm_is_busy_for, which the services, hm_post and the C client ask too: if its message would wait behind at most --output-low. This share is
+ *   --output-high, and then half of what the peer reads.
+ * - After hm_has_room: if the peer is not busy for it, less than 256 KiB of its large messages and broadcasts wait, and small messages fill less than
+ *   half of --output-high. This share is 256 KiB, and then a sixteenth of what the peer reads.
+ * - After hm_is_busy: only if the peer is not busy.
+ *
+ * So a frozen peer can hold both shares and two messages more. A busy connection gives no share in a worker, or if it holds over a quarter of
+ * --output-max. The shares need an --output-low of about 512K or more. For --output-max, a message to many processes counts once, plus 12 to 15 bytes
+ * for each receiver.
+ *
+ * A process that asks hm_has_room, but leaves the sending to another process or a thread, gets no share, and waits until the connection is nearly
+ * empty. We assume that for good if it has asked and then sent to a local process, started a process or a job, or called hm_post. We also assume it
+ * after two permits in a row with which it has sent nothing, until it sends.
  */
 #ifndef HM_DIST_SHARE_H
 #define HM_DIST_SHARE_H

@@ -1,5 +1,5 @@
 /*
- * dist/worker/call_socket: the socket on which a worker gets its VM's calls, one at a time (docs/call-sockets.md).
+ * dist/worker/call_socket: the socket on which a worker gets its VM's calls, one at a time (docs/internals/call-sockets.md).
  *
  *   call_accept.c    checks the peers that come after the connection
  *   call_request.c   reads a request

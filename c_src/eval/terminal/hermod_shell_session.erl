@@ -136,7 +136,7 @@ advice(Module, Function) ->
         IsStop -> "Press Ctrl+C twice to leave the shell. SIGTERM stops the node.";
         Module =:= dbg; Module =:= recon_trace -> "Use `hermod trace`.";
         Module =:= observer -> "Start observer on a BEAM, and select this node there.";
-        true -> "See docs/node/eval.md."
+        true -> "See docs/howto/remote-shell.md."
     end.
 
 %% ---- pids

@@ -58,7 +58,7 @@ static void libraries_notice(struct hm_node *node, const hm_node_name *peer, enu
         if (library->request != request || (otp->libraries_noticed & bit) || !library_matches(library, atom))
             continue;
         otp->libraries_noticed |= bit;
-        log_warn(&node->log, "peer.library", "node=%s %s %s: %s there seems to mistake this node for one of its own. %s (docs/node/cluster.md)",
+        log_warn(&node->log, "peer.library", "node=%s %s %s: %s there seems to mistake this node for one of its own. %s (docs/guide/cluster.md)",
                  log_escape(node_name_bytes(peer)).text, REQUEST_WORDS[request], log_escape(atom).text, library->name, library->advice);
     }
 }

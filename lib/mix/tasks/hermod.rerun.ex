@@ -9,7 +9,7 @@ defmodule Mix.Tasks.Hermod.Rerun do
       $ HERMOD_SANITIZE=address mix hermod.rerun FILE
 
   The task starts your application, as `mix run` does. It exits with 0 if the worker survives, with 2 if it
-  ends again, and with 1 if the call can't be made. [Crashes](crashes.md) is the guide.
+  ends again, and with 1 if the call can't be made. [Crashes](debug.md) is the guide.
 
   ## Options
 

@@ -2,7 +2,7 @@
 %% Waits for bytes on a call socket. Use it instead of socket:recv with a timeout, which has two faults:
 %%
 %% - It can time out and stay the socket's reader. The caller then gets a stray message when the socket closes.
-%% - Since OTP 28, it can stall the VM's other connections. docs/decisions.md describes that fault.
+%% - Since OTP 28, it can stall the VM's other connections. docs/internals/decisions.md describes that fault.
 -module(hermod_recv).
 -export([bytes/3]).
 

@@ -4,6 +4,10 @@
 %%
 %% Young handles are swept soon, and old ones rarely. When a caller exits, the handles that it has got are swept
 %% at once. No timer runs while there are no handles.
+%%
+%% In a NIF worker, a slow destructor delays the others by up to a second, and then runs beside
+%% them. If no other call runs, a call waits up to a second for the destructor of one of the eight
+%% newest resources, provided that its last holder has exited or run a full garbage collection.
 -module(hermod_sweeps).
 -export([new/1, add/2, sweep_next/2, sweep_soon/2, keep_sweeping/1, sweep/2, sweep_latest/1, sweep_now/2]).
 -export_type([sweeps/0, sweep/0]).

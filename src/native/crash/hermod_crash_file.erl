@@ -1,6 +1,25 @@
 %% @private
-%% The format of a saved call, which docs/native/crashes.md describes. A file may come from anywhere, so it is
+%% The format of a saved call. A file may come from anywhere, so it is
 %% checked before it is decoded.
+%%
+%%     13 bytes   "hermod crash" and a newline
+%%     2 bytes    the version, 1, big-endian
+%%     4 bytes    the CRC-32 of the rest, big-endian
+%%     the rest   a map in the external term format, not compressed
+%%
+%% The map has these keys:
+%%
+%%     child, module          the child's name as text, and its module
+%%     kind                   call, stream or nif
+%%     function, arguments    an atom and a list
+%%     setup, replay          a keyword list, and a list of {Function, Arguments}
+%%     sandbox                whether the child had one
+%%     memory_limit           the child's limit in bytes, or infinity
+%%     reason, os_pid, time   the call's error, its worker, and the Unix time in seconds
+%%
+%% The map has no funs, pids, ports or references. These atoms mark their places: $hermod_callback,
+%% $hermod_source, $hermod_pid, $hermod_port, $hermod_handle and $hermod_reference. We ignore
+%% unknown keys. We refuse a newer version, and a file with more than 10 000 new atoms.
 -module(hermod_crash_file).
 -export([encode/1, read/1, restore/1, check_repeatable/1]).
 -dialyzer(no_improper_lists).

@@ -1,6 +1,6 @@
 %% @private
 %% One connection of a child to one Hermod node. The session in c_src/otp/typed/ is the other end,
-%% and docs/protocol.md has their messages.
+%% and c_src/otp/typed/session.h has their messages.
 %%
 %% Callers send their own requests (hermod_node_request), and list them in this process's table.
 %% A plain result goes straight to its caller. A result with new handles comes here to be imported,

@@ -12,7 +12,7 @@ set_up() {
     tar -C elixir -c . | docker import - elixir
 }
 
-# ---- the Debian service, as install.md describes it
+# ---- the Debian service, as service.md describes it
 
 sudo() { "$@"; }
 

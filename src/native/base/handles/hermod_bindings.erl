@@ -3,6 +3,11 @@
 %%
 %% A process is bound to a worker while handles that it has got or used there are alive.
 %% That also applies to the processes that it starts. A pin (hermod_pins) overrides a binding.
+%%
+%% While a worker drains, a process that holds its handles calls it for each function that may make
+%% a handle. That is a typed function whose result type has one, and a NIF, an untyped function or a
+%% stream that has ever returned one, or that has returned only errors, nil or empty collections so
+%% far. Any other call without an old handle goes to the successor.
 -module(hermod_bindings).
 -export([new/1, find_pin/1, find_worker/2, makers/1, is_draining/1, is_running/2]).
 -export([set_worker/3, count/4, note_use/2, heir/2, forget/2]).

@@ -29,7 +29,7 @@ static void all_defaults(void **state) {
     assert_null(strstr(text, "--cookie"));
     assert_non_null(strstr(text, "\n  iex --sname me\n"));
     assert_non_null(strstr(text, "Node.connect(:\"hermod@vm\")"));
-    assert_non_null(strstr(text, "GenServer.call({:message_server, :\"hermod@vm\"}, {:connect, \"john\"})"));
+    assert_non_null(strstr(text, "GenServer.call({:message_server, :\"hermod@vm\"}, {:connect, \"guest\"})"));
     assert_non_null(strstr(text, "\n  hermod chat --server hermod@vm --nick jane\n"));
     free(text);
     text = hints(&s, false, true);

@@ -37,7 +37,7 @@ option_rows() -> rows("## Calls and workers", "### Options of a sandbox").
 
 %% Returns each option between two texts of the page, with its default up to the first comma.
 rows(From, To) ->
-    {ok, Page} = file:read_file(in_tree("docs/native/options.md")),
+    {ok, Page} = file:read_file(in_tree("docs/reference/worker-options.md")),
     [_, Rest] = string:split(Page, From),
     [Section, _] = string:split(Rest, To),
     Options = [global, multiline, {capture, all_but_first, list}],
