@@ -1,6 +1,6 @@
 %% @private
 %% Reads the settings of this VM's distribution. OTP has no public function for some of them;
-%% docs/internals/decisions.md lists those.
+%% erlang_test_nodes/README.md lists those.
 -module(hermod_vm_dist).
 -export([carriers/0, uses_tls/0, tls_options/1, host/0, listener/0, address/0, device/0, reachable/1,
          ticktime/0, uses_epmd/0, has_allowed_nodes/0, flag/1]).
