@@ -17,8 +17,8 @@ all() -> [{group, all} || target:kind() =:= hermod].
 
 -spec groups() -> [{atom(), [atom()], [atom()]}].
 groups() ->
-    [{all, [parallel], [a_worker, a_sidecar, the_daemon, a_standalone_node, each_library_has_its_setup,
-                        a_call_with_a_node_keeps_the_modules_timeout]}].
+    [{all, [parallel], [a_worker, a_sidecar, the_daemon, a_standalone_node,
+                        each_library_has_its_setup_and_destructors, a_call_with_a_node_keeps_the_modules_timeout]}].
 
 %% ---- what each place has to do
 
@@ -129,8 +129,8 @@ a_standalone_node(_) -> check(hm_main).
 %% ---- several libraries, and several places at once
 
 %% A sidecar loads its libraries as the daemon does.
--spec each_library_has_its_setup(list()) -> term().
-each_library_has_its_setup(_) ->
+-spec each_library_has_its_setup_and_destructors(list()) -> term().
+each_library_has_its_setup_and_destructors(_) ->
     places:vm(fun() ->
         Setup = [{path, <<"eur.csv">>} | ?SETUP],
         Own = [{name, alike}, {load, [fixture("alike.so"), fixture("second.so")]}, {env, ?ENV},
@@ -140,6 +140,8 @@ each_library_has_its_setup(_) ->
              has(io_lib:format("~0p", [Reason]), "expected one of the keys text, path, got pth"),
              {ok, Child} = hermod:start_link([{setup, Setup} | Own ++ Place]),
              ?assertEqual([{ok, <<"sesame">>}, {ok, <<"eur.csv">>}], [hermod:call(alike, Name, []) || Name <- [word, rates]]),
+             [ok = hermod:close(element(2, hermod:call(alike, Name, []))) || Name <- [open_first, open_second, open_second]],
+             ?assertEqual([{ok, 1}, {ok, 2}], [hermod:call(alike, Name, []) || Name <- [closed_first, closed_second]]),
              ok = gen_server:stop(Child)
          end || Place <- [[], [{sidecar, native}]]]
     end).

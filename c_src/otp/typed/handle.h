@@ -9,9 +9,12 @@
 
 #include "otp/typed/handles.h"
 
-/* Each source file of a library has its own codec for a type. Codecs with the same name and C type belong to one handle type. */
+/* Each source file has its own codec for a type. A function accepts any handle whose codec has the same name and C type, even from another library.
+ * But two libraries can use those names for different things, so an object is destroyed, cancelled and shared as the library says that has made it. */
 struct handle_type {
     struct handle_type *next;
+    struct handle_type *first; /* of its library with these names. Handles refer to that one, and only it has `cancel` and `is_shared` */
+    const void *library;
     const struct hm_codec *codec;
     void (*cancel)(void *object);
     bool is_shared, is_borrowed;

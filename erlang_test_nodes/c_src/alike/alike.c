@@ -97,3 +97,13 @@ int hermod_load(hm_node *started, const char *module) {
     int count = hm_export_definitions(started, module);
     return count < 0 ? count : HM_OK;
 }
+
+/* Both libraries have a handle with these names. */
+static int closed;
+static void counter_free(int *counter) {
+    closed++;
+    free(counter);
+}
+HM_HANDLE(counter, int, counter_free)
+HM_DEF(counter, open_first) { return calloc(1, sizeof(int)); }
+HM_DEF(int, closed_first) { return closed; }
