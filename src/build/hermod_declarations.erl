@@ -59,6 +59,14 @@ from_users_line(Before, Error, Notes) ->
 
 -spec problem(Message :: binary(), Notes :: [binary()]) -> iodata().
 problem(Message, Notes) ->
+    case {groups(Message, "redefinition of .*hm_defined_(\\w+)_(\\d+)"), matches(Message, "^pasting .*\\].*_")} of
+        {[Name, Arity], _} -> ["the function ", Name, "/", Arity, " is defined twice"];
+        {[], true} -> "a parameter or member cannot be an array; use HM_LIST or HM_PACKED";
+        {[], false} -> type_problem(Message, Notes)
+    end.
+
+-spec type_problem(Message :: binary(), Notes :: [binary()]) -> iodata().
+type_problem(Message, Notes) ->
     Assertion = groups(Message, "^static.assert(?:ion)? failed(?: due to requirement '.*?')?:? \"?(.*?)\"?$"),
     case {groups(Message, "hm_(?:ctype|codec)_([A-Za-z0-9_]+)"), Assertion} of
         {[Type], _} ->

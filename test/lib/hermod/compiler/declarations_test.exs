@@ -27,6 +27,8 @@ defmodule Hermod.Compiler.DeclarationsTest do
             {"a.c", "HM_DEF(int, f, int a, int b) { return a + b; }", "cannot read", "(TYPE, NAME)"},
             {"a.c", "HM_DEF(f, (int, a)) { return a; }", "", "(TYPE, NAME)"},
             {"a.c", ~s|HM_STRUCT(point, "", (size_t, x))|, "no type named size_t", "uint64"},
+            {"a.c", ~s|HM_STRUCT(color, "", (int, rgb[3]))|, "cannot be an array", "HM_LIST"},
+            {"a.c", "HM_DEF(int, f) { return 1; } HM_DEF(int, f) { return 2; }", "f/0 is defined twice", ""},
             {"a.cpp", "struct P {}; int f(P) { return 1; } HM_EXPORT(f)", "The type is P", "std::string"}
           ] do
         text = unquote(compiler) |> compile(file, line, folder) |> :hermod_declarations.shorten()
