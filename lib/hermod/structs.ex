@@ -5,7 +5,11 @@ defmodule Hermod.Structs do
   #
   # The fields can differ in two ways. The declaration in C may differ from `defstruct`, and a daemon may run another
   # version than the one that this application was compiled with. All values of one type in a result come from the same
-  # code, so the first one tells for all. A result that is whole already is neither copied nor read to its end.
+  # code, so the first one tells for all. A result that is whole already is not copied, and is read only
+  # until each of its struct types has occurred once.
+  #
+  # A `term` may also hold structs that came from the application, and those have to stay as they are. So there
+  # we complete only a struct that has exactly the keys of its declaration in C.
 
   @typedoc "A value of each `HM_STRUCT` that a result may hold, as its declaration writes it."
   @type samples :: [struct()]
@@ -52,19 +56,34 @@ defmodule Hermod.Structs do
     end
   end
 
-  @doc "Warns of members that results would lose, which are usually misspelt. It runs when all modules are compiled."
-  @spec verify(samples(), Exception.stacktrace()) :: :ok
-  def verify(samples, place) do
+  @doc """
+  Warns of members that results would lose, which are usually misspelt, and of enforced keys that they would lack.
+  `returned` has the modules of the structs in results. It runs when all modules are compiled.
+  """
+  @spec verify(samples(), [module()], Exception.stacktrace()) :: :ok
+  def verify(samples, returned, place) do
     for %module{} = sample <- samples,
-        Code.ensure_loaded?(module) and function_exported?(module, :__struct__, 0),
-        name <- Map.keys(sample) -- Map.keys(module.__struct__()) do
-      IO.warn(
-        "hermod: HM_STRUCT has the member #{name}, but %#{inspect(module)}{} has no such field, so results lack it",
-        place
-      )
+        Code.ensure_loaded?(module) and function_exported?(module, :__struct__, 0) do
+      {known, unknown} = Map.split(sample, Map.keys(module.__struct__()))
+
+      for {name, _} <- unknown do
+        IO.warn(
+          "hermod: HM_STRUCT has the member #{name}, but %#{inspect(module)}{} has no such field, so results lack it",
+          place
+        )
+      end
+
+      if module in returned, do: verify_enforced(known, place)
     end
 
     :ok
+  end
+
+  @spec verify_enforced(struct(), Exception.stacktrace()) :: term()
+  defp verify_enforced(%module{} = sample, place) do
+    struct!(module, Map.from_struct(sample))
+  rescue
+    error in ArgumentError -> IO.warn("hermod: HM_STRUCT lacks a member: " <> Exception.message(error), place)
   end
 
   # ---- at run time
@@ -72,9 +91,15 @@ defmodule Hermod.Structs do
   @doc "Returns the value with whole structs. `typed` has the modules that the value's type names."
   @spec complete(term(), samples(), [module()]) :: term()
   def complete(value, samples, typed) do
-    if Enum.all?(samples, &whole?/1) and unseen(value, typed) != :differs,
-      do: value,
-      else: fill(value, defaults(samples))
+    partial =
+      for %module{} = sample <- samples,
+          module not in typed and not whole?(sample),
+          into: %{},
+          do: {module, Map.keys(sample)}
+
+    if unseen(value, typed) == :differs or (partial != %{} and holds?(value, partial)),
+      do: fill(value, rules(typed, partial)),
+      else: value
   end
 
   @doc "Like `complete/3`, for a stream's items. Streams run only in workers, whose library is the compiled one."
@@ -110,25 +135,48 @@ defmodule Hermod.Structs do
 
   defp unseen_entries(_, modules), do: modules
 
-  @spec fill(term(), %{module() => struct()}) :: term()
-  defp fill([head | tail], defaults), do: [fill(head, defaults) | fill(tail, defaults)]
+  # Is there a struct with exactly the keys that `partial` has for its module?
+  @spec holds?(term(), %{module() => [atom()]}) :: boolean()
+  defp holds?([head | tail], partial), do: holds?(head, partial) or holds?(tail, partial)
+  defp holds?(tuple, partial) when is_tuple(tuple), do: holds?(Tuple.to_list(tuple), partial)
 
-  defp fill(tuple, defaults) when is_tuple(tuple),
-    do: tuple |> Tuple.to_list() |> fill(defaults) |> List.to_tuple()
+  defp holds?(%module{} = struct, partial),
+    do: Map.keys(struct) == partial[module] or holds?(Map.values(struct), partial)
 
-  defp fill(%module{} = struct, defaults) when is_map_key(defaults, module) do
-    for {key, value} <- Map.to_list(struct), reduce: defaults[module] do
-      %{^key => _} = whole -> %{whole | key => fill(value, defaults)}
+  defp holds?(map, partial) when is_map(map),
+    do: holds?(Map.keys(map), partial) or holds?(Map.values(map), partial)
+
+  defp holds?(_, _), do: false
+
+  # For each module, the keys that a struct must have to be completed, and the struct with its defaults
+  @typep rules :: %{module() => {[atom()] | :any, struct()}}
+
+  @spec rules([module()], %{module() => [atom()]}) :: rules()
+  defp rules(typed, partial) do
+    for {module, keys} <- Enum.into(typed, partial, &{&1, :any}),
+        default = default(module),
+        into: %{},
+        do: {module, {keys, default}}
+  end
+
+  @spec fill(term(), rules()) :: term()
+  defp fill([head | tail], rules), do: [fill(head, rules) | fill(tail, rules)]
+
+  defp fill(tuple, rules) when is_tuple(tuple),
+    do: tuple |> Tuple.to_list() |> fill(rules) |> List.to_tuple()
+
+  defp fill(%module{} = struct, rules) when is_map_key(rules, module) do
+    {keys, default} = rules[module]
+
+    for {key, value} <- Map.to_list(struct),
+        reduce: if(keys == :any or keys == Map.keys(struct), do: default, else: struct) do
+      %{^key => _} = whole -> %{whole | key => fill(value, rules)}
       whole -> whole
     end
   end
 
-  defp fill(map, defaults) when is_map(map), do: map |> Map.to_list() |> fill(defaults) |> Map.new()
+  defp fill(map, rules) when is_map(map), do: map |> Map.to_list() |> fill(rules) |> Map.new()
   defp fill(other, _), do: other
-
-  @spec defaults(samples()) :: %{module() => struct()}
-  defp defaults(samples),
-    do: for(%module{} <- samples, default = default(module), into: %{}, do: {module, default})
 
   # Returns nil if the application has no such struct. Searching the code path for it is slow, so that happens once.
   @spec default(module()) :: struct() | nil

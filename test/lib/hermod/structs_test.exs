@@ -5,6 +5,11 @@ defmodule Hermod.StructsTest do
   defmodule Match, do: defstruct([:id, :place, severity: :low])
   defmodule Place, do: defstruct(line: 1)
 
+  defmodule Bill do
+    @enforce_keys [:currency]
+    defstruct [:cents, :currency]
+  end
+
   @types [
     ~s|STRUCT(place, "Hermod.StructsTest.Place", (int, line))|,
     "OPTIONAL(maybe_place, place)",
@@ -44,6 +49,19 @@ defmodule Hermod.StructsTest do
     value = %{"a" => [], "b" => [%Match{id: 1}, %Match{id: 2, place: %{__struct__: Place}}]}
 
     assert complete(value, "by_name") == %{"a" => [], "b" => [%Match{id: 1}, %Match{id: 2, place: %Place{}}]}
+  end
+
+  test "a term keeps the application's own structs, and gets the defaults only in those of C" do
+    samples = [%{__struct__: Match, id: nil}, %Place{}]
+    own = [Map.put(%Place{}, :score, 3), Map.put(%Match{}, :score, 3), %{a: {1}}]
+    assert :erts_debug.same(Structs.complete(own, samples, []), own)
+    assert Structs.complete([%{__struct__: Match, id: 7} | own], samples, []) == [%Match{id: 7} | own]
+  end
+
+  test "a result that would lack an enforced key is a warning, and an argument is none" do
+    verify = &ExUnit.CaptureIO.capture_io(:stderr, fn -> Structs.verify([%{__struct__: Bill, cents: nil}], &1, []) end)
+    refute verify.([]) =~ "currency"
+    assert verify.([Bill]) =~ ~r/HM_STRUCT lacks a member: .*:currency/
   end
 
   test "a struct that the application lacks stays as it is" do
