@@ -49,10 +49,11 @@ int http_server_open(const struct http_options *options, struct http_server **se
 /* NULL is allowed. Ends all connections. */
 void http_server_close(struct http_server *server);
 
-/* Answers everybody who waits for this route and search, or for any search if that is NULL. Holds the body while it is written. The probes have none.
+/* Answers everybody who waits for this route and search. With NULL as the search, the body is a substitute, which goes to all who have asked with
+ * ?partial. Holds the body while it is written. The probes have none.
  * An error gives 503: HM_ESTATE if the node is starting, HM_ENOPROC if the status has no process, HM_ELIMIT or HM_ENOMEM. */
 void http_server_give(struct http_server *server, enum http_route route, const char *search, int error, struct block *body);
-bool http_server_awaits(const struct http_server *server, enum http_route route);
+bool http_server_awaits_substitute(const struct http_server *server, enum http_route route);
 
 struct http_counters {
     uint64_t requests;  /* with an answer, whatever it was */

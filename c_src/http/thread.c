@@ -119,7 +119,7 @@ static void server_on_request(void *arg, enum http_route route, const char *sear
 
 static void server_on_overdue(struct alarm *alarm) {
     struct http_thread *thread = alarm_owner(alarm, struct http_thread, overdue);
-    if (!http_server_awaits(thread->server, HTTP_STATUS))
+    if (!http_server_awaits_substitute(thread->server, HTTP_STATUS))
         return;
     struct block *status = thread->content.substitute(thread->content.arg);
     if (status)

@@ -129,7 +129,7 @@ http_read(Socket, Before) ->
 
 -spec await_held(inet:port_number(), Token :: string()) -> ok.
 await_held(Port, Token) ->
-    case string:find(http_get(Port, "/status.json", Token), "\"held\":true") of
+    case string:find(http_get(Port, "/status.json?partial", Token), "\"held\":true") of
         nomatch -> timer:sleep(100), await_held(Port, Token);
         _ -> ok
     end.
@@ -147,6 +147,7 @@ a_function_that_holds_the_thread_is_named(Config) ->
         await_held(Port, Token),
         ?assertMatch(<<"HTTP/1.0 401", _/binary>>, http_get(Port, "/status.json", "wrong")),
         Health = http_get(Port, "/health", "wrong"),
+        ?assertMatch(<<"HTTP/1.0 503", _/binary>>, http_get(Port, "/status.json", Token)),
         ?assertMatch({<<"HTTP/1.0 503", _/binary>>, nomatch}, {Health, string:find(Health, "block_until")}),
         [begin
              {Code, Table, Errors} = command(Name, Node, ["--timeout", "200"]),
