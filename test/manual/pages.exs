@@ -74,7 +74,7 @@ defmodule Player do
     text =
       text
       |> String.replace(~r/\b(me|shop|shop_native)@vm/, "\\1@" <> Printed.beam_host())
-      |> String.replace(~r/(?<=-L|-rpath,)build\/gcc/, System.fetch_env!("HERMOD_BUILD"))
+      |> String.replace(~r/(?<=-L)build\/gcc|\$PWD\/build\/gcc/, System.fetch_env!("HERMOD_BUILD"))
       |> String.replace("@vm", "@" <> host())
 
     text = String.replace(text, ["4711", "4380"], "#{free_port()}")
