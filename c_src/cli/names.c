@@ -66,7 +66,7 @@ static void on_name(void *arg, const char *name, uint16_t port, int error) {
 static void ask(struct tool *tool) {
     struct names *names = tool->arg;
     snprintf(names->epmd, sizeof names->epmd, "epmd on %s, port %llu", names->host ? names->host : "this machine",
-             (unsigned long long)tool->settings->epmd_port);
+             (unsigned long long)tool->settings->node.epmd_port);
     tool->asked = names->epmd;
     int error = hm_epmd_names(tool->node, names->host, on_name, tool);
     if (error)

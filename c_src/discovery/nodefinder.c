@@ -56,7 +56,7 @@ static void announce(struct nodefinder *finder) {
     if (options->silent)
         return;
     writer_init(&out, NODEFINDER_MAX_BYTES);
-    int error = nodefinder_write(&out, bytes_of(own, strlen(own)), options->node->hidden, &finder->keys, time(NULL));
+    int error = nodefinder_write(&out, bytes_of(own, strlen(own)), options->node->options.hidden, &finder->keys, time(NULL));
     if (!error)
         error = datagram_send(finder->datagram, bytes_of(out.at, out.size), why, sizeof why);
     if (error != HM_ENOMEM) /* no memory: the next one is soon */

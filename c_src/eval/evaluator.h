@@ -11,16 +11,8 @@
 
 #include "node/node.h"
 
-/* A number of 0 means its default. */
-struct evaluator_options {
-    size_t memory_bytes;       /* of one evaluation: 32 MiB */
-    size_t total_memory_bytes; /* of all of a node: 256 MiB */
-    uint32_t depth;            /* frames of its stack: 200 000 */
-    uint64_t steps;            /* without waiting in a receive: 200 000 000 */
-};
-
 /* After otp_start. HM_ENOMEM. */
-int evaluator_start(struct hm_node *node, const struct evaluator_options *options);
+int evaluator_start(struct hm_node *node);
 /* Before otp_stop, when all processes have ended. */
 void evaluator_stop(struct hm_node *node);
 

@@ -19,7 +19,7 @@ static enum hm_verdict on_call(hm_process *self, hm_term request, const hm_from 
     if (hm_is_atom(request, "nodename"))
         return hm_reply(self, from, "~a", hm_node_name_text(node->name));
     if (hm_is_atom(request, "longnames"))
-        return hm_reply(self, from, node->long_names ? "true" : "false");
+        return hm_reply(self, from, node->options.long_names ? "true" : "false");
     if (hm_is_atom(request, "ticktime")) /* ms */
         return hm_reply(self, from, "~u", (uint64_t)node->dist.tick_interval_ms * node->dist.tick_intensity);
     return HM_CONTINUE;

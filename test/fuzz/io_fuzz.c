@@ -10,6 +10,7 @@
 #include <event2/event.h>
 
 #include "etf/check.h"
+#include "node/options.h"
 #include "node/peers.h"
 #include "node/process.h"
 #include "node/registry.h"
@@ -85,8 +86,9 @@ static void open_node(void) {
     node->turn = turn_new(fuzz.base, 100);
     node->alarms = alarms_new(fuzz.base);
     node->name = names_intern(node->names, "n@host", 6);
-    node->max_processes = 1000;
-    node->max_mailbox = 1000;
+    node_options_fill(&node->options);
+    node->options.max_processes = 1000;
+    node->options.max_mailbox = 1000;
     TAILQ_INIT(&node->watches);
     node->dist = (struct dist){.base = fuzz.base,
                                .turn = node->turn,

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "etf/check.h"
+#include "node/options.h"
 #include "node/peers.h"
 #include "node/registry.h"
 #include "node/spawn.h"
@@ -64,8 +65,9 @@ static void open_node(struct fuzz *fuzz) {
     node->turn = turn_new(node->base, 100);
     node->alarms = alarms_new(node->base);
     node->name = names_intern(node->names, "n@host", 6);
-    node->max_processes = 100;
-    node->max_mailbox = 100;
+    node_options_fill(&node->options);
+    node->options.max_processes = 100;
+    node->options.max_mailbox = 100;
     TAILQ_INIT(&node->watches);
     node->dist = (struct dist){.base = node->base, .turn = node->turn, .alarms = node->alarms, .names = node->names, .log = &node->log,
                                .events = &peers_events, .arg = node, .self = node->name, .creation = 7, .output_high = 1 << 20};
@@ -149,7 +151,7 @@ static void expect_serving(struct fuzz *fuzz) {
     static const struct process_class probe_class = {.module = "probe", .receive = probe_receive};
     struct hm_node *node = fuzz->node;
     hm_process *probe, *rex = registry_lookup(node, bytes_of("rex", 3));
-    node->max_processes++; /* the input may have used up all others */
+    node->options.max_processes++; /* the input may have used up all others */
     if (!rex || rex->suspended || process_spawn(node, &probe_class, &probe) != HM_OK)
         return; /* asked to end or suspend (sys), or a block_call that waits */
     probe->state = fuzz;

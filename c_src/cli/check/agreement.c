@@ -3,7 +3,7 @@
 
 static void agree_on_ticktime(struct check *check) {
     const struct member *slowest = NULL;
-    double own_s = (double)check->plan.settings.net_ticktime_ms / 1000;
+    double own_s = (double)check->plan.settings.node.net_ticktime_ms / 1000;
     MEMBERS_EACH(member, &check->members)
         if (member->has_settings && (!slowest || member->ticktime_s > slowest->ticktime_s))
             slowest = member;
@@ -46,7 +46,7 @@ void check_agreement(struct check *check) {
     while (model && !model->has_settings)
         model = model->next;
     agree_on_ticktime(check);
-    if (model && !check->plan.settings.hidden) {
+    if (model && !check->plan.settings.node.hidden) {
         agree_on_global(check, model);
         agree_on_ports(check, model);
     }

@@ -10,7 +10,7 @@ enum { EPMD_START_US = 3000000, KNOCK_US = 500000, DYNAMIC_PORT_FIRST = 49152 };
 
 void check_hide(struct check *check) {
     const char *risk = "A visible node needs a connection to every member. While one is missing, Hermod stays outside :global and shares no global names.";
-    if (check->plan.settings.hidden)
+    if (check->plan.settings.node.hidden)
         return;
     if (check->plan.settings.register_global.count)
         check_find(check, FINDING_BLOCKER, "visible", "%s With --register-global, the node cannot be hidden instead.", risk);
@@ -21,7 +21,7 @@ void check_hide(struct check *check) {
 /* `hermod start` would start an epmd that stays. Ours exits with the check. */
 static void back_provide_epmd(struct check *check) {
     const struct settings *settings = &check->plan.settings;
-    if (settings->no_epmd || !settings->start_epmd || check->epmd || probe_ask_epmd(&check->caller, "") != HM_EEPMD)
+    if (settings->node.no_epmd || !settings->start_epmd || check->epmd || probe_ask_epmd(&check->caller, "") != HM_EEPMD)
         return;
     check->epmd = machine_start_epmd(settings);
     int64_t deadline_us = tool_now_us() + EPMD_START_US;
@@ -74,17 +74,17 @@ static bool back_listen(struct check *check) {
     if (check_open_probe(check, &check->listener, &outcome))
         return true;
     if (outcome.error == HM_EEPMD) {
-        bool fixed = settings->dial_port && plan_set(plan, "no-epmd", "true");
+        bool fixed = settings->node.dial_port && plan_set(plan, "no-epmd", "true");
         check_find(check, fixed ? FINDING_PROBLEM : FINDING_BLOCKER, "epmd", "The node would not start: %s. %s", outcome.why,
                    fixed ? "Use --no-epmd." : "Start epmd on this machine.");
-    } else if (!settings->listen && settings->port.first && back_try_own_address(check)) {
+    } else if (!settings->node.listen && settings->port.first && back_try_own_address(check)) {
         check_find(check, FINDING_PROBLEM, "listen", "Hermod cannot listen on port %u of all addresses: %s. It needs an address of its own (--listen).",
                    settings->port.first, outcome.why);
     } else if (settings->port.first && settings->port.first == plan_dial_port(plan) && strcmp(outcome.why, strerror(EADDRINUSE)) == 0) {
         back_give_up_port(check);
     } else {
         check_find(check, FINDING_BLOCKER, "listen", "Hermod cannot listen on %s, port %u: %s. Use another --listen or --port.",
-                   settings->listen ? settings->listen : "all addresses", settings->port.first, outcome.why);
+                   settings->node.listen ? settings->node.listen : "all addresses", settings->port.first, outcome.why);
     }
     return false;
 }
@@ -182,7 +182,7 @@ static bool back_correct(struct check *check, const struct member *member) {
     struct plan *plan = &check->plan;
     const struct settings *settings = &plan->settings;
     char address[HOST_BYTES];
-    if (settings->name && !settings->listen && !settings_speak_tls(settings) && machine_address_towards(check->target.host, settings, address) &&
+    if (settings->name && !settings->node.listen && !settings_speak_tls(settings) && machine_address_towards(check->target.host, settings, address) &&
         plan_set(plan, "name", "%.*s@%s", (int)strcspn(check->name, "@"), check->name, address)) {
         check_find(check, FINDING_PROBLEM, "host", "This machine reaches the cluster from %s. Use --name %s.", address, settings->name);
         return true;
@@ -196,7 +196,7 @@ static bool back_correct(struct check *check, const struct member *member) {
 
 void check_dial_back(struct check *check) {
     const struct member *failed = NULL;
-    bool hidden = check->plan.settings.hidden;
+    bool hidden = check->plan.settings.node.hidden;
     if (!back_listen(check))
         return;
     back_connect(check);

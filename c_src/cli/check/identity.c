@@ -9,7 +9,7 @@
 void check_name_kind(struct check *check) {
     struct plan *plan = &check->plan;
     const struct settings *settings = &plan->settings;
-    const char *name = plan_name(plan), *host = settings->listen;
+    const char *name = plan_name(plan), *host = settings->node.listen;
     int alive = (int)strcspn(name, "@");
     char address[HOST_BYTES], why[WHY_BYTES];
     const char *problem = settings->name || settings->sname
@@ -73,7 +73,7 @@ static bool identity_is_taken(struct check *check, const char *alive) {
     MEMBERS_EACH(member, &check->members)
         if (member_knows(member, name) && !check_is_unrelated(check, member))
             return true;
-    return !check->plan.settings.no_epmd && probe_ask_epmd(&check->caller, alive) == HM_ETAKEN;
+    return !check->plan.settings.node.no_epmd && probe_ask_epmd(&check->caller, alive) == HM_ETAKEN;
 }
 
 void check_name_free(struct check *check) {

@@ -68,7 +68,7 @@ void check_libraries(struct check *check) {
     const struct settings *settings = &check->plan.settings;
     bool can_hide = !settings->register_global.count;
     for (const struct known_library *library = known_libraries; library->application; library++)
-        if (library->needs_hidden && !check->given->hidden && check_sees(check, library)) {
+        if (library->needs_hidden && !check->given->node.hidden && check_sees(check, library)) {
             check_find(check, FINDING_PROBLEM, "library", "The cluster runs %s, which can count on every visible node. %s", library->name,
                        can_hide ? "Use --hidden." : "First exclude Hermod in the application.");
             if (can_hide)

@@ -66,7 +66,7 @@ bool plan_unset(struct plan *plan, const char *name) {
     if (option_source(&plan->settings, name) != SOURCE_ARGUMENT)
         return false;
     if (option->kind == KIND_NUMBER) {
-        *(uint64_t *)field = 0;
+        option_put_number(&plan->settings, option, 0);
     } else if (option->kind == KIND_PORTS) {
         *(struct port_range *)field = (struct port_range){0};
     } else {
@@ -85,9 +85,9 @@ const char *plan_name(const struct plan *plan) {
 
 unsigned plan_dial_port(const struct plan *plan) {
     const struct settings *settings = &plan->settings;
-    if (settings->dial_port)
-        return (unsigned)settings->dial_port;
-    return settings->no_epmd && settings->port.first == settings->port.last ? settings->port.first : 0;
+    if (settings->node.dial_port)
+        return settings->node.dial_port;
+    return settings->node.no_epmd && settings->port.first == settings->port.last ? settings->port.first : 0;
 }
 
 /* ---- the command ---- */

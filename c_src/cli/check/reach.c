@@ -18,7 +18,7 @@ static const char *reach_advice(const struct settings *settings, const struct an
         return "";
     if (!settings_speak_tls(settings))
         return " If the cluster uses TLS, give --tls-cert, --tls-key and --tls-ca.";
-    return settings->tls_client_cert ? "" : " If the cluster has separate client certificates, give --tls-client-cert and --tls-client-key.";
+    return settings->node.tls_client_certificate ? "" : " If the cluster has separate client certificates, give --tls-client-cert and --tls-client-key.";
 }
 
 /* How far an attempt to connect got. */
@@ -55,10 +55,11 @@ static bool reach_try(struct check *check, const struct member *member, const ch
 static bool reach_guess(struct check *check, const struct member *target) {
     const struct settings *settings = &check->plan.settings;
     char name[HOST_BYTES];
-    if (reach_has_other_name(&target->dial) && machine_certificate_name(settings->tls_cert, name) && reach_try(check, target, "tls-peer-name", name))
+    if (reach_has_other_name(&target->dial) && machine_certificate_name(settings->node.tls_certificate, name) &&
+        reach_try(check, target, "tls-peer-name", name))
         check_find(check, FINDING_PROBLEM, "tls_name", "The certificate of %s is for the same name as ours. Use --tls-peer-name %s.",
                    target->name, name);
-    else if (settings->no_epmd && reach_try(check, target, "no-epmd", "false"))
+    else if (settings->node.no_epmd && reach_try(check, target, "no-epmd", "false"))
         check_find(check, FINDING_PROBLEM, "epmd", "%s is found through epmd. Leave out --no-epmd.", target->name);
     else if (reach_is_unregistered(&target->dial) && settings->port.first && reach_try(check, target, "no-epmd", "true"))
         check_find(check, FINDING_PROBLEM, "epmd", "%s runs without epmd. Use --no-epmd.", target->name);
@@ -107,7 +108,7 @@ static void reach_judge_answers(struct check *check, const struct member *member
         const struct answer *answer = &member->answers[i];
         if (answer->error && (answer->error != HM_EEXIT || i == ASK_NODES)) {
             bool is_target = member == check->members.first;
-            enum severity severity = check->given->hidden ? FINDING_NOTE : FINDING_PROBLEM;
+            enum severity severity = check->given->node.hidden ? FINDING_NOTE : FINDING_PROBLEM;
             check_find(check, is_target ? FINDING_BLOCKER : severity, "unanswered", "%s does not answer calls (%s), so the check is incomplete.",
                        member->name, answer->why);
             if (!is_target)
@@ -140,7 +141,7 @@ void check_reach(struct check *check) {
         }
         if (member->listed && check_needs(check, member) && reach_use_epmd(check))
             return;
-        bool is_expected = !check->given->hidden || check_connect_index(check, member) >= 0;
+        bool is_expected = !check->given->node.hidden || check_connect_index(check, member) >= 0;
         reach_complain(check, is_expected ? FINDING_PROBLEM : FINDING_NOTE, member);
         if (member->listed)
             check_hide(check);

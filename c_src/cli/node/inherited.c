@@ -54,8 +54,8 @@ static int lookup_port(const struct settings *settings, const struct node_argume
     options.hidden = true;
     options.no_listen = true;
     options.no_eval = true;
-    options.family = (enum hm_family)settings->family;
-    options.epmd_port = (uint16_t)settings->epmd_port;
+    options.family = settings->node.family;
+    options.epmd_port = settings->node.epmd_port;
     hm_node *asker = NULL;
     char why[WHY_BYTES];
     if (hm_node_new(lookup.base, &options, &asker, why, sizeof why) == HM_OK)
@@ -69,7 +69,7 @@ static int lookup_port(const struct settings *settings, const struct node_argume
 
 /* Returns the port of --no-epmd --port, or 0. */
 static uint16_t inherited_port(const struct settings *settings) {
-    return settings->no_epmd && settings->port.first == settings->port.last ? settings->port.first : 0;
+    return settings->node.no_epmd && settings->port.first == settings->port.last ? settings->port.first : 0;
 }
 
 /* Finds a node that has no mark: a BEAM, or a daemon on another machine or system. */
@@ -106,7 +106,7 @@ struct settings inherited_without_identity(const struct settings *settings) {
     own.name = NULL;
     own.sname = NULL;
     if (option_source(settings, "port") == SOURCE_ENVIRONMENT && own.port.first == own.port.last) {
-        own.dial_port = settings->dial_port ? settings->dial_port : inherited_port(settings);
+        own.node.dial_port = settings->node.dial_port ? settings->node.dial_port : inherited_port(settings);
         own.port = (struct port_range){0};
     }
     return own;
@@ -114,9 +114,9 @@ struct settings inherited_without_identity(const struct settings *settings) {
 
 bool inherited_skips_epmd(const struct settings *settings, const struct node_argument *target) {
     if (option_source(settings, "no-epmd") == SOURCE_ARGUMENT || option_source(settings, "port") == SOURCE_ARGUMENT)
-        return settings->no_epmd;
+        return settings->node.no_epmd;
     uint16_t port = inherited_port(settings);
-    if (!port || !target->host || settings->dial_port)
+    if (!port || !target->host || settings->node.dial_port)
         return false;
     return lookup_port(settings, target, settings->timeout_ms / 2, &port) != HM_OK;
 }

@@ -75,15 +75,15 @@ static void put_option_name(FILE *out, const struct option *option) {
 
 static void put_option(FILE *out, const struct option *option) {
     put_option_name(out, option);
-    char *text = NULL;
+    char *text = NULL, room[OPTION_VALUE_BYTES];
+    const char *fallback = option_show_default(option, room);
     size_t size;
     FILE *whole = open_memstream(&text, &size);
     if (whole) {
         fputs(option->help, whole);
         help_words(whole, option);
         fprintf(whole, "%s%s%s%s%s%s", option->choices ? " One of " : "", option->choices ? option->choices : "",
-                option->choices ? "." : "", option->fallback ? " Default: " : "", option->fallback ? option->fallback : "",
-                option->fallback ? "." : "");
+                option->choices ? "." : "", fallback ? " Default: " : "", fallback ? fallback : "", fallback ? "." : "");
         fclose(whole);
     }
     put_wrapped(out, text ? text : option->help, TEXT_INDENT, TEXT_INDENT);

@@ -80,8 +80,10 @@ static void put_option(FILE *out, const struct option *option) {
         put_text(out, option->choices);
         fputc('.', out);
     }
-    if (option->fallback)
-        fprintf(out, " Default: %s.", option->fallback);
+    char room[OPTION_VALUE_BYTES];
+    const char *fallback = option_show_default(option, room);
+    if (fallback)
+        fprintf(out, " Default: %s.", fallback);
     fputs("\n(", out);
     const char *sep = "";
     for (size_t i = 0; commands[i]; i++)

@@ -187,7 +187,7 @@ bool functions_explain_silence(struct tool *tool) {
     struct writer answer;
     hm_term metrics;
     writer_init(&answer, ANSWER_BYTES);
-    if (lookout_ask(tool->target.text, (uint16_t)tool->settings->epmd_port, &answer) && hm_term_check(answer.at, answer.size, true, NULL, &metrics) == HM_OK)
+    if (lookout_ask(tool->target.text, tool->settings->node.epmd_port, &answer) && hm_term_check(answer.at, answer.size, true, NULL, &metrics) == HM_OK)
         functions_read((hm_term){0}, metrics, &functions);
     bool is_held = functions.count > 0 && function_holds_thread(functions.rows); /* no other function runs meanwhile, so it is the first */
     if (is_held && !tool->settings->json) {

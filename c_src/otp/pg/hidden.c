@@ -16,7 +16,7 @@ enum { ASK_AGAIN_MS = 1000 };
 /* Every daemon has the default scope. That scope therefore takes part only if the user has named it explicitly. */
 bool pg_hidden_takes_part(const struct pg_scope *scope) {
     struct hm_node *node = scope->self->node;
-    return node->hidden && (otp_of(node)->shares_default_scope || strcmp((const char *)pg_name(scope).at, "pg") != 0);
+    return node->options.hidden && (otp_of(node)->shares_default_scope || strcmp((const char *)pg_name(scope).at, "pg") != 0);
 }
 
 void pg_hidden_ask_later(struct pg_scope *scope) {

@@ -20,7 +20,7 @@
 #include "otp/trace/queue.h"
 #include "otp/trace/trace.h"
 
-enum { QUEUE_MESSAGES = 200, QUEUE_BYTES = 16 * 1024 * 1024, BACKLOG = 8, PAUSE_MS = 1000 };
+enum { QUEUE_BYTES = 16 * 1024 * 1024, BACKLOG = 8, PAUSE_MS = 1000 };
 
 struct hm_trace_port {
     struct trace_sink sink;
@@ -195,7 +195,7 @@ int hm_trace_port_open(hm_node *node, const struct hm_trace_port_options *option
     if (!port)
         return explain(error, why, capacity, "%s", hm_strerror(error), 0);
     *port = (struct hm_trace_port){.sink.on_event = on_event, .node = node, .listen_fd = -1, .fd = -1};
-    trace_queue_init(&port->queue, options->queue ? options->queue : QUEUE_MESSAGES, QUEUE_BYTES);
+    trace_queue_init(&port->queue, options->queue ? options->queue : TRACE_PORT_DEFAULT_QUEUE, QUEUE_BYTES);
     if ((error = trace_sink_add(node, &port->sink)) != HM_OK)
         goto fail;
     port->listen_fd = open_socket(&addresses.at[0], options->port);

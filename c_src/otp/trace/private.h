@@ -10,11 +10,7 @@
 #include "otp/trace/trace.h"
 
 enum {
-    TRACE_DEFAULT_MAX = 32,          /* traces at one time */
-    TRACE_DEFAULT_MAX_EVENTS = 10000,
-    TRACE_DEFAULT_MAX_RATE = 1000,
     TRACE_DEFAULT_RATE = 100,
-    TRACE_DEFAULT_MEMORY = 16 * 1024 * 1024,
     TRACE_TERM_BYTES = 16 * 1024,    /* a larger term is cut */
     TRACE_QUEUE_BYTES = 4 * 1024 * 1024, /* when more waits to be told, new ones are cut to the bone */
     TRACE_CALLS = 256,               /* calls whose return is waited for, of one trace: the oldest is forgotten */

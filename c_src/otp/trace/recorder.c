@@ -8,7 +8,7 @@
 #include "otp/trace/private.h"
 
 size_t recorder_capacity(const struct hm_node *node) {
-    return node->tracing.memory ? node->tracing.memory : TRACE_DEFAULT_MEMORY;
+    return node->options.trace_memory;
 }
 
 static void drop(struct tracing *tracing, struct trace_item *item) {

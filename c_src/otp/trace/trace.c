@@ -11,10 +11,6 @@
 
 enum { TOLD_PER_RUN = 64 }; /* events, before the processes get their turn */
 
-static uint32_t or_default(uint32_t given, uint32_t usual) {
-    return given ? given : usual;
-}
-
 /* ---- events ---- */
 
 void trace_item_release(struct trace_item *item) {
@@ -223,8 +219,7 @@ static int refuse(int error, char *why, size_t capacity, const char *format, ...
 }
 
 static int check_limits(const struct hm_node *node, const struct hm_trace *options, char *why, size_t capacity) {
-    uint32_t most = or_default(node->tracing.max_events, TRACE_DEFAULT_MAX_EVENTS),
-             fastest = or_default(node->tracing.max_rate, TRACE_DEFAULT_MAX_RATE);
+    uint32_t most = node->options.max_trace_events, fastest = node->options.max_trace_rate;
     if (options->limit == 0 || options->limit > most)
         return refuse(HM_EINVAL, why, capacity, "a trace needs a limit of 1 to %u events", most);
     if (options->rate > fastest)
@@ -246,7 +241,7 @@ int hm_trace_start(hm_process *self, const struct hm_trace *options, uint64_t *i
     int error = check_limits(node, options, why, capacity);
     if (error)
         return error;
-    uint32_t most = or_default(node->tracing.max, TRACE_DEFAULT_MAX);
+    uint32_t most = node->options.max_traces;
     if (tracing->running >= most) {
         otp_of(node)->counters.traces_refused++;
         return refuse(HM_ELIMIT, why, capacity, "%u traces are already running", most);
@@ -269,7 +264,7 @@ int hm_trace_start(hm_process *self, const struct hm_trace *options, uint64_t *i
     trace->tracing = tracing;
     trace->options = *options;
     trace->options.target = (hm_term){0};
-    uint32_t fastest = or_default(node->tracing.max_rate, TRACE_DEFAULT_MAX_RATE);
+    uint32_t fastest = node->options.max_trace_rate;
     if (!trace->options.rate)
         trace->options.rate = fastest < TRACE_DEFAULT_RATE ? fastest : TRACE_DEFAULT_RATE;
     trace->id = ++tracing->last_id;

@@ -16,6 +16,8 @@
 #include "otp/otp.h"
 #include <hermod/trace.h>
 
+enum { TRACE_PORT_DEFAULT_QUEUE = 200 }; /* events */
+
 struct tracing;
 
 /* Sees the events of every trace of the node, as a trace port does. The owner embeds it; both functions may be NULL, and may send, add and

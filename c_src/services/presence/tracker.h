@@ -21,7 +21,7 @@ struct tracker {
     char adapter[PHOENIX_NAME_BYTES + 32]; /* the group of its first worker on each node, and its name */
     uint32_t shards;
     struct tracker_periods periods;
-    uint32_t max_presences; /* of each shard; 0: the default */
+    uint32_t max_presences; /* of each shard; tracker_start sets it */
     bool has_text_keys;     /* keys=text: it is a Phoenix.Presence, and not a bare Phoenix.Tracker */
     bool for_browsers;      /* who tracks what they can't be told (hm_is_json) is told so */
     /* Called with true when a process gets its first presence. Called with false for each tracked process at the tracker's exit. May be NULL. */

@@ -245,11 +245,11 @@ static int init(hm_process *self, void *argument) {
     if (!users)
         return HM_ENOMEM;
     TAILQ_INIT(&users->places);
-    users->limits.users = config->user_list_max_users ? config->user_list_max_users : USER_LIST_DEFAULT_MAX_USERS;
-    users->limits.bytes = config->user_list_max_bytes ? config->user_list_max_bytes : USER_LIST_DEFAULT_MAX_BYTES;
+    users->limits.users = config->options.user_list_max_users;
+    users->limits.bytes = config->options.user_list_max_bytes;
     users->interval = config->user_list_interval;
     users->self = self;
-    users->tick_ms = config->user_list_interval_ms ? (int64_t)config->user_list_interval_ms : USER_LIST_DEFAULT_INTERVAL_MS;
+    users->tick_ms = config->options.user_list_interval_ms;
     users->mark = hm_make_ref(hm_node_of(self));
     users->list = hm_build_new();
     users->answer = hm_build_new();

@@ -370,7 +370,7 @@ static void the_end_of_the_caller_ends_what_is_linked(void **state) {
 
 static void spawning_may_fail(void **state) {
     struct rig *rig = *state;
-    rig->callee->max_processes = rig->callee->process_count;
+    rig->callee->options.max_processes = rig->callee->process_count;
     assert_int_equal(spawn(rig, rig->callee_name, "wait", "[]", true, true), HM_OK);
     expect_seen(rig, 1, "the called process ended before it answered system_limit\n");
     assert_int_equal(spawn(rig, rig->callee_name, "wait", "[1 | 2]", true, true), HM_EINVAL);

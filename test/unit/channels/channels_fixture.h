@@ -5,6 +5,7 @@
 #ifndef TEST_UNIT_CHANNELS_CHANNELS_FIXTURE_H
 #define TEST_UNIT_CHANNELS_CHANNELS_FIXTURE_H
 
+#include "support/service_config.h"
 #include "unit/channels/websocket/socket_fixture.h"
 
 #include <hermod/log.h>
@@ -90,7 +91,7 @@ static inline void write_nothing(void *arg, enum log_level level, const char *id
 static inline int world_setup(void **state) {
     static struct world world;
     struct hm_options options = HM_OPTIONS_INIT;
-    static const struct service_config services; /* as long as the node */
+    static struct service_config services; /* as long as the node */
     struct http_address address;
     char why[256];
     world = (struct world){.base = event_base_new(), .log = {.level = LOG_DEBUG, .write = write_nothing}};
@@ -98,6 +99,7 @@ static inline int world_setup(void **state) {
     options.cookie = "c";
     assert_int_equal(hm_node_new(world.base, &options, &world.node, NULL, 0), 0);
     world.node->spawn_role = ROLE_SERVICE;
+    services = service_config_default();
     assert_int_equal(services_start(world.node, &services, why, sizeof why), 0);
     world.node->spawn_role = ROLE_APPLICATION;
     assert_int_equal(hm_server_start(world.node, &hand_class, NULL, &world, NULL), 0);

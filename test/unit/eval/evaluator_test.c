@@ -9,7 +9,8 @@
 static int setup(void **state) {
     fixture_setup(state);
     struct fixture *fixture = *state;
-    return evaluator_start(fixture->node, &(struct evaluator_options){.memory_bytes = 1 << 20});
+    fixture->node->options.eval_memory = 1 << 20;
+    return evaluator_start(fixture->node);
 }
 
 static int teardown(void **state) {

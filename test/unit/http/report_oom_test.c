@@ -13,6 +13,7 @@
 #include "http/report.h"
 #include "services/services.h"
 #include "support/alloc.h"
+#include "support/service_config.h"
 
 static const char *const NO_NAMES[] = {NULL};
 
@@ -45,7 +46,8 @@ static int member_init(hm_process *self, void *argument) {
 /* Returns whether an allocation has failed. */
 static bool search_with_failure_at(long allocation) {
     static const struct hm_server_class MEMBER = {.module = "member", .init = member_init};
-    static const struct service_config CONFIG = {0};
+    static struct service_config config;
+    config = service_config_default();
     struct hm_options options = HM_OPTIONS_INIT;
     struct event_base *base = event_base_new();
     struct outcome outcome = {0};
@@ -57,7 +59,7 @@ static bool search_with_failure_at(long allocation) {
     assert_int_equal(hm_node_new(base, &options, &node, NULL, 0), 0);
     assert_int_equal(report_start(node, &(struct report_options){NO_NAMES, NO_NAMES, outcome_note, &outcome}, &report), 0);
     assert_int_equal(hm_pg_start(node, NULL), 0);
-    assert_int_equal(pubsub_start(node, &CONFIG), 0);
+    assert_int_equal(pubsub_start(node, &config), 0);
     assert_int_equal(hm_server_start(node, &MEMBER, NULL, NULL, NULL), 0);
     event_base_loop(base, EVLOOP_NONBLOCK);
 

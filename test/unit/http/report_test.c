@@ -17,6 +17,7 @@
 #include "http/view.h"
 #include "services/services.h"
 #include "support/between.h"
+#include "support/service_config.h"
 
 static const char *const NO_TRACKERS[] = {NULL};
 static const char *const ONE_TRACKER[] = {"Elixir.MyApp.Presence", NULL};
@@ -240,12 +241,13 @@ static void search_to_the_end(struct world *world, const char *search) {
 }
 
 static void the_largest_of_many_topics_comes_first(void **state) {
-    static const struct service_config CONFIG = {0};
+    static struct service_config config;
+    config = service_config_default();
     struct world world;
     hm_pid pids[2];
     (void)state;
     start(&world, NO_TRACKERS);
-    assert_int_equal(pubsub_start(world.node, &CONFIG), 0);
+    assert_int_equal(pubsub_start(world.node, &config), 0);
     for (int i = 0; i < 2; i++)
         assert_int_equal(hm_server_start(world.node, &false_class, NULL, &world, &pids[i]), 0);
     for (int64_t i = 0; i < 1000; i++)

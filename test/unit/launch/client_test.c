@@ -48,7 +48,7 @@ static enum hm_verdict server_on_call(hm_process *self, hm_term request, const h
     if (hm_is_atom(request, "disconnect") && hm_disconnect(self->node, hm_origin(self)))
         return HM_CONTINUE;
     if (hm_is_atom(request, "shrink_mailbox")) {
-        self->node->max_mailbox = 1;
+        self->node->options.max_mailbox = 1;
         self->node->mailbox_excess.is_allowed = false;
     }
     if (!hm_is_atom(request, "never"))

@@ -218,7 +218,7 @@ static void messages_arrive_before_the_result(void **state) {
 
 static void a_function_waits_for_a_busy_receiver_until_it_is_cancelled(void **state) {
     enum { MAILBOX = 4000, MANY = 100000 };
-    node->max_mailbox = MAILBOX;
+    node->options.max_mailbox = MAILBOX;
     process_suspend(vm->link);
     vm = &vms[1];
     struct request *request = start("report", 0, MANY);
@@ -282,13 +282,13 @@ static void failures_have_their_own_reasons(void **state) {
     struct request *request = request_new();
     REQUEST(request, "[x]", "[0]", &request->alias, "compile");
     EXPECT(request, "signal badarg");
-    node->max_processes = node->process_count;
+    node->options.max_processes = node->process_count;
     EXPECT(call("compile", 0), "signal busy");
 }
 
 static void a_full_mailbox_refuses_requests_and_loses_no_release(void **state) {
     uint64_t db = make("connect_db", 0);
-    node->max_mailbox = 1;
+    node->options.max_mailbox = 1;
     TELL("room");
     struct request *request = start("compile", 0, OPEN);
     release(db, 1);

@@ -14,6 +14,7 @@
 #include <event2/event.h>
 #include <stdlib.h>
 
+#include "node/options.h"
 #include "node/peers.h"
 #include "node/process.h"
 
@@ -75,8 +76,9 @@ static inline struct hm_node *fixture_new(void) {
     node->name = names_intern(node->names, "n@host", 6);
     node->turn = turn_new(fixture_base, 100);
     node->alarms = alarms_new(fixture_base);
-    node->max_processes = 1000;
-    node->max_mailbox = 50;
+    node_options_fill(&node->options);
+    node->options.max_processes = 1000;
+    node->options.max_mailbox = 50;
     TAILQ_INIT(&node->watches);
     node->dist = (struct dist){.base = fixture_base, .turn = node->turn, .alarms = node->alarms, .names = node->names, .log = &node->log,
                                .events = &peers_events, .arg = node, .self = node->name, .creation = 7,

@@ -100,7 +100,7 @@ static void processes_and_limits_are_counted(void **state) {
     fixture_run();
     assert_true(number(node, "hermod_process_messages_total", "p") == 50);
     assert_true(number(node, "hermod_messages_handled_total", NULL) == 50);
-    node->max_processes = 1;
+    node->options.max_processes = 1;
     assert_int_equal(process_spawn(node, &seen_class, &other), HM_ELIMIT);
     assert_true(number(node, "hermod_limit_hits_total", "max-processes") == 1);
     const hm_node_name *held[200]; /* else they go when the table is full */
@@ -138,7 +138,7 @@ static void more_names_than_are_told(void **state) {
     struct hm_node *node = fixture_new();
     enum { MANY = METRICS_PROCESSES + 50 };
     static struct seen seen[MANY];
-    node->max_processes = MANY;
+    node->options.max_processes = MANY;
     assert_int_equal(node_metrics_add(node), HM_OK);
     for (unsigned i = 0; i < MANY; i++) {
         char name[32];
@@ -159,7 +159,7 @@ static void the_worst_of_many_names_are_told(void **state) {
     struct hm_node *node = fixture_new();
     enum { MANY = 2 * METRICS_PROCESSES + 50 };
     static struct seen seen[MANY];
-    node->max_processes = MANY;
+    node->options.max_processes = MANY;
     assert_int_equal(node_metrics_add(node), HM_OK);
     for (unsigned i = 0; i < MANY; i++) {
         char name[32];

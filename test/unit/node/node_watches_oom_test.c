@@ -143,7 +143,7 @@ static void a_full_mailbox_has_room_for_it(void **state) {
     watch(&world);
     for (int i = 0; i < 2; i++) {
         process_suspend(world.watchers[i].process);
-        for (uint32_t many = 0; many < world.near.node->max_mailbox + 3; many++)
+        for (uint32_t many = 0; many < world.near.node->options.max_mailbox + 3; many++)
             fixture_tell(world.watchers[i].process, "more");
         neighbours_settle();
     }

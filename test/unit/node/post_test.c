@@ -112,7 +112,7 @@ static void *post_until_stopped(void *thread) {
 static void threads_keep_their_order_until_the_node_stops(void **state) {
     pthread_t threads[THREADS];
     node->dist.output_high = (size_t)64 * 1024;
-    node->max_mailbox = 100000;
+    node->options.max_mailbox = 100000;
     for (intptr_t i = 0; i < THREADS; i++)
         assert_int_equal(pthread_create(&threads[i], NULL, post_until_stopped, (void *)i), 0);
     for (int i = 0; i < THREADS; i++)

@@ -20,7 +20,7 @@ static int setup(void **state) {
     neighbours_init(&them);
     them.node->dist.output_high = HIGH;
     them.node->dist.output_low = LOW;
-    them.node->max_processes = 2 * CROWD;
+    them.node->options.max_processes = 2 * CROWD;
     neighbours_connect(&them);
     calls = 0;
     return post_open(them.node);

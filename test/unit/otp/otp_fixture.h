@@ -14,6 +14,7 @@
 #include <event2/event.h>
 #include <stdlib.h>
 
+#include "node/options.h"
 #include "node/peers.h"
 #include "node/process.h"
 #include "node/registry.h"
@@ -82,8 +83,9 @@ static inline int fixture_open(struct fixture *fixture) {
     node->turn = turn_new(fixture->base, 100);
     node->alarms = alarms_new(fixture->base);
     node->name = node->names ? names_intern(node->names, "n@host", 6) : NULL;
-    node->max_processes = 1000;
-    node->max_mailbox = 1000;
+    node_options_fill(&node->options);
+    node->options.max_processes = 1000;
+    node->options.max_mailbox = 1000;
     TAILQ_INIT(&node->watches);
     node->dist = (struct dist){.base = fixture->base,
                                .turn = node->turn,

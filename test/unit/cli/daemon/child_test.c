@@ -32,8 +32,8 @@ static void is_private(void **state) {
     assert_int_equal(child_settings(&s, why, sizeof why), 0);
     assert_int_equal(settings_check(&s, why, sizeof why), 0);
     assert_string_equal(s.sname, "native@localhost");
-    assert_string_equal(s.listen, "127.0.0.1");
-    assert_true(s.hidden && s.no_epmd && !s.connect_all && !s.eval);
+    assert_string_equal(s.node.listen, "127.0.0.1");
+    assert_true(s.node.hidden && s.node.no_epmd && !s.connect_all && !s.eval);
     assert_int_equal(s.port.first, 0);
     for (const char *const *service = services_names(); *service; service++)
         assert_true(is_without(&s, *service));
@@ -53,7 +53,7 @@ static void the_command_line_counts(void **state) {
     assert_null(s.sname);
     assert_string_equal(s.name, "a@b.c");
     assert_true(s.eval);
-    assert_int_equal(s.max_frame, 1 << 20);
+    assert_int_equal(s.node.max_frame, 1 << 20);
     assert_true(is_without(&s, "pg") && is_without(&s, "pubsub"));
     settings_fini(&s);
 }
@@ -71,7 +71,7 @@ static void the_environment_gives_a_cookie_only(void **state) {
     assert_string_equal(s.cookie, "secret");
     assert_null(s.sname);
     assert_null(s.config);
-    assert_int_equal(s.epmd_port, 4369);
+    assert_int_equal(s.node.epmd_port, 4369);
     settings_fini(&s);
 }
 

@@ -44,7 +44,7 @@ static void a_cookie_is_never_printed(void **state) {
     assert_int_equal(settings_init(&s), 0);
     s.cookie = strdup("verysecret");
     s.name = strdup("hermod@vm");
-    s.epmd_port = 5000;
+    s.node.epmd_port = 5000;
     char *text = hints(&s, true, false);
     assert_null(strstr(text, "verysecret"));
     assert_non_null(strstr(text, "export HERMOD_COOKIE="));
@@ -57,8 +57,8 @@ static void a_cookie_is_never_printed(void **state) {
 static void other_ways_to_be_found(void **state) {
     struct settings s;
     assert_int_equal(settings_init(&s), 0);
-    s.no_epmd = true;
-    s.family = HM_FAMILY_INET6;
+    s.node.no_epmd = true;
+    s.node.family = HM_FAMILY_INET6;
     char *text = hints(&s, true, true);
     assert_non_null(strstr(
         text, "--erl \"-proto_dist inet6_tcp -start_epmd false -erl_epmd_port 9100 -dist_listen false\""));
@@ -70,8 +70,8 @@ static void other_ways_to_be_found(void **state) {
 static void certificates_for_the_other_terminal(void **state) {
     struct settings s;
     assert_int_equal(settings_init(&s), 0);
-    s.tls_cert = strdup("/no/such/node.pem");
-    s.tls_ca = strdup("/dev/../dev/null");
+    s.node.tls_certificate = strdup("/no/such/node.pem");
+    s.node.tls_authorities = strdup("/dev/../dev/null");
     char *text = hints(&s, true, true);
     assert_non_null(strstr(text, "  export HERMOD_TLS_CERT='/no/such/node.pem'\n"));
     assert_non_null(strstr(text, "  export HERMOD_TLS_CA='/dev/null'\n"));

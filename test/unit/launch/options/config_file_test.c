@@ -48,9 +48,9 @@ static void good_lines(void **state) {
     read_text(&f, text, sizeof text - 1, 0644);
     assert_int_equal(f.error, 0);
     assert_string_equal(f.settings.sname, "here");
-    assert_int_equal(f.settings.net_ticktime_ms, 8000);
-    assert_true(f.settings.hidden);
-    assert_int_equal(f.settings.max_frame, 1 << 20);
+    assert_int_equal(f.settings.node.net_ticktime_ms, 8000);
+    assert_true(f.settings.node.hidden);
+    assert_int_equal(f.settings.node.max_frame, 1 << 20);
     assert_int_equal(f.settings.connect.count, 2);
     assert_string_equal(f.settings.connect.items[1], "c#d@e");
     assert_int_equal(f.settings.log.level, 3);
@@ -116,7 +116,8 @@ static void read_as_meant(void **state) {
         struct file f;
         read_text(&f, variant.bytes, variant.size, 0600);
         const struct settings *s = &f.settings;
-        if (f.error || strcmp(s->sname, "here") || s->net_ticktime_ms != 8000 || !s->hidden || s->connect.count != 2 || strcmp(s->connect.items[0], "a@b") ||
+        if (f.error || strcmp(s->sname, "here") || s->node.net_ticktime_ms != 8000 || !s->node.hidden || s->connect.count != 2 ||
+            strcmp(s->connect.items[0], "a@b") ||
             strcmp(s->connect.items[1], "c#d@e") || s->deny_rpc.count != 1 || strcmp(s->deny_rpc.items[0], "hermod") || strcmp(s->cookie, "winter-apple"))
             fail_msg("%s: %s", variant.about, f.error ? f.why : "another value");
         settings_fini(&f.settings);

@@ -57,9 +57,7 @@ static void fields_expect_equal(const struct option *option, const struct settin
         assert_int_equal(((const struct log_option *)got)->level, ((const struct log_option *)wanted)->level);
         lists_expect_equal(&((const struct log_option *)got)->modules, &((const struct log_option *)wanted)->modules);
         break;
-    case KIND_BOOL: assert_memory_equal(got, wanted, sizeof(bool)); break;
-    case KIND_PORTS: assert_memory_equal(got, wanted, sizeof(struct port_range)); break;
-    default: assert_memory_equal(got, wanted, sizeof(uint64_t));
+    default: assert_memory_equal(got, wanted, option->size);
     }
 }
 

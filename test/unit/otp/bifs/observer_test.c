@@ -76,7 +76,7 @@ static void many_processes_come_in_pieces(void **state) {
     struct fixture *fixture = *state;
     hm_term records;
     unsigned count = 0;
-    fixture->node->max_processes = 10000;
+    fixture->node->options.max_processes = 10000;
     for (int i = 0; i < 5000; i++)
         assert_int_equal(hm_server_start(fixture->node, &idle, NULL, NULL, NULL), HM_OK);
     rpc_spawn(fixture, false, "observer_backend", "procs_info", "[~p]", fixture->probe.process->pid);
@@ -102,7 +102,7 @@ static void many_processes_come_in_pieces(void **state) {
 
 static void a_walk_that_is_killed_leaves_nothing(void **state) {
     struct fixture *fixture = *state;
-    fixture->node->max_processes = 10000;
+    fixture->node->options.max_processes = 10000;
     for (int i = 0; i < 5000; i++)
         assert_int_equal(hm_server_start(fixture->node, &idle, NULL, NULL, NULL), HM_OK);
     hm_pid pid = rpc_spawn(fixture, false, "observer_backend", "procs_info", "[~p]", fixture->probe.process->pid);

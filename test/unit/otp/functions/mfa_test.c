@@ -285,7 +285,7 @@ static void plain_functions_can_be_spawned(void **state) {
 
 static void too_many_processes_are_refused(void **state) {
     struct fixture *fixture = *state;
-    fixture->node->max_processes = fixture->node->process_count;
+    fixture->node->options.max_processes = fixture->node->process_count;
     hm_build *arguments = list("[]");
     struct spawn_request request = {.from = fixture->probe.process->pid,
                                     .leader = fixture->probe.process->pid,

@@ -197,10 +197,10 @@ static void what_cannot_be_done_is_refused(void **state) {
     assert_int_equal(hm_monitor(fixture->probe.process, hm_to_pid(pid), NULL), HM_OK);
     fixture_send(fixture, hm_to_pid(pid), "{~p, ref, ~p, [], nonsense}", probe, probe);
     expect_down(fixture, "badarg");
-    fixture->node->max_processes = fixture->node->process_count;
+    fixture->node->options.max_processes = fixture->node->process_count;
     fixture_call(fixture, tasks(), "{start_task, [{n, ~p, ~p}, monitor], nil, nil}", probe, probe);
     expect_text(fixture, "{t,{error,system_limit}}");
-    fixture->node->max_processes = 1000;
+    fixture->node->options.max_processes = 1000;
     assert_int_equal(hm_task_supervisor_start(fixture->node, "tasks", 0), HM_ETAKEN);
     assert_int_equal(hm_task_supervisor_start(fixture->node, NULL, 0), HM_EINVAL);
 }

@@ -136,7 +136,7 @@ static void a_cast_runs_and_stray_messages_do_no_harm(void **state) {
 
 static void without_room_for_a_worker_the_caller_is_told(void **state) {
     struct fixture *fixture = *state;
-    fixture->node->max_processes = fixture->node->process_count;
+    fixture->node->options.max_processes = fixture->node->process_count;
     fixture_call(fixture, rex(), "{block_call, erlang, node, [], ~p}", fixture->probe.process->pid);
     expect_text(fixture, "{t,{badrpc,{'EXIT',system_limit}}}");
     fixture_send(fixture, rex(), "{~p, features_request}", fixture->probe.process->pid);

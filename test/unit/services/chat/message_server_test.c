@@ -1,6 +1,7 @@
 /* The chat server on a hub, with users on the hub and on a peer. The peer has its own loop, so that it can stop reading. */
 #include "../star_fixture.h"
 #include "support/lost.h"
+#include "support/service_config.h"
 
 enum { MAX_NICK = 8, MAX_MESSAGE = 8000, MAX_USERS = 3, QUEUE_LINES = (16 << 20) / MAX_MESSAGE, PATIENCE_MS = 60000 };
 
@@ -100,7 +101,11 @@ static void count_warning(void *arg, enum hm_log_level level, const char *id, co
 }
 
 static int setup(void **state) {
-    static const struct service_config config = {.chat_max_nick = MAX_NICK, .chat_max_message = MAX_MESSAGE, .chat_max_users = MAX_USERS};
+    static struct service_config config;
+    config = service_config_default();
+    config.options.chat_max_nick = MAX_NICK;
+    config.options.chat_max_message = MAX_MESSAGE;
+    config.options.chat_max_users = MAX_USERS;
     struct hm_options options = HM_OPTIONS_INIT;
     options.output_high = 256 << 10;
     options.output_low = 64 << 10;

@@ -2,6 +2,7 @@
  * Every allocation fails once while processes are tracked on two nodes, and a pubsub ends below its tracker: afterwards both know who is present,
  * though nothing but heartbeats goes between them. What was asked while there was no memory may be lost.
  */
+#include "support/service_config.h"
 #include "unit/services/star_fixture.h"
 
 #include "services/presence/tracker.h"
@@ -39,8 +40,11 @@ static void start_services(int at) {
         fail_msg("%s", why);
     _Static_assert(sizeof world.tracker[at].adapter == sizeof world.phoenix[at].pool[0].group, "the same names");
     memcpy(world.tracker[at].adapter, world.phoenix[at].pool[0].group, sizeof world.tracker[at].adapter);
-    *config = (struct service_config){
-        .phoenixes = &world.phoenix[at], .phoenix_count = 1, .trackers = &world.tracker[at], .tracker_count = 1};
+    *config = service_config_default();
+    config->phoenixes = &world.phoenix[at];
+    config->phoenix_count = 1;
+    config->trackers = &world.tracker[at];
+    config->tracker_count = 1;
     assert_int_equal(pg_service_start(world.node[at], config), 0);
     assert_int_equal(phoenix_start(world.node[at], config), 0);
     assert_int_equal(tracker_start(world.node[at], config), 0);

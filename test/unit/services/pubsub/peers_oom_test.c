@@ -1,4 +1,5 @@
 /* A peer announces its topics only once. The service must learn them even if it has no memory or no room when they arrive. */
+#include "support/service_config.h"
 #include "unit/services/star_fixture.h"
 
 #include "support/alloc.h"
@@ -65,6 +66,7 @@ static void pair_init(struct pair *pair) {
     options.max_mailbox = MAILBOX;
     pair->hub = star_node("hub@127.0.0.1", NULL, options);
     pair->leaf = star_node("leaf@127.0.0.1", pair->hub, options);
+    pair->config = service_config_default();
     assert_int_equal(pubsub_start(pair->hub, &pair->config), 0);
     assert_int_equal(hm_server_start(pair->leaf, &peer_class, NULL, &pair->first, NULL), 0);
     assert_int_equal(hm_server_start(pair->leaf, &peer_class, NULL, &pair->second, NULL), 0);

@@ -7,6 +7,7 @@
  *     leaf    the same
  *     guest   no services: a process that is in the groups of the bus and of the Phoenix.PubSub
  */
+#include "support/service_config.h"
 #include "unit/services/star_fixture.h"
 
 #include <hermod/pg.h>
@@ -85,7 +86,11 @@ static void start_services(int at) {
     struct service_config *config = &world.config[at];
     char why[128];
     assert_int_equal(phoenix_parse("My.PubSub:2", &world.phoenix[at], why, sizeof why), 0);
-    *config = (struct service_config){.buses = &world.bus, .bus_count = 1, .phoenixes = &world.phoenix[at], .phoenix_count = 1};
+    *config = service_config_default();
+    config->buses = &world.bus;
+    config->bus_count = 1;
+    config->phoenixes = &world.phoenix[at];
+    config->phoenix_count = 1;
     assert_int_equal(pg_service_start(world.node[at], config), 0);
     assert_int_equal(pubsub_start(world.node[at], config), 0);
     assert_int_equal(bus_start(world.node[at], config), 0);

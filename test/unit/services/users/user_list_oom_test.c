@@ -6,6 +6,7 @@
  *     leaf    user_list, with every change
  *     guest   a process that has the name and only listens
  */
+#include "support/service_config.h"
 #include "unit/services/star_fixture.h"
 
 #include "support/alloc.h"
@@ -53,7 +54,9 @@ static int setup(void **state) {
     world.node[LEAF] = star_node("leaf@127.0.0.1", world.node[HUB], options);
     world.node[GUEST] = star_node("guest@127.0.0.1", world.node[HUB], options);
     for (int at = HUB; at <= LEAF; at++) {
-        world.config[at] = (struct service_config){.user_list_interval = at == HUB, .user_list_interval_ms = TICK_MS};
+        world.config[at] = service_config_default();
+        world.config[at].user_list_interval = at == HUB;
+        world.config[at].options.user_list_interval_ms = TICK_MS;
         assert_int_equal(user_list_start(world.node[at], &world.config[at]), 0);
         assert_int_equal(hm_server_start(world.node[at], &actor_class, NULL, &world.actor[at], NULL), 0);
     }

@@ -12,6 +12,7 @@
 #include <event2/event.h>
 
 #include "services/services.h"
+#include "support/service_config.h"
 
 struct world {
     struct event_base *base;
@@ -89,7 +90,7 @@ static const char *users(struct world *world) {
 
 static void users_come_and_go(void **state) {
     struct world *world = *state;
-    struct service_config config = {0};
+    struct service_config config = service_config_default();
     assert_int_equal(user_list_start(world->node, &config), 0);
     assert_string_equal(users(world), "[]");
     cast(world, "{add_user, #{id => 1}}");
@@ -104,7 +105,10 @@ static void users_come_and_go(void **state) {
 
 static void bad_input_changes_nothing(void **state) {
     struct world *world = *state;
-    struct service_config config = {.user_list_max_users = 2, .user_list_interval = true, .user_list_interval_ms = 1};
+    struct service_config config = service_config_default();
+    config.options.user_list_max_users = 2;
+    config.user_list_interval = true;
+    config.options.user_list_interval_ms = 1;
     assert_int_equal(user_list_start(world->node, &config), 0);
     cast(world, "{add_user, #{id => 1}}");
     cast(world, "{add_user, #{name => x}}");
@@ -123,7 +127,8 @@ static void bad_input_changes_nothing(void **state) {
 
 static void a_huge_list_has_an_end(void **state) {
     struct world *world = *state;
-    struct service_config config = {.user_list_max_bytes = 4096};
+    struct service_config config = service_config_default();
+    config.options.user_list_max_bytes = 4096;
     char text[64];
     assert_int_equal(user_list_start(world->node, &config), 0);
     for (int i = 0; i < 1000; i++) {
