@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <string.h>
 
-/* The linker makes these of malloc and its kin; see WRAP_ALLOC in the Makefile. */
+/* The linker makes these of malloc and its kin; see WRAP_ALLOC in test/test.mk. */
 void *__real_malloc(size_t size);
 void *__real_calloc(size_t count, size_t size);
 void *__real_realloc(void *block, size_t size);

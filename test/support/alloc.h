@@ -1,5 +1,5 @@
 /*
- * Makes allocations fail, for the tests called *_oom_test.c: the Makefile links those with --wrap for malloc, calloc,
+ * Makes allocations fail, for the tests called *_oom_test.c: test/test.mk links those with --wrap for malloc, calloc,
  * realloc, aligned_alloc and strdup, so every call in the layers under test (and in libei, which is linked statically) ends here.
  * Calls inside shared libraries (libevent, cmocka, libc) do not.
  *
