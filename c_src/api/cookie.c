@@ -15,33 +15,28 @@
 #include <unistd.h>
 
 #include "api/cookie.h"
+#include "base/error.h"
 #include "base/platform.h"
 #include "base/utf8.h"
 #include "base/written.h"
 
 enum { COOKIE_LETTERS = 20, COOKIE_MAX = 255, COOKIE_FILE_BYTES = 1024 /* in UTF-16, and some empty lines */ };
 
-static int explain(char *why, size_t capacity, int error, const char *format, const char *path, const char *detail) {
-    if (why && capacity)
-        snprintf(why, capacity, format, path, detail);
-    return error;
-}
-
 static int make_file(const char *path, char *why, size_t capacity) {
     unsigned char random[COOKIE_LETTERS];
     char text[COOKIE_LETTERS + 1];
     if (getentropy(random, sizeof random) != 0)
-        return explain(why, capacity, HM_ESYSTEM, "cannot make the cookie file %s: no random numbers%s", path, "");
+        return complain(HM_ESYSTEM, why, capacity, "cannot make the cookie file %s: no random numbers", path);
     for (size_t i = 0; i < sizeof random; i++)
         text[i] = (char)('A' + random[i] % 26);
     text[COOKIE_LETTERS] = '\n';
     /* Written under another name first: a node that starts at the same time must not read half of it. */
     char draft[4096];
     if ((size_t)snprintf(draft, sizeof draft, "%s.%ld", path, (long)getpid()) >= sizeof draft)
-        return explain(why, capacity, HM_EINVAL, "the name of the cookie file %s is too long%s", path, "");
+        return complain(HM_EINVAL, why, capacity, "the name of the cookie file %s is too long", path);
     int fd = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0400);
     if (fd < 0)
-        return explain(why, capacity, HM_ESYSTEM, "cannot make the cookie file %s: %s", path, strerror(errno));
+        return complain(HM_ESYSTEM, why, capacity, "cannot make the cookie file %s: %s", path, strerror(errno));
     bool written = write(fd, text, sizeof text) == (ssize_t)sizeof text && fsync(fd) == 0;
     int cause = errno;
     close(fd);
@@ -52,7 +47,7 @@ static int make_file(const char *path, char *why, size_t capacity) {
     }
     unlink(draft);
     return written ? HM_OK
-                   : explain(why, capacity, HM_ESYSTEM, "cannot write the cookie file %s: %s", path, strerror(cause));
+                   : complain(HM_ESYSTEM, why, capacity, "cannot write the cookie file %s: %s", path, strerror(cause));
 }
 
 /* As check_cookie of auth.erl: a space at the end of the line is part of the cookie. */
@@ -67,19 +62,19 @@ static int read_cookie(const char *text, size_t size, const char *path, char *co
         while (first ? line[plain] >= ' ' && line[plain] <= '~' : line[plain] == ' ')
             plain++;
         if (plain < line_size && first && written_strange(line, strange, sizeof strange))
-            error = explain(why, capacity, HM_EINVAL, "the cookie file %s must have printable ASCII only: there is %s in it", path, strange);
+            error = complain(HM_EINVAL, why, capacity, "the cookie file %s must have printable ASCII only: there is %s in it", path, strange);
         else if (plain < line_size)
-            error = explain(why, capacity, HM_EINVAL, "the cookie file %s must have one line of printable ASCII, and nothing else%s", path, "");
+            error = complain(HM_EINVAL, why, capacity, "the cookie file %s must have one line of printable ASCII, and nothing else", path);
         else if (first && (line_size > COOKIE_MAX || line_size >= cookie_capacity))
-            error = explain(why, capacity, HM_EINVAL, "the cookie in %s is longer than 255 characters%s", path, "");
+            error = complain(HM_EINVAL, why, capacity, "the cookie in %s is longer than 255 characters", path);
         else if (first)
             memcpy(cookie, line, (length = line_size) + 1);
     }
     written_close(&written);
     if (!error && outcome < 0)
-        error = explain(why, capacity, outcome, "cannot read the cookie file %s: %s", path, hm_strerror(outcome));
+        error = complain(outcome, why, capacity, "cannot read the cookie file %s: %s", path, hm_strerror(outcome));
     if (!error && length == 0)
-        error = explain(why, capacity, HM_EINVAL, "the cookie file %s is empty: write a cookie into it, or remove it%s", path, "");
+        error = complain(HM_EINVAL, why, capacity, "the cookie file %s is empty: write a cookie into it, or remove it", path);
     return error;
 }
 
@@ -96,7 +91,7 @@ int hm_cookie_load(const char *path, bool create, char *cookie, size_t cookie_ca
     }
     if (fd < 0) {
         int error = errno == ENOENT ? HM_ENOENT : HM_ESYSTEM;
-        return explain(why, why_capacity, error, "cannot read the cookie file %s: %s", path, strerror(errno));
+        return complain(error, why, why_capacity, "cannot read the cookie file %s: %s", path, strerror(errno));
     }
     ssize_t size = -1;
     bool known = fstat(fd, &status) == 0;
@@ -104,12 +99,12 @@ int hm_cookie_load(const char *path, bool create, char *cookie, size_t cookie_ca
         size = read(fd, text, sizeof text);
     close(fd);
     if (!known || !S_ISREG(status.st_mode))
-        return explain(why, why_capacity, HM_EINVAL, "the cookie file %s is not a regular file%s", path, "");
+        return complain(HM_EINVAL, why, why_capacity, "the cookie file %s is not a regular file", path);
     if (status.st_mode & 077)
-        return explain(why, why_capacity, HM_EINVAL,
-                       "the cookie file %s must be readable by its owner only: chmod 400 %s", path, path);
+        return complain(HM_EINVAL, why, why_capacity,
+                        "the cookie file %s must be readable by its owner only: chmod 400 %s", path, path);
     if (size < 0)
-        return explain(why, why_capacity, HM_ESYSTEM, "cannot read the cookie file %s: %s", path, strerror(errno));
+        return complain(HM_ESYSTEM, why, why_capacity, "cannot read the cookie file %s: %s", path, strerror(errno));
     int error = read_cookie(text, (size_t)size, path, cookie, cookie_capacity, why, why_capacity);
     platform_wipe(text, sizeof text);
     return error;

@@ -1,5 +1,6 @@
 #include "base/error.h"
 
+#include <stdarg.h>
 #include <stdio.h>
 
 #include <hermod/error.h>
@@ -36,4 +37,13 @@ struct error_description error_describe(int error) {
     const char *meaning = error == HM_ENOMEM ? "an unspecified failure, or out of memory" : hm_strerror(error);
     snprintf(description.text, sizeof description.text, "%s (%d)", meaning, error);
     return description;
+}
+
+int complain(int error, char *why, size_t capacity, const char *format, ...) {
+    va_list arguments;
+    va_start(arguments, format);
+    if (why)
+        vsnprintf(why, capacity, format, arguments);
+    va_end(arguments);
+    return error;
 }

@@ -1,22 +1,12 @@
 /* KIND[:operand,key=value,...]: one text for the command line, the environment and the configuration file. */
 #include <ctype.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/error.h"
 #include "base/text.h"
 #include "discovery/discovery.h"
-
-static int complain(char *why, size_t capacity, const char *format, ...) __attribute__((format(printf, 3, 4)));
-
-static int complain(char *why, size_t capacity, const char *format, ...) {
-    va_list arguments;
-    va_start(arguments, format);
-    vsnprintf(why, capacity, format, arguments);
-    va_end(arguments);
-    return HM_EINVAL;
-}
 
 static void append(char *text, size_t capacity, const char *separator, const char *word) {
     size_t used = strlen(text);
@@ -27,7 +17,7 @@ static int complain_kind(const char *kind, char *why, size_t capacity) {
     char all[256] = "";
     for (size_t i = 0; discovery_strategies[i]; i++)
         append(all, sizeof all, ", ", discovery_strategies[i]->kind);
-    return complain(why, capacity, "there is no way to find nodes called \"%.64s\" (there are: %s)", kind, all);
+    return complain(HM_EINVAL, why, capacity, "there is no way to find nodes called \"%.64s\" (there are: %s)", kind, all);
 }
 
 static int complain_key(const struct discovery_strategy *strategy, const char *word, char *why, size_t capacity) {
@@ -35,8 +25,8 @@ static int complain_key(const struct discovery_strategy *strategy, const char *w
     for (const struct discovery_key *key = strategy->keys; key && key->name; key++)
         append(all, sizeof all, ", ", key->name);
     if (!*all)
-        return complain(why, capacity, "%s takes no \"%.64s\"", strategy->kind, word);
-    return complain(why, capacity, "%s takes no \"%.64s\" (it takes: %s)", strategy->kind, word, all);
+        return complain(HM_EINVAL, why, capacity, "%s takes no \"%.64s\"", strategy->kind, word);
+    return complain(HM_EINVAL, why, capacity, "%s takes no \"%.64s\" (it takes: %s)", strategy->kind, word, all);
 }
 
 static const struct discovery_key *find_key(const struct discovery_strategy *strategy, const char *name, size_t size) {
@@ -75,15 +65,15 @@ static int check_value(const struct discovery_strategy *strategy, const struct d
     switch (key->kind) {
     case KEY_TEXT:
         if (!*value)
-            return complain(why, capacity, "%s: %s needs a value that is not empty", strategy->kind, key->name);
+            return complain(HM_EINVAL, why, capacity, "%s: %s needs a value that is not empty", strategy->kind, key->name);
         return HM_OK;
     case KEY_FLAG:
         if (strcmp(value, "true") && strcmp(value, "false"))
-            return complain(why, capacity, "%s: %s is true or false, not \"%.64s\"", strategy->kind, key->name, value);
+            return complain(HM_EINVAL, why, capacity, "%s: %s is true or false, not \"%.64s\"", strategy->kind, key->name, value);
         return HM_OK;
     default:
         if (!read_number(value, is_seconds, &number) || number < key->min || number > key->max)
-            return complain(why, capacity, "%s: %s is a number%s from %s to %s, not \"%.64s\"", strategy->kind,
+            return complain(HM_EINVAL, why, capacity, "%s: %s is a number%s from %s to %s, not \"%.64s\"", strategy->kind,
                             key->name, is_seconds ? " of seconds" : "", text_of_number((double)key->min / unit).text,
                             text_of_number((double)key->max / unit).text, value);
         return HM_OK;
@@ -96,19 +86,19 @@ static int read_word(struct discovery_spec *spec, char *word, char *why, size_t 
     char *equals = strchr(word, '=');
     const char *value = word;
     if (spec->count == DISCOVERY_VALUES)
-        return complain(why, capacity, "%s: more than %d options", strategy->kind, DISCOVERY_VALUES);
+        return complain(HM_EINVAL, why, capacity, "%s: more than %d options", strategy->kind, DISCOVERY_VALUES);
     if (equals) {
         key = find_key(strategy, word, (size_t)(equals - word));
         *equals = '\0';
         value = equals + 1;
     } else if ((key = find_key(strategy, word, strlen(word)))) {
         if (key->kind != KEY_FLAG)
-            return complain(why, capacity, "%s: %s needs a value, as in %s=...", strategy->kind, word, word);
+            return complain(HM_EINVAL, why, capacity, "%s: %s needs a value, as in %s=...", strategy->kind, word, word);
         value = "true";
     }
     if (!*word || (!key && (equals || !strategy->operands)))
         return *word ? complain_key(strategy, word, why, capacity)
-                     : complain(why, capacity, "%s: there is nothing between two commas, or at the end", strategy->kind);
+                     : complain(HM_EINVAL, why, capacity, "%s: there is nothing between two commas, or at the end", strategy->kind);
     int error = key ? check_value(strategy, key, value, why, capacity) : HM_OK;
     if (error)
         return error;
@@ -122,7 +112,7 @@ static int check_operands(const struct discovery_spec *spec, char *why, size_t c
     for (size_t i = 0; i < spec->count; i++)
         count += !spec->values[i].key;
     if (count < spec->strategy->least)
-        return complain(why, capacity, "%s needs an argument: %s:%s", spec->strategy->kind, spec->strategy->kind,
+        return complain(HM_EINVAL, why, capacity, "%s needs an argument: %s:%s", spec->strategy->kind, spec->strategy->kind,
                         spec->strategy->operands);
     return HM_OK;
 }

@@ -19,11 +19,11 @@
 
 #include <hermod/error.h>
 
+#include "base/error.h"
 #include "base/written.h"
 #include "launch/options/suggest.h"
 #include "launch/options/table.h"
 #include "launch/options/value.h"
-#include "launch/options/why.h"
 
 static int complain_key(const char *place, const char *key, char *why, size_t capacity) {
     char guess[96], strange[80];

@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/error.h"
 #include "launch/options/suggest.h"
 #include "launch/options/table.h"
-#include "launch/options/why.h"
 
 static const char *const levels[] = {"error", "warn", "info", "debug", "default"};
 enum { RESET = 4 };

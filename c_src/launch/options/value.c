@@ -6,9 +6,9 @@
 
 #include <hermod/error.h>
 
+#include "base/error.h"
 #include "base/platform.h"
 #include "base/written.h"
-#include "launch/options/why.h"
 
 static char *skip_whitespace(char *text) {
     size_t size;

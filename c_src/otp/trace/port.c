@@ -6,7 +6,6 @@
  */
 #include <errno.h>
 #include <event2/event.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -14,6 +13,7 @@
 #include <hermod/metrics.h>
 
 #include "base/clock.h"
+#include "base/error.h"
 #include "base/platform.h"
 #include "dist/lookup/resolve.h"
 #include "node/node.h"
@@ -179,21 +179,15 @@ static void collect(void *arg, size_t metric, hm_metrics_out *out) {
 
 /* ---- open and close ---- */
 
-static int explain(int error, char *why, size_t capacity, const char *format, const char *text, unsigned number) {
-    if (why)
-        snprintf(why, capacity, format, text, number, strerror(errno));
-    return error;
-}
-
 int hm_trace_port_open(hm_node *node, const struct hm_trace_port_options *options, hm_trace_port **result, char *why, size_t capacity) {
     struct addresses addresses;
     const char *address = options->address ? options->address : "127.0.0.1";
     if (!resolve_local(address, node->dist.family, &addresses) || !addresses.count)
-        return explain(HM_EINVAL, why, capacity, "%s is not an address of this machine", address, 0);
+        return complain(HM_EINVAL, why, capacity, "%s is not an address of this machine", address);
     struct hm_trace_port *port = calloc(1, sizeof *port);
     int error = HM_ENOMEM;
     if (!port)
-        return explain(error, why, capacity, "%s", hm_strerror(error), 0);
+        return complain(error, why, capacity, "%s", hm_strerror(error));
     *port = (struct hm_trace_port){.sink.on_event = on_event, .node = node, .listen_fd = -1, .fd = -1};
     trace_queue_init(&port->queue, options->queue ? options->queue : TRACE_PORT_DEFAULT_QUEUE, QUEUE_BYTES);
     if ((error = trace_sink_add(node, &port->sink)) != HM_OK)
@@ -201,7 +195,7 @@ int hm_trace_port_open(hm_node *node, const struct hm_trace_port_options *option
     port->listen_fd = open_socket(&addresses.at[0], options->port);
     if (port->listen_fd < 0) {
         error = errno == EADDRINUSE ? HM_ETAKEN : HM_ESYSTEM;
-        explain(error, why, capacity, "cannot listen on %s, port %u: %s", address, options->port);
+        complain(error, why, capacity, "cannot listen on %s, port %u: %s", address, options->port, strerror(errno));
         hm_trace_port_close(port);
         return error;
     }
@@ -217,7 +211,7 @@ int hm_trace_port_open(hm_node *node, const struct hm_trace_port_options *option
     *result = port;
     return HM_OK;
 fail:
-    explain(error, why, capacity, "%s", hm_strerror(error), 0);
+    complain(error, why, capacity, "%s", hm_strerror(error));
     hm_trace_port_close(port);
     return error;
 }

@@ -4,13 +4,13 @@
  */
 #include "otp/trace/target.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include <hermod/name.h>
 
+#include "base/error.h"
 #include "etf/ids.h"
 #include "etf/view.h"
 #include "node/peers.h"
@@ -24,17 +24,7 @@ struct target_reader {
     size_t capacity;
 };
 
-static int refuse(const struct target_reader *reader, int error, const char *format, ...) __attribute__((format(printf, 3, 4)));
-
-static int refuse(const struct target_reader *reader, int error, const char *format, ...) {
-    va_list arguments;
-    if (reader->why && reader->capacity) {
-        va_start(arguments, format);
-        vsnprintf(reader->why, reader->capacity, format, arguments);
-        va_end(arguments);
-    }
-    return error;
-}
+#define refuse(reader, error, ...) complain(error, (reader)->why, (reader)->capacity, __VA_ARGS__)
 
 /* ---- questions ---- */
 

@@ -1,12 +1,12 @@
 #include "otp/trace/trace.h"
 
-#include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
+#include "base/error.h"
 #include "otp/trace/private.h"
 
 enum { TOLD_PER_RUN = 64 }; /* events, before the processes get their turn */
@@ -206,24 +206,12 @@ static struct tracing *tracing_of(struct hm_node *node) {
     return otp->tracing = tracing;
 }
 
-static int refuse(int error, char *why, size_t capacity, const char *format, ...) __attribute__((format(printf, 4, 5)));
-
-static int refuse(int error, char *why, size_t capacity, const char *format, ...) {
-    va_list arguments;
-    if (why && capacity) {
-        va_start(arguments, format);
-        vsnprintf(why, capacity, format, arguments);
-        va_end(arguments);
-    }
-    return error;
-}
-
 static int check_limits(const struct hm_node *node, const struct hm_trace *options, char *why, size_t capacity) {
     uint32_t most = node->options.max_trace_events, fastest = node->options.max_trace_rate;
     if (options->limit == 0 || options->limit > most)
-        return refuse(HM_EINVAL, why, capacity, "a trace needs a limit of 1 to %u events", most);
+        return complain(HM_EINVAL, why, capacity, "a trace needs a limit of 1 to %u events", most);
     if (options->rate > fastest)
-        return refuse(HM_EINVAL, why, capacity, "the rate must be 1 to %u events in one second", fastest);
+        return complain(HM_EINVAL, why, capacity, "the rate must be 1 to %u events in one second", fastest);
     return HM_OK;
 }
 
@@ -237,22 +225,22 @@ int hm_trace_start(hm_process *self, const struct hm_trace *options, uint64_t *i
     struct hm_node *node = self->node;
     struct tracing *tracing = tracing_of(node);
     if (!tracing)
-        return refuse(HM_ENOMEM, why, capacity, "%s", hm_strerror(HM_ENOMEM));
+        return complain(HM_ENOMEM, why, capacity, "%s", hm_strerror(HM_ENOMEM));
     int error = check_limits(node, options, why, capacity);
     if (error)
         return error;
     uint32_t most = node->options.max_traces;
     if (tracing->running >= most) {
         otp_of(node)->counters.traces_refused++;
-        return refuse(HM_ELIMIT, why, capacity, "%u traces are already running", most);
+        return complain(HM_ELIMIT, why, capacity, "%u traces are already running", most);
     }
     struct trace *trace = calloc(1, sizeof *trace);
     error = trace ? trace_target_read(node, options->target, &trace->target, why, capacity) : HM_ENOMEM;
     if (!error && trace_target_is_process(&trace->target, self))
-        error = refuse(HM_EINVAL, why, capacity, "a tracer cannot trace itself");
+        error = complain(HM_EINVAL, why, capacity, "a tracer cannot trace itself");
     if (!error && options->record && !recorder_make_room(tracing, sizeof(struct trace_item))) {
         otp_of(node)->counters.traces_cut++;
-        error = refuse(HM_ELIMIT, why, capacity, "the recording is full (%zu bytes)", recorder_capacity(node));
+        error = complain(HM_ELIMIT, why, capacity, "the recording is full (%zu bytes)", recorder_capacity(node));
     }
     if (error)
         goto fail;
@@ -287,7 +275,7 @@ int hm_trace_start(hm_process *self, const struct hm_trace *options, uint64_t *i
     return HM_OK;
 fail:
     if (error == HM_ENOMEM)
-        refuse(error, why, capacity, "%s", hm_strerror(error));
+        complain(error, why, capacity, "%s", hm_strerror(error));
     if (trace) {
         free(trace->end);
         free(trace->calls);
