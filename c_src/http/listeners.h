@@ -2,7 +2,7 @@
  * http/listeners: the sockets on which a server listens: one for each address of an http_address, all with the same port.
  *
  * Knows nothing of what comes in. When there are no more file descriptors, and their owner has none to give up, all of them pause for a second, instead of
- * turning the loop in circles. One thread.
+ * turning the loop in circles. They use libevent's listeners instead of the acceptor of net/listen, because evhttp takes no others. One thread.
  */
 #ifndef HM_HTTP_LISTENERS_H
 #define HM_HTTP_LISTENERS_H

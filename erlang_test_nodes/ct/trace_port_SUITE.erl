@@ -108,6 +108,7 @@ nobody_there(_) ->
     Port = integer_to_list(target:free_port()),
     says(refused(?NO_CONNECTION, run(["--dbg", "127.0.0.1:" ++ Port])), "nobody listens there"),
     refused(?NO_CONNECTION, run(["--dbg", "[::1]:" ++ Port])),
+    refused(?NO_CONNECTION, run(["--dbg", ":" ++ Port])),
     says(refused(?NO_CONNECTION, run(["--dbg", "no.such.host.invalid:1"])), "no host no.such.host.invalid").
 
 %% Something other than a tracer answers, stops in the middle, or sends nothing.
@@ -136,7 +137,7 @@ size_of(Term) -> byte_size(term_to_binary(Term)).
 
 wrong_use(_) ->
     [refused(?USAGE, run(Args)) || Args <-
-        [[], ["--dbg", ""], ["--dbg", "host"], ["--dbg", "host:"], ["--dbg", ":5"], ["--dbg", "host:0"], ["--dbg", "host:65536"], ["--dbg", "::1:5"],
+        [[], ["--dbg", ""], ["--dbg", "host"], ["--dbg", "host:"], ["--dbg", "host:0"], ["--dbg", "host:65536"], ["--dbg", "::1:5"],
          ["--dbg", "4711", "node"], ["--dbg", "4711", "--record"], ["--dbg", "4711", "--list"]]].
 
 %% ---- what Hermod sends

@@ -36,7 +36,7 @@ static void judge(unsigned flags, const char *lines[3]) {
 
 static void read_address(const char *text) {
     struct http_address address;
-    char why[256] = "", shown[HTTP_ADDRESS_TEXT];
+    char why[256] = "", shown[ADDRESS_TEXT_BYTES];
     if (http_address_parse(text, &address, why, sizeof why) != 0) {
         assert(*why);
         return;
@@ -44,7 +44,7 @@ static void read_address(const char *text) {
     assert(address.count >= 1 && address.count <= 2);
     for (size_t i = 0; i < address.count; i++) {
         struct http_address again;
-        assert(http_address_parse(http_address_text(&address.at[i], shown), &again, why, sizeof why) == 0);
+        assert(http_address_parse(address_text(&address.at[i], shown), &again, why, sizeof why) == 0);
         assert(again.count == 1 && again.port == address.port && again.loopback == address.loopback);
     }
 }

@@ -13,15 +13,15 @@ static inline const struct http_address *listening_address(void) {
     static struct http_address found;
     found = (struct http_address){.loopback = true};
     for (int fd = 0; fd < DESCRIPTORS && !found.count; fd++) {
-        union http_socket_address own = {0};
-        union http_socket_address peer;
+        union address own = {0};
+        union address peer;
         socklen_t own_size = sizeof own;
         socklen_t peer_size = sizeof peer;
-        if (getsockname(fd, &own.any, &own_size) != 0 || (own.any.sa_family != AF_INET && own.any.sa_family != AF_INET6) || !http_address_port(&own))
+        if (getsockname(fd, &own.any, &own_size) != 0 || (own.any.sa_family != AF_INET && own.any.sa_family != AF_INET6) || !address_port(&own))
             continue;
         if (getpeername(fd, &peer.any, &peer_size) != 0 && errno == ENOTCONN) {
             found.at[found.count++] = own;
-            found.port = http_address_port(&own);
+            found.port = address_port(&own);
         }
     }
     assert_int_equal(found.count, 1);

@@ -8,17 +8,8 @@
 #ifndef HM_DIST_RESOLVE_H
 #define HM_DIST_RESOLVE_H
 
-#include <netinet/in.h>
-#include <stdbool.h>
-#include <sys/socket.h>
-
 #include "dist/connection/channel.h"
-
-union address {
-    struct sockaddr any;
-    struct sockaddr_in in;
-    struct sockaddr_in6 in6;
-};
+#include "net/address.h"
 
 enum { ADDRESSES_MAX = 8 };
 
@@ -60,11 +51,5 @@ struct dns *dist_dns(struct dist *dist);
 void resolve_loopback(enum dist_family family, struct addresses *addresses);
 /* Adds one unless it is of another family, there already, or they are full. */
 void addresses_add(struct addresses *addresses, enum dist_family family, const struct sockaddr *address);
-
-socklen_t address_size(const union address *address);
-void address_set_port(union address *address, uint16_t port);
-uint16_t address_port(const union address *address);
-bool address_is_loopback(const union address *address);
-bool address_equal(const union address *a, const union address *b); /* without the port */
 
 #endif

@@ -12,24 +12,24 @@
 
 #include <hermod/metrics.h>
 
-#include "base/clock.h"
 #include "base/error.h"
-#include "base/platform.h"
 #include "dist/lookup/resolve.h"
+#include "net/listen.h"
 #include "node/node.h"
 #include "otp/trace/queue.h"
 #include "otp/trace/trace.h"
 
-enum { QUEUE_BYTES = 16 * 1024 * 1024, BACKLOG = 8, PAUSE_MS = 1000 };
+enum { QUEUE_BYTES = 16 * 1024 * 1024 };
 
 struct hm_trace_port {
     struct trace_sink sink;
     struct hm_node *node;
     struct trace_queue queue;
     hm_metrics *metrics;
-    int listen_fd, fd; /* -1: none */
+    struct acceptor acceptor; /* its fd is -1 until it listens */
+    int fd;                   /* of the client; -1: none */
     uint16_t port;
-    struct event *acceptable, *resume, *readable, *writable;
+    struct event *readable, *writable;
     bool slow; /* the log has heard of it: once until it keeps up */
 };
 
@@ -102,42 +102,13 @@ static void take_client(struct hm_trace_port *port, int fd) {
     write_waiting(port);
 }
 
-/* ---- the listening socket ---- */
-
 static void on_acceptable(evutil_socket_t fd, short what, void *arg) {
-    struct hm_trace_port *port = arg;
-    struct timeval pause = timeval_of_ms(PAUSE_MS);
-    (void)what;
-    int client = platform_accept(fd);
-    if (client >= 0) {
-        take_client(port, client);
-    } else if (errno == EMFILE || errno == ENFILE || errno == ENOBUFS || errno == ENOMEM) {
-        event_del(port->acceptable);
-        event_add(port->resume, &pause);
-    }
-}
-
-static void on_resume(evutil_socket_t fd, short what, void *arg) {
     struct hm_trace_port *port = arg;
     (void)fd;
     (void)what;
-    event_add(port->acceptable, NULL);
-}
-
-static int open_socket(union address *address, uint16_t number) {
-    int on = 1;
-    address_set_port(address, number);
-    int fd = platform_socket(address->any.sa_family, SOCK_STREAM, IPPROTO_TCP);
-    if (fd < 0)
-        return -1;
-    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-    socklen_t size = address_size(address);
-    if (bind(fd, &address->any, size) == 0 && listen(fd, BACKLOG) == 0 && getsockname(fd, &address->any, &size) == 0)
-        return fd;
-    int error = errno;
-    close(fd);
-    errno = error;
-    return -1;
+    int client = acceptor_take(&port->acceptor);
+    if (client >= 0)
+        take_client(port, client);
 }
 
 /* ---- events ---- */
@@ -188,21 +159,20 @@ int hm_trace_port_open(hm_node *node, const struct hm_trace_port_options *option
     int error = HM_ENOMEM;
     if (!port)
         return complain(error, why, capacity, "%s", hm_strerror(error));
-    *port = (struct hm_trace_port){.sink.on_event = on_event, .node = node, .listen_fd = -1, .fd = -1};
+    *port = (struct hm_trace_port){.sink.on_event = on_event, .node = node, .acceptor.fd = -1, .fd = -1};
     trace_queue_init(&port->queue, options->queue ? options->queue : TRACE_PORT_DEFAULT_QUEUE, QUEUE_BYTES);
     if ((error = trace_sink_add(node, &port->sink)) != HM_OK)
         goto fail;
-    port->listen_fd = open_socket(&addresses.at[0], options->port);
-    if (port->listen_fd < 0) {
+    address_set_port(&addresses.at[0], options->port);
+    int fd = listen_tcp(&addresses.at[0], true);
+    if (fd < 0) {
         error = errno == EADDRINUSE ? HM_ETAKEN : HM_ESYSTEM;
         complain(error, why, capacity, "cannot listen on %s, port %u: %s", address, options->port, strerror(errno));
         hm_trace_port_close(port);
         return error;
     }
     port->port = address_port(&addresses.at[0]);
-    port->acceptable = event_new(node->base, port->listen_fd, EV_READ | EV_PERSIST, on_acceptable, port);
-    port->resume = evtimer_new(node->base, on_resume, port);
-    if (!port->acceptable || !port->resume || event_add(port->acceptable, NULL) ||
+    if (!acceptor_init(&port->acceptor, node->base, fd, on_acceptable, port) ||
         hm_metrics_add(node, TABLE, METRICS, collect, port, &port->metrics) != HM_OK) {
         error = HM_ENOMEM;
         goto fail;
@@ -227,10 +197,8 @@ void hm_trace_port_close(hm_trace_port *port) {
         trace_queue_write(&port->queue, port->fd); /* what it takes at once; the end of the connection is the end of the trace */
         close(port->fd);
     }
-    if (port->listen_fd >= 0)
-        close(port->listen_fd);
-    free_event(&port->acceptable);
-    free_event(&port->resume);
+    if (port->acceptor.fd >= 0)
+        acceptor_fini(&port->acceptor);
     free_event(&port->readable);
     free_event(&port->writable);
     hm_metrics_remove(port->metrics);

@@ -13,12 +13,12 @@
 
 static void expect(const char *text, const char *addresses, bool loopback) {
     struct http_address address;
-    char why[512], all[256] = "", one[HTTP_ADDRESS_TEXT];
+    char why[512], all[256] = "", one[ADDRESS_TEXT_BYTES];
     assert_int_equal(http_address_parse(text, &address, why, sizeof why), 0);
     for (size_t i = 0; i < address.count; i++) {
         strcat(all, i ? " " : "");
-        strcat(all, http_address_text(&address.at[i], one));
-        assert_int_equal(http_address_port(&address.at[i]), address.port);
+        strcat(all, address_text(&address.at[i], one));
+        assert_int_equal(address_port(&address.at[i]), address.port);
     }
     assert_string_equal(all, addresses);
     assert_int_equal(address.loopback, loopback);

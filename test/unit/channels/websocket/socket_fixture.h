@@ -30,7 +30,7 @@ static inline void turn(struct event_base *base) {
 
 static inline int dial(const struct http_address *server) {
     struct sockaddr_in address = {
-        .sin_family = AF_INET, .sin_port = htons(http_address_port(&server->at[0])), .sin_addr = {htonl(INADDR_LOOPBACK)}};
+        .sin_family = AF_INET, .sin_port = htons(address_port(&server->at[0])), .sin_addr = {htonl(INADDR_LOOPBACK)}};
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     assert_int_equal(connect(fd, (struct sockaddr *)&address, sizeof address), 0);
     fcntl(fd, F_SETFL, O_NONBLOCK);
