@@ -11,8 +11,8 @@
 #include <hermod/hermod.h>
 
 #include "base/clock.h"
-#include "discovery/tls_stream.h"
 #include "dist/lookup/resolve.h"
+#include "net/tls_stream.h"
 
 enum { HEADERS_BYTES = 64 * 1024, LONGEST_PAUSE_S = 600 };
 

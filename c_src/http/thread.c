@@ -9,7 +9,7 @@
 
 #include "base/alarms.h"
 #include "base/side_thread.h"
-#include "dist/transport/tls.h"
+#include "net/tls.h"
 
 enum { SUBSTITUTE_MS = 500 };
 

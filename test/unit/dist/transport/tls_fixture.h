@@ -11,7 +11,7 @@
 #include <hermod/error.h>
 
 #include "base/log.h"
-#include "dist/transport/tls.h"
+#include "net/tls.h"
 
 struct certificates {
     char folder[64];

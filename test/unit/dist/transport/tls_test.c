@@ -3,7 +3,7 @@
 
 #include <sys/resource.h>
 
-#include "dist/transport/tls_private.h"
+#include "net/tls_private.h"
 #include "support/dist_pair.h"
 #include "support/held_clock.h"
 

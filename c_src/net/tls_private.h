@@ -1,6 +1,6 @@
-/* dist/transport/tls_private: what tls.c (certificates) and transport_tls.c (a connection) share: the functions of OpenSSL, and struct tls. */
-#ifndef HM_DIST_TLS_PRIVATE_H
-#define HM_DIST_TLS_PRIVATE_H
+/* net/tls_private: what tls.c (certificates) and the files that carry a connection share: the functions of OpenSSL, and struct tls. */
+#ifndef HM_NET_TLS_PRIVATE_H
+#define HM_NET_TLS_PRIVATE_H
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -9,8 +9,8 @@
 
 #include "base/alarms.h"
 #include "base/lazy.h"
-#include "dist/transport/openssl_version.h"
-#include "dist/transport/tls.h"
+#include "net/openssl_version.h"
+#include "net/tls.h"
 
 enum { TLS_RECORD = SSL3_RT_MAX_PLAIN_LENGTH };
 
@@ -54,6 +54,7 @@ enum { TLS_RECORD = SSL3_RT_MAX_PLAIN_LENGTH };
     entry(ssl_new, SSL_new)                                   \
     entry(ssl_free, SSL_free)                                 \
     entry(ssl_control, SSL_ctrl)                              \
+    entry(ssl_hold, SSL_up_ref)                               \
     entry(set_bio, SSL_set_bio)                               \
     entry(set_verify, SSL_set_verify)                         \
     entry(set_accept, SSL_set_accept_state)                   \
@@ -62,6 +63,7 @@ enum { TLS_RECORD = SSL3_RT_MAX_PLAIN_LENGTH };
     entry(parameters, SSL_get0_param)                         \
     entry(expect_name, X509_VERIFY_PARAM_set1_host)           \
     entry(expect_address, X509_VERIFY_PARAM_set1_ip_asc)      \
+    entry(set_flags, X509_VERIFY_PARAM_set_flags)             \
     entry(read, SSL_read)                                     \
     entry(write, SSL_write)                                   \
     entry(shutdown, SSL_shutdown)                             \
@@ -89,7 +91,6 @@ enum { TLS_RECORD = SSL3_RT_MAX_PLAIN_LENGTH };
 /* Filled by the first tls_new, and never changed afterwards. */
 extern struct tls_library {
     TLS_FUNCTIONS(LAZY_FIELD)
-    BIO_METHOD *socket; /* how OpenSSL reads and writes: transport_tls.c */
 } tls_library;
 
 struct tls {
@@ -109,7 +110,9 @@ struct tls {
 
 /* One end of a new connection, which checks whom it has to. NULL without memory. */
 SSL *tls_end(struct tls *tls, bool accepts);
-/* NULL without memory. */
-BIO_METHOD *tls_make_socket(void);
+/* A context for TLS 1.2 and later. NULL without memory. */
+SSL_CTX *tls_context_new(const struct tls_library *library);
+/* Names the host that is dialled. check: its certificate must have that name or address. */
+bool tls_expect_host(const struct tls_library *library, SSL *ssl, const char *host, bool check);
 
 #endif

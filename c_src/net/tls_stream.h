@@ -1,12 +1,12 @@
 /*
- * discovery/tls_stream: TLS over TCP as a bufferevent. Of a client's end the server's certificate is always checked, against
+ * net/tls_stream: TLS over TCP as a bufferevent. Of a client's end the server's certificate is always checked, against
  * the authorities of one file and the name or address that was asked for.
  *
  * libevent_openssl and OpenSSL are loaded when the first of these functions is called: idle nodes do without (see
  * discovery/crypto.h). TLS 1.2 and later. One thread.
  */
-#ifndef HM_DISCOVERY_TLS_STREAM_H
-#define HM_DISCOVERY_TLS_STREAM_H
+#ifndef HM_NET_TLS_STREAM_H
+#define HM_NET_TLS_STREAM_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -17,7 +17,7 @@ struct tls_stream;
 
 /* false with why: a library is not there. */
 bool tls_stream_load(char *why, size_t capacity);
-/* A server's end: takes ssl (dist/transport/tls.h), and waits for its socket. NULL without memory. */
+/* A server's end: takes ssl (net/tls.h), and waits for its socket. NULL without memory. */
 struct ssl_st;
 struct bufferevent *tls_stream_accept(struct event_base *base, struct ssl_st *ssl);
 /* Not connected yet. host: the name, or address, that the certificate has to have; authorities: a file in PEM format.

@@ -1,7 +1,7 @@
-#include "dist/transport/tls_private.h"
+#include "net/tls_private.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -19,8 +19,23 @@ struct tls_library tls_library;
 LAZY_LIBRARY(libssl, TLS_FUNCTIONS, .name = "ssl", .version = LAZY_TEXT(OPENSSL_SHLIB_VERSION), .package = "libssl3");
 #undef library
 
-static void tls_set_socket(void) {
-    tls_library.socket = tls_make_socket();
+SSL_CTX *tls_context_new(const struct tls_library *library) {
+    SSL_CTX *context = library->context_new(library->method());
+    if (!context)
+        return NULL;
+    library->context_control(context, SSL_CTRL_SET_MIN_PROTO_VERSION, TLS1_2_VERSION, NULL);
+    if (library->context_level(context) < TLS_LEAST_LEVEL)
+        library->context_set_level(context, TLS_LEAST_LEVEL);
+    return context;
+}
+
+/* Server name indication is for names only (RFC 6066, 3). */
+bool tls_expect_host(const struct tls_library *library, SSL *ssl, const char *host, bool check) {
+    unsigned char address[sizeof(struct in6_addr)];
+    if (inet_pton(AF_INET, host, address) == 1 || inet_pton(AF_INET6, host, address) == 1)
+        return !check || library->expect_address(library->parameters(ssl), host) == 1;
+    return (!check || library->expect_name(library->parameters(ssl), host, 0) == 1) &&
+           library->ssl_control(ssl, SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, (void *)(uintptr_t)host) == 1;
 }
 
 /* ---- files ---- */
@@ -93,14 +108,11 @@ static int load_files(const struct tls *tls, SSL_CTX *context, char *why, size_t
 }
 
 static int make_context(const struct tls *tls, SSL_CTX **made, char *why, size_t capacity) {
-    SSL_CTX *context = tls_library.context_new(tls_library.method());
+    SSL_CTX *context = tls_context_new(&tls_library);
     if (!context) {
         snprintf(why, capacity, "%s", hm_strerror(HM_ENOMEM));
         return HM_ENOMEM;
     }
-    tls_library.context_control(context, SSL_CTRL_SET_MIN_PROTO_VERSION, TLS1_2_VERSION, NULL);
-    if (tls_library.context_level(context) < TLS_LEAST_LEVEL)
-        tls_library.context_set_level(context, TLS_LEAST_LEVEL);
     tls_library.context_control(context, SSL_CTRL_SET_SESS_CACHE_MODE, SSL_SESS_CACHE_OFF, NULL);
     tls_library.context_control(context, SSL_CTRL_MODE, SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER | SSL_MODE_RELEASE_BUFFERS, NULL);
     tls_library.context_control(context, SSL_CTRL_SET_READ_AHEAD, 1, NULL);
@@ -275,12 +287,10 @@ static const char *copy(const char *text, bool *failed) {
 }
 
 int tls_new(const struct tls_files *files, bool dialled, bool accepted, const struct log *log, struct tls **result, char *why, size_t capacity) {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
     bool failed = false;
     if (!lazy_load(&libssl, why, capacity))
         return HM_ESYSTEM;
-    pthread_once(&once, tls_set_socket);
-    struct tls *tls = tls_library.socket ? calloc(1, sizeof *tls) : NULL;
+    struct tls *tls = calloc(1, sizeof *tls);
     if (tls) {
         tls->log = log;
         tls->dialled = dialled;

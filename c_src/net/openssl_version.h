@@ -1,6 +1,6 @@
-/* dist/transport/openssl_version: what differs between OpenSSL 1.1 and 3. Version 1.1 allows renegotiation without an option. */
-#ifndef HM_DIST_TRANSPORT_OPENSSL_VERSION_H
-#define HM_DIST_TRANSPORT_OPENSSL_VERSION_H
+/* net/openssl_version: what differs between OpenSSL 1.1 and 3. Version 1.1 allows renegotiation without an option. */
+#ifndef HM_NET_OPENSSL_VERSION_H
+#define HM_NET_OPENSSL_VERSION_H
 
 #include <openssl/opensslv.h>
 

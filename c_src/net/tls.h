@@ -1,11 +1,11 @@
 /*
- * dist/transport/tls: what a node needs to speak TLS with other nodes, as `erl -proto_dist inet_tls' does: its certificate, and whose it accepts.
+ * net/tls: what a node needs to speak TLS with other nodes, as `erl -proto_dist inet_tls' does: its certificate, and whose it accepts.
  *
  * A connection begins with the handshake of TLS; then come the same bytes as without (lib/ssl/src/inet_tls_dist.erl). TLS 1.2 and later. OpenSSL is
  * loaded by the first tls_new, so nodes without TLS do without its memory. A file that was replaced is read again for the next connection. One thread.
  */
-#ifndef HM_DIST_TLS_H
-#define HM_DIST_TLS_H
+#ifndef HM_NET_TLS_H
+#define HM_NET_TLS_H
 
 #include <stdbool.h>
 #include <stddef.h>

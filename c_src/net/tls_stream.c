@@ -1,46 +1,13 @@
-#include "discovery/tls_stream.h"
+#include "net/tls_stream.h"
 
-#include <arpa/inet.h>
 #include <event2/bufferevent.h>
 #include <event2/bufferevent_ssl.h>
-#include <openssl/err.h>
-#include <openssl/ssl.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include <hermod/error.h>
 
-#include "base/lazy.h"
-#include "dist/transport/openssl_version.h"
-
-/* libevent's has libssl and libcrypto with it; a look-up through its handle finds their functions, too. */
-#define FUNCTIONS(entry)                                        \
-    entry(bufferevent_new, bufferevent_openssl_socket_new)      \
-    entry(bufferevent_error, bufferevent_get_openssl_error)     \
-    entry(method, TLS_client_method)                            \
-    entry(context_new, SSL_CTX_new)                             \
-    entry(context_free, SSL_CTX_free)                           \
-    entry(context_control, SSL_CTX_ctrl)                        \
-    entry(context_level, SSL_CTX_get_security_level)            \
-    entry(context_set_level, SSL_CTX_set_security_level)        \
-    entry(context_authorities, SSL_CTX_load_verify_locations)   \
-    entry(ssl_new, SSL_new)                                     \
-    entry(ssl_free, SSL_free)                                   \
-    entry(ssl_control, SSL_ctrl)                                \
-    entry(ssl_hold, SSL_up_ref)                                 \
-    entry(verify, SSL_set_verify)                               \
-    entry(verified, SSL_get_verify_result)                      \
-    entry(parameters, SSL_get0_param)                           \
-    entry(expect_name, X509_VERIFY_PARAM_set1_host)             \
-    entry(expect_address, X509_VERIFY_PARAM_set1_ip_asc)        \
-    entry(set_flags, X509_VERIFY_PARAM_set_flags)               \
-    entry(verify_text, X509_verify_cert_error_string)           \
-    entry(clear_errors, ERR_clear_error)                        \
-    entry(error_text, ERR_reason_error_string)
-
-static struct library {
-    FUNCTIONS(LAZY_FIELD)
-} library;
+#include "net/tls_private.h"
 
 struct tls_stream {
     SSL *ssl;
@@ -57,40 +24,37 @@ struct tls_stream {
 #define LIBRARY_VERSION "1"
 #endif
 
+#define FUNCTIONS(entry) entry(bufferevent_new, bufferevent_openssl_socket_new) entry(bufferevent_error, bufferevent_get_openssl_error)
+
+static struct {
+    FUNCTIONS(LAZY_FIELD)
+} libevent;
+
+/* A client uses the OpenSSL that libevent's library has loaded. For a prebuilt program, that may be another version than the one of net/tls.c. */
+static struct tls_library library;
+
+LAZY_LIBRARY(openssl, TLS_FUNCTIONS, .name = LIBRARY, .version = LIBRARY_VERSION, .package = "libevent-openssl-2.1-7");
+#define library libevent
 LAZY_LIBRARY(event_openssl, FUNCTIONS, .name = LIBRARY, .version = LIBRARY_VERSION, .package = "libevent-openssl-2.1-7");
+#undef library
 
 bool tls_stream_load(char *why, size_t capacity) {
-    return lazy_load(&event_openssl, why, capacity);
+    return lazy_load(&event_openssl, why, capacity) && lazy_load(&openssl, why, capacity);
 }
 
-static bool is_address(const char *host) {
-    unsigned char address[sizeof(struct in6_addr)];
-    return inet_pton(AF_INET, host, address) == 1 || inet_pton(AF_INET6, host, address) == 1;
-}
-
-/* Server name indication is for names only (RFC 6066, 3). */
+/* Whatever is in the file is trusted, also an authority that another one has signed: as kubectl and curl have it. */
 static bool expect(SSL *ssl, const char *host) {
-    X509_VERIFY_PARAM *parameters = library.parameters(ssl);
-    library.verify(ssl, SSL_VERIFY_PEER, NULL);
-    /* Whatever is in the file is trusted, also an authority that another one has signed: as kubectl and curl have it. */
-    if (library.set_flags(parameters, X509_V_FLAG_PARTIAL_CHAIN) != 1)
-        return false;
-    if (is_address(host))
-        return library.expect_address(parameters, host) == 1;
-    return library.expect_name(parameters, host, 0) == 1 &&
-           library.ssl_control(ssl, SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name, (void *)(size_t)host) == 1;
+    library.set_verify(ssl, SSL_VERIFY_PEER, NULL);
+    return library.set_flags(library.parameters(ssl), X509_V_FLAG_PARTIAL_CHAIN) == 1 && tls_expect_host(&library, ssl, host, true);
 }
 
 static SSL *make_ssl(const char *host, const char *authorities, int *error, char *why, size_t capacity) {
     SSL *ssl = NULL;
-    SSL_CTX *context = library.context_new(library.method());
+    SSL_CTX *context = tls_context_new(&library);
     *error = HM_ENOMEM;
     snprintf(why, capacity, "%s", hm_strerror(HM_ENOMEM));
     if (!context)
         return NULL;
-    library.context_control(context, SSL_CTRL_SET_MIN_PROTO_VERSION, TLS1_2_VERSION, NULL);
-    if (library.context_level(context) < TLS_LEAST_LEVEL)
-        library.context_set_level(context, TLS_LEAST_LEVEL);
     library.clear_errors();
     if (library.context_authorities(context, authorities, NULL) != 1) {
         snprintf(why, capacity, "%.300s holds no certificate of an authority, or cannot be read", authorities);
@@ -115,8 +79,8 @@ int tls_stream_open(struct event_base *base, const char *host, const char *autho
         free(stream);
         return error;
     }
-    stream->stream = library.bufferevent_new(base, -1, ssl, BUFFEREVENT_SSL_CONNECTING,
-                                             BEV_OPT_CLOSE_ON_FREE | BEV_OPT_DEFER_CALLBACKS);
+    stream->stream = libevent.bufferevent_new(base, -1, ssl, BUFFEREVENT_SSL_CONNECTING,
+                                              BEV_OPT_CLOSE_ON_FREE | BEV_OPT_DEFER_CALLBACKS);
     if (!stream->stream) {
         library.ssl_free(ssl);
         free(stream);
@@ -131,7 +95,7 @@ int tls_stream_open(struct event_base *base, const char *host, const char *autho
 }
 
 struct bufferevent *tls_stream_accept(struct event_base *base, SSL *ssl) {
-    struct bufferevent *stream = library.bufferevent_new(base, -1, ssl, BUFFEREVENT_SSL_ACCEPTING, BEV_OPT_CLOSE_ON_FREE);
+    struct bufferevent *stream = libevent.bufferevent_new(base, -1, ssl, BUFFEREVENT_SSL_ACCEPTING, BEV_OPT_CLOSE_ON_FREE);
     if (!stream)
         library.ssl_free(ssl);
     return stream;
@@ -153,7 +117,7 @@ bool tls_stream_problem(struct tls_stream *stream, char *text, size_t capacity) 
         return true;
     }
     do
-        error = library.bufferevent_error(bufferevent);
+        error = libevent.bufferevent_error(bufferevent);
     while (error && ERR_GET_LIB(error) == 0);
     const char *reason = error ? library.error_text(error) : NULL;
     if (reason)
