@@ -6,6 +6,7 @@
 #include <hermod/rpc.h>
 
 #include "cli/node/tool.h"
+#include "etf/terms.h"
 #include "launch/options/log_setting.h"
 #include "launch/options/suggest.h"
 
@@ -24,8 +25,7 @@ static void give_up_on(struct tool *tool, int error) {
 }
 
 static void ask_levels(struct tool *tool) {
-    static const unsigned char NO_ARGUMENTS[] = {106};
-    struct hm_rpc call = HM_RPC(tool->peer, "hermod", "log_levels", ((hm_term){NO_ARGUMENTS, sizeof NO_ARGUMENTS}), tool_left_ms(tool));
+    struct hm_rpc call = HM_RPC(tool->peer, "hermod", "log_levels", nil_term(), tool_left_ms(tool));
     int error = hm_rpc_call(tool->self, &call, on_levels, tool);
     if (error)
         give_up_on(tool, error);

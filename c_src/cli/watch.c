@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "cli/term_argument.h"
+#include "etf/terms.h"
 
 struct watched_scope {
     struct tool *tool;
@@ -368,7 +369,6 @@ static void ask_scopes(struct tool *tool) {
 }
 
 static enum hm_verdict on_names(hm_process *self, void *arg, const struct hm_rpc_result *result) {
-    static const unsigned char POLL[] = {119, 4, 'p', 'o', 'l', 'l'};
     struct tool *tool = arg;
     struct watch *watch = tool->arg;
     if (watch_has_failed(tool, result))
@@ -377,7 +377,7 @@ static enum hm_verdict on_names(hm_process *self, void *arg, const struct hm_rpc
     ask_scopes(tool);
     watch_presences_look(tool);
     watch_begin(tool);
-    int error = hm_send_after(self, (int64_t)tool->settings->interval_ms, (hm_term){POLL, sizeof POLL}, NULL);
+    int error = hm_send_after(self, (int64_t)tool->settings->interval_ms, ATOM_TERM("poll"), NULL);
     if (error)
         watch_give_up_on(tool, error);
     return HM_CONTINUE;

@@ -1,6 +1,6 @@
 #include "node/reasons.h"
 
-#include "node/terms.h"
+#include "etf/terms.h"
 
 hm_term reason_term(enum reason reason) {
     switch (reason) {

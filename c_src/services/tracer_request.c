@@ -90,7 +90,7 @@ static bool read_option(const struct reader *reader, hm_term key, hm_term value)
 }
 
 static bool read_options(const struct reader *reader, hm_term options) {
-    static const unsigned char yes[] = {119, 4, 't', 'r', 'u', 'e'};
+    unsigned char room[HM_ATOM_ROOM];
     struct hm_list list;
     struct hm_map map;
     hm_term option, pair[2];
@@ -105,7 +105,7 @@ static bool read_options(const struct reader *reader, hm_term options) {
     while (hm_list_next(&list, &option)) {
         if (!hm_tuple_elements(option, 2, pair)) {
             pair[0] = option;
-            pair[1] = (hm_term){yes, sizeof yes};
+            pair[1] = hm_atom_in(room, "true");
         }
         if (!read_option(reader, pair[0], pair[1]))
             return false;
@@ -115,9 +115,9 @@ static bool read_options(const struct reader *reader, hm_term options) {
 
 static bool read_limit_or_options(const struct reader *reader, hm_term term) {
     uint64_t number;
-    static const unsigned char limit[] = {119, 5, 'l', 'i', 'm', 'i', 't'};
+    unsigned char room[HM_ATOM_ROOM];
     if (hm_term_type(term) == HM_TYPE_INTEGER || hm_get_uint64(term, &number))
-        return read_option(reader, (hm_term){limit, sizeof limit}, term);
+        return read_option(reader, hm_atom_in(room, "limit"), term);
     return read_options(reader, term);
 }
 

@@ -6,6 +6,7 @@
 #include "dist/worker/call_private.h"
 #include "etf/check.h"
 #include "etf/tags.h"
+#include "etf/terms.h"
 
 enum answer_type { ANSWER_RESULT = 'R', ANSWER_PLAIN = 'V', ANSWER_REFUSAL = 'N', ANSWER_ITEM = 'I', ANSWER_CALLBACK = 'C' };
 enum { TYPE_AT = 4, ID_AT = 5, AFTER_AT = 13, VERSION_AT = 21, HEAD_BYTES = 22 };
@@ -93,11 +94,10 @@ static enum answer_type answer_type_of(const struct call_socket *calls, hm_term 
 
 int call_socket_end_call(struct call_socket *calls, const struct control *control, hm_term payload,
                          struct block *shared) {
-    static const unsigned char LIMIT[] = "\167\014system_limit";
     int error = control->kind == CONTROL_DOWN ? answer_queue(calls, answer_type_of(calls, payload), payload, shared)
                                               : answer_queue(calls, ANSWER_REFUSAL, control->result, NULL);
     if (error == HM_ELIMIT)
-        error = answer_queue(calls, ANSWER_REFUSAL, (hm_term){LIMIT, sizeof LIMIT - 1}, NULL);
+        error = answer_queue(calls, ANSWER_REFUSAL, ATOM_TERM("system_limit"), NULL);
     if (error)
         return error;
     calls->state = CALL_WRITING;

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "etf/ids.h"
+#include "etf/tags.h"
 #include "otp/bifs/bifs.h"
 #include <hermod/io.h>
 #include "otp/io/text.h"
@@ -47,8 +48,8 @@ static hm_term reason_of(hm_term reply) {
 }
 
 static enum hm_verdict on_done(hm_process *self, void *arg, int error, hm_term reply) {
-    static const unsigned char TERMINATED[] = {104, 2,   119, 5,   'e', 'r', 'r', 'o', 'r', 119, 10,
-                                               't', 'e', 'r', 'm', 'i', 'n', 'a', 't', 'e', 'd'};
+    static const unsigned char TERMINATED[] = {ETF_SMALL_TUPLE, 2, ETF_SMALL_ATOM_UTF8, 5, 'e', 'r', 'r', 'o', 'r',
+                                               ETF_SMALL_ATOM_UTF8, 10, 't', 'e', 'r', 'm', 'i', 'n', 'a', 't', 'e', 'd'};
     struct printing *printing = arg;
     (void)self;
     if (error)

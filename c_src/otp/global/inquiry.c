@@ -4,7 +4,7 @@
  *
  * The request is get_synced, which lists only connected nodes. get_known would also list a node that the other member still waits for.
  */
-#include "node/terms.h"
+#include "etf/terms.h"
 #include "otp/global/private.h"
 
 void inquiry_begin(struct global_member *m, struct other *missing) {

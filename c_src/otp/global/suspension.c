@@ -3,7 +3,7 @@
  * membership: it reconnects as a node with connect_all false, which global leaves alone. Nobody announces members to such a node, so it
  * polls for them. It rejoins when it is connected to all of them.
  */
-#include "node/terms.h"
+#include "etf/terms.h"
 #include "otp/global/private.h"
 
 enum {

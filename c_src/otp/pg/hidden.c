@@ -6,8 +6,8 @@
  */
 #include <string.h>
 
+#include "etf/terms.h"
 #include "node/peers.h"
-#include "node/terms.h"
 #include "otp/otp.h"
 #include "otp/pg/pg.h"
 

@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "etf/terms.h"
 #include "node/node.h"
-#include "node/terms.h"
 #include "otp/typed/call.h"
 
 bool setups_add(struct setups *setups, const struct hm_definition *definition) {

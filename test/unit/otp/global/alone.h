@@ -12,7 +12,7 @@
 
 #include "etf/check.h"
 #include "etf/ids.h"
-#include "node/terms.h"
+#include "etf/terms.h"
 #include "otp/global/member.h"
 
 struct alone {

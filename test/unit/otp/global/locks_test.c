@@ -5,7 +5,7 @@
 #include <stdint.h>
 #include <cmocka.h>
 
-#include "node/terms.h"
+#include "etf/terms.h"
 #include "otp/global/locks.h"
 
 static hm_ref ref_of(uint32_t number) {

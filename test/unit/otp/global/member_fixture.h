@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "etf/ids.h"
-#include "node/terms.h"
+#include "etf/terms.h"
 #include "otp/global/member.h"
 
 struct lone {

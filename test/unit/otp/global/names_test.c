@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "etf/names.h"
-#include "node/terms.h"
+#include "etf/terms.h"
 #include "otp/global/names.h"
 
 static hm_ref ref_of(uint32_t number) {

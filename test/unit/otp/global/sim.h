@@ -20,7 +20,7 @@
 #include <sys/queue.h>
 
 #include "etf/ids.h"
-#include "node/terms.h"
+#include "etf/terms.h"
 #include "otp/global/member.h"
 
 enum { SIM_NODES = 6, SIM_PIDS = 8, SIM_FIRST_USER = 10 };
