@@ -148,7 +148,7 @@ static int run(const struct settings *settings, int count, char **arguments) {
     int error = discovery_parse(arguments[0], &discover.spec, why, sizeof why);
     if (error)
         return give_up(exit_code_of(error), "%s", why);
-    node_setup_init(&discover.setup, settings);
+    node_setup_init(&discover.setup, settings, NODE_COMMAND);
     if (discover.spec.strategy->needs_cookie)
         error = node_setup_cookie(&discover.setup, settings, why, sizeof why);
     int code = error ? give_up(exit_code_of(error), "%s", why)

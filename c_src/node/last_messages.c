@@ -71,7 +71,7 @@ static void last_take_from(void *arg, struct peer *peer) {
 
 struct last_messages *last_messages_take(struct hm_node *node) {
     struct last_messages *all = NULL;
-    if (!node->dist.is_worker) /* a worker cannot connect to its VM */
+    if (node->role != NODE_WORKER) /* a worker cannot connect to its VM */
         peers_each(node, last_take_from, (void *)&all);
     return all;
 }

@@ -41,7 +41,7 @@ static bool loop_answers(struct hm_node *node) {
 }
 
 static bool runs_elsewhere(struct hm_node *node) {
-    if (node->dist.is_worker || atomic_load(&node->thread.has_refused) || atomic_load(&node->thread.is_in_handler))
+    if (node->role == NODE_WORKER || atomic_load(&node->thread.has_refused) || atomic_load(&node->thread.is_in_handler))
         return true;
     return atomic_load(&node->thread.handovers) < MAX_HANDOVERS && loop_answers(node);
 }
@@ -89,7 +89,7 @@ static bool loop_is_waiting(struct event_base *base) {
 
 bool thread_refuses_owner(struct hm_node *node, const char *function) {
     /* A loop does not wait while the turn has work. So only the first of many sends pays for the check. */
-    if (node->dist.is_worker || !turn_is_idle(node->turn) || !loop_is_waiting(node->base))
+    if (node->role == NODE_WORKER || !turn_is_idle(node->turn) || !loop_is_waiting(node->base))
         return false;
     uintptr_t self = (uintptr_t)pthread_self();
     atomic_compare_exchange_strong(&node->thread.owner, &self, UNKNOWN_OWNER);

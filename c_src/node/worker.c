@@ -11,13 +11,12 @@ static _Thread_local struct {
 } call;
 
 void worker_begin(struct hm_node *node, struct worker_orders *orders) {
-    node->dist.is_worker = true;
     node->log_limits.info_burst = LOG_PER_SECOND; /* a larger burst would use up the max_lines that all ids share */
     node->orders = orders;
 }
 
 uint64_t worker_call_id(const struct hm_node *node, const hm_ref *request) {
-    if (!node->dist.is_worker || !worker_is_call(request))
+    if (node->role != NODE_WORKER || !worker_is_call(request))
         return 0;
     return worker_call_number(request);
 }

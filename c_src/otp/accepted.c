@@ -82,7 +82,7 @@ struct accepted_work accepted_count(hm_process *process) {
     size_t mail = accepted_count_mail(process, &process->mailbox.list) + accepted_count_mail(process, &process->deferred);
     size_t calls = monitors_mark_callers(process);
     bool has_not_begun = process->class->runs_one_call && !process->handled && process->mailbox.count && !process->given_up &&
-                         !process->node->dist.is_worker; /* a worker's caller gets an error */
+                         process->node->role != NODE_WORKER; /* a worker's caller gets an error */
     bool has_waiting_cast = (process->has_typed_call || (has_not_begun && !mail)) && !calls && !pool_has_job(process, true);
     return (struct accepted_work){.messages = mail + gen_server_wants_next(process) + has_waiting_cast,
                                   .calls = calls,

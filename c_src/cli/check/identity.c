@@ -32,7 +32,7 @@ void check_name_kind(struct check *check) {
 }
 
 static void identity_set_up(struct check *check, struct node_setup *setup) {
-    node_setup_init(setup, &check->plan.settings);
+    node_setup_init(setup, &check->plan.settings, NODE_COMMAND);
     node_setup_name(setup, &check->plan.settings, "hermod");
     setup->options.cookie = check->cookie;
     setup->options.dial_port = (uint16_t)plan_dial_port(&check->plan);

@@ -25,7 +25,7 @@ void mfa_blame_result(struct hm_node *node, const struct mfa_row *row, hm_build 
     const char *problem = is_invalid ? build_problem(result) : "it is larger than 2 GiB, or there is no memory for it";
     log_warn(&node->log, "rpc.result", "the result of %s:%s/%u cannot be sent: %s", row->module, row->function, row->arity, problem);
     hm_build_reset(result);
-    if (is_invalid && node->dist.is_worker)
+    if (is_invalid && node->role == NODE_WORKER)
         hm_put_format(result, "{bad_result, ~s}", problem);
     else
         hm_put_atom(result, is_invalid ? "badarg" : "system_limit");

@@ -85,7 +85,7 @@ int typed_add_metrics(hm_node *node, struct metrics *metrics) {
 bool typed_can_hold_thread(const hm_node *node) {
     for (const struct typed_function *function = report_first_function(node); function; function = SLIST_NEXT(function, link))
         if (!function->is_parallel)
-            return !node->dist.is_worker;
+            return node->role != NODE_WORKER;
     return false;
 }
 

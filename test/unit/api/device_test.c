@@ -14,6 +14,7 @@
 
 #include "node/pool.h"
 #include "node/post.h"
+#include "node/role.h"
 
 enum { ORDERED_THREADS = 64, FRAME_BYTES = 10000 };
 
@@ -281,7 +282,7 @@ static void note_blocked_signals(void *device) {
 static void stop_signals_are_open_only_where_hermod_handles_them(void **state) {
     add_job(bus, note_blocked_signals);
     RUN_UNTIL(pool_stats(node->pool).done == 1);
-    pool_unblock_stop_signals(node);
+    node_role_set(node, NODE_DAEMON);
     assert_int_equal(hm_work(bus->self, note_blocked_signals, done, bus), HM_OK);
     RUN_UNTIL(pool_stats(node->pool).done == 2);
     assert_memory_equal(bus->history, "111d001", 7);
