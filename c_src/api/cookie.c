@@ -16,9 +16,9 @@
 
 #include "api/cookie.h"
 #include "base/error.h"
+#include "base/line_reader.h"
 #include "base/platform.h"
 #include "base/utf8.h"
-#include "base/written.h"
 
 enum { COOKIE_LETTERS = 20, COOKIE_MAX = 255, COOKIE_FILE_BYTES = 1024 /* in UTF-16, and some empty lines */ };
 
@@ -52,16 +52,16 @@ static int make_file(const char *path, char *why, size_t capacity) {
 
 /* As check_cookie of auth.erl: a space at the end of the line is part of the cookie. */
 static int read_cookie(const char *text, size_t size, const char *path, char *cookie, size_t cookie_capacity, char *why, size_t capacity) {
-    struct written written = {.at = text, .left = size};
+    struct line_reader written = {.at = text, .left = size};
     char *line, strange[80];
     size_t length = 0, line_size;
     int outcome, error = HM_OK;
-    while (!error && (outcome = written_line(&written, &line, &line_size)) == 1) {
+    while (!error && (outcome = line_reader_next(&written, &line, &line_size)) == 1) {
         bool first = written.number == 1;
         size_t plain = 0;
         while (first ? line[plain] >= ' ' && line[plain] <= '~' : line[plain] == ' ')
             plain++;
-        if (plain < line_size && first && written_strange(line, strange, sizeof strange))
+        if (plain < line_size && first && line_find_strange(line, strange, sizeof strange))
             error = complain(HM_EINVAL, why, capacity, "the cookie file %s must have printable ASCII only: there is %s in it", path, strange);
         else if (plain < line_size)
             error = complain(HM_EINVAL, why, capacity, "the cookie file %s must have one line of printable ASCII, and nothing else", path);
@@ -70,7 +70,7 @@ static int read_cookie(const char *text, size_t size, const char *path, char *co
         else if (first)
             memcpy(cookie, line, (length = line_size) + 1);
     }
-    written_close(&written);
+    line_reader_close(&written);
     if (!error && outcome < 0)
         error = complain(outcome, why, capacity, "cannot read the cookie file %s: %s", path, hm_strerror(outcome));
     if (!error && length == 0)

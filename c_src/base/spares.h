@@ -1,7 +1,7 @@
 /*
  * base/spares: a few buffers that large messages use in turn.
  *
- * Fresh pages cost more than the copy that fills them. base/keep avoids them by tuning malloc, which also affects a host's own allocations.
+ * Fresh pages cost more than the copy that fills them. base/malloc_tuning avoids them, but also affects a host's own allocations.
  * A node that may not tune malloc uses this module instead. Each buffer is a mapping, because a block in the heap would keep malloc from
  * returning the memory below it. Pages are unmapped when they have been unused for one or two idle periods.
  *

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/written.h"
+#include "base/line_reader.h"
 #include "discovery/epmd_poll.h"
 #include "discovery/hosts_wire.h"
 
@@ -20,7 +20,7 @@ struct hosts {
 };
 
 static int read_file(const char *path, struct writer *out, char *why, size_t capacity) {
-    struct written written = {.file = fopen(path, "re"), .paragraphs = true};
+    struct line_reader written = {.file = fopen(path, "re"), .paragraphs = true};
     if (!written.file) {
         snprintf(why, capacity, "hosts: cannot read %.300s: %s", path, strerror(errno));
         return HM_EINVAL;
@@ -32,7 +32,7 @@ static int read_file(const char *path, struct writer *out, char *why, size_t cap
         snprintf(why, capacity, "hosts: %.300s has more than %d bytes", path, FILE_BYTES);
     else if (error == HM_ESYNTAX)
         snprintf(why, capacity, "hosts: %.300s:%u: this is not a text file", path, written.number);
-    written_close(&written);
+    line_reader_close(&written);
     fclose(written.file);
     return error == HM_ENOMEM || !error ? error : HM_EINVAL;
 }

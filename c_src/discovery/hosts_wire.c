@@ -71,16 +71,16 @@ int hosts_next(struct hosts_reader *reader, char host[HOSTS_HOST_BYTES]) {
     return 1;
 }
 
-int hosts_text(struct written *written, struct writer *out) {
+int hosts_text(struct line_reader *written, struct writer *out) {
     char *line;
     size_t size;
     int outcome;
-    while (!out->error && (outcome = written_line(written, &line, &size))) {
+    while (!out->error && (outcome = line_reader_next(written, &line, &size))) {
         if (outcome < 0)
             return outcome;
         if (strlen(line) != size)
             return HM_ESYNTAX;
-        written_simplify(line);
+        line_simplify(line);
         writer_put(out, line, strlen(line));
         writer_u8(out, '\n');
     }

@@ -8,7 +8,7 @@
 #define HM_DISCOVERY_HOSTS_WIRE_H
 
 #include "base/bytes.h"
-#include "base/written.h"
+#include "base/line_reader.h"
 
 enum { HOSTS_HOST_BYTES = 256 };
 
@@ -20,8 +20,8 @@ struct hosts_reader {
 /* 1: the next host; 0: no more; HM_ESYNTAX: reader->line tells where. */
 int hosts_next(struct hosts_reader *reader, char host[HOSTS_HOST_BYTES]);
 
-/* All lines as hosts_next expects them: with the quotes and blanks of ASCII, whatever form they were saved in. What written_line or the writer say, or
+/* All lines as hosts_next expects them: with the quotes and blanks of ASCII, whatever form they were saved in. What line_reader_next or the writer say, or
  * HM_ESYNTAX: this is no text. */
-int hosts_text(struct written *written, struct writer *out);
+int hosts_text(struct line_reader *written, struct writer *out);
 
 #endif

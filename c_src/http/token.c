@@ -11,8 +11,8 @@
 
 #include <hermod/error.h>
 
+#include "base/line_reader.h"
 #include "base/platform.h"
-#include "base/written.h"
 
 /* A secret that Kubernetes mounts belongs to root and is read through the group, so a group may. */
 enum { FORBIDDEN = S_IWGRP | S_IROTH | S_IWOTH };
@@ -26,11 +26,11 @@ static bool is_token(const char *text, size_t size) {
 }
 
 /* Skips lines that have only whitespace. */
-static char *first_line(struct written *written) {
+static char *first_line(struct line_reader *written) {
     char *line;
     size_t size;
-    while (written_line(written, &line, &size) == 1 && strlen(line) == size) {
-        line = written_trim(line);
+    while (line_reader_next(written, &line, &size) == 1 && strlen(line) == size) {
+        line = line_trim(line);
         if (*line)
             return line;
     }
@@ -39,19 +39,19 @@ static char *first_line(struct written *written) {
 
 /* The first line, without blanks and quotes around it, which Prometheus drops as well or nobody means; what is strange in it. */
 static const char *read_token(const char *text, size_t size, char token[HTTP_TOKEN_BYTES], char *strange, size_t capacity) {
-    struct written written = {.at = text, .left = size};
+    struct line_reader written = {.at = text, .left = size};
     char *line = first_line(&written), *inside, *behind;
     const char *found = NULL;
     *token = '\0';
     if (line) {
-        if (written_quoted(line, &inside, &behind) && !*behind)
+        if (line_unquote(line, &inside, &behind) && !*behind)
             line = inside;
-        found = written_strange(line, strange, capacity);
+        found = line_find_strange(line, strange, capacity);
         size = strlen(line);
         if (size >= HTTP_TOKEN_LEAST && size < HTTP_TOKEN_BYTES && is_token(line, size))
             memcpy(token, line, size + 1);
     }
-    written_close(&written);
+    line_reader_close(&written);
     return found;
 }
 

@@ -150,7 +150,7 @@ static bool last_loop_open(struct dist *dist, const struct hm_node *node) {
     dist->flags &= ~FLAG_PUBLISHED;
     dist->tunes_peers = false;
     dist->linger_us = 0;
-    dist->keep = (struct keep){0};
+    dist->keep = (struct malloc_tuning){0};
     dist->spares = (struct spares){0};
     dist->dns = NULL;
     dist->atoms = NULL;

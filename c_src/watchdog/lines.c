@@ -7,7 +7,7 @@
 /* After such a pause, a line that was cut counts as ended. Binary output has no line end, and would otherwise swallow the next message. */
 enum { PAUSE_MS = 100 };
 
-void line_reader_add(struct line_reader *reader, const char *bytes, size_t size, line_handler *handler, void *arg) {
+void line_splitter_add(struct line_splitter *reader, const char *bytes, size_t size, line_handler *handler, void *arg) {
     for (const char *end = bytes + size; bytes < end;) {
         const char *line_end = memchr(bytes, '\n', (size_t)(end - bytes));
         size_t piece = (size_t)((line_end ? line_end : end) - bytes);
@@ -56,7 +56,7 @@ void output_lines_add(struct output_lines *lines, const char *bytes, size_t size
     if (now_ms - lines->now_ms >= PAUSE_MS)
         lines->reader.is_skipping = false;
     lines->now_ms = now_ms;
-    line_reader_add(&lines->reader, bytes, size, on_output_line, lines);
+    line_splitter_add(&lines->reader, bytes, size, on_output_line, lines);
 }
 
 int output_lines_tick(struct output_lines *lines, int64_t now_ms) {

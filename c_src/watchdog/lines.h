@@ -15,7 +15,7 @@ enum {
 };
 
 /* All zero at first. */
-struct line_reader {
+struct line_splitter {
     bool is_skipping; /* the rest of a line that was cut is being skipped */
     size_t size;
     char text[LINE_BYTES];
@@ -24,13 +24,13 @@ struct line_reader {
 typedef void line_handler(void *arg, const char *text, size_t size, bool is_cut);
 
 /* Calls the handler for each line that these bytes complete, without its line end. */
-void line_reader_add(struct line_reader *reader, const char *bytes, size_t size, line_handler *handler, void *arg);
+void line_splitter_add(struct line_splitter *reader, const char *bytes, size_t size, line_handler *handler, void *arg);
 
 /* Standard output and standard error of a worker. All zero at first, except for vm and per_second. */
 struct output_lines {
     FILE *vm;
     uint64_t per_second;
-    struct line_reader reader;
+    struct line_splitter reader;
     int64_t now_ms;             /* when the last bytes came */
     int64_t second_ends_ms;     /* a second begins with its first line */
     uint64_t passed, dropped;   /* in this second */

@@ -245,7 +245,7 @@ static void free_browser(struct browser *browser) {
 static int on_open(void *arg, struct websocket *socket, const struct websocket_request *request, void **opened) {
     struct channels *all = arg;
     struct hm_text path = request->path;
-    int taken = all->self ? seat_open(all, socket, request, opened) : HM_ENOPROC;
+    int taken = all->self ? proxied_socket_open(all, socket, request, opened) : HM_ENOPROC;
     if (taken != HM_ENOENT)
         return taken;
     if (!all->options.route_count || !upgrade_strip_transport(&path))
@@ -275,7 +275,7 @@ static void leave(struct browser *browser) {
 /* ---- or the whole socket is an application's ---- */
 
 static bool has_seat(const struct visitor *visitor) {
-    return visitor->has_seat;
+    return visitor->is_proxied;
 }
 
 static const hm_node_name *server_node(const struct channels *all, const struct channel_route *route) {
@@ -304,7 +304,7 @@ static bool browser_must_wait(struct browser *browser, size_t size_bytes) {
 
 static bool must_wait(void *arg, size_t size_bytes) {
     struct visitor *visitor = arg;
-    const struct seat *seat = arg;
+    const struct proxied_socket *seat = arg;
     pressure_begin(&visitor->allowance);
     if (!has_seat(visitor))
         return browser_must_wait(arg, size_bytes);
@@ -314,7 +314,7 @@ static bool must_wait(void *arg, size_t size_bytes) {
 static void on_message(void *visitor, bool binary, struct bytes frame) {
     pressure_count(&((struct visitor *)visitor)->allowance, frame.size);
     if (has_seat(visitor))
-        seat_hear(visitor, binary, frame);
+        proxied_socket_hear(visitor, binary, frame);
     else
         hear_frame(visitor, binary, frame);
 }
@@ -322,12 +322,12 @@ static void on_message(void *visitor, bool binary, struct bytes frame) {
 static void on_control(void *visitor, bool pong, struct bytes payload) {
     pressure_count(&((struct visitor *)visitor)->allowance, payload.size);
     if (has_seat(visitor))
-        seat_hear_control(visitor, pong, payload);
+        proxied_socket_hear_control(visitor, pong, payload);
 }
 
 static void on_close(void *visitor) {
     if (has_seat(visitor))
-        seat_close(visitor);
+        proxied_socket_close(visitor);
     else
         leave(visitor);
 }

@@ -62,8 +62,8 @@ static void recovery_send_lists(struct channels *all, const char *tracker) {
     for (size_t i = 0; i < all->options.route_count; i++)
         TAILQ_FOREACH(channel, &all->asked[i].channels, in_asked)
             if (channel->audience && channel->tracker && strcmp(channel->tracker, tracker) == 0) {
-                rolls_change(channel->audience);
-                roll_want(channel, hm_text_of(tracker));
+                presence_lists_change(channel->audience);
+                presence_list_want(channel, hm_text_of(tracker));
             }
 }
 

@@ -53,7 +53,7 @@ static int answer_queue(struct call_socket *calls, enum answer_type type, hm_ter
         memcpy(at + HEAD_BYTES, term.bytes, term.size);
         output_commit(&calls->output, room);
     }
-    keep_note(&calls->channel->dist->keep, term.size);
+    malloc_tuning_note(&calls->channel->dist->keep, term.size);
     return HM_OK;
 }
 

@@ -49,7 +49,7 @@ static int reply_take(struct call_socket *calls, hm_term *reply, struct block **
         return HM_EBADTERM;
     struct bytes term = bytes_of(body.at + sizeof START, body.size - sizeof START);
     int error = check_term(term, &(struct hm_check_limits){.depth = dist->max_depth}, &term.size);
-    keep_note(&dist->keep, body.size);
+    malloc_tuning_note(&dist->keep, body.size);
     if (error == HM_ELIMIT)
         return reply_flatten(term, dist->max_depth, reply, block);
     if (error)

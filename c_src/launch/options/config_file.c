@@ -20,14 +20,14 @@
 #include <hermod/error.h>
 
 #include "base/error.h"
-#include "base/written.h"
+#include "base/line_reader.h"
 #include "launch/options/suggest.h"
 #include "launch/options/table.h"
 #include "launch/options/value.h"
 
 static int complain_key(const char *place, const char *key, char *why, size_t capacity) {
     char guess[96], strange[80];
-    if (written_strange(key, strange, sizeof strange))
+    if (line_find_strange(key, strange, sizeof strange))
         return complain(HM_EINVAL, why, capacity, "%s: unknown option \"%s\": there is %s in it", place, key, strange);
     struct suggestion best = suggestion_for(key);
     for (size_t i = 0; i < option_count; i++)
@@ -58,7 +58,7 @@ static int read_line(struct settings *settings, FILE *file, const char *path, ch
     }
     if (equals)
         *equals = '\0';
-    char *key = written_trim(line);
+    char *key = line_trim(line);
     if (!*key && !equals)
         return 0;
     if (!equals)
@@ -91,11 +91,11 @@ int settings_read_file(struct settings *settings, const char *path, char *why, s
     if (!file)
         return complain(HM_EINVAL, why, capacity, "cannot read the configuration file %s: %s", path,
                         strerror(errno));
-    struct written written = {.file = file, .paragraphs = true};
+    struct line_reader written = {.file = file, .paragraphs = true};
     char *line;
     size_t size;
     int error = 0, outcome;
-    while (!error && (outcome = written_line(&written, &line, &size))) {
+    while (!error && (outcome = line_reader_next(&written, &line, &size))) {
         if (outcome < 0)
             error = complain(outcome == HM_ENOMEM ? HM_ENOMEM : HM_EINVAL, why, capacity, "cannot read the configuration file %s: %s", path,
                              outcome == HM_ENOMEM ? hm_strerror(outcome) : strerror(errno));
@@ -104,7 +104,7 @@ int settings_read_file(struct settings *settings, const char *path, char *why, s
         else
             error = read_line(settings, file, path, line, written.number, why, capacity);
     }
-    written_close(&written);
+    line_reader_close(&written);
     fclose(file);
     return error;
 }

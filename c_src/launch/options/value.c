@@ -7,12 +7,12 @@
 #include <hermod/error.h>
 
 #include "base/error.h"
+#include "base/line_reader.h"
 #include "base/platform.h"
-#include "base/written.h"
 
 static char *skip_whitespace(char *text) {
     size_t size;
-    for (enum written_kind kind; (kind = written_look(text, &size)) == WRITTEN_BLANK || kind == WRITTEN_UNSEEN;)
+    for (enum character_kind kind; (kind = line_classify(text, &size)) == CHARACTER_BLANK || kind == CHARACTER_INVISIBLE;)
         text += size;
     return text;
 }
@@ -23,8 +23,8 @@ char *value_comment(char *text) {
     for (char *at = text; *at; at += size) {
         if (*at == '#' && may_begin)
             return at;
-        enum written_kind kind = written_look(at, &size);
-        may_begin = kind == WRITTEN_BLANK || kind == WRITTEN_UNSEEN;
+        enum character_kind kind = line_classify(at, &size);
+        may_begin = kind == CHARACTER_BLANK || kind == CHARACTER_INVISIBLE;
     }
     return NULL;
 }
@@ -32,19 +32,20 @@ char *value_comment(char *text) {
 /* Whether one end of the text has a quote that the other end lacks. */
 static bool is_half_quoted(const char *text) {
     size_t size, first, singles = 0, doubles = 0;
-    enum written_kind begin = written_look(text, &first), last = WRITTEN_OTHER;
+    enum character_kind begin = line_classify(text, &first), last = CHARACTER_OTHER;
     for (const char *at = text; *at; at += size) {
-        last = written_look(at, &size);
-        singles += last == WRITTEN_SINGLE;
-        doubles += last == WRITTEN_DOUBLE;
+        last = line_classify(at, &size);
+        singles += last == CHARACTER_SINGLE_QUOTE;
+        doubles += last == CHARACTER_DOUBLE_QUOTE;
     }
-    return begin == WRITTEN_SINGLE || begin == WRITTEN_DOUBLE || (last == WRITTEN_SINGLE && singles % 2) || (last == WRITTEN_DOUBLE && doubles % 2);
+    return begin == CHARACTER_SINGLE_QUOTE || begin == CHARACTER_DOUBLE_QUOTE || (last == CHARACTER_SINGLE_QUOTE && singles % 2) ||
+           (last == CHARACTER_DOUBLE_QUOTE && doubles % 2);
 }
 
 /* Returns the text inside quotes that enclose the whole value, ignoring a comment after them. Returns NULL if there are no such quotes. */
 static char *quoted_value(char *text) {
     char *inside, *after;
-    if (!written_quoted(text, &inside, &after))
+    if (!line_unquote(text, &inside, &after))
         return NULL;
     after = skip_whitespace(after);
     return *after && *after != '#' ? NULL : inside;
@@ -68,12 +69,12 @@ int value_read(const struct option *option, char *text, char **value, const char
     char *comment = value_comment(begin);
     if (comment)
         *comment = '\0';
-    *value = written_trim(begin);
+    *value = line_trim(begin);
     if (option->secret)
         return HM_OK;
     if (is_half_quoted(*value))
         return complain(HM_EINVAL, why, capacity, "%s: quotes can only stand around the whole value, which needs none: %s", label, *value);
-    if (option->kind != KIND_FILE && written_strange(*value, strange, sizeof strange))
+    if (option->kind != KIND_FILE && line_find_strange(*value, strange, sizeof strange))
         return complain(HM_EINVAL, why, capacity, "%s: there is %s in \"%s\"; if it is meant, put quotes around the value", label, strange, *value);
     return HM_OK;
 }
@@ -81,7 +82,7 @@ int value_read(const struct option *option, char *text, char **value, const char
 char *value_unquoted(char *text) {
     char *inside, *after;
     char *copy = strdup(text);
-    if (copy && written_quoted(copy, &inside, &after) && !*after)
+    if (copy && line_unquote(copy, &inside, &after) && !*after)
         strcpy(text, inside);
     free(copy);
     return text;

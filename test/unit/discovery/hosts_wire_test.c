@@ -47,14 +47,14 @@ static void as_editors_save_them(void **state) {
     (void)state;
     for (unsigned seed = 0; seed < 300; seed++) {
         struct variant variant = variant_of("% ours\n\3\1" "a.example.org\2\3.\n\3b.\3% more\n\1" "c-d.example.org\2.\n", VARIANT_ALL | VARIANT_QUOTED, seed);
-        struct written written = {.at = variant.bytes, .left = variant.size, .paragraphs = true};
+        struct line_reader written = {.at = variant.bytes, .left = variant.size, .paragraphs = true};
         struct writer out;
         writer_init(&out, 10000);
         assert_int_equal(hosts_text(&written, &out), 0);
         writer_u8(&out, '\0');
         expect((const char *)out.at, "a.example.org b c-d.example.org ", 0, 0);
         writer_fini(&out);
-        written_close(&written);
+        line_reader_close(&written);
         variant_free(&variant);
     }
 }

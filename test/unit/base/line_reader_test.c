@@ -9,34 +9,34 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/written.h"
+#include "base/line_reader.h"
 #include "support/variants.h"
 
 /* `expected` has all lines, each followed by a |. */
 static void expect(const char *bytes, size_t size, bool paragraphs, const char *expected) {
     for (int from_file = 0; from_file < 2; from_file++) {
-        struct written written = {.paragraphs = paragraphs};
+        struct line_reader reader = {.paragraphs = paragraphs};
         char all[1000] = "", *line;
         size_t line_size;
         int outcome;
         if (from_file) {
-            written.file = tmpfile();
-            assert_non_null(written.file);
-            assert_int_equal(fwrite(bytes, 1, size, written.file), size);
-            rewind(written.file);
+            reader.file = tmpfile();
+            assert_non_null(reader.file);
+            assert_int_equal(fwrite(bytes, 1, size, reader.file), size);
+            rewind(reader.file);
         } else {
-            written.at = bytes;
-            written.left = size;
+            reader.at = bytes;
+            reader.left = size;
         }
-        while ((outcome = written_line(&written, &line, &line_size)) == 1) {
+        while ((outcome = line_reader_next(&reader, &line, &line_size)) == 1) {
             assert_int_equal(strlen(line), line_size);
             strcat(strcat(all, line), "|");
         }
         assert_int_equal(outcome, 0);
         assert_string_equal(all, expected);
-        written_close(&written);
+        line_reader_close(&reader);
         if (from_file)
-            fclose(written.file);
+            fclose(reader.file);
     }
 }
 
@@ -69,18 +69,18 @@ static void every_encoding_is_read(void **state) {
 
 static void a_zero_is_told(void **state) {
     (void)state;
-    struct written written = {.at = "ab\0c\n", .left = 5};
+    struct line_reader reader = {.at = "ab\0c\n", .left = 5};
     char *line;
     size_t size;
-    assert_int_equal(written_line(&written, &line, &size), 1);
+    assert_int_equal(line_reader_next(&reader, &line, &size), 1);
     assert_int_equal(size, 4);
-    written_close(&written);
+    line_reader_close(&reader);
 }
 
 static void check_trim(const char *given, const char *expected) {
     char text[100];
     strcpy(text, given);
-    assert_string_equal(written_trim(text), expected);
+    assert_string_equal(line_trim(text), expected);
 }
 
 static void blanks_are_cut_off(void **state) {
@@ -95,7 +95,7 @@ static void blanks_are_cut_off(void **state) {
 static void check_quoted(const char *given, const char *inside, const char *behind) {
     char text[100], *in = NULL, *after = NULL;
     strcpy(text, given);
-    bool quoted = written_quoted(text, &in, &after);
+    bool quoted = line_unquote(text, &in, &after);
     assert_int_equal(quoted, inside != NULL);
     if (quoted) {
         assert_string_equal(in, inside);
@@ -120,7 +120,7 @@ static void quotes_of_all_forms(void **state) {
 
 static void check_strange(const char *text, const char *expected) {
     char buffer[80];
-    const char *found = written_strange(text, buffer, sizeof buffer);
+    const char *found = line_find_strange(text, buffer, sizeof buffer);
     if (expected)
         assert_string_equal(found, expected);
     else
@@ -138,7 +138,7 @@ static void what_looks_like_something_else_has_a_name(void **state) {
     check_strange("\x1b[2J", "a control character (U+001B)");
     check_strange("\xe3\x80\x80", "an unusual space (U+3000)");
     char text[] = "\xef\xbb\xbf\xe2\x80\x98" "a\xe2\x80\x99\xc2\xa0.\xc3\xa4";
-    written_simplify(text);
+    line_simplify(text);
     assert_string_equal(text, "'a' .\xc3\xa4");
 }
 
@@ -146,14 +146,14 @@ static void lines_are_the_same_in_every_variant(void **state) {
     (void)state;
     for (unsigned seed = 0; seed < 500; seed++) {
         struct variant variant = variant_of("one\n\3two words\n{three, 3}\n", VARIANT_ENCODINGS | VARIANT_ENDS | VARIANT_BLANKS, seed);
-        struct written written = {.at = variant.bytes, .left = variant.size};
+        struct line_reader reader = {.at = variant.bytes, .left = variant.size};
         char all[200] = "", *line;
         size_t size;
-        while (written_line(&written, &line, &size) == 1)
-            strcat(strcat(all, written_trim(line)), "|");
+        while (line_reader_next(&reader, &line, &size) == 1)
+            strcat(strcat(all, line_trim(line)), "|");
         if (strncmp(all, "one|two words|{three, 3}|", 25) != 0 || strspn(all + 25, "|") != strlen(all + 25))
             fail_msg("%s: %s", variant.about, all);
-        written_close(&written);
+        line_reader_close(&reader);
         variant_free(&variant);
     }
 }

@@ -1,6 +1,6 @@
 /*
- * channels/proxy/seat: proxied sockets. A `seat' is the state of one browser whose whole socket is handled by an application's Phoenix.Socket, through
- * Hermod.Socket (src/socket/hermod_socket.erl). Frames pass unchanged in both directions; the application handles topics, channels and JSON.
+ * channels/proxy/proxied_socket: the state of one browser whose whole socket is handled by an application's Phoenix.Socket, through Hermod.Socket
+ * (src/socket/hermod_socket.erl). Frames pass unchanged in both directions; the application handles topics, channels and JSON.
  *
  * The application's end is a link: one process for all browsers of this node. A single process keeps the output in order, and sends a broadcast for ten
  * thousand browsers only once.
@@ -23,13 +23,13 @@
  *
  * Kind is text, binary, ping or pong. An Id is a 64-bit number. Ids, Add, Drop and Spare are binaries of such numbers, big-endian.
  *
- *     seat.c        a browser: the application accepts or refuses it, receives its frames, and learns when it closes
- *     seat_routes.c the order in which a browser tries the application's nodes
- *     seat_search.c when the nodes are checked for the names of {Name, :*}, and the browsers that wait for that
- *     seat_link.c   messages from the application, and the sets of browsers to which its broadcasts go
+ *     proxied_socket.c  a browser: the application accepts or refuses it, receives its frames, and learns when it closes
+ *     routes.c          the order in which a browser tries the application's nodes
+ *     search.c          when the nodes are checked for the names of {Name, :*}, and the browsers that wait for that
+ *     link.c            messages from the application, and the sets of browsers to which its broadcasts go
  */
-#ifndef HM_CHANNELS_PROXY_SEAT_H
-#define HM_CHANNELS_PROXY_SEAT_H
+#ifndef HM_CHANNELS_PROXY_PROXIED_SOCKET_H
+#define HM_CHANNELS_PROXY_PROXIED_SOCKET_H
 
 #include <sys/queue.h>
 
@@ -45,23 +45,23 @@
 #include "channels/websocket/server.h"
 
 struct channels;
-struct seat_link;
-struct seat_member;
+struct proxy_link;
+struct proxy_member;
 
 /* The common head of the per-browser state that the WebSocket server holds. */
 struct visitor {
-    bool has_seat; /* true: a struct seat; false: a struct browser */
+    bool is_proxied; /* true: a struct proxied_socket; false: a struct browser */
     struct allowance allowance;
 };
 
 /* A server that a browser can try. */
-struct seat_choice {
+struct proxy_choice {
     size_t route;             /* an index into socket_routes */
     const hm_node_name *node; /* the node that stands for `*'; NULL in other routes */
     bool has_answered;        /* it has answered this browser's probe */
 };
 
-struct seat {
+struct proxied_socket {
     struct visitor visitor;
     bool lost; /* uthash could not add it: out of memory */
     bool asking, paused, compresses;
@@ -73,32 +73,32 @@ struct seat {
     uint64_t id; /* unique among all browsers of this process */
     struct channels *all;
     struct websocket *socket; /* NULL: the browser disconnected while the application decided */
-    struct seat_link *link;   /* NULL: the application has not decided yet, or its link is down */
+    struct proxy_link *link;   /* NULL: the application has not decided yet, or its link is down */
     hm_pid session;           /* the browser's process in the application */
-    LIST_ENTRY(seat) in_link;
-    LIST_HEAD(, seat_member) sets;
+    LIST_ENTRY(proxied_socket) in_link;
+    LIST_HEAD(, proxy_member) sets;
     uint32_t unprocessed; /* messages that the application has not processed */
     uint64_t marked;      /* the last round in which mark() marked it */
-    struct seat_choice *choices; /* the servers for its path, in the order to try them */
+    struct proxy_choice *choices; /* the servers for its path, in the order to try them */
     size_t choice_count, tried, probes;
     hm_address asked; /* the last server that it has tried */
     int failure;      /* why that server did not take it */
     struct mono arrived;
-    TAILQ_ENTRY(seat) in_search;
+    TAILQ_ENTRY(proxied_socket) in_search;
     hm_term request;     /* a copy of the connect request, to send to each server */
     size_t path_size;
     char path[];
 };
 
 /* The state of one --channels-socket. */
-struct seat_route {
+struct proxy_route {
     size_t turn; /* rotates the routes of a path, if this route is their first */
     bool known;  /* its node has been connected or probed. Until then it gets its turns, so that the first node to connect does not get all browsers */
     struct holders holders; /* of {Name, :*} */
 };
 
-struct seat_search {
-    TAILQ_HEAD(, seat) waiting;
+struct proxy_search {
+    TAILQ_HEAD(, proxied_socket) waiting;
     struct mono began;   /* the current search */
     struct mono checked; /* the last check of the nodes */
     uint64_t timer;
@@ -106,68 +106,68 @@ struct seat_search {
 };
 
 /* All proxied sockets. Part of struct channels. */
-struct seats {
-    struct seat *by_id;
-    LIST_HEAD(, seat_link) links;
+struct proxy {
+    struct proxied_socket *by_id;
+    LIST_HEAD(, proxy_link) links;
     uint64_t last_id, round;
-    struct seat_route *routes; /* one for each of socket_routes */
-    struct seat_search search;
+    struct proxy_route *routes; /* one for each of socket_routes */
+    struct proxy_search search;
     struct mono complained;
     bool lacks_zlib; /* and the log has said so */
 };
 
-/* ---- seat.c ---- */
+/* ---- proxied_socket.c ---- */
 
 /* Works like on_open of struct websocket_events. Returns HM_ENOENT if no application has a socket at this path. */
-int seat_open(struct channels *all, struct websocket *socket, const struct websocket_request *request, void **visitor);
-/* Ends the wait of seat_search_wait: asks the next server, or refuses the browser. May free the seat. */
-void seat_resume(struct seat *seat);
-void seat_hear(struct seat *seat, bool binary, struct bytes message);
-void seat_hear_control(struct seat *seat, bool pong, struct bytes payload);
-void seat_close(struct seat *seat);
+int proxied_socket_open(struct channels *all, struct websocket *socket, const struct websocket_request *request, void **visitor);
+/* Ends the wait of proxy_search_wait: asks the next server, or refuses the browser. May free the proxied socket. */
+void proxied_socket_resume(struct proxied_socket *proxied);
+void proxied_socket_hear(struct proxied_socket *proxied, bool binary, struct bytes message);
+void proxied_socket_hear_control(struct proxied_socket *proxied, bool pong, struct bytes payload);
+void proxied_socket_close(struct proxied_socket *proxied);
 /* The process `channels' has exited, which cancels its requests. */
-void seats_end(struct channels *all);
+void proxy_end(struct channels *all);
 
-/* ---- seat_routes.c ---- */
+/* ---- routes.c ---- */
 
-/* Sets seat->choices. Connected nodes take turns at the front. Returns HM_ENOENT if no route has the seat's path, or HM_ENOMEM. */
-int seat_routes_choose(struct seat *seat);
+/* Sets proxied->choices. Connected nodes take turns at the front. Returns HM_ENOENT if no route has the proxied socket's path, or HM_ENOMEM. */
+int proxy_routes_choose(struct proxied_socket *proxied);
 /* Adds the nodes that have been found since then. Returns true if there are any. */
-bool seat_routes_extend(struct seat *seat);
-/* Lends the name of one of the seat's {Name, :*} routes that no node has. Returns NULL if there is none. */
-const char *seat_routes_missing_name(const struct seat *seat);
+bool proxy_routes_extend(struct proxied_socket *proxied);
+/* Lends the name of one of the proxied socket's {Name, :*} routes that no node has. Returns NULL if there is none. */
+const char *proxy_routes_missing_name(const struct proxied_socket *proxied);
 /* Moves the first of these choices to the end. */
-void seat_routes_rotate(struct seat_choice *choices, size_t count);
+void proxy_routes_rotate(struct proxy_choice *choices, size_t count);
 /* Returns true if the route's node is connected. Otherwise starts to connect in the background. */
-bool seat_route_connect(struct channels *all, size_t route);
+bool proxy_route_connect(struct channels *all, size_t route);
 
-/* ---- seat_search.c ---- */
+/* ---- search.c ---- */
 
 /* The process `channels' has started. Returns HM_OK or HM_ENOMEM. */
-int seat_search_start(struct channels *all);
+int proxy_search_start(struct channels *all);
 /* A browser has arrived. Checks the nodes in the background, so that a new one soon gets its share. */
-void seat_search_refresh(struct channels *all);
-/* Calls seat_resume later, when a further node has the name or the search is over. Returns HM_OK or HM_ENOMEM. */
-int seat_search_wait(struct seat *seat);
+void proxy_search_refresh(struct channels *all);
+/* Calls proxied_socket_resume later, when a further node has the name or the search is over. Returns HM_OK or HM_ENOMEM. */
+int proxy_search_wait(struct proxied_socket *proxied);
 /* Handles the timer's message `search'. */
-void seat_search_continue(struct channels *all);
+void proxy_search_continue(struct channels *all);
 /* Handles a 'DOWN'. Returns false if the monitor does not belong to a check. */
-bool seat_search_hear_down(struct channels *all, const hm_ref *monitor);
+bool proxy_search_hear_down(struct channels *all, const hm_ref *monitor);
 
-/* ---- seat_link.c ---- */
+/* ---- link.c ---- */
 
-enum { SEAT_RECONNECT = 1012 }; /* a close code after which phoenix.js connects again */
+enum { PROXY_RECONNECT = 1012 }; /* a close code after which phoenix.js connects again */
 
 /* Adds a browser that the application has accepted to its link. Returns HM_OK or HM_ENOMEM. */
-int seat_link_join(struct seat *seat, hm_term link);
-void seat_link_leave(struct seat *seat);
+int proxy_link_join(struct proxied_socket *proxied, hm_term link);
+void proxy_link_leave(struct proxied_socket *proxied);
 /* Handles a message from a link. Returns false for any other message. */
-bool seat_link_hear(struct channels *all, hm_term message);
+bool proxy_link_hear(struct channels *all, hm_term message);
 /* Handles the 'DOWN' of a link. Returns false if the monitor does not belong to a link. */
-bool seat_link_lose(struct channels *all, const hm_ref *monitor);
-void seat_links_end(struct channels *all);
+bool proxy_link_lose(struct channels *all, const hm_ref *monitor);
+void proxy_links_end(struct channels *all);
 /* The functions of struct node_backlog. Compression makes pushes wait in the application's link. */
-void seat_links_flush(void *channels);
-const hm_node_name *seat_links_find_flushing(void *channels);
+void proxy_links_flush(void *channels);
+const hm_node_name *proxy_links_find_flushing(void *channels);
 
 #endif

@@ -1,7 +1,7 @@
 #include <stdlib.h>
 
 #include "channels/private.h"
-#include "channels/proxy/seat.h"
+#include "channels/proxy/proxied_socket.h"
 #include "channels/websocket/compression.h"
 #include "channels/websocket/deflate.h"
 #include "node/peers.h"
@@ -14,58 +14,58 @@ enum {
 };
 
 /* One browser in one set. */
-struct seat_member {
-    LIST_ENTRY(seat_member) in_set, in_seat;
-    struct seat *seat;
+struct proxy_member {
+    LIST_ENTRY(proxy_member) in_set, in_seat;
+    struct proxied_socket *proxied;
 };
 
 /* The subscribers of a topic. The application adds and removes them. */
-struct seat_set {
+struct proxy_set {
     UT_hash_handle hh;
     uint64_t number;
     bool lost;
-    LIST_HEAD(, seat_member) members;
+    LIST_HEAD(, proxy_member) members;
 };
 
-struct seat_link {
-    LIST_ENTRY(seat_link) next;
+struct proxy_link {
+    LIST_ENTRY(proxy_link) next;
     hm_pid pid;
     hm_ref monitor;
-    LIST_HEAD(, seat) seats;
-    struct seat_set *sets;
+    LIST_HEAD(, proxied_socket) sockets;
+    struct proxy_set *sets;
     struct mono last_push; /* to a compressing browser */
     struct mono flush_start;
     struct mono hurry_end; /* when a stopping application drops its backlog */
     bool is_flushing;      /* for a stop */
 };
 
-static struct seat *find(const struct seats *seats, uint64_t id) {
-    struct seat *seat;
-    HASH_FIND(hh, seats->by_id, &id, sizeof id, seat);
-    return seat;
+static struct proxied_socket *find(const struct proxy *proxy, uint64_t id) {
+    struct proxied_socket *proxied;
+    HASH_FIND(hh, proxy->by_id, &id, sizeof id, proxied);
+    return proxied;
 }
 
-/* Takes the next id from *ids, and sets *seat to NULL if that browser has disconnected. Returns false if no id is left. */
-static bool next_of(const struct seats *seats, struct hm_text *ids, struct seat **seat) {
+/* Takes the next id from *ids, and sets *proxied to NULL if that browser has disconnected. Returns false if no id is left. */
+static bool next_of(const struct proxy *proxy, struct hm_text *ids, struct proxied_socket **proxied) {
     struct reader reader = reader_of(bytes_of(ids->at, ids->size));
     uint64_t id = reader_u64(&reader);
     if (reader.failed)
         return false;
     *ids = (struct hm_text){ids->at + ID_BYTES, ids->size - ID_BYTES};
-    *seat = find(seats, id);
+    *proxied = find(proxy, id);
     return true;
 }
 
 /* ---- sets ---- */
 
-static void leave_set(struct seat_member *member) {
+static void leave_set(struct proxy_member *member) {
     LIST_REMOVE(member, in_set);
     LIST_REMOVE(member, in_seat);
     free(member);
 }
 
-static struct seat_set *hold_set(struct seat_link *link, uint64_t number) {
-    struct seat_set *set;
+static struct proxy_set *hold_set(struct proxy_link *link, uint64_t number) {
+    struct proxy_set *set;
     HASH_FIND(hh, link->sets, &number, sizeof number, set);
     if (set || !(set = calloc(1, sizeof *set)))
         return set;
@@ -77,8 +77,8 @@ static struct seat_set *hold_set(struct seat_link *link, uint64_t number) {
     return NULL;
 }
 
-static void forget_set(struct seat_link *link, struct seat_set *set) {
-    struct seat_member *member, *next;
+static void forget_set(struct proxy_link *link, struct proxy_set *set) {
+    struct proxy_member *member, *next;
     for (member = LIST_FIRST(&set->members); member; member = next) {
         next = LIST_NEXT(member, in_set);
         leave_set(member);
@@ -88,40 +88,40 @@ static void forget_set(struct seat_link *link, struct seat_set *set) {
 }
 
 /* Starts a new round, and marks these browsers with it. */
-static void mark(struct seats *seats, struct hm_text ids) {
-    struct seat *seat;
-    seats->round++;
-    while (next_of(seats, &ids, &seat))
-        if (seat)
-            seat->marked = seats->round;
+static void mark(struct proxy *proxy, struct hm_text ids) {
+    struct proxied_socket *proxied;
+    proxy->round++;
+    while (next_of(proxy, &ids, &proxied))
+        if (proxied)
+            proxied->marked = proxy->round;
 }
 
 /* Adds and removes members. Returns false when out of memory. */
-static bool change(struct seats *seats, struct seat_set *set, struct hm_text add, struct hm_text drop) {
-    struct seat_member *member, *next;
-    struct seat *seat;
-    mark(seats, drop);
+static bool change(struct proxy *proxy, struct proxy_set *set, struct hm_text add, struct hm_text drop) {
+    struct proxy_member *member, *next;
+    struct proxied_socket *proxied;
+    mark(proxy, drop);
     for (member = drop.size ? LIST_FIRST(&set->members) : NULL; member; member = next) {
         next = LIST_NEXT(member, in_set);
-        if (member->seat->marked == seats->round)
+        if (member->proxied->marked == proxy->round)
             leave_set(member);
     }
-    while (next_of(seats, &add, &seat)) {
-        if (!seat)
+    while (next_of(proxy, &add, &proxied)) {
+        if (!proxied)
             continue;
         if (!(member = calloc(1, sizeof *member)))
             return false;
-        member->seat = seat;
+        member->proxied = proxied;
         LIST_INSERT_HEAD(&set->members, member, in_set);
-        LIST_INSERT_HEAD(&seat->sets, member, in_seat);
+        LIST_INSERT_HEAD(&proxied->sets, member, in_seat);
     }
     return true;
 }
 
 /* ---- links ---- */
 
-static struct seat_link *find_link(const struct channels *all, hm_term pid_term) {
-    struct seat_link *link;
+static struct proxy_link *find_link(const struct channels *all, hm_term pid_term) {
+    struct proxy_link *link;
     hm_pid pid;
     if (!hm_get_pid(all->node, pid_term, &pid))
         return NULL;
@@ -131,8 +131,8 @@ static struct seat_link *find_link(const struct channels *all, hm_term pid_term)
     return NULL;
 }
 
-static struct seat_link *hold_link(struct channels *all, hm_term pid_term) {
-    struct seat_link *link = find_link(all, pid_term);
+static struct proxy_link *hold_link(struct channels *all, hm_term pid_term) {
+    struct proxy_link *link = find_link(all, pid_term);
     if (link || !(link = calloc(1, sizeof *link)))
         return link;
     if (!hm_get_pid(all->node, pid_term, &link->pid) || hm_monitor(all->self, hm_to_pid(link->pid), &link->monitor)) {
@@ -143,33 +143,33 @@ static struct seat_link *hold_link(struct channels *all, hm_term pid_term) {
     return link;
 }
 
-int seat_link_join(struct seat *seat, hm_term pid) {
-    struct seat_link *link = hold_link(seat->all, pid);
+int proxy_link_join(struct proxied_socket *proxied, hm_term pid) {
+    struct proxy_link *link = hold_link(proxied->all, pid);
     if (!link)
         return HM_ENOMEM;
-    seat->link = link;
-    LIST_INSERT_HEAD(&link->seats, seat, in_link);
+    proxied->link = link;
+    LIST_INSERT_HEAD(&link->sockets, proxied, in_link);
     return HM_OK;
 }
 
-void seat_link_leave(struct seat *seat) {
-    struct seat_member *member, *next;
-    for (member = LIST_FIRST(&seat->sets); member; member = next) {
+void proxy_link_leave(struct proxied_socket *proxied) {
+    struct proxy_member *member, *next;
+    for (member = LIST_FIRST(&proxied->sets); member; member = next) {
         next = LIST_NEXT(member, in_seat);
         leave_set(member);
     }
-    if (seat->link)
-        LIST_REMOVE(seat, in_link);
-    seat->link = NULL;
+    if (proxied->link)
+        LIST_REMOVE(proxied, in_link);
+    proxied->link = NULL;
 }
 
 /* Closes the link's browsers. phoenix.js reconnects, and reaches another node of the application, or the same one after its restart. */
-static void end_link(struct seat_link *link) {
-    struct seat_set *set, *next;
-    struct seat *seat;
-    while ((seat = LIST_FIRST(&link->seats))) {
-        seat_link_leave(seat);
-        websocket_close(seat->socket, SEAT_RECONNECT);
+static void end_link(struct proxy_link *link) {
+    struct proxy_set *set, *next;
+    struct proxied_socket *proxied;
+    while ((proxied = LIST_FIRST(&link->sockets))) {
+        proxy_link_leave(proxied);
+        websocket_close(proxied->socket, PROXY_RECONNECT);
     }
     HASH_ITER(hh, link->sets, set, next)
         forget_set(link, set);
@@ -177,26 +177,26 @@ static void end_link(struct seat_link *link) {
     free(link);
 }
 
-static size_t seat_link_count(const struct seat_link *link) {
-    const struct seat *seat;
+static size_t proxy_link_count(const struct proxy_link *link) {
+    const struct proxied_socket *proxied;
     size_t count = 0;
-    LIST_FOREACH(seat, &link->seats, in_link)
+    LIST_FOREACH(proxied, &link->sockets, in_link)
         count++;
     return count;
 }
 
-bool seat_link_lose(struct channels *all, const hm_ref *monitor) {
-    struct seat_link *link;
+bool proxy_link_lose(struct channels *all, const hm_ref *monitor) {
+    struct proxy_link *link;
     LIST_FOREACH(link, &all->seats.links, next)
         if (hm_ref_equal(&link->monitor, monitor)) {
-            channels_report_rejoin(all, seat_link_count(link), "their Hermod.Socket has exited, or its node is down");
+            channels_report_rejoin(all, proxy_link_count(link), "their Hermod.Socket has exited, or its node is down");
             end_link(link);
             return true;
         }
     return false;
 }
 
-void seat_links_end(struct channels *all) {
+void proxy_links_end(struct channels *all) {
     while (!LIST_EMPTY(&all->seats.links))
         end_link(LIST_FIRST(&all->seats.links));
 }
@@ -204,9 +204,9 @@ void seat_links_end(struct channels *all) {
 /* ---- a planned stop ---- */
 
 /* The link may have ended. */
-static enum hm_verdict seat_link_on_flushed(hm_process *self, void *flushed, int error, hm_term reply) {
+static enum hm_verdict proxy_link_on_flushed(hm_process *self, void *flushed, int error, hm_term reply) {
     struct channels *all = hm_data(self);
-    struct seat_link *link;
+    struct proxy_link *link;
     (void)error;
     (void)reply;
     LIST_FOREACH(link, &all->seats.links, next)
@@ -215,27 +215,27 @@ static enum hm_verdict seat_link_on_flushed(hm_process *self, void *flushed, int
     return HM_CONTINUE;
 }
 
-void seat_links_flush(void *channels) {
+void proxy_links_flush(void *channels) {
     struct channels *all = channels;
-    struct seat_link *link;
+    struct proxy_link *link;
     LIST_FOREACH(link, &all->seats.links, next) {
         link->flush_start = mono_now();
-        link->is_flushing = link->last_push.ns && hm_callf(all->self, hm_to_pid(link->pid), -1, seat_link_on_flushed, link, "sessions") == HM_OK;
+        link->is_flushing = link->last_push.ns && hm_callf(all->self, hm_to_pid(link->pid), -1, proxy_link_on_flushed, link, "sessions") == HM_OK;
     }
 }
 
 /* A long handler on this node keeps the link's pushes from being read. */
-static bool seat_link_is_silent(const struct channels *all, const struct seat_link *link) {
+static bool proxy_link_is_silent(const struct channels *all, const struct proxy_link *link) {
     struct peer *peer = peers_find(all->node, link->pid.node);
     bool has_input = all->self->mailbox.count || (peer && peer_is_up(peer) && channel_has_input_backlog(peer_channel(peer)));
     return !has_input && mono_ms_between(link->last_push, mono_now()) >= SILENT_MS;
 }
 
-const hm_node_name *seat_links_find_flushing(void *channels) {
+const hm_node_name *proxy_links_find_flushing(void *channels) {
     const struct channels *all = channels;
-    const struct seat_link *link;
+    const struct proxy_link *link;
     LIST_FOREACH(link, &all->seats.links, next)
-        if (link->is_flushing && !seat_link_is_silent(all, link))
+        if (link->is_flushing && !proxy_link_is_silent(all, link))
             return link->pid.node;
     return NULL;
 }
@@ -249,26 +249,26 @@ static struct block *frame_of(hm_term kind, struct hm_text data) {
 }
 
 /* A browser that misses a message because memory ran out must not continue as if nothing was lost. */
-static void send_frame(const struct seat *seat, struct compression_frame *frame) {
-    if (!seat || !seat->link)
+static void send_frame(const struct proxied_socket *proxied, struct compression_frame *frame) {
+    if (!proxied || !proxied->link)
         return;
-    if (seat->compresses && !frame->compressed) {
-        struct seat_link *link = seat->link;
+    if (proxied->compresses && !frame->compressed) {
+        struct proxy_link *link = proxied->link;
         link->last_push = mono_now();
         frame->is_urgent = link->is_flushing && mono_ms_between(link->flush_start, link->last_push) >= URGENT_MS;
         frame->is_hurried = link->last_push.ns < link->hurry_end.ns;
     }
     if (frame->plain)
-        compression_send(seat->socket, frame);
+        compression_send(proxied->socket, frame);
     else
-        websocket_close(seat->socket, SEAT_RECONNECT);
+        websocket_close(proxied->socket, PROXY_RECONNECT);
 }
 
-static void send_to_some(const struct seats *seats, struct hm_text ids, struct compression_frame *frame) {
-    struct seat *seat;
+static void send_to_some(const struct proxy *proxy, struct hm_text ids, struct compression_frame *frame) {
+    struct proxied_socket *proxied;
     frame->recipients = ids.size / ID_BYTES;
-    while (next_of(seats, &ids, &seat))
-        send_frame(seat, frame);
+    while (next_of(proxy, &ids, &proxied))
+        send_frame(proxied, frame);
 }
 
 struct set_broadcast {
@@ -276,59 +276,59 @@ struct set_broadcast {
     struct hm_text add, drop, spare;
 };
 
-static void send_to_set(struct seats *seats, struct seat_link *link, const struct set_broadcast *broadcast, struct compression_frame *frame) {
-    struct seat_set *set = hold_set(link, broadcast->set);
-    const struct seat_member *member;
-    if (!set || !change(seats, set, broadcast->add, broadcast->drop)) {
+static void send_to_set(struct proxy *proxy, struct proxy_link *link, const struct set_broadcast *broadcast, struct compression_frame *frame) {
+    struct proxy_set *set = hold_set(link, broadcast->set);
+    const struct proxy_member *member;
+    if (!set || !change(proxy, set, broadcast->add, broadcast->drop)) {
         end_link(link); /* otherwise the application's copy of the set would differ from ours */
         return;
     }
     for (member = LIST_FIRST(&set->members); member && frame->recipients < COMPRESSION_MANY; member = LIST_NEXT(member, in_set))
         frame->recipients++;
-    mark(seats, broadcast->spare);
+    mark(proxy, broadcast->spare);
     LIST_FOREACH(member, &set->members, in_set)
-        if (member->seat->marked != seats->round) /* NOLINT: freed members are not in any list */
-            send_frame(member->seat, frame);
+        if (member->proxied->marked != proxy->round) /* NOLINT: freed members are not in any list */
+            send_frame(member->proxied, frame);
 }
 
-static void acknowledge(struct seat *seat, uint64_t count) {
-    seat->unprocessed -= count < seat->unprocessed ? (uint32_t)count : seat->unprocessed;
-    if (!seat->paused || seat->unprocessed > UNPROCESSED_LOW)
+static void acknowledge(struct proxied_socket *proxied, uint64_t count) {
+    proxied->unprocessed -= count < proxied->unprocessed ? (uint32_t)count : proxied->unprocessed;
+    if (!proxied->paused || proxied->unprocessed > UNPROCESSED_LOW)
         return;
-    seat->paused = false;
-    websocket_pause(seat->socket, false);
+    proxied->paused = false;
+    websocket_pause(proxied->socket, false);
 }
 
-static void allow_deflate(struct seat *seat) {
+static void allow_deflate(struct proxied_socket *proxied) {
     char why[512];
-    if (!seat || !seat->asking || !seat->socket || seat->all->seats.lacks_zlib)
+    if (!proxied || !proxied->asking || !proxied->socket || proxied->all->seats.lacks_zlib)
         return;
     if (deflate_load(why, sizeof why)) {
-        seat->compresses = true;
-        websocket_allow_deflate(seat->socket);
+        proxied->compresses = true;
+        websocket_allow_deflate(proxied->socket);
         return;
     }
-    seat->all->seats.lacks_zlib = true;
-    hm_log(seat->all->self, HM_LOG_WARN, "channels.compress", "a socket has `compress: true`, but its messages stay uncompressed: %s", why);
+    proxied->all->seats.lacks_zlib = true;
+    hm_log(proxied->all->self, HM_LOG_WARN, "channels.compress", "a socket has `compress: true`, but its messages stay uncompressed: %s", why);
 }
 
 /* Handles a message about one browser, which may have disconnected meanwhile. */
-static bool handle_for_one(const struct seats *seats, hm_term message) {
+static bool handle_for_one(const struct proxy *proxy, hm_term message) {
     struct hm_text data;
     hm_term kind;
     uint64_t id, number;
     if (hm_match(message, "{socket_push, ~u, ~t, ~b}", &id, &kind, &data)) {
         struct compression_frame frame = {.plain = frame_of(kind, data)};
-        send_frame(find(seats, id), &frame);
+        send_frame(find(proxy, id), &frame);
         compression_frame_fini(&frame);
         return true;
     }
     if (hm_match(message, "{socket_deflate, ~u}", &id)) {
-        allow_deflate(find(seats, id));
+        allow_deflate(find(proxy, id));
         return true;
     }
     if (hm_match(message, "{socket_controls, ~u}", &id)) {
-        struct seat *asking = find(seats, id);
+        struct proxied_socket *asking = find(proxy, id);
         if (asking)
             asking->controls = true;
         return true;
@@ -336,15 +336,15 @@ static bool handle_for_one(const struct seats *seats, hm_term message) {
     bool closes = hm_match(message, "{socket_close, ~u, ~u}", &id, &number);
     if (!closes && !hm_match(message, "{socket_taken, ~u, ~u}", &id, &number))
         return false;
-    struct seat *seat = find(seats, id);
-    if (seat && seat->link && closes)
-        websocket_close(seat->socket, number >= 1000 && number < 5000 ? (uint16_t)number : SEAT_RECONNECT);
-    else if (seat && seat->link)
-        acknowledge(seat, number);
+    struct proxied_socket *proxied = find(proxy, id);
+    if (proxied && proxied->link && closes)
+        websocket_close(proxied->socket, number >= 1000 && number < 5000 ? (uint16_t)number : PROXY_RECONNECT);
+    else if (proxied && proxied->link)
+        acknowledge(proxied, number);
     return true;
 }
 
-bool seat_link_hear(struct channels *all, hm_term message) {
+bool proxy_link_hear(struct channels *all, hm_term message) {
     struct set_broadcast broadcast;
     struct hm_text ids, data;
     hm_term pid, kind;
@@ -352,14 +352,14 @@ bool seat_link_hear(struct channels *all, hm_term message) {
     if (handle_for_one(&all->seats, message))
         return true;
     if (hm_match(message, "{socket_hurry, ~t, ~u}", &pid, &hurry_ms)) {
-        struct seat_link *link = find_link(all, pid);
+        struct proxy_link *link = find_link(all, pid);
         if (link)
             link->hurry_end = mono_after_ms(mono_now(), (int64_t)(hurry_ms < UINT32_MAX ? hurry_ms : UINT32_MAX));
         return true;
     }
     if (hm_match(message, "{socket_forget, ~t, ~u}", &pid, &broadcast.set)) {
-        struct seat_link *link = find_link(all, pid);
-        struct seat_set *set = link ? hold_set(link, broadcast.set) : NULL;
+        struct proxy_link *link = find_link(all, pid);
+        struct proxy_set *set = link ? hold_set(link, broadcast.set) : NULL;
         if (set)
             forget_set(link, set);
         return true;
@@ -368,7 +368,7 @@ bool seat_link_hear(struct channels *all, hm_term message) {
                            &kind, &data);
     if (!is_set && !hm_match(message, "{socket_some, ~b, ~t, ~b}", &ids, &kind, &data))
         return false;
-    struct seat_link *link = is_set ? find_link(all, pid) : NULL;
+    struct proxy_link *link = is_set ? find_link(all, pid) : NULL;
     struct compression_frame frame = {.plain = frame_of(kind, data)};
     all->broadcasts++;
     if (link)

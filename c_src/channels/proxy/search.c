@@ -7,9 +7,9 @@
  * The timer fires every second, and a search waits up to 500 ms for a node's answer. A node that has the name but does not answer in that time is
  * tried last.
  */
-#include "channels/proxy/seat.h"
 
 #include "channels/private.h"
+#include "channels/proxy/proxied_socket.h"
 
 enum {
     IDLE_MS = 1000,
@@ -18,7 +18,7 @@ enum {
 };
 
 static int search_schedule(struct channels *all, int64_t delay_ms) {
-    struct seat_search *search = &all->seats.search;
+    struct proxy_search *search = &all->seats.search;
     uint64_t timer;
     int error = hm_send_after(all->self, delay_ms, (hm_term){(const unsigned char *)"w\6search", 8}, &timer);
     if (error)
@@ -42,8 +42,8 @@ static bool search_check_nodes(struct channels *all, struct mono since) {
     return is_expected;
 }
 
-int seat_search_start(struct channels *all) {
-    all->seats.search = (struct seat_search){0};
+int proxy_search_start(struct channels *all) {
+    all->seats.search = (struct proxy_search){0};
     TAILQ_INIT(&all->seats.search.waiting);
     for (size_t i = 0; i < all->options.socket_count; i++)
         if (all->options.socket_routes[i].anywhere)
@@ -51,43 +51,43 @@ int seat_search_start(struct channels *all) {
     return HM_OK;
 }
 
-void seat_search_refresh(struct channels *all) {
+void proxy_search_refresh(struct channels *all) {
     if (mono_ms_between(all->seats.search.checked, mono_now()) >= BUSY_MS)
         (void)search_check_nodes(all, mono_now());
 }
 
-int seat_search_wait(struct seat *seat) {
-    struct seat_search *search = &seat->all->seats.search;
+int proxy_search_wait(struct proxied_socket *proxied) {
+    struct proxy_search *search = &proxied->all->seats.search;
     if (TAILQ_EMPTY(&search->waiting)) {
-        int error = search_schedule(seat->all, SEARCH_MS);
+        int error = search_schedule(proxied->all, SEARCH_MS);
         if (error)
             return error;
         search->began = mono_now();
-        (void)search_check_nodes(seat->all, search->began);
+        (void)search_check_nodes(proxied->all, search->began);
     }
-    TAILQ_INSERT_TAIL(&search->waiting, seat, in_search);
+    TAILQ_INSERT_TAIL(&search->waiting, proxied, in_search);
     return HM_OK;
 }
 
-void seat_search_continue(struct channels *all) {
-    struct seat_search *search = &all->seats.search;
+void proxy_search_continue(struct channels *all) {
+    struct proxy_search *search = &all->seats.search;
     bool is_idle = TAILQ_EMPTY(&search->waiting);
     bool is_over = !search_check_nodes(all, is_idle ? mono_now() : search->began);
     search->has_timer = search_schedule(all, is_idle ? IDLE_MS : SEARCH_MS) == HM_OK;
-    struct seat *next;
-    for (struct seat *seat = TAILQ_FIRST(&search->waiting); seat; seat = next) {
-        next = TAILQ_NEXT(seat, in_search);
-        seat->may_search = search->has_timer && !(is_over && seat->arrived.ns <= search->began.ns);
-        if (seat_routes_extend(seat) || !seat->may_search || !seat->socket) {
-            TAILQ_REMOVE(&search->waiting, seat, in_search);
-            seat_resume(seat);
+    struct proxied_socket *next;
+    for (struct proxied_socket *proxied = TAILQ_FIRST(&search->waiting); proxied; proxied = next) {
+        next = TAILQ_NEXT(proxied, in_search);
+        proxied->may_search = search->has_timer && !(is_over && proxied->arrived.ns <= search->began.ns);
+        if (proxy_routes_extend(proxied) || !proxied->may_search || !proxied->socket) {
+            TAILQ_REMOVE(&search->waiting, proxied, in_search);
+            proxied_socket_resume(proxied);
         }
     }
     if (is_over)
         search->began = mono_now();
 }
 
-bool seat_search_hear_down(struct channels *all, const hm_ref *monitor) {
+bool proxy_search_hear_down(struct channels *all, const hm_ref *monitor) {
     for (size_t i = 0; i < all->options.socket_count; i++)
         if (holders_hear_down(&all->seats.routes[i].holders, monitor))
             return true;

@@ -11,7 +11,7 @@
 #include <sys/resource.h>
 
 #include "base/bytes.h"
-#include "base/keep.h"
+#include "base/malloc_tuning.h"
 #include "base/platform.h"
 #include "support/between.h"
 
@@ -27,19 +27,19 @@ static const bool can_be_told = false;
 
 static struct event_base *base;
 static struct alarms *alarms;
-static struct keep keep;
+static struct malloc_tuning tuning;
 
 static int begin(void **state) {
     (void)state;
     base = event_base_new();
     alarms = base ? alarms_new(base) : NULL;
-    keep_init(&keep, alarms, MIB, 4 * LARGE, REST_MS);
+    malloc_tuning_init(&tuning, alarms, MIB, 4 * LARGE, REST_MS);
     return alarms ? 0 : -1;
 }
 
 static int end(void **state) {
     (void)state;
-    keep_fini(&keep);
+    malloc_tuning_fini(&tuning);
     alarms_free(alarms);
     event_base_free(base);
     return 0;
@@ -59,7 +59,7 @@ static long use(size_t size, void **small) {
     memset(block->at, 'x', size);
     if (!*small)
         *small = malloc(1000);
-    keep_note(&keep, size);
+    malloc_tuning_note(&tuning, size);
     block_release(block);
     return faults() - before;
 }
@@ -74,7 +74,7 @@ static void what_large_messages_used_is_kept_until_none_comes(void **state) {
     use(LARGE, &small);
     assert_true(platform_resident_bytes() > idle + LARGE / 2);
     assert_between(use(LARGE, &small), 0, 50);
-    while (keep.alarm.is_set)
+    while (tuning.alarm.is_set)
         assert_int_equal(event_base_loop(base, EVLOOP_ONCE), 0);
     assert_true(platform_resident_bytes() < idle + 2 * MIB);
     free(small);
@@ -82,33 +82,33 @@ static void what_large_messages_used_is_kept_until_none_comes(void **state) {
 
 /* A program whose next large message may arrive after a pause of any length. */
 static void as_much_as_was_asked_for_is_kept_for_ever(void **state) {
-    void *none = &keep; /* not NULL, so use() makes no small allocation */
+    void *none = &tuning; /* not NULL, so use() makes no small allocation */
     (void)state;
     if (!can_be_told)
         skip();
-    keep_fini(&keep);
-    keep_init(&keep, alarms, LARGE + MIB, 4 * LARGE, REST_MS);
+    malloc_tuning_fini(&tuning);
+    malloc_tuning_init(&tuning, alarms, LARGE + MIB, 4 * LARGE, REST_MS);
     use(LARGE, &none);
     use(LARGE, &none);
-    while (keep.alarm.is_set)
+    while (tuning.alarm.is_set)
         assert_int_equal(event_base_loop(base, EVLOOP_ONCE), 0);
     assert_between(use(LARGE, &none), 0, 50);
 }
 
 static void it_is_asked_for_by_much_alone(void **state) {
     (void)state;
-    keep_note(&keep, KEEP_NOTED - 1);
-    assert_false(keep.alarm.is_set);
-    keep_note(&keep, KEEP_NOTED);
-    assert_true(keep.alarm.is_set);
+    malloc_tuning_note(&tuning, MALLOC_TUNING_NOTED - 1);
+    assert_false(tuning.alarm.is_set);
+    malloc_tuning_note(&tuning, MALLOC_TUNING_NOTED);
+    assert_true(tuning.alarm.is_set);
 }
 
 static void a_program_with_a_malloc_of_its_own_is_left_alone(void **state) {
-    struct keep none = {0};
+    struct malloc_tuning none = {0};
     (void)state;
-    keep_note(&none, LARGE);
+    malloc_tuning_note(&none, LARGE);
     assert_false(none.alarm.is_set);
-    keep_fini(&none);
+    malloc_tuning_fini(&none);
 }
 
 int main(void) {
