@@ -9,7 +9,7 @@ defmodule Hermod.Structs do
   # until each of its struct types has occurred once.
   #
   # A `term` may also hold structs that came from the application, and those have to stay as they are. So there
-  # we complete only a struct that has exactly the keys of its declaration in C.
+  # we complete only a struct that has exactly the keys of a declaration in C, or that lacks a field.
 
   @typedoc "A value of each `HM_STRUCT` that a result may hold, as its declaration writes it."
   @type samples :: [struct()]
@@ -17,15 +17,15 @@ defmodule Hermod.Structs do
   # ---- at compile time
 
   @doc """
-  Returns the further arguments of `complete/3` for values of a type, or nil if they hold no struct.
+  Returns the structs that a type names and those that its terms may hold, or nil if there are none.
   A `term` may hold any struct of the library, which `HM_MAKE` has written.
   """
-  @spec plan(:hermod_signature.type(), :hermod_signature.api()) :: {samples(), [module()]} | nil
+  @spec plan(:hermod_signature.type(), :hermod_signature.api()) :: {samples(), samples()} | nil
   def plan(type, %{types: types}) do
     parts = parts([type], types, [])
     typed = samples(parts)
-    possible = if :term in parts, do: samples(Map.values(types)), else: typed
-    if possible != [], do: {possible, typed |> Enum.map(& &1.__struct__) |> Enum.uniq()}
+    in_terms = if :term in parts, do: samples(Map.values(types)), else: []
+    if typed != [] or in_terms != [], do: {typed, in_terms}
   end
 
   # Returns these types and all that occur in them. A struct of C++ may hold itself.
@@ -58,9 +58,9 @@ defmodule Hermod.Structs do
 
   @doc """
   Warns of members that results would lose, which are usually misspelt, and of enforced keys that they would lack.
-  `returned` has the modules of the structs in results. It runs when all modules are compiled.
+  `returned` has the structs in results. It runs when all modules are compiled.
   """
-  @spec verify(samples(), [module()], Exception.stacktrace()) :: :ok
+  @spec verify(samples(), samples(), Exception.stacktrace()) :: :ok
   def verify(samples, returned, place) do
     for %module{} = sample <- samples,
         Code.ensure_loaded?(module) and function_exported?(module, :__struct__, 0) do
@@ -73,7 +73,7 @@ defmodule Hermod.Structs do
         )
       end
 
-      if module in returned, do: verify_enforced(known, place)
+      if sample in returned, do: verify_enforced(known, place)
     end
 
     :ok
@@ -88,24 +88,29 @@ defmodule Hermod.Structs do
 
   # ---- at run time
 
-  @doc "Returns the value with whole structs. `typed` has the modules that the value's type names."
-  @spec complete(term(), samples(), [module()]) :: term()
-  def complete(value, samples, typed) do
-    partial =
-      for %module{} = sample <- samples,
-          module not in typed and not whole?(sample),
-          into: %{},
-          do: {module, Map.keys(sample)}
+  # The declarations of each module whose structs may need completing, and its struct with the defaults.
+  # With `:any`, every struct of the module comes from C.
+  @typep rules :: %{module() => {samples() | :any, struct()}}
 
-    if unseen(value, typed) == :differs or (partial != %{} and holds?(value, partial)),
-      do: fill(value, rules(typed, partial)),
-      else: value
+  @doc "Returns the value with whole structs. The other arguments come from `plan/2`."
+  @spec complete(term(), samples(), samples()) :: term()
+  def complete(value, typed, []) do
+    modules = typed |> Enum.map(& &1.__struct__) |> Enum.uniq()
+
+    if Enum.all?(typed, &whole?/1) and unseen(value, modules) != :differs,
+      do: value,
+      else: fill(value, rules(Enum.map(modules, &{&1, :any})))
+  end
+
+  def complete(value, typed, in_terms) do
+    rules = (typed ++ Enum.reject(in_terms, &whole?/1)) |> Enum.group_by(& &1.__struct__) |> rules()
+    if rules != %{} and holds?(value, rules), do: fill(value, rules), else: value
   end
 
   @doc "Like `complete/3`, for a stream's items. Streams run only in workers, whose library is the compiled one."
   @spec complete_items(Enumerable.t(), samples()) :: Enumerable.t()
   def complete_items(stream, samples) do
-    if Enum.all?(samples, &whole?/1), do: stream, else: Stream.map(stream, &complete(&1, samples, []))
+    if Enum.all?(samples, &whole?/1), do: stream, else: Stream.map(stream, &complete(&1, [], samples))
   end
 
   @spec whole?(struct()) :: boolean()
@@ -135,29 +140,34 @@ defmodule Hermod.Structs do
 
   defp unseen_entries(_, modules), do: modules
 
-  # Is there a struct with exactly the keys that `partial` has for its module?
-  @spec holds?(term(), %{module() => [atom()]}) :: boolean()
-  defp holds?([head | tail], partial), do: holds?(head, partial) or holds?(tail, partial)
-  defp holds?(tuple, partial) when is_tuple(tuple), do: holds?(Tuple.to_list(tuple), partial)
-
-  defp holds?(%module{} = struct, partial),
-    do: Map.keys(struct) == partial[module] or holds?(Map.values(struct), partial)
-
-  defp holds?(map, partial) when is_map(map),
-    do: holds?(Map.keys(map), partial) or holds?(Map.values(map), partial)
-
-  defp holds?(_, _), do: false
-
-  # For each module, the keys that a struct must have to be completed, and the struct with its defaults
-  @typep rules :: %{module() => {[atom()] | :any, struct()}}
-
-  @spec rules([module()], %{module() => [atom()]}) :: rules()
-  defp rules(typed, partial) do
-    for {module, keys} <- Enum.into(typed, partial, &{&1, :any}),
+  @spec rules(Enumerable.t()) :: rules()
+  defp rules(declarations) do
+    for {module, samples} <- declarations,
         default = default(module),
         into: %{},
-        do: {module, {keys, default}}
+        do: {module, {samples, default}}
   end
+
+  @spec from_c?(struct(), {samples() | :any, struct()} | nil) :: boolean()
+  defp from_c?(_, nil), do: false
+  defp from_c?(_, {:any, _}), do: true
+
+  defp from_c?(struct, {samples, default}) do
+    keys = Map.keys(struct)
+    fields = Map.keys(default)
+    keys != fields and (fields -- keys != [] or Enum.any?(samples, &(Map.keys(&1) == keys)))
+  end
+
+  # Is there a struct to complete?
+  @spec holds?(term(), rules()) :: boolean()
+  defp holds?([head | tail], rules), do: holds?(head, rules) or holds?(tail, rules)
+  defp holds?(tuple, rules) when is_tuple(tuple), do: holds?(Tuple.to_list(tuple), rules)
+
+  defp holds?(%module{} = struct, rules),
+    do: from_c?(struct, rules[module]) or holds?(Map.values(struct), rules)
+
+  defp holds?(map, rules) when is_map(map), do: holds?(Map.keys(map), rules) or holds?(Map.values(map), rules)
+  defp holds?(_, _), do: false
 
   @spec fill(term(), rules()) :: term()
   defp fill([head | tail], rules), do: [fill(head, rules) | fill(tail, rules)]
@@ -166,10 +176,9 @@ defmodule Hermod.Structs do
     do: tuple |> Tuple.to_list() |> fill(rules) |> List.to_tuple()
 
   defp fill(%module{} = struct, rules) when is_map_key(rules, module) do
-    {keys, default} = rules[module]
+    {_, default} = rule = rules[module]
 
-    for {key, value} <- Map.to_list(struct),
-        reduce: if(keys == :any or keys == Map.keys(struct), do: default, else: struct) do
+    for {key, value} <- Map.to_list(struct), reduce: if(from_c?(struct, rule), do: default, else: struct) do
       %{^key => _} = whole -> %{whole | key => fill(value, rules)}
       whole -> whole
     end

@@ -26,8 +26,8 @@ defmodule Hermod.StructsTest do
   end
 
   defp complete(value, type) do
-    {samples, typed} = plan({:named, type})
-    Structs.complete(value, samples, typed)
+    {typed, in_terms} = plan({:named, type})
+    Structs.complete(value, typed, in_terms)
   end
 
   test "a type without a struct needs nothing" do
@@ -54,14 +54,30 @@ defmodule Hermod.StructsTest do
   test "a term keeps the application's own structs, and gets the defaults only in those of C" do
     samples = [%{__struct__: Match, id: nil}, %Place{}]
     own = [Map.put(%Place{}, :score, 3), Map.put(%Match{}, :score, 3), %{a: {1}}]
-    assert :erts_debug.same(Structs.complete(own, samples, []), own)
-    assert Structs.complete([%{__struct__: Match, id: 7} | own], samples, []) == [%Match{id: 7} | own]
+    assert :erts_debug.same(Structs.complete(own, [], samples), own)
+    assert Structs.complete([%{__struct__: Match, id: 7} | own], [], samples) == [%Match{id: 7} | own]
+  end
+
+  test "a typed struct is completed beside a term that holds the application's own" do
+    short = %{__struct__: Match, id: nil}
+    own = [%Match{id: 9}, Map.put(%Match{}, :score, 3)]
+    assert Structs.complete({own, %{short | id: 1}}, [short], [short]) == {own, %Match{id: 1}}
+    assert Structs.complete({own, %{short | id: 1}}, [%Match{}], [%Match{}]) == {own, %Match{id: 1}}
+  end
+
+  test "each of several declarations for one module is completed" do
+    samples = [%Match{}, %{__struct__: Match, id: nil}, Map.put(%Match{}, :set, nil)]
+    whole = [%Match{}, %Match{}, %Match{}]
+    assert Structs.complete(samples, samples, []) == whole
+    assert Enum.to_list(Structs.complete_items(samples, samples)) == whole
   end
 
   test "a result that would lack an enforced key is a warning, and an argument is none" do
-    verify = &ExUnit.CaptureIO.capture_io(:stderr, fn -> Structs.verify([%{__struct__: Bill, cents: nil}], &1, []) end)
-    refute verify.([]) =~ "currency"
-    assert verify.([Bill]) =~ ~r/HM_STRUCT lacks a member: .*:currency/
+    short = %{__struct__: Bill, cents: nil}
+    full = %Bill{currency: nil}
+    verify = &ExUnit.CaptureIO.capture_io(:stderr, fn -> Structs.verify([short, full], &1, []) end)
+    refute verify.([full]) =~ "currency"
+    assert verify.([short]) =~ ~r/HM_STRUCT lacks a member: .*:currency/
   end
 
   test "a struct that the application lacks stays as it is" do
