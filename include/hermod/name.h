@@ -1,4 +1,7 @@
-/* Names of processes, modules and scopes, as a user writes them in an option or a command. Any thread may call this function. */
+/*
+ * Names of processes, modules and scopes, as a user writes them in an option or a command.
+ * Any thread may call this function.
+ */
 #ifndef HERMOD_NAME_H
 #define HERMOD_NAME_H
 
