@@ -57,7 +57,17 @@ defmodule Player do
 
   defp start do
     folder = Path.expand("hermod")
-    %{page: nil, folder: folder, has_files?: false, terminals: [], running: %{}, shell: nil, status: 0, steps: 0}
+
+    %{
+      page: nil,
+      folder: folder,
+      has_files?: false,
+      terminals: [],
+      running: %{},
+      shell: nil,
+      status: 0,
+      steps: 0
+    }
   end
 
   defp run(pages, state) do
@@ -250,7 +260,9 @@ defmodule Player do
   defp counted(state), do: %{state | steps: state.steps + 1}
 
   defp deadline(typed),
-    do: System.monotonic_time(:millisecond) + if(typed =~ ~r/\bmix( |$)/, do: @patience_with_mix, else: @patience)
+    do:
+      System.monotonic_time(:millisecond) +
+        if(typed =~ ~r/\bmix( |$)/, do: @patience_with_mix, else: @patience)
 
   defp wait(terminal, {typed, _, _} = step, expected, good?),
     do: wait(terminal, step, expected, good?, deadline(typed))
