@@ -160,10 +160,10 @@ fuzz-replay: fuzz-replay-build ## [deep] run every file of test/fuzz/corpus thro
 	@test/fuzz/run-replay $(B)/test/fuzz $(FUZZ)
 
 fuzz: ## [deep] fuzz every target for FUZZ_SECONDS (10) with clang's libFuzzer; F=frame fuzzes one, FUZZ_SEED=1 as in CI
-	@$(MAKE) --no-print-directory VARIANT=fuzz CC=clang fuzz-run
+	@$(MAKE) --no-print-directory VARIANT=fuzz fuzz-run
 
 fuzz-merge: ## [deep] merge the inputs that fuzzing found into test/fuzz/corpus, with as few files as possible
-	@$(MAKE) --no-print-directory VARIANT=fuzz CC=clang fuzz-run-merge
+	@$(MAKE) --no-print-directory VARIANT=fuzz fuzz-run-merge
 
 fuzz-build: $(FUZZ:%=$(B)/test/fuzz/%_fuzz)
 
@@ -183,50 +183,52 @@ BEAM_PEER ?= $(if $(filter asan,$(VARIANT))$(PORTABLE),hermod,all)
 
 # The suites' programs that link the library.
 SUITE_PROGRAMS := $(B)/client_driver $(B)/module_main
-$(B)/client_driver: erlang_test_nodes/c_src/client/driver.c
-$(B)/module_main: erlang_test_nodes/c_src/stop/module_main.c
+$(B)/client_driver: erlang_test_nodes/c_api/c_src/client_driver.c
+$(B)/module_main: erlang_test_nodes/support/c_src/module_main.c
 $(SUITE_PROGRAMS): $(B)/$(SO) $(B)/.flags
 	$(call say,LINK,$@)
 	$(Q)$(CC) $(MODULE_CFLAGS) $(HM_LDFLAGS) -o $@ $(filter %.c,$^) -L$(B) -Wl,-rpath,'$$ORIGIN' -lhermod $(SYSTEM_LIBS)
 
-.PHONY: beam interop bench page-test page-picture test asan portable clang
-beam: all examples $(SUITE_PROGRAMS) ## [daily] run the ExUnit and Common Test suites; S=chat runs one, BEAM_PEER=hermod skips the BEAM peer
+.PHONY: suite-build beam interop bench page-test page-picture test asan portable
+suite-build: all examples $(SUITE_PROGRAMS)
+
+beam: suite-build ## [daily] run the ExUnit and Common Test suites; S=services runs a folder and S=chat a suite, BEAM_PEER=hermod skips the BEAM peer
 	@$(RUN_ENV) exec erlang_test_nodes/run $(BEAM_PEER) $(S)
 
 .PHONY: mix-examples
 mix-examples: all priv ## [daily] test the Mix projects in examples/; E=python runs one
-	@$(RUN_ENV) exec test/examples/run $(E)
+	@$(RUN_ENV) exec test/projects/run $(E)
 
 .PHONY: rustler
 rustler: all priv ## [deep] test a Rustler library in workers; needs Rust 1.100 or later, and downloads crates
 	@scripts/bootstrap rust
-	@$(RUN_ENV) exec test/rustler/run
+	@$(RUN_ENV) exec test/projects/rustler/run
 
 .PHONY: check-peers
 check-peers: all ## [release] test with real nodes on ei, JInterface and Rust's erl_dist; installs what is missing, and downloads crates
 	@scripts/bootstrap peers
-	@$(RUN_ENV) exec test/peers/run
+	@$(RUN_ENV) exec test/release/peers/run
 
 .PHONY: check-valgrind
 check-valgrind: all ## [release] run a C client and a busy daemon under Valgrind
-	@$(RUN_ENV) exec test/valgrind/run
+	@$(RUN_ENV) exec test/release/valgrind/run
 
 .PHONY: faults
 faults: $(PROGRAM) ## [deep] let each allocation and system call of a daemon fail once; S=global for one scenario
-	@$(RUN_ENV) exec test/faults/run $(S)
+	@$(RUN_ENV) exec test/release/faults/run $(S)
 
 # OTP is one or more of 25, 27 and 29.
 OTP ?= 25 27 29
-interop: all examples $(SUITE_PROGRAMS) ## [release] run the suites with other OTP releases and write docs/reference/tested-releases.md; OTP=27 or a toolchain's folder for one release, S=chat for one suite
+interop: suite-build ## [release] run the suites with other OTP releases and write docs/reference/tested-releases.md; OTP=27 or a toolchain's folder for one release, S=chat for one suite
 	@$(RUN_ENV) ALL_ROWS=1 exec erlang_test_nodes/interop $(if $(S),--suite $(S)) $(OTP)
 
 page-test: $(PROGRAM) ## [deep] test the status page of --metrics in a headless Chromium, which is installed if missing
 	@scripts/bootstrap page
-	@$(RUN_ENV) exec test/page/run
+	@$(RUN_ENV) exec test/projects/page/run
 
 page-picture: $(PROGRAM) ## [rare] update the screenshot docs/howto/status-page.png
 	@scripts/bootstrap page
-	@$(RUN_ENV) exec test/page/run --picture docs/howto/status-page.png
+	@$(RUN_ENV) exec test/projects/page/run --picture docs/howto/status-page.png
 
 bench: all priv ## [deep] benchmark Hermod against a BEAM in the same role; ARGS='--figures casts' for one subject
 	@scripts/bootstrap test-all
@@ -234,13 +236,13 @@ bench: all priv ## [deep] benchmark Hermod against a BEAM in the same role; ARGS
 	@test/bench/json/run $(PROGRAM) || [ $$? -eq 77 ]
 	@$(RUN_ENV) exec test/bench/judge $(ARGS)
 
-# What `make test` runs on live nodes. .ci/run runs everything else with the targets other-*.
+# What `make test` runs on live nodes.
 QUICK_SUITES := connect_SUITE chat_SUITE chat_test message_handler_SUITE pubsub_SUITE tracker_SUITE worker_typed_SUITE worker_nif_SUITE
 QUICK_PAGES := README.md
 # These unit tests need programs that only `scripts/bootstrap test-all` installs.
 OTHER_UNITS := cli/program/completion
 
-.PHONY: test-all quick-unit quick-suites quick-pages other-units other-suites other-examples eunit mix-test
+.PHONY: test-all quick-unit quick-suites quick-pages eunit mix-test
 test: ## [daily] install what is missing, then run the unit tests, the README and the main suites, in about five minutes
 	@scripts/bootstrap test --without-common-test
 ifneq ($(IS_MAC),)
@@ -260,11 +262,11 @@ test-plain: $(PROGRAM) $(NIF_PROGRAM) $(WATCHDOG) ## [deep] run the main suites 
 
 .PHONY: check-mac-links check-mac
 check-mac-links: ## [deep] link the programs and the printed modules for a Mac, with empty objects; needs clang and lld
-	@test/mac/links
+	@test/release/mac/links
 
 check-mac: ## [release] run a Mac's `make test' on Linux, under an imitation of Darwin's rules
 	@$(MAKE) --no-print-directory $(jobs) PORTABLE=1 all
-	@MAKE='$(MAKE)' test/mac/run
+	@MAKE='$(MAKE)' test/release/mac/run
 
 quick-unit:
 	@$(MAKE) --no-print-directory $(jobs) unit EXCEPT_UNITS='$(OTHER_UNITS)'
@@ -273,16 +275,7 @@ quick-suites:
 	@$(RUN_ENV) exec erlang_test_nodes/run hermod $(QUICK_SUITES)
 
 quick-pages:
-	@$(RUN_ENV) PAGES=$(QUICK_PAGES) exec test/examples/run test/manual
-
-other-units:
-	@$(MAKE) --no-print-directory unit T='$(OTHER_UNITS)'
-
-other-suites:
-	@EXCEPT='$(EXCEPT) $(QUICK_SUITES:%=hermod/%) hermod/eunit_SUITE' $(MAKE) --no-print-directory beam BEAM_PEER=hermod
-
-other-examples:
-	@EXCEPT_PAGES=$(QUICK_PAGES) $(MAKE) --no-print-directory mix-examples
+	@$(RUN_ENV) PAGES=$(QUICK_PAGES) exec test/projects/run test/projects/manual
 
 test-all: ## [daily] install what is missing, then run all unit tests, suites, examples and checks, and replay the corpus
 	@scripts/bootstrap test-all
@@ -306,13 +299,6 @@ coverage: ## [deep] show the lines and branches of c_src that the unit tests mis
 	@mkdir -p build/coverage && find build/coverage -name '*.gcda' -delete
 	@$(MAKE) --no-print-directory --keep-going VARIANT=coverage CC=gcc BEAM_PEER=hermod unit $(if $(S),beam); \
 		status=$$?; scripts/coverage-report build/coverage && exit $$status
-
-# clang's warnings don't depend on the optimizer.
-clang: ## [deep] build everything with clang, with warnings as errors
-	@$(MAKE) --no-print-directory VARIANT=clang CC=clang CFLAGS=-O0 WERROR=1 everything
-
-.PHONY: everything
-everything: all unit-build fuzz-replay-build examples $(SUITE_PROGRAMS)
 
 .PHONY: check-install
 check-install: all examples priv ## [deep] install into a temporary directory, build the examples against it, and check rebar3 compile and rebar3 ct

@@ -22,7 +22,7 @@ jobs:
         include:
           - name: Linux, the README in a minimal Debian 12
             runner: ubuntu-24.04
-            command: scripts/bootstrap test-all && test/distribution/readme bookworm
+            command: scripts/bootstrap test-all && test/release/distribution/readme bookworm
           - name: Linux, all tests
             runner: ubuntu-24.04
             command: make test-all
@@ -112,7 +112,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        project: [test/native_app, examples/gunzip, examples/sqlite]
+        project: [test/projects/native_app, examples/gunzip, examples/sqlite]
         programs: [source, archive]
     runs-on: macos-15
     continue-on-error: true # until somebody has seen this job pass

@@ -54,7 +54,7 @@ start(Kind, Net, Host) ->
     #{host := Address} = Place = netns:place(Net, Host),
     Name = lists:flatten(string:pad(target:unique("distance"), ?NAME_LENGTH - length(Address) - 1, trailing, $_)),
     Args = case Kind of
-        hermod -> ["--load", os:getenv("TEST_SUBJECT")];
+        hermod -> ["--load", target:fixture("bench_server.so")];
         beam -> ["-run", "bench_server", "start", "-run", "bench_pubsub", "start"]
     end,
     target:start(Kind, Place#{name => Name, args => Args, subject => false, hidden => Host > 1, program => os:getenv("BENCH_PROGRAM")}).

@@ -1,6 +1,6 @@
 /*
  * What follows from a join by itself, as a rule, and did not: it is made up for after a while. OTP leaves all of it as it is, so that its protocol
- * can end in disagreement, or with a lock that nobody gives back. Two BEAM nodes keep these gaps between themselves (erlang_test_nodes/src/mesh.erl).
+ * can end in disagreement, or with a lock that nobody gives back. Two BEAM nodes keep these gaps between themselves (erlang_test_nodes/support/mesh.erl).
  */
 #include <stdlib.h>
 

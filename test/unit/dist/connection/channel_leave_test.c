@@ -1,4 +1,4 @@
-/* The last messages of a stopping node, to peers that the test simulates. traffic_SUITE has a BEAM that sends meanwhile. */
+/* The last messages of a stopping node, to peers that the test simulates. large_messages_SUITE has a BEAM that sends meanwhile. */
 #include "unit/dist/dist_cmocka.h"
 
 #include <errno.h>

@@ -1,4 +1,4 @@
-/* The server of the list of users, without other nodes: requests, bad input, its end. people_SUITE has the rest. */
+/* The server of the list of users, without other nodes: requests, bad input, its end. greeter_and_users_SUITE has the rest. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

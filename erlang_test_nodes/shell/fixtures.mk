@@ -1,0 +1,1 @@
+$(call fixture,own_exports.so,own_exports.c,$(NATIVE))

@@ -1,0 +1,8 @@
+$(call fixture,alike.so,alike/alike.c,$(NATIVE) -O0 -pedantic)
+$(call fixture,second.so,alike/second.c,$(NATIVE) -O0 -pedantic)
+$(call fixture,ledger.so,ledger.c,$(NATIVE) -O0)
+$(call fixture,placed.so,placed.c,$(NATIVE) -O0 -pedantic)
+$(call fixture,probe.so,probe.c,$(NATIVE) -O0)
+$(call fixture,rooms.so,rooms.c,$(NATIVE))
+$(call fixture,service.so,service.c,$(NATIVE) -O0 -pedantic)
+$(call borrow,callback.so finisher.so typed.so)

@@ -1,0 +1,75 @@
+%% A Common Test hook that adds a line for each case to the file that $RESULTS names. With RESUME=1, it also leaves out
+%% the cases that have passed according to that file.
+%%
+%% A line has four fields with tabs between them: the target, the suite, GROUP/CASE and the result. The result is passed, failed,
+%% skipped or partial. A partial case has passed, but has asked target:is_sanitized/0 in a build with the sanitizers.
+-module(results).
+-export([hooks/0, mark_partial/0]).
+-export([init/2, post_all/3, post_groups/2, pre_init_per_testcase/4, post_end_per_testcase/5, on_tc_fail/4, on_tc_skip/4, terminate/1]).
+
+hooks() -> [?MODULE || os:getenv("RESULTS", "") =/= ""].
+
+%% Only a case's own process knows the case. A call from any other process or VM marks the whole suite.
+mark_partial() ->
+    case get(?MODULE) of
+        undefined -> _ = file:write_file(suite_mark(), "");
+        _ -> put(?MODULE, partial)
+    end,
+    ok.
+
+suite_mark() -> filename:join(target:log_dir(), "partial").
+
+%% ---- recording
+
+init(_Id, _Options) -> {ok, []}.
+
+pre_init_per_testcase(_Suite, _Case, Config, Results) ->
+    put(?MODULE, passed),
+    {Config, Results}.
+
+post_end_per_testcase(Suite, Case, Config, Return, Results) ->
+    Group = proplists:get_value(name, proplists:get_value(tc_group_properties, Config, []), ''),
+    {Return, [{Suite, {Case, Group}, get(?MODULE)} || proplists:get_value(tc_status, Config) =:= ok] ++ Results}.
+
+on_tc_fail(Suite, Case, _Reason, Results) -> replace(Suite, Case, failed, Results).
+
+on_tc_skip(Suite, Case, _Reason, Results) ->
+    case lists:member(element(1, with_group(Case)), [init_per_suite, end_per_suite, init_per_group, end_per_group]) of
+        true -> Results;
+        false -> replace(Suite, Case, skipped, Results)
+    end.
+
+%% A case can still fail in end_per_testcase.
+replace(Suite, Case, Result, Results) ->
+    [{Suite, with_group(Case), Result} | lists:keydelete(with_group(Case), 2, Results)].
+
+with_group({Case, Group}) -> {Case, Group};
+with_group(Case) -> {Case, ''}.
+
+terminate(Results) ->
+    Passed = case filelib:is_file(suite_mark()) of true -> partial; false -> passed end,
+    Lines = [[line(Suite, Case, case Result of passed -> Passed; _ -> Result end), $\n] || {Suite, Case, Result} <- lists:sort(Results)],
+    ok = file:write_file(os:getenv("RESULTS"), Lines, [append]).
+
+line(Suite, {Case, Group}, Result) ->
+    unicode:characters_to_binary(io_lib:format("~s\t~s\t~ts/~ts\t~s", [target:kind(), Suite, Group, Case, Result])).
+
+%% ---- resuming
+
+post_groups(Suite, Groups) -> remaining(Suite, '', Groups, earlier_lines()).
+
+post_all(Suite, All, _Groups) when is_list(All) -> remaining(Suite, '', All, earlier_lines());
+post_all(_Suite, Skip, _Groups) -> Skip.
+
+earlier_lines() ->
+    case os:getenv("RESUME") =:= "1" andalso file:read_file(os:getenv("RESULTS")) of
+        {ok, Text} -> binary:split(Text, <<"\n">>, [global]);
+        _ -> []
+    end.
+
+remaining(Suite, Group, Entries, Lines) ->
+    lists:flatmap(fun(Case) when is_atom(Case) -> [Case || not lists:member(line(Suite, {Case, Group}, passed), Lines)];
+                     ({Name, Properties, Members}) when Name =/= group, Name =/= testcase ->
+                          [{Name, Properties, remaining(Suite, Name, Members, Lines)}];
+                     (Other) -> [Other]
+                  end, Entries).

@@ -1,0 +1,5 @@
+$(call fixture,callback.so,callback.c,$(NATIVE) -O0 -pedantic)
+$(call fixture,callback_cxx.so,callback.cpp,$(NATIVE_CXX))
+$(call fixture,cxx.so,cxx.cpp,$(NATIVE_CXX))
+$(call fixture,twin_image.so,twins.cpp,$(NATIVE_CXX) -fvisibility=default -DIMAGE)
+$(call fixture,twin_text.so,twins.cpp,$(NATIVE_CXX) -fvisibility=default)

@@ -1,0 +1,6 @@
+$(call fixture,certificates_nif.so,replayed/certificates_nif.c,$(NIF) -O0 -Wno-unused-parameter)
+$(call fixture,replayed_nif.so,replayed/replayed_nif.c,$(NIF) -O0 -Wno-unused-parameter)
+$(call fixture,feed.so,feed.c ../../c_src/stateful/stateful.c,$(NATIVE) -O0)
+$(call fixture,parting.so,parting.c,$(NATIVE) -O0)
+$(call fixture,tree_table.so,tree_table.c,$(NATIVE) -O0)
+$(call borrow,stateful.so stateful_next.so stateful_nif.so)

@@ -1,0 +1,7 @@
+$(call fixture,attempts.so,attempts_native.c attempts.c,$(NATIVE) -D_GNU_SOURCE -O0)
+$(call fixture,attempts_nif.so,attempts_nif.c attempts.c,$(NIF) -D_GNU_SOURCE -O0)
+$(call fixture,file_calls.so,file_calls.c,$(NATIVE) -D_GNU_SOURCE -O0)
+$(call fixture,forked.so,forked.c,$(NATIVE) -O0)
+$(call fixture,forked_nif.so,forked.c,$(NIF) -DAS_NIF -O0 -Wno-unused-parameter)
+$(call fixture,libraries_nif.so,libraries_nif.cpp,$(CXX) -std=c++17 -O0 $(COMMON) -isystem $(ERL_INCLUDE),-larchive -lsqlite3)
+$(call borrow,probe_nif.so refused_size.so stateful.so stateful_nif.so typed.so)
