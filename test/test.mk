@@ -219,8 +219,9 @@ faults: $(PROGRAM) ## [deep] let each allocation and system call of a daemon fai
 
 # OTP is one or more of 25, 27 and 29.
 OTP ?= 25 27 29
+ALL_ROWS ?= 1
 interop: suite-build ## [release] run the suites with other OTP releases and write docs/reference/tested-releases.md; OTP=27 or a toolchain's folder for one release, S=chat for one suite
-	@$(RUN_ENV) ALL_ROWS=1 exec erlang_test_nodes/interop $(if $(S),--suite $(S)) $(OTP)
+	@$(RUN_ENV) ALL_ROWS='$(ALL_ROWS)' exec erlang_test_nodes/interop $(S:%=--suite %) $(OTP)
 
 page-test: $(PROGRAM) ## [deep] test the status page of --metrics in a headless Chromium, which is installed if missing
 	@scripts/bootstrap page
