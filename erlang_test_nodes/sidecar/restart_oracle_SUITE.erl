@@ -22,8 +22,8 @@ restarts(_) ->
     ct:timetrap(infinity),
     Vms = [target:start_peer(#{host => "localhost"}) || _ <- [own, other]],
     [?ON(Vm, restart_play:prepare()) || Vm <- Vms],
-    Seeds = case os:getenv("ALL_ROWS") of
-                false -> [2, 26, 81, 97];
+    Seeds = case os:getenv("ALL_ROWS", "") of
+                "" -> [2, 26, 81, 97];
                 _ -> lists:seq(1, 120)
             end,
     generated:check(?MODULE, Vms, #{suite => restart_oracle, seeds => Seeds}),
