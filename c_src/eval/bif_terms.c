@@ -67,7 +67,7 @@ static enum bif_outcome badkey(struct machine *m, value key, value *result) {
     return bif_error(result, heap_tuple_of(&m->heap, A(badkey), key));
 }
 BIF(map_size) {
-    return value_is_map(a[0]) ? bif_value(result, value_of_small((int64_t)value_map_size(a[0])))
+    return value_is_map(a[0]) ? bif_value(result, value_of_small((int64_t)map_count(a[0])))
                               : badmap(m, a[0], result);
 }
 BIF(map_get_bif) {
@@ -96,7 +96,6 @@ BIF(is_map_key) {
 BIF(map_put_bif) {
     if (!value_is_map(a[2]))
         return badmap(m, a[2], result);
-    machine_charge(m, value_map_size(a[2]) / 16);
     return bif_value(result, map_put(&m->heap, a[2], a[0], a[1]));
 }
 BIF(map_update) {
@@ -107,28 +106,22 @@ BIF(map_update) {
 BIF(map_remove_bif) {
     if (!value_is_map(a[1]))
         return badmap(m, a[1], result);
-    machine_charge(m, value_map_size(a[1]) / 16);
     return bif_value(result, map_remove(&m->heap, a[1], a[0]));
 }
-static value every_second(struct machine *m, value map, size_t first) {
-    value list = VALUE_NIL;
-    for (size_t i = value_size(map); i > 0; i -= 2)
-        list = heap_cons(&m->heap, value_words(map)[i - 2 + first], list);
-    return list;
+static enum bif_outcome list_of_map(struct machine *m, value map, enum map_part part, value *result) {
+    if (!value_is_map(map))
+        return badmap(m, map, result);
+    machine_charge(m, map_count(map) / 16);
+    return bif_value(result, map_list(&m->heap, map, part));
 }
 BIF(map_keys) {
-    return value_is_map(a[0]) ? bif_value(result, every_second(m, a[0], 0)) : badmap(m, a[0], result);
+    return list_of_map(m, a[0], MAP_KEYS, result);
 }
 BIF(map_values) {
-    return value_is_map(a[0]) ? bif_value(result, every_second(m, a[0], 1)) : badmap(m, a[0], result);
+    return list_of_map(m, a[0], MAP_VALUES, result);
 }
 BIF(map_to_list) {
-    if (!value_is_map(a[0]))
-        return badmap(m, a[0], result);
-    value list = VALUE_NIL;
-    for (size_t i = value_size(a[0]); i > 0; i -= 2)
-        list = heap_cons(&m->heap, heap_tuple(&m->heap, 2, value_words(a[0]) + i - 2), list);
-    return bif_value(result, list);
+    return list_of_map(m, a[0], MAP_PAIRS, result);
 }
 BIF(map_new) {
     (void)a;
@@ -156,17 +149,13 @@ BIF(map_from_list) {
     machine_charge(m, (size_t)count / 4);
     return pairs ? bif_value(result, map_of_pairs(&m->heap, (size_t)count, pairs)) : BIF_VALUE;
 }
-BIF(map_merge) {
+BIF(map_merge_bif) {
     if (!value_is_map(a[0]) || !value_is_map(a[1]))
         return badmap(m, value_is_map(a[0]) ? a[1] : a[0], result);
-    size_t first = value_map_size(a[0]), second = value_map_size(a[1]);
-    value *pairs = room(m, first + second);
-    if (!pairs)
-        return BIF_VALUE;
-    memcpy(pairs, value_words(a[0]), 2 * first * sizeof *pairs);
-    memcpy(pairs + 2 * first, value_words(a[1]), 2 * second * sizeof *pairs);
-    machine_charge(m, (first + second) / 4);
-    return bif_value(result, map_of_pairs(&m->heap, first + second, pairs));
+    size_t used = m->heap.used;
+    *result = map_merge(&m->heap, a[0], a[1]);
+    machine_charge(m, (m->heap.used - used) / 128); /* the work is in proportion to the bytes */
+    return BIF_VALUE;
 }
 
 /* ---- funs, and the dictionary ---- */
@@ -225,7 +214,7 @@ const struct bif_row bif_terms[] = {G("element", 2, element),
                                     P("to_list", 1, map_to_list),
                                     P("new", 0, map_new),
                                     P("from_list", 1, map_from_list),
-                                    P("merge", 2, map_merge),
+                                    P("merge", 2, map_merge_bif),
                                     P("size", 1, map_size),
                                     E("make_fun", 3, make_fun),
                                     E("get", 1, get_dictionary),

@@ -86,14 +86,6 @@ void comprehension_begin(struct machine *m, value form) {
 
 /* ---- generators ---- */
 
-/* The pairs of a map as a list of two-tuples. */
-static value pairs_of(struct machine *m, value map) {
-    value list = VALUE_NIL;
-    for (size_t i = value_size(map); i > 0; i -= 2)
-        list = heap_cons(&m->heap, heap_tuple(&m->heap, 2, value_words(map) + i - 2), list);
-    return list;
-}
-
 static bool match_pair(struct machine *m, value pattern, value pair, value *env, value outer) {
     return form_is(pattern, A(map_field_exact), 4) &&
            match_pattern(m, form_part(pattern, 2), value_words(pair)[0], env, outer) &&
@@ -179,7 +171,7 @@ static void begin_generate(struct machine *m, const struct frame *frame) {
             unwind_error_of(m, A(bad_generator), source, A(expr), 6);
             return;
         }
-        source = pairs_of(m, source);
+        source = map_list(&m->heap, source, MAP_PAIRS);
     }
     struct frame next = {
         .kind = FRAME_LC_NEXT, .a = frame->a, .b = frame->b, .c = frame->c, .d = source, .e = frame->d};

@@ -115,7 +115,6 @@ static void update_map(struct machine *m, value form, const value values[]) {
             map_error(m, A(badkey), values[at], A(update), (value[]){values[at], values[at + 1], map});
             return;
         }
-        machine_charge(m, value_map_size(map) / 16);
         map = map_put(&m->heap, map, values[at], values[at + 1]);
         if (m->heap.exhausted)
             return;
@@ -139,7 +138,7 @@ static void make_export(struct machine *m, const value parts[]) {
         unwind_error(m, A(badarg), A(expr), 6);
 }
 
-static void use_arguments(struct machine *m, const struct frame *frame, size_t count, const value values[]) {
+static void use_arguments(struct machine *m, const struct frame *frame, size_t count, value values[]) {
     value form = frame->e;
     switch ((enum arguments_use)frame->n) {
     case USE_TUPLE:

@@ -1,15 +1,42 @@
-/* eval/map: maps of values: sorted arrays that are copied when they change. Pure but for the heap. One
- * thread. */
+/*
+ * eval/map: maps of values. A map is a B-tree in the order of order_compare_exact, and a change copies only the path to its key.
+ *
+ * Each node is a KIND_MAP, and is a map in its own right. A leaf holds key, value, key, value ... A branch holds the first key of a child, that child,
+ * and so on, and then the number of all keys below it. Only an empty map has an empty node. Pure but for the heap. One thread.
+ */
 #ifndef HM_EVAL_MAP_H
 #define HM_EVAL_MAP_H
 
 #include "eval/value.h"
 
+static inline bool map_is_branch(value map) {
+    return value_size(map) % 2;
+}
+size_t map_count(value map);
+
 /* VALUE_NONE when the key is not there. */
 value map_get(struct heap *heap, value map, value key);
+/* Where the key's value is, or NULL. Only the step that has made the whole map may write there. */
+value *map_place(struct heap *heap, value map, value key);
 value map_put(struct heap *heap, value map, value key, value v);
 value map_remove(struct heap *heap, value map, value key);
-/* Of count pairs in any order; of equal keys the last wins. */
-value map_of_pairs(struct heap *heap, size_t count, const value pairs[]);
+/* Of count pairs in any order, which it overwrites; of equal keys the last wins. */
+value map_of_pairs(struct heap *heap, size_t count, value pairs[]);
+/* From each element of a proper list to how often it occurs. */
+value map_tally(struct heap *heap, value list, size_t length);
+/* Of equal keys, that of `second` wins. */
+value map_merge(struct heap *heap, value first, value second);
+
+/* Begin with {.map = map}. A walk lasts until the next collection. */
+struct map_walk {
+    value map;
+    size_t index;
+    const value *at, *end; /* in the current leaf */
+};
+/* Returns the next key with its value after it, or NULL. */
+const value *map_next(struct map_walk *walk);
+
+enum map_part { MAP_KEYS, MAP_VALUES, MAP_PAIRS };
+value map_list(struct heap *heap, value map, enum map_part part);
 
 #endif

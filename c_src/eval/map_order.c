@@ -43,16 +43,10 @@ static value order_field(struct heap *heap, value map, const char *key) {
 static value order_list_of_map(struct heap *heap, value enumerable) {
     if (!value_is_map(enumerable))
         return enumerable;
-    value module = order_field(heap, enumerable, "__struct__"), list = VALUE_NIL;
+    value module = order_field(heap, enumerable, "__struct__");
     bool is_set = module && value_is_atom_text(heap, module, "Elixir.MapSet");
     value map = is_set ? order_field(heap, enumerable, "map") : module ? VALUE_NONE : enumerable;
-    if (!map || !value_is_map(map))
-        return enumerable;
-    for (size_t i = value_size(map); i > 0; i -= 2) {
-        const value *pair = value_words(map) + i - 2;
-        list = heap_cons(heap, is_set ? pair[0] : heap_tuple(heap, 2, pair), list);
-    }
-    return list;
+    return map && value_is_map(map) ? map_list(heap, map, is_set ? MAP_KEYS : MAP_PAIRS) : enumerable;
 }
 
 static value order_lists_of_maps(struct heap *heap, value enumerables, size_t count) {

@@ -3,12 +3,14 @@
 #include <limits.h>
 #include <stdlib.h>
 
+#include "eval/map.h"
 #include "eval/terms.h"
 
 enum {
     NOTE_STEPS = 32, /* measuring less than this again is cheaper than a note */
     FIRST_NOTES = 64,
     LIST_BYTES = 5,
+    MAP_BYTES = 5,
     STRING_BYTES = 3,
 };
 
@@ -149,9 +151,12 @@ static uint64_t measure_fields(struct measuring *m, value v, unsigned depth) {
     if (noted)
         return noted->extent.bytes;
     size_t steps_before = m->steps;
-    uint64_t bytes = value_is_map(v) ? 5 : 2;
+    uint64_t bytes = value_is_map(v) ? MAP_BYTES : 2;
     if (value_is(v, KIND_FUN))
         bytes = measure_closure(m, v, depth);
+    else if (value_is_map(v) && map_is_branch(v)) /* maps can share their nodes, so those get notes too */
+        for (size_t i = 1; i < value_size(v) && !m->verdict; i += 2, m->steps++)
+            bytes += measure_fields(m, value_words(v)[i], depth) - MAP_BYTES;
     else
         for (size_t i = 0; i < value_size(v) && !m->verdict; i++)
             bytes += measure_term(m, value_words(v)[i], depth);

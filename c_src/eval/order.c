@@ -1,5 +1,7 @@
 #include "eval/order.h"
 
+#include "eval/map.h"
+
 enum rank {
     RANK_NUMBER,
     RANK_ATOM,
@@ -140,16 +142,20 @@ static int compare_words(struct heap *heap, value a, value b, size_t count, bool
     return order;
 }
 
-static int compare_maps(struct heap *heap, value a, value b, bool exact, unsigned depth) {
-    size_t size = value_size(a);
+/* `part` is 0 for the keys, and 1 for the values. The maps have the same size. */
+static int compare_map_parts(struct heap *heap, value a, value b, size_t part, bool exact, unsigned depth) {
+    struct map_walk x = {.map = a}, y = {.map = b};
     int order = 0;
-    if (size != value_size(b))
-        return size < value_size(b) ? -1 : 1;
-    for (size_t i = 0; i < size && order == 0; i += 2) /* keys are told apart even where values are not */
-        order = compare(heap, value_words(a)[i], value_words(b)[i], true, depth);
-    for (size_t i = 1; i < size && order == 0; i += 2)
-        order = compare(heap, value_words(a)[i], value_words(b)[i], exact, depth);
+    for (const value *pair; order == 0 && (pair = map_next(&x));)
+        order = compare(heap, pair[part], map_next(&y)[part], exact, depth);
     return order;
+}
+
+static int compare_maps(struct heap *heap, value a, value b, bool exact, unsigned depth) {
+    if (map_count(a) != map_count(b))
+        return map_count(a) < map_count(b) ? -1 : 1;
+    int order = compare_map_parts(heap, a, b, 0, true, depth); /* keys are told apart even where values are not */
+    return order ? order : compare_map_parts(heap, a, b, 1, exact, depth);
 }
 
 static int compare_funs(struct heap *heap, value a, value b, unsigned depth) {
@@ -225,5 +231,7 @@ int order_compare(struct heap *heap, value a, value b) {
 }
 
 int order_compare_exact(struct heap *heap, value a, value b) {
+    if (value_is_small(a) && value_is_small(b))
+        return compare_numbers(heap, a, b, true);
     return compare(heap, a, b, true, 0);
 }

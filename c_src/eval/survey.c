@@ -2,6 +2,7 @@
 
 #include "etf/view.h"
 #include "eval/machine.h"
+#include "eval/map.h"
 #include "eval/measure.h"
 #include "eval/pure.h"
 #include "eval/terms.h"
@@ -64,10 +65,16 @@ static void walk_elements(struct walk *walk, value term, unsigned depth) {
     const value *words = value_words(term);
     if (form_is(term, A(map_field_assoc), 4)) /* the code of a fun makes a struct */
         note_field(walk, form_part(words[2], 2), form_part(words[3], 2));
-    for (size_t i = 0; i < value_size(term); i++) {
-        if (value_is_map(term) && i % 2 == 0)
-            note_field(walk, words[i], words[i + 1]);
+    for (size_t i = 0; i < value_size(term); i++)
         walk_term(walk, words[i], depth);
+}
+
+static void walk_map(struct walk *walk, value map, unsigned depth) {
+    struct map_walk pairs = {.map = map};
+    for (const value *pair; (pair = map_next(&pairs));) {
+        note_field(walk, pair[0], pair[1]);
+        walk_term(walk, pair[0], depth);
+        walk_term(walk, pair[1], depth);
     }
 }
 
@@ -79,7 +86,9 @@ static void walk_term(struct walk *walk, value term, unsigned depth) {
         walk_term(walk, value_head(term), depth + 1);
     if (value_is(term, KIND_ATOM))
         count_atom(walk, value_bytes(term));
-    else if (value_is_tuple(term) || value_is_map(term) || value_is(term, KIND_EXPORT))
+    else if (value_is_map(term))
+        walk_map(walk, term, depth + 1);
+    else if (value_is_tuple(term) || value_is(term, KIND_EXPORT))
         walk_elements(walk, term, depth + 1);
     else if (value_is(term, KIND_FUN))
         walk_closure(walk, term, depth + 1);

@@ -2,7 +2,7 @@
  * eval/value: the values of one evaluation, and the heap they live in.
  *
  * A value is one word: a small integer, an atom that the library knows, [], or a pointer to an object: a
- * header and words. Maps are sorted arrays. Nothing moves while C code runs: the heap only grows, up to its
+ * header and words. Nothing moves while C code runs: the heap only grows, up to its
  * limit, and is collected (heap_collect, copying) between two steps of the machine, which names the roots.
  * Who fills an object by hand does so in the step that makes it: afterwards it never changes.
  *
@@ -24,7 +24,7 @@ enum value_kind {
     /* payload: values */
     KIND_CONS, /* head, tail */
     KIND_TUPLE,
-    KIND_MAP,    /* key, value, key, value ... in the order of order_compare_exact */
+    KIND_MAP,    /* a node of a tree: see eval/map.h */
     KIND_FUN,    /* enum fun_field */
     KIND_EXPORT, /* module, function, arity */
     KIND_BITS,   /* KIND_BYTES, first bit, number of bits: a part of a binary, or a bitstring */
@@ -108,9 +108,6 @@ static inline bool value_is_tuple(value v) {
 }
 static inline bool value_is_map(value v) {
     return value_is(v, KIND_MAP);
-}
-static inline size_t value_map_size(value v) {
-    return value_size(v) / 2;
 }
 static inline bool value_is_float(value v) {
     return value_is(v, KIND_FLOAT);

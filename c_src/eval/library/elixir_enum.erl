@@ -64,6 +64,7 @@ nth([], _) -> error.
 'empty?'(E) -> to_list(E) =:= [].
 %% Elixir 1.20 compiles `in' to this function.
 '__in__'(X, E) -> 'member?'(E, X).
+'member?'(#{'__struct__' := 'Elixir.MapSet', map := M}, X) -> is_map_key(X, M);
 'member?'(E, X) -> lists:member(X, to_list(E)).
 find(E, F) -> find(E, nil, F).
 find(E, D, F) when is_function(F, 1) -> find_in(to_list(E), D, F).
@@ -126,7 +127,7 @@ number([], _, Acc) -> lists:reverse(Acc).
 group_by(E, F) when is_function(F, 1) -> group_by(E, F, fun(X) -> X end).
 group_by(E, F, G) when is_function(F, 1), is_function(G, 1) ->
     fold(reverse(E), #{}, fun(X, M) -> K = F(X), V = G(X), case M of #{K := L} -> M#{K := [V | L]}; #{} -> M#{K => [V]} end end).
-frequencies(E) -> frequencies_by(E, fun(X) -> X end).
+frequencies(E) when length(E) >= 0; is_map(E) -> '$eval':tally(to_list(E)).
 frequencies_by(E, F) when is_function(F, 1) -> fold(to_list(E), #{}, fun(X, M) -> K = F(X), case M of #{K := N} -> M#{K := N + 1}; #{} -> M#{K => 1} end end).
 flat_map(E, F) when is_function(F, 1) -> [Y || X <- to_list(E), Y <- to_list(F(X))].
 concat(E) -> [Y || X <- to_list(E), Y <- to_list(X)].

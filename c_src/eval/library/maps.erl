@@ -5,6 +5,7 @@ filter(P, M) when is_function(P, 2), is_map(M) -> maps:from_list([{K, V} || {K, 
 fold(F, Acc, M) when is_function(F, 3), is_map(M) -> lists:foldl(fun({K, V}, A) -> F(K, V, A) end, Acc, maps:to_list(M)).
 foreach(F, M) when is_function(F, 2), is_map(M) -> lists:foreach(fun({K, V}) -> F(K, V) end, maps:to_list(M)).
 map(F, M) when is_function(F, 2), is_map(M) -> maps:from_list([{K, F(K, V)} || {K, V} <- maps:to_list(M)]).
+merge_with(F, A, B) when is_function(F, 3), map_size(A) < map_size(B) -> merge_with(fun(K, InB, InA) -> F(K, InA, InB) end, B, A);
 merge_with(F, A, B) when is_function(F, 3), is_map(A), is_map(B) ->
     fold(fun(K, V, Acc) ->
                  case Acc of
