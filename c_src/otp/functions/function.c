@@ -55,9 +55,10 @@ static struct kept *keep_arguments(const struct mfa_call *call) {
     size_t size = 0;
     for (unsigned i = 0; i < call->arity; i++)
         size += lies_in(block, call->arguments[i]) ? 0 : call->arguments[i].size;
-    struct kept *kept = calloc(1, sizeof *kept + size);
+    struct kept *kept = malloc(sizeof *kept + size);
     if (!kept)
         return NULL;
+    *kept = (struct kept){0};
     unsigned char *at = kept->bytes;
     for (unsigned i = 0; i < call->arity; i++) {
         kept->arguments[i] = call->arguments[i];
@@ -262,7 +263,7 @@ void hm_on_message(hm_pending *pending, hm_pending_message *message) {
 
 hm_pending *hm_function_later(struct hm_function_call *call, hm_pending_ended *ended, void *arg) {
     struct running *running = call->reserved;
-    hm_pending *pending = running->call && !running->pending ? calloc(1, sizeof *pending) : NULL;
+    hm_pending *pending = running->call && !running->pending ? malloc(sizeof *pending) : NULL;
     if (!pending) {
         hm_raise(call, "system_limit");
         return NULL;
