@@ -32,7 +32,7 @@
 
 -record(state, {
     plan :: plan(),
-    table :: ets:table(), % {links, [link()] | {no_session, node()}}, {has_module, boolean()}, and {{Function, Arity}} for `plain'
+    table :: ets:table(), % {links, [link()] | {no_session, node()}}, and {has_module, boolean()}
     peers = #{} :: #{node() => #peer{}},
     waiting = #{} :: #{Alias :: reference() => {Wanted :: [node()], Untried :: [node()]}}
 }).
@@ -56,7 +56,7 @@ await_set_up(Pid, Timeout) ->
 %% ---- in a caller
 
 -spec find(hermod:child()) -> route() | undefined.
-find(Name) -> hermod_registry:find({?MODULE, Name}).
+find(Name) -> hermod_registry:find_constant({?MODULE, Name}).
 
 %% Returns false if the call's option `node' names no node of a running child.
 -spec serves(route()) -> boolean().
@@ -64,8 +64,7 @@ serves(Route = #{node := Node}) -> lists:member(Node, maps:get(nodes, Route, [])
 serves(#{}) -> true.
 
 -spec is_plain(route(), Function :: atom(), arity()) -> boolean().
-is_plain(#{table := Table}, Function, Arity) ->
-    try ets:member(Table, {Function, Arity}) catch error:badarg -> false end.
+is_plain(#{plain := Plain}, Function, Arity) -> lists:member(Arity, maps:get(Function, Plain, [])).
 
 %% Returns the links that may take a call, the best first. Ids are the links of its handles.
 %% `set_up' means that the caller works for this link's `after_start'.
@@ -163,12 +162,13 @@ info(Route = #{table := Table}) ->
 init(Plan = #{name := Name, nodes := Nodes, plain := Plain, after_start := AfterStart}) ->
     process_flag(trap_exit, true),
     Table = ets:new(?MODULE, [{read_concurrency, true}]),
-    ets:insert(Table, [{links, []} | [{Function} || Function <- Plain]]),
+    ets:insert(Table, {links, []}),
     Route = (maps:with([name, module, timeout, nodes], Plan))#{
+        plain => maps:groups_from_list(fun({Function, _}) -> Function end, fun({_, Arity}) -> Arity end, Plain),
         owner => self(), table => Table, turn => atomics:new(1, [{signed, false}]),
         number => hermod_children:remember(Name), has_telemetry => hermod_telemetry:is_wanted(),
         is_sidecar => maps:get(is_sidecar, Plan, false), has_set_up => AfterStart =/= undefined},
-    case hermod_registry:add({?MODULE, Name}, Route) of
+    case hermod_registry:add_constant({?MODULE, Name}, Route) of
         true ->
             Peers = [{Node, #peer{status = connect(Node, Plan), pause_ms = ?FIRST_PAUSE_MS}} || Node <- Nodes],
             {ok, #state{plan = Plan, table = Table, peers = maps:from_list(Peers)}};
