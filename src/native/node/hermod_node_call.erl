@@ -22,6 +22,7 @@
     arguments :: [term()],
     is_plain = true :: boolean(), % neither its arguments nor its result can hold a handle
     handles = [] :: [term()],
+    wire :: [term()], % the arguments, with the wire form of those handles
     has_own_timeout :: boolean(),
     deadline :: hermod_deadline:deadline()
 }).
@@ -68,7 +69,7 @@ close(Route, Handle, Timeout) ->
 
 -spec new(route(), atom(), [term()], timeout() | default) -> #call{}.
 new(Route = #{timeout := Default}, Function, Arguments, Timeout) ->
-    #call{route = Route, function = Function, arguments = Arguments,
+    #call{route = Route, function = Function, arguments = Arguments, wire = Arguments,
           has_own_timeout = Timeout =/= default,
           deadline = hermod_deadline:new(if Timeout =:= default -> Default; true -> Timeout end)}.
 
@@ -83,8 +84,19 @@ run(Call = #call{route = Route}) ->
 -spec find_handles(#call{}) -> #call{}.
 find_handles(Call = #call{route = Route = #{number := Number}, arguments = Arguments}) ->
     case hermod_nodes:is_plain(Route, Call#call.function, length(Arguments)) of
-        true -> Call;
-        false -> Call#call{is_plain = false, handles = hermod_handles:among(Arguments, Number)}
+        true ->
+            Call;
+        false ->
+            {Wire, Handles} = lists:unzip([to_wire(Argument, Number) || Argument <- Arguments]),
+            Call#call{is_plain = false, handles = lists:append(Handles), wire = Wire}
+    end.
+
+%% An argument without handles is not rebuilt.
+-spec to_wire(term(), Child :: pos_integer()) -> {term(), Handles :: [term()]}.
+to_wire(Argument, Number) ->
+    case hermod_handles:among(Argument, Number) of
+        [] -> {Argument, []};
+        Handles -> {element(1, hermod_handles:to_wire(Argument, Number)), Handles}
     end.
 
 %% ---- through a link
@@ -128,11 +140,8 @@ send(Call = #call{deadline = Deadline}, Link, Turn, Untried, Full) ->
     end.
 
 -spec request(#call{}, link()) -> hermod_node_link:request().
-request(#call{route = #{module := Module}, function = Function, arguments = Arguments, handles = []}, _) ->
-    {[], Module, Function, Arguments};
-request(Call = #call{route = #{module := Module, number := Number}}, #{handles := Table}) ->
-    {Wire, _} = hermod_handles:to_wire(Call#call.arguments, Number),
-    {hermod_handles:numbers(Call#call.handles, Table), Module, Call#call.function, Wire}.
+request(#call{route = #{module := Module}, function = Function, handles = Handles, wire = Wire}, #{handles := Table}) ->
+    {hermod_handles:numbers(Handles, Table), Module, Function, Wire}.
 
 %% The call's record is in use until here, which keeps the handles of its arguments alive.
 -spec result(hermod_node_request:answer(), #call{}, link()) -> result().
