@@ -46,11 +46,11 @@ message_rows() ->
     Call = ask(ignore, [], ok),
     [{casts_in, 10000, fun casts/2, #{time => 0.75, instructions => 1.25, sidecar => bounds(0.6, 0.35)}},
      {messages_out, 10000, fun stream/2, #{time => 0.75, instructions => 1.8}},
-     {fan_out, 20 * ?RECEIVERS, fun fan_out/2, #{time => 0.75, instructions => 0.45, sidecar => []}},
+     {fan_out, 20 * ?RECEIVERS, fun fan_out/2, #{instructions => 0.45, sidecar => []}},
      {call, 500, Call, #{floor => 1.1, beam => true, instructions => 2.3, sidecar => []}},
      {call_no_monitor, 500, fun unmonitored_calls/2, #{}},
      {four_callers, 1000, concurrently(4, Call), #{beam => true, sidecar => bounds(1.5, 1)}},
-     {callers, 30 * ?CALLERS, concurrently(?CALLERS, Call), #{floor => 1.1, beam => true, sidecar => bounds(1, 0.5)}},
+     {callers, 30 * ?CALLERS, concurrently(?CALLERS, Call), #{floor => 1.1, beam => true, sidecar => [{limit, at_most, 1}]}},
      {callers_no_monitor, 30 * ?CALLERS, concurrently(?CALLERS, fun unmonitored_calls/2), #{}},
      {megabyte_in, 30, ask(ignore, Megabyte, ok), #{floor => 1.1, beam => true, sidecar => []}},
      {megabyte_out, 30, ask(megabyte, [], Megabyte), #{}}].

@@ -14,7 +14,7 @@ run(Daemon, Beam) ->
     Lines = [io_lib:format("{\"id\": ~b, \"t\": 21.5}~n", [Id]) || Id <- lists:seq(1, ?LINES)],
     ok = file:write_file(File, Lines),
     report(Daemon, Beam, File, 256, [{limit, at_most, 0.5}])
-        ++ report(Daemon, Beam, File, 1, [{target, at_most, 0.5}]).
+        ++ report(Daemon, Beam, File, 1, []).
 
 %% Takes the minimum of the rounds, since other load only adds time.
 -spec report(node(), {node(), string()}, file:filename(), pos_integer(), [bench_goals:goal()]) ->

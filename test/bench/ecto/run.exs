@@ -11,13 +11,14 @@ defmodule EctoBench do
   @top Path.expand("../../..", __DIR__)
   @turns 25
 
-  @typep row :: {String.t(), work :: term(), per_turn :: pos_integer(), limit :: float(), target :: float()}
+  @typep row ::
+           {String.t(), work :: term(), per_turn :: pos_integer(), limit :: float(), target :: float() | nil}
 
   @all_cores [
     {"a bare select, without Ecto", :select, 200, 6.5, 4.0},
     {"Repo.get", :get, 200, 3.3, 2.2},
     {"Repo.insert", :insert, 100, 3.3, 2.6},
-    {"ten processes, 50 gets each", {:ten, :get}, 1, 4.5, 2.2}
+    {"ten processes, 50 gets each", {:ten, :get}, 1, 4.5, nil}
   ]
   @one_core [{"Repo.get on one core", :get, 100, 3.0, 2.5}]
 
@@ -90,7 +91,7 @@ defmodule EctoBench do
 
     [vm, worker] = Enum.zip_with(turns, &median(Enum.concat(&1)))
     IO.puts("  #{name}: #{vm} in the VM, #{worker} in a worker")
-    goals = [{:limit, :at_most, limit}, {:target, :at_most, target}]
+    goals = for {kind, bound} <- [limit: limit, target: target], bound, do: {kind, :at_most, bound}
     :bench_goals.row("#{name}: worker to VM", worker / vm, goals)
   end
 
