@@ -33,6 +33,9 @@ static inline const uint8_t *view_next(const uint8_t *at) {
     return next ? next : view_skip(at);
 }
 
+/* Elements of STRING_EXT have no encoding of their own; they are lent from here and so outlive any list. */
+extern const uint8_t view_small_integers[256][2];
+
 enum hm_type view_type(const uint8_t *at);
 
 static inline bool view_is_atom_tag(uint8_t tag) {

@@ -110,8 +110,9 @@ struct parameter_codec {
 
 template <class T> struct codec<source<T>> : parameter_codec {
     static constexpr void name(text_writer &text) { name_types<T>(text, "source"); }
-    static bool read(reader &, hm_term term, source<T> &value) {
-        return hm_callback_read(term, HM_ARITY_OF_SOURCE, &value.callback);
+    static position read(reader &, position at, source<T> &value) {
+        hm_term term = term_at(at);
+        return hm_callback_read(term, HM_ARITY_OF_SOURCE, &value.callback) ? at + term.size : nullptr;
     }
 };
 
@@ -120,10 +121,11 @@ struct codec<std::function<Result(Parameter...)>> : parameter_codec {
     static_assert(!std::is_reference_v<Result>, "A callback returns a value or a pointer, not a reference");
 
     static constexpr void name(text_writer &text) { name_types<Result, Parameter...>(text, "function"); }
-    static bool read(reader &, hm_term term, std::function<Result(Parameter...)> &value) {
+    static position read(reader &, position at, std::function<Result(Parameter...)> &value) {
+        hm_term term = term_at(at);
         hm_callback callback{};
         if (!hm_callback_read(term, static_cast<int>(sizeof...(Parameter)), &callback))
-            return false;
+            return nullptr;
         value = [callback](Parameter... arguments) -> Result {
             if constexpr (std::is_void_v<Result>) {
                 detail::run_callback(callback, {}, std::forward<Parameter>(arguments)...);
@@ -135,7 +137,7 @@ struct codec<std::function<Result(Parameter...)>> : parameter_codec {
                 return Result{};
             }
         };
-        return true;
+        return at + term.size;
     }
 };
 

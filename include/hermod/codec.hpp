@@ -4,7 +4,8 @@
  *
  * Each codec<T> has three functions:
  *     name(text)            appends the type as signatures have it (<hermod/codec.h>).
- *     read(in, term, value) returns false, and has noted why, if the term does not fit.
+ *     read(in, at, value)   returns the end of the term at `at`, or null if it does not fit, as
+ *                           hm_read_at does. The library walks the containers.
  *     write(out, value)     may move from a value that is not const.
  */
 #ifndef HERMOD_CODEC_HPP
@@ -142,6 +143,8 @@ template <void (*Write)(text_writer &)> const char *text_of() {
 constexpr size_t max_depth = 256;
 /* Smaller strings are cheaper to copy than to lend. */
 constexpr size_t lent_bytes = 64 * 1024;
+/* A longer vector grows as it is read, so that a wrong list is refused before it takes much memory. */
+constexpr size_t reserved_bytes = 16 * 1024 * 1024;
 
 struct reader {
     size_t depth = 0;
@@ -162,8 +165,35 @@ template <class T, class = void> struct codec {
                             "with HM_ENUM, and a struct with HM_STRUCT or HM_KEYWORDS");
 };
 
-template <class T> bool read_value(reader &in, hm_term term, T &value) {
-    return codec<T>::read(in, term, value);
+/* Of a term in the request. Null says that the call has failed. */
+using position = const unsigned char *;
+
+template <class T> position read_value(reader &in, position at, T &value) {
+    return codec<T>::read(in, at, value);
+}
+
+/* Walks the term, to find its size. */
+inline hm_term term_at(position at) {
+    hm_term term{};
+    hm_read_at(&hm_codec_term, at, &term);
+    return term;
+}
+
+/* Stands for the term in hm_is_atom and hm_get_binary, which need no size. */
+inline hm_term head_at(position at) {
+    return {at, 1};
+}
+
+inline position refuse(const char *expected, position at) {
+    hm_mismatch(expected, term_at(at));
+    return nullptr;
+}
+
+/* The hm_part_reader for a member function of Parts. No exception passes through C. */
+template <class Parts, position (Parts::*Read)(size_t, position)>
+position read_part(void *parts, size_t index, position at) {
+    HM_TRY { return (static_cast<Parts *>(parts)->*Read)(index, at); } HM_CATCH
+    return nullptr;
 }
 
 template <class T> void write_value(writer &out, T &value) {
@@ -178,11 +208,11 @@ template <class... T> constexpr void name_types(text_writer &text, const char *h
     text << ')';
 }
 
-/* Records the mismatch: a term "`before` `number` `after`" was expected. Returns false. */
-inline bool mismatch_of_size(const char *before, size_t number, const char *after, hm_term term) {
+/* Records the mismatch: a term "`before` `number` `after`" was expected. */
+inline position refuse_size(const char *before, size_t number, const char *after, position at) {
     char expected[96] = "";
     text_writer{expected, 0} << before << number << after;
-    return hm_mismatch(expected, term);
+    return refuse(expected, at);
 }
 
 /* A builder fails long before it has UINT32_MAX terms. */
@@ -218,7 +248,7 @@ template <class T, hm_codec_kind Kind> struct built_in {
         return &c;
     }
     static constexpr void name(text_writer &text) { text << type_name(); }
-    static bool read(reader &, hm_term term, T &value) { return hm_read(of_c(), term, &value); }
+    static position read(reader &, position at, T &value) { return hm_read_at(of_c(), at, &value); }
     static void write(writer &out, T value) { hm_write(of_c(), out.build, &value); }
 };
 
@@ -239,8 +269,8 @@ template <> struct codec<void> {
 
 template <class T> struct nil_codec {
     static constexpr void name(text_writer &text) { text << "nil"; }
-    static bool read(reader &, hm_term term, T &) {
-        return hm_is_atom(term, "nil") || hm_mismatch("nil", term);
+    static position read(reader &, position at, T &) {
+        return hm_is_atom(head_at(at), "nil") ? at + term_at(at).size : refuse("nil", at);
     }
     static void write(writer &out, T) { hm_put_atom(out.build, "nil"); }
 };
@@ -251,12 +281,12 @@ template <> struct codec<std::nullptr_t> : nil_codec<std::nullptr_t> {};
 
 template <> struct codec<atom> {
     static constexpr void name(text_writer &text) { text << "atom"; }
-    static bool read(reader &in, hm_term term, atom &value) {
+    static position read(reader &in, position at, atom &value) {
         const char *text = nullptr;
-        if (!built_in<const char *, HM_CODEC_ATOM>::read(in, term, text))
-            return false;
-        value.name = text;
-        return true;
+        position end = built_in<const char *, HM_CODEC_ATOM>::read(in, at, text);
+        if (end)
+            value.name = text;
+        return end;
     }
     static void write(writer &out, const atom &value) {
         hm_put_atom_n(out.build, value.name.data(), value.name.size());
@@ -265,12 +295,12 @@ template <> struct codec<atom> {
 
 template <> struct codec<std::string_view> {
     static constexpr void name(text_writer &text) { text << "binary"; }
-    template <class Text> static bool read(reader &in, hm_term term, Text &value) {
+    template <class Text> static position read(reader &in, position at, Text &value) {
         hm_text text{};
-        if (!codec<hm_text>::read(in, term, text))
-            return false;
-        value = std::string_view(text.at, text.size);
-        return true;
+        position end = codec<hm_text>::read(in, at, text);
+        if (end)
+            value = std::string_view(text.at, text.size);
+        return end;
     }
     static void write(writer &out, std::string_view value) {
         codec<hm_text>::write(out, {value.data(), value.size()});
@@ -280,13 +310,13 @@ template <> struct codec<std::string_view> {
 template <> struct codec<std::string> : codec<std::string_view> {
     using codec<std::string_view>::write;
     /* A string has its own memory, so it needs no aligned copy first. */
-    static bool read(reader &, hm_term term, std::string &value) {
+    static position read(reader &, position at, std::string &value) {
         const void *bytes;
         size_t size;
-        if (!hm_get_binary(term, &bytes, &size))
-            return hm_mismatch("binary", term);
-        value.assign(static_cast<const char *>(bytes), size);
-        return true;
+        if (!hm_get_binary(head_at(at), &bytes, &size))
+            return refuse("binary", at);
+        value = std::string(static_cast<const char *>(bytes), size); /* quicker than assign, which checks for an overlap */
+        return static_cast<position>(bytes) + size;
     }
     static void release(void *lent) { delete static_cast<std::string *>(lent); }
     static void write(writer &out, std::string &value) {
@@ -299,12 +329,12 @@ template <> struct codec<std::string> : codec<std::string_view> {
 
 template <> struct codec<iodata> : codec<std::string_view> {
     static constexpr void name(text_writer &text) { text << "hm_iodata"; }
-    static bool read(reader &in, hm_term term, iodata &value) {
+    static position read(reader &in, position at, iodata &value) {
         hm_text text{};
-        if (!built_in<hm_text, HM_CODEC_IODATA>::read(in, term, text))
-            return false;
-        value = std::string_view(text.at, text.size);
-        return true;
+        position end = built_in<hm_text, HM_CODEC_IODATA>::read(in, at, text);
+        if (end)
+            value = std::string_view(text.at, text.size);
+        return end;
     }
 };
 
@@ -323,14 +353,14 @@ template <class T> struct packed_codec {
         return &c;
     }
     static constexpr void name(text_writer &text) { name_types<T>(text, "packed"); }
-    template <class View> static bool read(reader &, hm_term term, View &value) {
+    template <class View> static position read(reader &, position at, View &value) {
         static_assert(std::is_convertible_v<const T *, decltype(value.data())>,
                       "Arguments are read-only: take a std::span<const T>");
         in_c numbers{};
-        if (!hm_read(of_c(), term, &numbers))
-            return false;
-        value = View(numbers.at, numbers.count);
-        return true;
+        position end = hm_read_at(of_c(), at, &numbers);
+        if (end)
+            value = View(numbers.at, numbers.count);
+        return end;
     }
     template <class View> static void write(writer &out, const View &value) {
         in_c numbers{value.data(), value.size()};
@@ -356,19 +386,22 @@ template <class T> struct codec<std::span<T>> : packed_codec<std::remove_const_t
 template <class T> struct list_codec {
     static constexpr void name(text_writer &text) { name_types<T>(text, "list"); }
 
-    /* Gives each element to keep(index, element). */
-    template <class Keep> static bool read_each(reader &in, hm_term term, Keep keep) {
-        hm_list list;
-        hm_term item;
-        if (!hm_list_begin(term, &list))
-            return hm_mismatch("a list", term);
-        for (size_t i = 0; hm_list_next(&list, &item); i++) {
+    template <class Keep> struct elements {
+        reader &in;
+        Keep keep;
+
+        position read(size_t index, position at) {
             T element{};
-            if (!detail::read_value(in, item, element))
-                return hm_mismatch_in_element(i);
-            keep(i, element);
+            position end = detail::read_value(in, at, element);
+            if (end)
+                keep(index, element);
+            return end;
         }
-        return hm_list_end(&list, nullptr) || hm_mismatch("a proper list", term);
+    };
+    /* Gives each element to keep(index, element). */
+    template <class Keep> static position read_each(reader &in, position at, Keep keep) {
+        elements<Keep> parts{in, keep};
+        return hm_read_elements(at, read_part<elements<Keep>, &elements<Keep>::read>, &parts);
     }
     template <class List> static void write(writer &out, List &list) {
         hm_put_list(out.build, count_of(list.size()));
@@ -384,46 +417,56 @@ template <class T, class Allocator> struct codec<std::vector<T, Allocator>> : li
         name_types<T>(text, has_bytes ? "list_or_binary" : "list");
     }
     /* In a variant, a binary is left for an alternative such as std::string. */
-    static bool read(reader &in, hm_term term, std::vector<T, Allocator> &list) {
+    static position read(reader &in, position at, std::vector<T, Allocator> &list) {
         if constexpr (has_bytes) {
             const void *bytes;
             size_t size;
-            if (!in.is_in_variant && hm_get_binary(term, &bytes, &size)) {
+            if (!in.is_in_variant && hm_get_binary(head_at(at), &bytes, &size)) {
                 list.assign(static_cast<const T *>(bytes), static_cast<const T *>(bytes) + size);
-                return true;
+                return static_cast<position>(bytes) + size;
             }
         }
+        size_t announced = hm_announced_length(at);
         list.clear();
+        if (announced <= reserved_bytes / sizeof(T))
+            list.reserve(announced);
         auto keep = [&](size_t, T &element) { list.push_back(std::move(element)); };
-        return codec::read_each(in, term, keep);
+        return codec::read_each(in, at, keep);
     }
 };
 
 template <class T, size_t Size> struct codec<std::array<T, Size>> : list_codec<T> {
-    static bool read(reader &in, hm_term term, std::array<T, Size> &list) {
-        if (hm_list_length(term) != static_cast<long>(Size))
-            return mismatch_of_size("a list of ", Size, " elements", term);
+    static position read(reader &in, position at, std::array<T, Size> &list) {
+        if (hm_list_length(term_at(at)) != static_cast<long>(Size))
+            return refuse_size("a list of ", Size, " elements", at);
         auto keep = [&](size_t i, T &element) { list[i] = std::move(element); };
-        return codec::read_each(in, term, keep);
+        return codec::read_each(in, at, keep);
     }
 };
 
 template <class Key, class Value> struct map_codec {
     static constexpr void name(text_writer &text) { name_types<Key, Value>(text, "map"); }
-    template <class Map> static bool read(reader &in, hm_term term, Map &map) {
-        hm_map entries;
-        hm_term key_term, value_term;
-        if (!hm_map_begin(term, &entries))
-            return hm_mismatch("a map", term);
-        map.clear();
-        while (hm_map_next(&entries, &key_term, &value_term)) {
+
+    template <class Map> struct entries {
+        reader &in;
+        Map &map;
+        Value *value; /* of the key that was read last */
+
+        position read_key(size_t, position at) {
             Key key{};
-            if (!detail::read_value(in, key_term, key))
-                return hm_mismatch_in_key();
-            if (!detail::read_value(in, value_term, map[std::move(key)]))
-                return hm_mismatch_in_entry(key_term);
+            position end = detail::read_value(in, at, key);
+            if (end)
+                value = std::addressof(map[std::move(key)]);
+            return end;
         }
-        return true;
+        position read_value(size_t, position at) { return detail::read_value(in, at, *value); }
+    };
+    template <class Map> static position read(reader &in, position at, Map &map) {
+        using parts_type = entries<Map>;
+        parts_type parts{in, map, nullptr};
+        map.clear();
+        return hm_read_entries(at, read_part<parts_type, &parts_type::read_key>,
+                               read_part<parts_type, &parts_type::read_value>, &parts);
     }
     template <class Map> static void write(writer &out, Map &map) {
         hm_put_map(out.build, count_of(map.size()));
@@ -443,15 +486,15 @@ struct codec<std::unordered_map<Key, Value, Rest...>> : map_codec<Key, Value> {}
 
 template <class... T> struct tuple_codec {
     static constexpr void name(text_writer &text) { name_types<T...>(text, "tuple"); }
-    template <class Tuple> static bool read(reader &in, hm_term term, Tuple &tuple) {
-        hm_term items[sizeof...(T) + 1];
+    template <class Tuple> static position read(reader &in, position at, Tuple &tuple) {
         size_t i = 0;
-        if (!hm_tuple_elements(term, sizeof...(T), items))
-            return mismatch_of_size("a tuple of ", sizeof...(T), " elements", term);
         auto read_all = [&](T &...each) {
-            return (detail::read_value(in, items[i++], each) && ...);
+            return ((i++, (at = detail::read_value(in, at, each)) != nullptr) && ...);
         };
-        return std::apply(read_all, tuple) || hm_mismatch_in_element(i - 1);
+        at = hm_read_tuple_head(at, sizeof...(T));
+        if (at && !std::apply(read_all, tuple))
+            hm_mismatch_in_element(i - 1);
+        return at;
     }
     /* Values that a tuple holds by reference are not moved from. */
     template <class Tuple> static void write(writer &out, Tuple &tuple) {
@@ -471,9 +514,11 @@ template <class T> constexpr bool is_optional<std::optional<T>> = true;
 
 template <class T> struct codec<std::optional<T>> {
     static constexpr void name(text_writer &text) { name_types<T>(text, "optional"); }
-    static bool read(reader &in, hm_term term, std::optional<T> &value) {
+    static position read(reader &in, position at, std::optional<T> &value) {
         value.reset();
-        return hm_is_atom(term, "nil") || detail::read_value(in, term, value.emplace(T{}));
+        if (hm_is_atom(head_at(at), "nil"))
+            return at + term_at(at).size;
+        return detail::read_value(in, at, value.emplace(T{}));
     }
     template <class Optional> static void write(writer &out, Optional &value) {
         if (value)
@@ -491,18 +536,19 @@ template <class... T> struct codec<std::variant<T...>> {
     }
     /* Uses the first alternative that matches. */
     template <size_t Index>
-    static bool read_from(reader &in, hm_term term, std::variant<T...> &value) {
-        if constexpr (Index == sizeof...(T))
-            return hm_mismatch(text_of<expected>(), term);
-        else
-            return detail::read_value(in, term, value.template emplace<Index>()) ||
-                   (!in.is_too_deep && hm_forget_mismatch() && read_from<Index + 1>(in, term, value));
+    static position read_from(reader &in, position at, std::variant<T...> &value) {
+        if constexpr (Index == sizeof...(T)) {
+            return refuse(text_of<expected>(), at);
+        } else {
+            position end = detail::read_value(in, at, value.template emplace<Index>());
+            return end || in.is_too_deep || !hm_forget_mismatch() ? end : read_from<Index + 1>(in, at, value);
+        }
     }
-    static bool read(reader &in, hm_term term, std::variant<T...> &value) {
+    static position read(reader &in, position at, std::variant<T...> &value) {
         bool was_in_variant = std::exchange(in.is_in_variant, true);
-        bool fits = read_from<0>(in, term, value);
+        position end = read_from<0>(in, at, value);
         in.is_in_variant = was_in_variant;
-        return fits;
+        return end;
     }
     template <class Variant> static void write(writer &out, Variant &value) {
         std::visit([&](auto &held) { detail::write_value(out, held); }, value);
@@ -531,9 +577,9 @@ constexpr bool is_handle<T, std::void_t<typename description<T>::deleter>> = tru
 template <class T> struct handle_codec {
     static_assert(is_handle<T>, "Hermod knows pointers only to the classes of HM_CLASS");
     static constexpr void name(text_writer &text) { text << describe<T>().name; }
-    template <class Value> static bool read(reader &, hm_term, Value &) {
+    template <class Value> static position read(reader &, position, Value &) {
         static_assert(never<Value>, "Take an object of HM_CLASS by reference or as a raw pointer");
-        return false;
+        return nullptr;
     }
     template <class Value> static void write(writer &, Value &) {
         static_assert(never<Value>, "Return an object of HM_CLASS as a new std::unique_ptr");
@@ -543,11 +589,11 @@ template <class T> struct handle_codec {
 template <class T> struct codec<T, std::enable_if_t<is_handle<T>>> : handle_codec<T> {};
 
 template <class T> struct codec<T *> : handle_codec<T> {
-    static bool read(reader &, hm_term term, T *&value) {
+    static position read(reader &, position at, T *&value) {
         void *object = nullptr;
-        bool fits = hm_read(describe<T>().handle, term, &object);
+        position end = hm_read_at(describe<T>().handle, at, &object);
         value = static_cast<T *>(object);
-        return fits;
+        return end;
     }
 };
 
@@ -570,7 +616,7 @@ struct enum_description {
 
 template <class T> struct codec<T, std::enable_if_t<std::is_same_v<description<T>, enum_description>>> {
     static constexpr void name(text_writer &text) { text << describe<T>().name; }
-    static bool read(reader &, hm_term term, T &value) { return hm_read(describe<T>().atoms, term, &value); }
+    static position read(reader &, position at, T &value) { return hm_read_at(describe<T>().atoms, at, &value); }
     static void write(writer &out, T value) { hm_write(describe<T>().atoms, out.build, &value); }
 };
 
@@ -616,25 +662,25 @@ template <class T, size_t... I> struct record_codec<T, std::index_sequence<I...>
     }
 
     template <size_t Index> static bool read_member(reader &in, hm_term term, T &value) {
-        bool fits = term.size ? detail::read_value(in, term, value.*nth<Index>.at)
+        bool fits = term.size ? detail::read_value(in, term.bytes, value.*nth<Index>.at) != nullptr
                               : !is_struct || is_optional<type<Index>> ||
                                     hm_mismatch(text_of<codec<type<Index>>::name>(), term);
         return fits || hm_mismatch_in_field(nth<Index>.name);
     }
-    static bool read(reader &in, hm_term term, T &value) {
+    static position read(reader &in, position at, T &value) {
         static constexpr hm_field fields[] = {{nth<I>.name, nullptr, 0}...};
         static constexpr hm_codec keys = {about.kind,   "", 0,  fields, sizeof...(I),
                                           about.module, {}, {}, {},     {}};
         hm_term found[sizeof...(I)];
         if (in.depth == max_depth) {
             in.is_too_deep = true;
-            return mismatch_of_size("at most ", max_depth, " nested structs", term);
+            return refuse_size("at most ", max_depth, " nested structs", at);
         }
         in.depth++;
-        bool fits = hm_find_fields(&keys, term, found) &&
-                    (read_member<I>(in, found[I], value) && ...);
+        position end = hm_read_fields(&keys, at, found);
+        bool fits = end && (read_member<I>(in, found[I], value) && ...);
         in.depth--;
-        return fits;
+        return fits ? end : nullptr;
     }
 
     template <size_t Index, class Record> static void write_member(writer &out, Record &value) {

@@ -16,9 +16,11 @@ namespace hermod::detail {
 /* ---- between the C runtime and the codecs. No exception passes through C ---- */
 
 template <class T> bool read_for_c(hm_term term, void *value) {
+    if constexpr (std::is_same_v<T, hm_term>) /* its size is known, so it needs no walk */
+        return hm_read(&hm_codec_term, term, value);
     HM_TRY {
         reader in;
-        return codec<T>::read(in, term, *static_cast<T *>(value));
+        return codec<T>::read(in, term.bytes, *static_cast<T *>(value)) != nullptr;
     } HM_CATCH
     return false;
 }

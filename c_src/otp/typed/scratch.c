@@ -3,7 +3,14 @@
 #include <stdalign.h>
 #include <stdlib.h>
 
-enum { LARGE_BYTES = 64 * 1024 };
+#include "base/platform.h"
+
+enum {
+    LARGE_BYTES = 64 * 1024,
+    FIRST_SHARED_BYTES = 960, /* with its head, glibc still takes it from the thread's cache */
+    SHARED_BYTES = 8 * 1024,
+    SMALL_BYTES = 512,
+};
 
 struct scratch_item {
     struct scratch_item *next;
@@ -27,6 +34,22 @@ static struct scratch_item *add_item(struct scratch *scratch, size_t size) {
 void *scratch_alloc(struct scratch *scratch, size_t size) {
     struct scratch_item *item = add_item(scratch, size);
     return item ? item->bytes : NULL;
+}
+
+void *scratch_share(struct scratch *scratch, size_t size, size_t alignment) {
+    char *memory = scratch_share_if_room(scratch, size, alignment);
+    if (memory)
+        return memory;
+    if (size <= SMALL_BYTES && !platform_has_asan()) {
+        size_t block_size = scratch->shared ? SHARED_BYTES : FIRST_SHARED_BYTES;
+        scratch->shared = scratch_alloc(scratch, block_size);
+        scratch->shared_size = scratch->shared ? block_size : 0;
+        return scratch_share_if_room(scratch, size, alignment);
+    }
+    if (alignment <= alignof(max_align_t))
+        return scratch_alloc(scratch, size);
+    memory = size <= PTRDIFF_MAX ? scratch_alloc(scratch, size + alignment - 1) : NULL;
+    return memory ? memory + (-(uintptr_t)memory & (alignment - 1)) : NULL;
 }
 
 bool scratch_defer(struct scratch *scratch, void (*release)(void *), void *object) {
@@ -70,5 +93,5 @@ void scratch_fini(struct scratch *scratch) {
             item->release(item->object);
         release_item(item);
     }
-    scratch->large = NULL;
+    *scratch = (struct scratch){0};
 }

@@ -73,7 +73,7 @@ bool setup_check_keys(struct typed_call *call) {
     const struct hm_codec keys = {.kind = HM_CODEC_KEYWORDS, .name = "a keyword list", .fields = setups->keys, .field_count = setups->key_count};
     hm_term *found = hm_scratch(keys.field_count * sizeof *found);
     call->name = "setup";
-    return found && hm_find_fields(&keys, call->options, found);
+    return found && hm_read_fields(&keys, call->options.bytes, found);
 }
 
 static void setup_run_empty(void) {

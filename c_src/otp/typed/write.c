@@ -109,9 +109,11 @@ void hm_put_struct(hm_build *build, const char *module, uint32_t field_count) {
     hm_put_map(build, field_count + (*module != '\0'));
     if (!*module)
         return;
-    snprintf(whole, sizeof whole, "%s%s", words_alias_prefix(bytes_of(module, strlen(module))), module);
-    hm_put_atom(build, "__struct__");
-    hm_put_atom(build, whole);
+    size_t size = strnlen(module, sizeof whole - sizeof "Elixir.");
+    char *name = stpcpy(whole, words_alias_prefix(bytes_of(module, size)));
+    memcpy(name, module, size);
+    hm_put_atom_n(build, "__struct__", strlen("__struct__"));
+    hm_put_atom_n(build, whole, (size_t)(name - whole) + size);
 }
 
 static void write_members(const struct hm_codec *codec, hm_build *build, void *value) {
