@@ -225,6 +225,37 @@ static void holds_no_more_than_has_come(void **state) {
     fragments_fini(&f);
 }
 
+/* Adds the first fragment of a binary that begins after `before` bytes of the payload. */
+static void add_start_of_binary(struct fragments *fragments, const char *text, size_t before) {
+    struct fragments_message message;
+    struct expansion expansion = {.opaque = 1, .after_head = 2 + before};
+    struct frame frame = {.kind = FRAME_FIRST, .sequence = 1, .fragment = 2, .rest = bytes_of(text, strlen(text)), .expansion = &expansion};
+    assert_int_equal(fragments_add(fragments, &frame, 2, &message), 0);
+}
+
+static void aligns_a_binary_with_a_padding_that_counts_towards_no_limit(void **state) {
+    for (size_t before = 0; before < 16; before++) {
+        struct fragments f;
+        struct fragments_message m;
+        fragments_init(&f, 1, strlen("cc0123456789abcdef!"));
+        add_start_of_binary(&f, "cc0123456789abcdef", before);
+        assert_int_equal(add(&f, 1, 1, false, "!", &m), 1);
+        assert_int_equal(m.payload->size - m.padding, 17);
+        assert_memory_equal(m.payload->at + m.padding, "0123456789abcdef!", 17);
+        assert_int_equal((uintptr_t)(m.payload->at + m.padding + before) % _Alignof(max_align_t), 0);
+        free_message(&m);
+
+        add_start_of_binary(&f, "cc0123456789abcdef", before);
+        assert_int_equal(add(&f, 1, 1, false, "!!", &m), 1);
+        assert_null(m.payload);
+        assert_int_equal(m.size, 18);
+        assert_memory_equal(m.head, "0123", 4);
+        free_message(&m);
+        assert_int_equal(f.held_bytes, 0);
+        fragments_fini(&f);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(puts_golden_fragments_together),
@@ -236,6 +267,7 @@ int main(void) {
         cmocka_unit_test(leaves_out_what_was_cut),
         cmocka_unit_test(keeps_a_short_head),
         cmocka_unit_test(holds_no_more_than_has_come),
+        cmocka_unit_test(aligns_a_binary_with_a_padding_that_counts_towards_no_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
