@@ -91,6 +91,24 @@ struct record {
 };
 bool view_record(const uint8_t *at, struct record *record);
 
+/*
+ * Code that takes a list apart has to walk its last element, only to learn that [] follows. A request has its largest part in that place, twice:
+ * [Ref, Module, Function, [..., Last]]. So it is walked once, by view_closed_lists, and the later steps get the answer.
+ *
+ * A list is closed if it has one piece, and its tail is ETF_NIL. Returns 2 only if the list and its last element are closed, and 1 only if the list is.
+ * After 0, nothing is known.
+ */
+unsigned view_closed_lists(hm_term list);
+
+/* hm_list_next, which does not walk the last element of a closed list. */
+static inline bool view_list_next(struct hm_list *list, bool is_closed, hm_term *element) {
+    if (!is_closed || list->left != 1)
+        return hm_list_next(list, element);
+    *element = (hm_term){list->rest.bytes, list->rest.size - 1};
+    *list = (struct hm_list){.rest = {element->bytes + element->size, 1}};
+    return true;
+}
+
 /* The arity of a tuple and its first element, or -1. */
 long view_tuple(const uint8_t *at, const uint8_t **elements);
 

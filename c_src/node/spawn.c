@@ -4,6 +4,7 @@
 #include "node/spawn.h"
 
 #include "dist/wire/left_out.h"
+#include "etf/view.h"
 #include "node/links.h"
 #include "node/monitors.h"
 #include "node/worker.h"
@@ -55,7 +56,8 @@ static bool read_mfa(hm_term mfa, hm_term arguments, struct spawn_request *reque
     if (!hm_list_begin(arguments, &list))
         return false;
     uint64_t length = 0;
-    while (hm_list_next(&list, &ignored))
+    request->closed_lists = view_closed_lists(arguments);
+    while (view_list_next(&list, request->closed_lists, &ignored))
         length++;
     if (length != arity || !hm_list_end(&list, NULL))
         return false;

@@ -11,6 +11,7 @@ struct spawn_request {
     hm_term module, function; /* atoms */
     uint32_t arity;
     hm_term arguments; /* a list of that length (may be a STRING_EXT: use hm_list_begin) */
+    unsigned closed_lists; /* view_closed_lists of the arguments, or 0 */
     struct block *shared; /* that the arguments lie in, or NULL */
     const hm_node_name *peer;
 };

@@ -81,12 +81,12 @@ struct arguments {
 };
 
 /* Counts all arguments, and keeps the first MFA_ARGUMENTS. Returns false if the list is not proper. */
-static bool read_arguments(hm_term list, long *arity, struct arguments *arguments) {
+static bool read_arguments(hm_term list, bool is_closed, long *arity, struct arguments *arguments) {
     struct hm_list reader;
     hm_term element;
     if (!hm_list_begin(list, &reader))
         return false;
-    for (*arity = 0; hm_list_next(&reader, &element); ++*arity) {
+    for (*arity = 0; view_list_next(&reader, is_closed, &element); ++*arity) {
         long i = *arity;
         if (i >= MFA_ARGUMENTS)
             continue;
@@ -126,8 +126,8 @@ enum mfa_outcome mfa_apply(hm_process *self, hm_term module, hm_term function, h
     struct fun fun;
     long arity;
     otp_of(self->node)->counters.functions++;
-    while (true) {
-        if (!read_arguments(list, &arity, &arguments) || hm_term_type(module) != HM_TYPE_ATOM ||
+    for (bool is_closed = then && then->has_closed_arguments;; is_closed = false) {
+        if (!read_arguments(list, is_closed, &arity, &arguments) || hm_term_type(module) != HM_TYPE_ATOM ||
             hm_term_type(function) != HM_TYPE_ATOM)
             return fail(result, "badarg", module, function, list);
         if (arity < 2 || arity > 3 || !hm_is_atom(module, "erlang") || !hm_is_atom(function, "apply"))

@@ -24,6 +24,7 @@ struct mfa_then {
     mfa_done *done;
     void *arg;
     bool ignores_value; /* nobody reads a returned value, so an evaluator need not encode it */
+    bool has_closed_arguments; /* see view_closed_lists */
 };
 
 struct mfa_entry;

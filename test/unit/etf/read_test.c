@@ -1,5 +1,7 @@
 #include "etf_cmocka.h"
 
+#include "etf/view.h"
+
 static void reads_integers(void **state) {
     struct { hm_term term; bool fits_i, fits_u; int64_t i; uint64_t u; } cases[] = {
         {BYTES("a\xFF"), true, true, 255, 255},
@@ -173,6 +175,34 @@ static void takes_nothing_for_no_term(void **state) {
     assert_int_equal(hm_term_print(none, HM_SYNTAX_ERLANG, 0, &text), HM_EINVAL);
 }
 
+/* Most of these end in the byte of [], which is 'j'. */
+static void only_a_plain_tail_closes_a_list(void **state) {
+    struct { hm_term term; unsigned closed; } cases[] = {
+        {BYTES("l\0\0\0\2a\1l\0\0\0\2a\2l\0\0\0\1a\3jjj"), 2},
+        {BYTES("l\0\0\0\2a\1jj"), 1},
+        {BYTES("l\0\0\0\1k\0\1jj"), 1},
+        {BYTES("l\0\0\0\1l\0\0\0\0l\0\0\0\1a\1jj"), 1},
+        {BYTES("l\0\0\0\1l\0\0\0\1a\1ajj"), 0},
+        {BYTES("l\0\0\0\1l\0\0\0\1a\1jaj"), 0},
+        {BYTES("l\0\0\0\1a\1aj"), 0},
+        {BYTES("l\0\0\0\1a\1l\0\0\0\0j"), 0},
+        {BYTES("l\0\0\0\1a\1l\0\0\0\1a\2j"), 0},
+        {BYTES("k\0\1j"), 0},
+        {BYTES("j"), 0},
+    };
+    for (size_t k = 0; k < sizeof cases / sizeof cases[0]; k++) {
+        struct hm_list quick, walked;
+        hm_term element, wanted;
+        assert_int_equal(view_closed_lists(cases[k].term), cases[k].closed);
+        assert_true(hm_list_begin(cases[k].term, &quick) && hm_list_begin(cases[k].term, &walked));
+        while (hm_list_next(&walked, &wanted))
+            assert_true(view_list_next(&quick, cases[k].closed, &element) && element.bytes == wanted.bytes && element.size == wanted.size);
+        assert_false(view_list_next(&quick, cases[k].closed, &element));
+        assert_int_equal(hm_list_end(&quick, NULL), hm_list_end(&walked, NULL));
+        drop(cases[k].term);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(reads_integers),
@@ -180,6 +210,7 @@ int main(void) {
         cmocka_unit_test(reads_text_of_every_shape),
         cmocka_unit_test(reads_latin1_atoms),
         cmocka_unit_test(walks_lists),
+        cmocka_unit_test(only_a_plain_tail_closes_a_list),
         cmocka_unit_test(walks_tuples_and_maps),
         cmocka_unit_test(takes_nothing_for_no_term),
     };
