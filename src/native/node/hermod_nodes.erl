@@ -87,8 +87,8 @@ links(#{table := Table}) ->
 is_wanted(#{node := Node}, Route) -> maps:get(node, Route, Node) =:= Node.
 
 -spec least_loaded([link()], route()) -> {ok, [link(), ...]} | {set_up, link()} | none.
-least_loaded(Links, #{turn := Turn}) ->
-    case {own_set_up(Links), with_state(ready, Links)} of
+least_loaded(Links, Route = #{turn := Turn}) ->
+    case {own_set_up(Links, Route), with_state(ready, Links)} of
         {[Link], _} ->
             {set_up, Link};
         {[], []} ->
@@ -106,7 +106,7 @@ least_loaded(Links, #{turn := Turn}) ->
 owner_of_handles(Ids, Links, Route) ->
     Owners = [Link || Link = #{id := Id} <- Links, lists:member(Id, Ids),
                       hermod_node_link:state(Link) =/= ending],
-    case {length(Owners) =:= length(Ids), Owners, own_set_up(Owners)} of
+    case {length(Owners) =:= length(Ids), Owners, own_set_up(Owners, Route)} of
         {false, _, _} -> {error, stale_handle};
         {true, [_, _ | _], _} -> {error, different_workers};
         {true, _, [Link]} -> {set_up, Link};
@@ -118,8 +118,10 @@ owner_of_handles(Ids, Links, Route) ->
     end.
 
 %% The processes that `after_start' starts work for it too.
--spec own_set_up([link()]) -> [link()].
-own_set_up(Links) ->
+-spec own_set_up([link()], route()) -> [link()].
+own_set_up(_, #{has_set_up := false}) ->
+    [];
+own_set_up(Links, _) ->
     case with_state(starting, Links) of
         [] -> [];
         Starting -> hermod_lineage:first(fun(Pid) -> [Link || Link = #{pid := Own} <- Starting, Own =:= Pid] end)
