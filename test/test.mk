@@ -52,6 +52,7 @@ side_by_side = $(MAKE) --no-print-directory --keep-going $(if $(filter output-sy
 # literals that span two lines on purpose. Optimizing the tests' own code would make it compile up to four times as long.
 TEST_CFLAGS = $(HM_CFLAGS) -Wno-unused-parameter $(if $(filter fuzz,$(VARIANT)),,-O0 -U_FORTIFY_SOURCE) \
 	$(if $(findstring clang,$(CC)),-Wno-sometimes-uninitialized -Wno-string-concatenation,-Wno-maybe-uninitialized)
+$(B)/test/unit/base/%.o: TEST_CFLAGS += $(if $(filter asan,$(VARIANT)),-DTEST_SANITIZED)
 $(B)/test/%.o: test/%.c $(B)/.flags
 	$(call say,CC,$<)
 	$(Q)mkdir -p $(@D)

@@ -142,7 +142,7 @@ static void put_escaped(struct writer *out, uint32_t c, char quote, bool latin1)
 }
 
 void io_text_quote(struct writer *out, const uint8_t *at, size_t size, char quote, bool latin1) {
-    const uint8_t *end = at + size;
+    const uint8_t *end = size ? at + size : at; /* empty text may be NULL */
     writer_u8(out, (uint8_t)quote);
     while (at < end && !out->error) {
         uint32_t c;

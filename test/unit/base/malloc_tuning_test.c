@@ -19,7 +19,7 @@
 enum { MIB = 1024 * 1024, LARGE = 2 * sizeof(long) * MIB, REST_MS = 20 };
 
 /* Sanitizers and other C libraries have a different malloc, so the effect cannot be measured there. */
-#ifdef __SANITIZE_ADDRESS__
+#ifdef TEST_SANITIZED
 static const bool can_be_told = false;
 #else
 #define can_be_told (platform_heap().areas > 0)
