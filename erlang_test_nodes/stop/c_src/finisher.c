@@ -1,5 +1,6 @@
 /*
- * The server `finisher` of stop_timeout_SUITE and finish_at_stop_SUITE. The call {journal, Path} or $FINISHER_JOURNAL names a file. The server appends a number to it for
+ * The server `finisher` of stop_timeout_SUITE and finish_at_stop_SUITE. The call {journal, Path} or $FINISHER_JOURNAL names a file.
+ * The server appends a number to it for
  * each piece of work, and at last `terminate`. The call `park` is answered only by terminate, and {work, Ms} by a job.
  * With $FINISHER_WATCHES, init starts an endless job. A negative Count means no end. The casts:
  *

@@ -1,4 +1,4 @@
-%% The module of c_src/as_nif.c.
+%% The module of c_src/attempts_nif.c.
 -module(attempts_nif).
 -export([load/1, here/1, in_thread/1, of_constructor/0, tmpdir/0]).
 
