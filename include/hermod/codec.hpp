@@ -426,12 +426,24 @@ template <class T, class Allocator> struct codec<std::vector<T, Allocator>> : li
                 return static_cast<position>(bytes) + size;
             }
         }
-        size_t announced = hm_announced_length(at);
         list.clear();
-        if (announced <= reserved_bytes / sizeof(T))
-            list.reserve(announced);
-        auto keep = [&](size_t, T &element) { list.push_back(std::move(element)); };
-        return codec::read_each(in, at, keep);
+        if constexpr (std::is_arithmetic_v<T> && !std::is_same_v<T, bool>) {
+            return hm_read_array(detail::codec<T>::of_c(), at, resize, &list);
+        } else {
+            size_t announced = hm_announced_length(at);
+            if (announced <= reserved_bytes / sizeof(T))
+                list.reserve(announced);
+            auto keep = [&](size_t, T &element) { list.push_back(std::move(element)); };
+            return codec::read_each(in, at, keep);
+        }
+    }
+    static void *resize(void *array, size_t count) {
+        HM_TRY {
+            auto &list = *static_cast<std::vector<T, Allocator> *>(array);
+            list.resize(count);
+            return list.data();
+        } HM_CATCH
+        return nullptr;
     }
 };
 

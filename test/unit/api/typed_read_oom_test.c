@@ -60,6 +60,18 @@ HM_DEF(binaries, same_binaries, (binaries, value)) {
     return value;
 }
 
+/* Reads a struct as a C++ library does that was built with the headers of 0.14. */
+static bool read_as_old_cxx(hm_term term, void *value) {
+    static const struct hm_field names[] = {{"z", NULL, 0}, {"absent", NULL, 0}};
+    static const struct hm_codec keys = {.kind = HM_CODEC_STRUCT, .fields = names, .field_count = 2, .text = "Shop.Line"};
+    hm_term found[2];
+    return hm_find_fields(&keys, term, found) && !found[1].size && hm_read(&hm_codec_int, found[0], value);
+}
+
+typedef int hm_ctype_old_cxx;
+static const struct hm_codec hm_codec_old_cxx = {.kind = HM_CODEC_CUSTOM, .read = read_as_old_cxx};
+HM_DEF(int, same_old_cxx, (old_cxx, value)) { return value; }
+
 static struct event_base *base;
 static hm_process *process;
 
@@ -189,6 +201,11 @@ static void the_order_of_keys_does_not_choose_the_error(void **state) {
     RETURNS(lines, "[#{<<\"z\">> => 0, " LINE ", z => 1, sizes => [2], a => <<\"a\">>, note => <<\"n\">>}]", "[" GOOD_LINE "]");
 }
 
+static void older_libraries_find_their_fields(void **state) {
+    RETURNS(old_cxx, GOOD_LINE, "1");
+    REFUSES(old_cxx, "#{z => 1}", ": expected %Shop.Line{}, got #{z => 1}");
+}
+
 static void texts_of_each_size_are_whole(void **state) {
     enum { LONGEST = 1100 };
     char text[LONGEST];
@@ -254,6 +271,7 @@ int main(void) {
         cmocka_unit_test(rare_encodings_are_read),
         cmocka_unit_test(each_struct_may_have_other_keys),
         cmocka_unit_test(the_order_of_keys_does_not_choose_the_error),
+        cmocka_unit_test(older_libraries_find_their_fields),
         cmocka_unit_test(texts_of_each_size_are_whole),
         cmocka_unit_test(a_zero_byte_is_found_in_each_place),
         cmocka_unit_test(values_share_no_block_under_the_sanitizer),
