@@ -41,8 +41,8 @@ run(Rows) ->
     _ = [peer:stop(Peer) || {Peer, _} <- Senders],
     io:format("~nHermod and ei: instructions for each operation~n"),
     print("", ["Hermod", "ei", "H/ei"], ""),
-    Limited = [{Role, {Name, Count, Work, #{instructions => Limit}}}
-               || {Role, {Name, Count, Work, #{instructions := Limit}}} <- Rows],
+    Limited = [{Role, {Name, Count, Work, maps:with([Key], Goals)}}
+               || {Role, {Name, Count, Work, Goals}} <- Rows, Key <- [instructions, server_instructions], is_map_key(Key, Goals)],
     Missed ++ compare(Limited, fun bench_instructions:command/1, fun compare_instructions/2).
 
 -spec is_selected(bench_ei_rows:row()) -> boolean().
@@ -80,17 +80,33 @@ compare_times({Name, Count, _, Goals} = Row, Programs) ->
     Others = Optional(sidecar, [fun() -> Median(sidecar, us) end, fun() -> Ratio(sidecar, ei) end])
         ++ Optional(beam, [fun() -> Median(beam, us) end])
         ++ Optional(floor, [fun() -> Median(floor, us) end, fun() -> Ratio(hermod, floor) end]),
-    Targets = [{["time, H/", atom_to_list(Library)], Ratio(hermod, Library), {target, at_most, Target}}
-               || {Library, Key} <- [{ei, time}, {floor, floor}], #{Key := Target} <- [Goals]],
+    Targets = [{["time, H/", atom_to_list(Library)], Ratio(hermod, Library), Goal}
+               || {Library, Key} <- [{ei, time}, {floor, floor}], #{Key := Given} <- [Goals], Goal <- goals(target, Given)],
     Bounds = [{"time, S/ei", Ratio(sidecar, ei), Goal} || Goal <- maps:get(sidecar, Goals, [])],
     report(Name, Versus(ei, us) ++ Versus(ei, cpu_us) ++ Others, Targets ++ Bounds).
 
 %% Hermod is counted last, so that --profile keeps its profile.
 -spec compare_instructions(bench_ei_rows:row(), programs()) -> [bench_goals:miss()].
-compare_instructions({Name, _, _, #{instructions := Limit}} = Row, #{hermod := Hermod, ei := Ei}) ->
-    Theirs = instructions(Row, Ei),
+compare_instructions({_, _, _, #{instructions := Given}} = Row, #{hermod := Hermod, ei := Ei}) ->
+    compare_counts(Row, "instructions, H/ei", Hermod, Ei, Given);
+compare_instructions({_, _, _, #{server_instructions := Given}} = Row, #{hermod := #{address := {functions, Server}} = Hermod}) ->
+    io:format("  The next row compares with a server on the same Hermod node.~n"),
+    compare_counts(Row, "instructions, typed/server", Hermod, Hermod#{address := Server}, Given).
+
+-spec compare_counts(bench_ei_rows:row(), string(), program(), program(), number() | [bench_goals:goal()]) -> [bench_goals:miss()].
+compare_counts({Name, _, _, _} = Row, Quantity, Hermod, Other, Given) ->
+    Theirs = instructions(Row, Other),
     Ours = instructions(Row, Hermod),
-    report(Name, with_ratio(Ours, Theirs), [{"instructions, H/ei", Ours / Theirs, {hard_limit, at_most, Limit}}]).
+    report(Name, with_ratio(Ours, Theirs), [{Quantity, Ours / Theirs, harden(Goal)} || Goal <- goals(limit, Given)]).
+
+-spec goals(limit | target, number() | [bench_goals:goal()]) -> [bench_goals:goal()].
+goals(Kind, Bound) when is_number(Bound) -> [{Kind, at_most, Bound}];
+goals(_, Goals) -> Goals.
+
+%% A count of instructions does not depend on the machine.
+-spec harden(bench_goals:goal()) -> bench_goals:goal().
+harden({limit, Direction, Bound}) -> {hard_limit, Direction, Bound};
+harden(Target) -> Target.
 
 -spec instructions(bench_ei_rows:row(), program()) -> float().
 instructions({_, Count, _, _} = Row, #{os_pid := OsPid} = Program) ->

@@ -12,10 +12,12 @@
 -type address() :: {atom(), node()} | {functions, {module(), node()}} | port().
 %% Does a number of operations, and fails on a wrong answer. It may return {us, Time} as the time of one.
 -type work() :: fun((address(), pos_integer()) -> term()).
-%% `time' is a target, and `instructions' is a limit. Both are multiples of ei's figure.
+%% `time' and `instructions' are multiples of ei's figure. A lone number is a target for the time, and a limit for the instructions.
+%% `server_instructions' are multiples of what a server on the same Hermod node takes.
 %% `floor' is a target, as a multiple of the time of ei/floor_node.c. With `beam', a BEAM is measured too.
 %% With `sidecar', so is a sidecar of the calling VM. Its goals are multiples of ei's time.
--type goals() :: #{time => number(), instructions => number(), floor => number(), beam => true, sidecar => [bench_goals:goal()]}.
+-type goals() :: #{time => number() | [bench_goals:goal()], instructions => number() | [bench_goals:goal()],
+                   server_instructions => [bench_goals:goal()], floor => number(), beam => true, sidecar => [bench_goals:goal()]}.
 %% The rows of a cluster use other nodes, which bench_ei names in the persistent term bench_senders.
 -type role() :: server | typed | own_main | client | cluster.
 -type row() :: {Name :: atom(), OperationsInTurn :: pos_integer(), work(), goals()}.
@@ -26,9 +28,9 @@ rows(server) ->
 rows(typed) ->
     Users = users(),
     Megabyte = binary:copy(<<0>>, 1 bsl 20),
-    [{typed_structs_in, 10, ask(read_structs, Users, sum(Users)), #{time => 1.2, instructions => 3.7}},
+    [{typed_structs_in, 10, ask(read_structs, Users, sum(Users)), #{time => bounds(1.35, 1), instructions => bounds(1.5, 1)}},
      {typed_structs_out, 10, ask(put_structs, length(Users), Users), #{time => 1.2, instructions => 1.2}},
-     {typed_megabyte_in, 30, ask(ignore, Megabyte, ok), #{time => 1.2}},
+     {typed_megabyte_in, 30, ask(ignore, Megabyte, ok), #{floor => 1.1, server_instructions => bounds(1.15, 1)}},
      {typed_megabyte_out, 30, ask(megabyte, [], Megabyte), #{time => 1.2}}];
 rows(own_main) ->
     [{megabyte_own_main, 30, ask(megabyte, [], binary:copy(<<0>>, 1 bsl 20)), #{time => 1.2}}];

@@ -1,0 +1,99 @@
+%% The benchmark `lists' passes lists to typed functions in C and C++, and to the same functions on a second BEAM.
+%% The C code is module/bench_lists.c, and the C++ code is module/bench_lists.cpp.
+-module(bench_lists).
+-export([run/0]).
+%% for the second BEAM
+-export([count/1, echo/1]).
+
+-define(PATIENCE, 120000).
+-define(CALLS, 10).
+-define(TURNS_IN_ROUND, 3).
+
+%% A function's call, and the OS processes whose CPU time counts.
+-type side() :: {fun((term()) -> term()), [OsPid :: string()]}.
+-type bounds() :: {Limit :: number(), Target :: number()}.
+
+-spec run() -> [bench_goals:miss()].
+run() ->
+    Loads = " --load \"$HOME/bench_lists.so:c\" --load \"$HOME/bench_lists_cxx.so:cxx\"",
+    Commands = [os:getenv("BENCH_START_HERMOD") ++ " --hidden" ++ Loads,
+                os:getenv("BENCH_START_BEAM") ++ " -hidden +sbwt none"],
+    Started = lists:map(fun bench_load:start_command/1, Commands),
+    [Hermod, Beam] = [{Node, OsPid} || {_, Node, _, OsPid} <- Started],
+    io:format("~nA function takes a list: CPU time of its node, as a multiple of a BEAM's~n"),
+    Inward = [compare(Title, remote(Hermod, Module, Function), remote(Beam, ?MODULE, count), List, length(List), Bounds)
+              || {Title, Module, Function, List, Bounds} <- inward_rows()],
+    io:format("~nA function returns its list: CPU time of both sides, as a multiple of that with a BEAM~n"),
+    Echoes = [through_worker(Language, Library, remote(Beam, ?MODULE, echo))
+              || {Language, Library} <- [{"C", "bench_lists.so"}, {"C++", "bench_lists_cxx.so"}]],
+    _ = [bench_load:stop_node(Node, Port, OsPid) || {_, Node, Port, OsPid} <- Started],
+    lists:append(Inward ++ Echoes).
+
+%% Most of these strings are too long for the inside of a std::string. Its malloc and free then take
+%% nearly a BEAM's whole time, so that row has other bounds.
+-spec inward_rows() -> [{string(), module(), atom(), list(), bounds()}].
+inward_rows() ->
+    Strings = [<<"word number ", (integer_to_binary(N))/binary>> || N <- lists:seq(1, 10000)],
+    Usual = {1.2, 0.5},
+    Shapes = [{"10 000 integers", count_integers, lists:seq(1000, 10999)},
+              {"10 000 floats", count_floats, [N / 3 || N <- lists:seq(1, 10000)]},
+              {"300 nested structs", count_orders, orders()}],
+    [{"10 000 strings, C", c, count_strings, Strings, Usual},
+     {"10 000 strings, C++ with std::string_view", cxx, count_views, Strings, Usual},
+     {"10 000 strings, C++ with std::string", cxx, count_strings, Strings, {2, 1.2}}
+     | [{Shape ++ ", " ++ Language, Module, Function, List, Usual}
+        || {Shape, Function, List} <- Shapes, {Language, Module} <- [{"C", c}, {"C++", cxx}]]].
+
+-spec through_worker(string(), file:filename(), side()) -> [bench_goals:miss()].
+through_worker(Language, Library, {CallBeam, BeamPids}) ->
+    Path = filename:join(os:getenv("HOME"), Library),
+    {ok, Child} = hermod:start_link([{name, ?MODULE}, {module, ?MODULE}, {load, Path}, {timeout, ?PATIENCE}]),
+    #{programs := [#{os_pid := OsPid}]} = hermod:info(?MODULE),
+    CallWorker = fun(List) -> hermod_generated:call(?MODULE, none, echo_orders, [List], []) end,
+    Missed = compare("300 nested structs through a worker, " ++ Language,
+                     {CallWorker, [os:getpid(), integer_to_list(OsPid)]}, {CallBeam, [os:getpid() | BeamPids]},
+                     orders(), orders(), {1.8, 0.7}),
+    ok = gen_server:stop(Child),
+    Missed.
+
+-spec remote({node(), string()}, module(), atom()) -> side().
+remote({Node, OsPid}, Module, Function) ->
+    {fun(List) -> erpc:call(Node, Module, Function, [List], ?PATIENCE) end, [OsPid]}.
+
+%% Judges the median of the ratios. The first pair is a warm-up.
+-spec compare(string(), side(), side(), list(), Answer :: term(), bounds()) -> [bench_goals:miss()].
+compare(Title, Ours, Theirs, List, Answer, {Limit, Target}) ->
+    Turns = ?TURNS_IN_ROUND * list_to_integer(os:getenv("BENCH_ROUNDS")),
+    ok = bench_goals:pass_turn(),
+    [_ | Ratios] = [cpu_us(Ours, List, Answer) / cpu_us(Theirs, List, Answer) || _ <- lists:seq(0, Turns)],
+    Median = lists:nth(Turns div 2 + 1, lists:sort(Ratios)),
+    bench_goals:row(Title, Median, [{limit, at_most, Limit}, {target, at_most, Target}]).
+
+%% Uses a new process, so that each turn starts with the same heap.
+-spec cpu_us(side(), list(), term()) -> float().
+cpu_us({Call, OsPids}, List, Answer) ->
+    Work = fun() ->
+        lists:foreach(fun(_) -> Answer = Call(List) end, lists:seq(1, ?CALLS)),
+        #{}
+    end,
+    {_, Monitor} = spawn_monitor(fun() -> exit({measured, bench_load:measure(OsPids, ?CALLS, Work)}) end),
+    receive
+        {'DOWN', Monitor, _, _, {measured, #{cpu_us := Us}}} -> Us;
+        {'DOWN', Monitor, _, _, Reason} -> exit(lists:flatten(io_lib:format("~0P", [Reason, 12])))
+    end.
+
+-spec orders() -> [map()].
+orders() ->
+    Address = #{'__struct__' => 'Elixir.Shop.Address', city => <<"Bergen">>, street => <<"Storgata 12">>, zip => 5003},
+    Lines = [#{'__struct__' => 'Elixir.Shop.Line', id => Id, name => <<"an article">>, price => 9.5, count => 2}
+             || Id <- lists:seq(1, 5)],
+    [#{'__struct__' => 'Elixir.Shop.Order', id => Id, paid => true, address => Address, lines => Lines}
+     || Id <- lists:seq(1, 300)].
+
+%% ---- on the second BEAM ----
+
+-spec count(list()) -> non_neg_integer().
+count(List) -> length(List).
+
+-spec echo(list()) -> list().
+echo(List) -> List.
