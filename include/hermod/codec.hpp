@@ -698,7 +698,8 @@ template <class T, size_t... I> struct record_codec<T, std::index_sequence<I...>
     template <size_t Index, class Record> static void write_member(writer &out, Record &value) {
         if (!is_struct)
             hm_put_tuple(out.build, 2);
-        hm_put_atom(out.build, nth<Index>.name);
+        constexpr std::string_view key = nth<Index>.name;
+        hm_put_atom_n(out.build, key.data(), key.size());
         detail::write_value(out, value.*nth<Index>.at);
     }
     template <class Record> static void write(writer &out, Record &value) {
