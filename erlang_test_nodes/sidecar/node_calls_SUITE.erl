@@ -11,7 +11,8 @@ groups() ->
     [{requests, [parallel], [timeouts_hold_while_a_node_is_blocked, limits_and_mistakes_raise,
                              a_timeout_and_an_exit_cancel, messages_precede_the_result, small_calls_pass_a_large_one,
                              large_arguments_take_turns,
-                             calls_finish_when_the_child_stops, a_node_without_sessions_is_called]},
+                             calls_finish_when_the_child_stops, a_named_node_needs_no_child,
+                             a_node_without_sessions_is_called]},
      {nodes, [parallel], [a_call_connects_or_fails_at_once, a_rolling_restart_fails_no_call,
                           a_frozen_node_attracts_no_calls, a_set_up_precedes_all_calls,
                           a_failed_set_up_is_repeated, a_paused_vm_holds_no_stop, a_stop_awaits_an_upload,
@@ -134,6 +135,25 @@ calls_finish_when_the_child_stops(_) ->
         ?assertEqual({error, not_started}, call(count, [])),
         ok = file:delete(Gate),
         ?assertEqual(ok, await(Running))
+    end),
+    finish([Vm, Daemon]).
+
+%% The suspended registry still has the route of the child that has exited.
+a_named_node_needs_no_child(_) ->
+    #{node := Node} = Daemon = service:daemon(),
+    Vm = service:vm(),
+    ?ON(Vm, begin
+        [begin
+             service:start([{node, Node}]),
+             Count = call(count, []),
+             Earlier = #{owner := Child} = hermod_node_call:route(service, service, Node, []),
+             ok = sys:suspend(hermod_registry),
+             Stop(Child),
+             ?assertEqual(undefined, hermod_nodes:find(service)),
+             ?assertEqual(Count, call(count, [], [{node, Node}])),
+             ?assertEqual({ok, Count}, hermod_node_call:call(Earlier, count, [], default)),
+             ok = sys:resume(hermod_registry)
+         end || Stop <- [fun(_) -> ok = service:stop() end, fun(Pid) -> exit(Pid, kill) end]]
     end),
     finish([Vm, Daemon]).
 

@@ -6,25 +6,14 @@
 -module(hermod_registry).
 -behaviour(gen_server).
 
--export([add/2, find/1, match/1, add_constant/2, find_constant/1, detach/0]).
+-export([add/2, find/1, match/1, detach/0]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2]).
 
 %% Links the calling process to the registry. Returns false if a live process has this key.
 -spec add(Key :: term(), Value :: term()) -> boolean().
-add(Key, Value) -> request({add, Key, Value}).
-
-%% Like add/2, for a value that each call reads. Reading it takes no lock and makes no copy, but its
-%% removal makes the VM look at every process.
--spec add_constant(Key :: term(), Value :: term()) -> boolean().
-add_constant(Key, Value) -> request({add_constant, Key, Value}).
-
--spec request(tuple()) -> boolean().
-request(Request) ->
+add(Key, Value) ->
     _ = gen_server:start({local, ?MODULE}, ?MODULE, [], []),
-    gen_server:call(?MODULE, Request, infinity).
-
--spec find_constant(Key :: term()) -> term() | undefined.
-find_constant(Key) -> persistent_term:get({?MODULE, Key}, undefined).
+    gen_server:call(?MODULE, {add, Key, Value}, infinity).
 
 -spec find(Key :: term()) -> term() | undefined.
 find(Key) ->
@@ -46,22 +35,15 @@ init([]) ->
 
 -spec handle_call(term(), gen_server:from(), ets:table()) -> {reply, term(), ets:table()}.
 handle_call({add, Key, Value}, {Pid, _}, Table) ->
-    {reply, insert(Key, Value, Pid, Table), Table};
-handle_call({add_constant, Key, Value}, {Pid, _}, Table) ->
-    {reply, insert(Key, '$constant', Pid, Table) andalso persistent_term:put({?MODULE, Key}, Value) =:= ok, Table}.
-
--spec insert(Key :: term(), Value :: term(), pid(), ets:table()) -> boolean().
-insert(Key, Value, Pid, Table) ->
     Owners = [Owner || {_, _, Owner} <- ets:lookup(Table, Key), is_process_alive(Owner)],
     link(Pid),
-    Owners =:= [] andalso ets:insert(Table, {Key, Value, Pid}).
+    {reply, Owners =:= [] andalso ets:insert(Table, {Key, Value, Pid}), Table}.
 
 -spec handle_cast(term(), ets:table()) -> {noreply, ets:table()}.
 handle_cast(_, Table) -> {noreply, Table}.
 
 -spec handle_info(term(), ets:table()) -> {noreply, ets:table()}.
 handle_info({'EXIT', Pid, _}, Table) ->
-    _ = [persistent_term:erase({?MODULE, Key}) || [Key] <- ets:match(Table, {'$1', '$constant', Pid})],
     ets:match_delete(Table, {'_', '_', Pid}),
     {noreply, Table};
 handle_info(_, Table) ->

@@ -22,7 +22,7 @@
     arguments :: [term()],
     is_plain = true :: boolean(), % neither its arguments nor its result can hold a handle
     handles = [] :: [term()],
-    wire :: [term()], % the arguments, with the wire form of those handles
+    wire :: [term()], % the arguments as they are sent, with each handle in the form that the node reads
     has_own_timeout :: boolean(),
     deadline :: hermod_deadline:deadline()
 }).
@@ -115,10 +115,18 @@ choose(Call = #call{route = Route, handles = Handles, deadline = Deadline}) ->
         none ->
             case hermod_nodes:await(Route, Deadline) of
                 ok -> choose(Call);
-                {error, Reason} -> fail(Reason, Route)
+                {error, Reason} -> without_link(Reason, Call)
             end;
         {error, Reason} ->
             fail(Reason, Route)
+    end.
+
+%% A call that names its node needs no child, so it goes on if the child exits before the call is sent.
+-spec without_link(hermod:reason(), #call{}) -> result().
+without_link(Reason, Call = #call{route = Route}) ->
+    case Reason =:= not_started andalso is_map_key(node, Route) andalso not hermod_nodes:is_running(Route) of
+        true -> by_erpc(Call, map_get(node, Route));
+        false -> fail(Reason, Route)
     end.
 
 %% A full connection may belong to a frozen node, so the call takes any other that has room.

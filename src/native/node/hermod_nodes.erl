@@ -11,7 +11,7 @@
 -module(hermod_nodes).
 -behaviour(gen_server).
 
--export([start_link/1, await_set_up/2, find/1, serves/1, is_plain/3, choose/2, await/2, info/1]).
+-export([start_link/1, await_set_up/2, find/1, is_running/1, serves/1, is_plain/3, choose/2, await/2, info/1]).
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export_type([plan/0]).
 
@@ -32,7 +32,7 @@
 
 -record(state, {
     plan :: plan(),
-    table :: ets:table(), % {links, [link()] | {no_session, node()}}, and {has_module, boolean()}
+    table :: ets:table(), % {links, [link()] | {no_session, node()}}, {has_module, boolean()}, and {{Function, Arity}} for `plain'
     peers = #{} :: #{node() => #peer{}},
     waiting = #{} :: #{Alias :: reference() => {Wanted :: [node()], Untried :: [node()]}}
 }).
@@ -55,8 +55,17 @@ await_set_up(Pid, Timeout) ->
 
 %% ---- in a caller
 
+%% The registry removes a route only some time after its child has exited.
 -spec find(hermod:child()) -> route() | undefined.
-find(Name) -> hermod_registry:find_constant({?MODULE, Name}).
+find(Name) ->
+    Route = hermod_registry:find({?MODULE, Name}),
+    case Route =/= undefined andalso is_running(Route) of
+        true -> Route;
+        false -> undefined
+    end.
+
+-spec is_running(route()) -> boolean().
+is_running(#{owner := Owner}) -> is_process_alive(Owner).
 
 %% Returns false if the call's option `node' names no node of a running child.
 -spec serves(route()) -> boolean().
@@ -64,7 +73,8 @@ serves(Route = #{node := Node}) -> lists:member(Node, maps:get(nodes, Route, [])
 serves(#{}) -> true.
 
 -spec is_plain(route(), Function :: atom(), arity()) -> boolean().
-is_plain(#{plain := Plain}, Function, Arity) -> lists:member(Arity, maps:get(Function, Plain, [])).
+is_plain(#{table := Table}, Function, Arity) ->
+    try ets:member(Table, {Function, Arity}) catch error:badarg -> false end.
 
 %% Returns the links that may take a call, the best first. Ids are the links of its handles.
 %% `set_up' means that the caller works for this link's `after_start'.
@@ -164,13 +174,12 @@ info(Route = #{table := Table}) ->
 init(Plan = #{name := Name, nodes := Nodes, plain := Plain, after_start := AfterStart}) ->
     process_flag(trap_exit, true),
     Table = ets:new(?MODULE, [{read_concurrency, true}]),
-    ets:insert(Table, {links, []}),
+    ets:insert(Table, [{links, []} | [{Function} || Function <- Plain]]),
     Route = (maps:with([name, module, timeout, nodes], Plan))#{
-        plain => maps:groups_from_list(fun({Function, _}) -> Function end, fun({_, Arity}) -> Arity end, Plain),
         owner => self(), table => Table, turn => atomics:new(1, [{signed, false}]),
         number => hermod_children:remember(Name), has_telemetry => hermod_telemetry:is_wanted(),
         is_sidecar => maps:get(is_sidecar, Plan, false), has_set_up => AfterStart =/= undefined},
-    case hermod_registry:add_constant({?MODULE, Name}, Route) of
+    case hermod_registry:add({?MODULE, Name}, Route) of
         true ->
             Peers = [{Node, #peer{status = connect(Node, Plan), pause_ms = ?FIRST_PAUSE_MS}} || Node <- Nodes],
             {ok, #state{plan = Plan, table = Table, peers = maps:from_list(Peers)}};
