@@ -1,6 +1,5 @@
 /* Lists: what is better done in one step than in Erlang. */
 #include "eval/bif.h"
-#include "eval/map.h"
 #include "eval/order.h"
 
 BIF(hd) {
@@ -23,30 +22,6 @@ BIF(append) {
     machine_charge(m, (size_t)length / 16);
     value reversed = heap_reverse(&m->heap, a[0], VALUE_NIL);
     return bif_value(result, heap_reverse(&m->heap, reversed, a[1]));
-}
-BIF(tally) {
-    long length = value_list_length(a[0]);
-    if (length < 0)
-        return BADARG;
-    machine_charge(m, (size_t)length / 4);
-    return bif_value(result, map_tally(&m->heap, a[0], (size_t)length));
-}
-BIF(subtract) {
-    long length = value_list_length(a[0]), left = value_list_length(a[1]);
-    if (length < 0 || left < 0)
-        return BADARG;
-    machine_charge(m, (size_t)(length + left) / 4);
-    value counts = map_tally(&m->heap, a[1], (size_t)left), rest = a[0], kept = VALUE_NIL;
-    for (; left && value_is_cons(rest) && !m->heap.exhausted; rest = value_tail(rest)) {
-        value *count = map_place(&m->heap, counts, value_head(rest));
-        if (count && value_small(*count)) {
-            *count = value_of_small(value_small(*count) - 1);
-            left--;
-        } else {
-            kept = heap_cons(&m->heap, value_head(rest), kept);
-        }
-    }
-    return bif_value(result, heap_reverse(&m->heap, kept, rest));
 }
 BIF(reverse) {
     long length = value_list_length(a[0]);
@@ -102,8 +77,6 @@ const struct bif_row bif_lists[] = {{"erlang", "hd", 1, true, hd},
                                     {"erlang", "tl", 1, true, tl},
                                     {"erlang", "length", 1, true, length},
                                     {"erlang", "++", 2, false, append},
-                                    {"erlang", "--", 2, false, subtract},
-                                    {"$eval", "tally", 1, false, tally},
                                     {"lists", "reverse", 1, false, reverse},
                                     {"lists", "reverse", 2, false, reverse_2},
                                     {"lists", "member", 2, false, member},

@@ -154,7 +154,7 @@ BIF(map_merge_bif) {
         return badmap(m, value_is_map(a[0]) ? a[1] : a[0], result);
     size_t used = m->heap.used;
     *result = map_merge(&m->heap, a[0], a[1]);
-    machine_charge(m, (m->heap.used - used) / 128); /* the work is in proportion to the bytes */
+    machine_charge(m, (m->heap.used - used) / 128); /* a merge mostly copies nodes, so it is charged for the bytes that it has allocated */
     return BIF_VALUE;
 }
 

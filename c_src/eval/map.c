@@ -5,8 +5,10 @@
 #include "eval/order.h"
 
 enum {
-    NODE_PAIRS = 32,  /* at most */
-    MERGE_RATIO = 64, /* between the sizes of two maps, from which the paths for the smaller one's keys take less memory than a new tree */
+    NODE_PAIRS = 32, /* at most */
+    /* If one map is at least this many times as large as the other, a merge inserts the smaller map's keys one by one.
+     * That then takes less memory than building a new tree. */
+    MERGE_RATIO = 64,
 };
 
 static size_t node_pairs(value node) {
@@ -33,7 +35,8 @@ static value node_new(struct heap *heap, bool is_branch, size_t count, const val
     return (value)(uintptr_t)object;
 }
 
-/* Divides the pairs evenly among as few nodes as possible, and replaces them by their parent's pairs. Returns the number of those. */
+/* Divides the pairs evenly among as few new nodes as possible, and returns the number of nodes.
+ * It overwrites the start of `pairs` with one pair for each node: the node's first key, and the node. A branch above them consists of these pairs. */
 static size_t nodes_new(struct heap *heap, bool are_branches, size_t count, value pairs[]) {
     size_t nodes = (count + NODE_PAIRS - 1) / NODE_PAIRS;
     for (size_t i = 0, first = 0; i < nodes; i++) {
@@ -80,21 +83,17 @@ static size_t branch_search(struct heap *heap, value branch, value key) {
     return found || at == 0 ? at : at - 1;
 }
 
-value *map_place(struct heap *heap, value map, value key) {
+value map_get(struct heap *heap, value map, value key) {
     bool found;
     while (map_is_branch(map))
         map = value_words(map)[2 * branch_search(heap, map, key) + 1];
     size_t at = search(heap, map, key, &found);
-    return found ? value_words(map) + 2 * at + 1 : NULL;
+    return found ? value_words(map)[2 * at + 1] : VALUE_NONE;
 }
 
-value map_get(struct heap *heap, value map, value key) {
-    const value *place = map_place(heap, map, key);
-    return place ? *place : VALUE_NONE;
-}
-
-/* Copies the path to the key, which gets the value `v`, or is removed if `v` is VALUE_NONE. Writes the parent's pairs for the zero to two nodes that
- * replace this one, and returns their number. Nodes are never joined, so the height is logarithmic in the number of insertions. */
+/* Copies the path to the key, which gets the value `v`, or is removed if `v` is VALUE_NONE. Zero to two nodes replace this one.
+ * Writes the first key and the node for each of them into `replacement`, and returns their number.
+ * Nodes are never joined, so the height is logarithmic in the number of insertions. */
 static size_t node_change(struct heap *heap, value node, value key, value v, value replacement[4]) {
     value pairs[2 * (NODE_PAIRS + 1)], added[4] = {key, v};
     const value *from = value_words(node);
@@ -193,8 +192,8 @@ static bool is_sorted(struct heap *heap, size_t count, const value pairs[]) {
     return true;
 }
 
-/* Of equal keys, the last value stays, or with `sums` their sum. Returns the number of pairs that remain, or 0 if memory is short. */
-static size_t sort_unique(struct heap *heap, size_t count, value pairs[], bool sums) {
+/* Of equal keys, the last value stays. Returns the number of pairs that remain, or 0 if memory is short. */
+static size_t sort_unique(struct heap *heap, size_t count, value pairs[]) {
     value *room = malloc(count * sizeof *room);
     if (!room) {
         heap->exhausted = true;
@@ -204,41 +203,17 @@ static size_t sort_unique(struct heap *heap, size_t count, value pairs[], bool s
     free(room);
     size_t unique = 0;
     for (size_t i = 0; i < count; i++) {
-        bool repeats = unique && order_same(heap, pairs[2 * unique - 2], pairs[2 * i]);
-        unique += !repeats;
-        value *kept = pairs + 2 * (unique - 1), v = pairs[2 * i + 1];
-        kept[0] = pairs[2 * i];
-        kept[1] = repeats && sums ? value_of_small(value_small(kept[1]) + value_small(v)) : v;
+        unique += !unique || !order_same(heap, pairs[2 * unique - 2], pairs[2 * i]);
+        pairs[2 * unique - 2] = pairs[2 * i];
+        pairs[2 * unique - 1] = pairs[2 * i + 1];
     }
     return unique;
 }
 
-static value tree_of_pairs(struct heap *heap, size_t count, value pairs[], bool sums) {
-    if (count > 1 && !is_sorted(heap, count, pairs))
-        count = sort_unique(heap, count, pairs, sums);
-    return tree_of_children(heap, nodes_new(heap, false, count, pairs), pairs);
-}
-
 value map_of_pairs(struct heap *heap, size_t count, value pairs[]) {
-    return tree_of_pairs(heap, count, pairs, false);
-}
-
-/* The pairs lie outside the heap, so that counting few keys works for the longest list. */
-value map_tally(struct heap *heap, value list, size_t length) {
-    long bytes = (long)((2 * length + 1) * sizeof(value));
-    value made = VALUE_NIL;
-    if (heap_reserve(heap, bytes)) {
-        value *pairs = malloc((size_t)bytes);
-        for (size_t i = 0; pairs && i < length; i++, list = value_tail(list)) {
-            pairs[2 * i] = value_head(list);
-            pairs[2 * i + 1] = value_of_small(1);
-        }
-        made = pairs ? tree_of_pairs(heap, length, pairs, true) : VALUE_NIL;
-        free(pairs);
-        heap_reserve(heap, -bytes);
-    }
-    heap->exhausted |= !value_is_map(made);
-    return made;
+    if (count > 1 && !is_sorted(heap, count, pairs))
+        count = sort_unique(heap, count, pairs);
+    return tree_of_children(heap, nodes_new(heap, false, count, pairs), pairs);
 }
 
 static value merge_by_paths(struct heap *heap, value large, value small, bool small_wins) {

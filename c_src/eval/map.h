@@ -16,18 +16,14 @@ size_t map_count(value map);
 
 /* VALUE_NONE when the key is not there. */
 value map_get(struct heap *heap, value map, value key);
-/* Where the key's value is, or NULL. Only the step that has made the whole map may write there. */
-value *map_place(struct heap *heap, value map, value key);
 value map_put(struct heap *heap, value map, value key, value v);
 value map_remove(struct heap *heap, value map, value key);
 /* Of count pairs in any order, which it overwrites; of equal keys the last wins. */
 value map_of_pairs(struct heap *heap, size_t count, value pairs[]);
-/* From each element of a proper list to how often it occurs. */
-value map_tally(struct heap *heap, value list, size_t length);
 /* Of equal keys, that of `second` wins. */
 value map_merge(struct heap *heap, value first, value second);
 
-/* Begin with {.map = map}. A walk lasts until the next collection. */
+/* Begin with {.map = map}. A walk points into the heap, so a garbage collection makes it invalid. */
 struct map_walk {
     value map;
     size_t index;

@@ -154,7 +154,7 @@ static uint64_t measure_fields(struct measuring *m, value v, unsigned depth) {
     uint64_t bytes = value_is_map(v) ? MAP_BYTES : 2;
     if (value_is(v, KIND_FUN))
         bytes = measure_closure(m, v, depth);
-    else if (value_is_map(v) && map_is_branch(v)) /* maps can share their nodes, so those get notes too */
+    else if (value_is_map(v) && map_is_branch(v)) /* versions of a map share nodes, so each node is measured like a term, whose size is noted */
         for (size_t i = 1; i < value_size(v) && !m->verdict; i += 2, m->steps++)
             bytes += measure_fields(m, value_words(v)[i], depth) - MAP_BYTES;
     else

@@ -135,10 +135,16 @@ static int compare_bits(value a, value b) {
 
 static int compare(struct heap *heap, value a, value b, bool exact, unsigned depth);
 
+/* Compares two elements of lists, tuples or maps. 32 of them take as long as a step of the machine. */
+static int compare_elements(struct heap *heap, value a, value b, bool exact, unsigned depth) {
+    heap->steps += ++heap->compared % 32 == 0;
+    return compare(heap, a, b, exact, depth);
+}
+
 static int compare_words(struct heap *heap, value a, value b, size_t count, bool exact, unsigned depth) {
     int order = 0;
     for (size_t i = 0; i < count && order == 0; i++)
-        order = compare(heap, value_words(a)[i], value_words(b)[i], exact, depth);
+        order = compare_elements(heap, value_words(a)[i], value_words(b)[i], exact, depth);
     return order;
 }
 
@@ -147,7 +153,7 @@ static int compare_map_parts(struct heap *heap, value a, value b, size_t part, b
     struct map_walk x = {.map = a}, y = {.map = b};
     int order = 0;
     for (const value *pair; order == 0 && (pair = map_next(&x));)
-        order = compare(heap, pair[part], map_next(&y)[part], exact, depth);
+        order = compare_elements(heap, pair[part], map_next(&y)[part], exact, depth);
     return order;
 }
 
@@ -187,7 +193,7 @@ static int compare_lists(struct heap *heap, value a, value b, bool exact, unsign
     while (value_is_cons(a) && value_is_cons(b)) {
         if (a == b)
             return 0;
-        order = compare(heap, value_head(a), value_head(b), exact, depth);
+        order = compare_elements(heap, value_head(a), value_head(b), exact, depth);
         if (order)
             return order;
         a = value_tail(a);

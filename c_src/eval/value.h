@@ -190,7 +190,8 @@ struct heap {
     size_t limit;
     struct heap_budget *budget;
     const struct atoms *atoms;
-    size_t steps;   /* work on large integers that the machine has yet to count */
+    size_t steps;   /* work on large integers and in comparisons that the machine has yet to count */
+    size_t compared; /* elements of lists, tuples and maps */
     bool exhausted; /* sticks */
     bool too_deep;  /* a walk over a value gave up; the machine makes system_limit of it */
     bool in_shell;  /* as in its process; it decides which functions its funs can call */

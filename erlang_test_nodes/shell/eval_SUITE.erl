@@ -12,6 +12,7 @@ all() ->
 %% Unlike a BEAM, Hermod has limits, and has only the code that it was given.
 groups() ->
     [{hermod_only, [], [fair, slowly_growing_memory, endless_memory, endless_recursion, endless_steps, many_at_once, foreign_funs, forged_forms,
+                        loops_read_no_whole_collection, a_long_list_is_subtracted,
                         task_supervisor, forbidden, denied, oversized_operands, large_terms_work, huge_terms_fail_at_once]}].
 
 init_per_suite(C) ->
@@ -521,6 +522,23 @@ endless_steps(C) ->
             ok = erpc:call(N, elixir(<<"Enum.each(1..50, fn _ -> Enum.each(1..500, & &1); Process.sleep(1) end)">>))
         end)
     after target:stop(T) end.
+
+%% Each loop would exceed these steps if every turn read the whole collection.
+loops_read_no_whole_collection(C) ->
+    T = target:start(hermod, #{args => ["--eval-steps", "8000000"]}),
+    try
+        N = maps:get(node, T),
+        ?ON(given:peer(C), begin
+            [] = erpc:call(N, elixir(<<"l = Enum.to_list(1..20_000); Enum.reduce(l, l, fn x, rest -> rest -- [x] end)">>)),
+            [true = erpc:call(N, elixir(<<Make/binary, "; Enum.all?(e, &(Enum.member?(e, &1) and Enum.count(e) == 20_000 and not Enum.empty?(e)))">>))
+             || Make <- [<<"e = Map.new(1..20_000, &{&1, 1})">>, <<"e = Enum.into(1..20_000, MapSet.new())">>, <<"e = 1..20_000">>]]
+        end)
+    after target:stop(T) end.
+
+%% The long list takes most of the default memory.
+a_long_list_is_subtracted(C) ->
+    N = given:target(C),
+    ?ON(given:peer(C), [0] = erpc:call(N, elixir(<<"[0, 1, 2, 3] -- Enum.to_list(1..900_000)">>))).
 
 many_at_once(C) ->
     N = given:target(C),

@@ -44,6 +44,9 @@ while([], Acc, _) -> Acc.
 filter(E, F) when is_function(F, 1) -> [X || X <- to_list(E), true(F(X))].
 reject(E, F) when is_function(F, 1) -> [X || X <- to_list(E), not true(F(X))].
 sum(E) -> fold(to_list(E), 0, fun(X, A) -> X + A end).
+count(#{'__struct__' := 'Elixir.Range', first := A, last := B, step := S}) when S > 0, A =< B; S < 0, A >= B -> (B - A) div S + 1;
+count(#{'__struct__' := 'Elixir.MapSet', map := M}) -> map_size(M);
+count(M) when is_map(M), not is_map_key('__struct__', M) -> map_size(M);
 count(E) -> length(to_list(E)).
 count(E, F) when is_function(F, 1) -> length(filter(E, F)).
 join(E) -> join(E, <<>>).
@@ -61,10 +64,18 @@ nth([], _) -> error.
 'all?'(E, F) when is_function(F, 1) -> lists:all(fun(X) -> true(F(X)) end, to_list(E)).
 'any?'(E) -> lists:any(fun true/1, to_list(E)).
 'any?'(E, F) when is_function(F, 1) -> lists:any(fun(X) -> true(F(X)) end, to_list(E)).
-'empty?'(E) -> to_list(E) =:= [].
+'empty?'(L) when is_list(L) -> L =:= [];
+'empty?'(E) -> count(E) =:= 0.
 %% Elixir 1.20 compiles `in' to this function.
 '__in__'(X, E) -> 'member?'(E, X).
 'member?'(#{'__struct__' := 'Elixir.MapSet', map := M}, X) -> is_map_key(X, M);
+'member?'(#{'__struct__' := 'Elixir.Range', first := A, last := B, step := S}, X) when S > 0, A =< B; S < 0, A >= B ->
+    is_integer(X) andalso X >= erlang:min(A, B) andalso X =< erlang:max(A, B) andalso (X - A) rem S =:= 0;
+'member?'(M, X) when is_map(M), not is_map_key('__struct__', M) ->
+    case X of
+        {K, V} when map_get(K, M) =:= V -> true;
+        _ -> false
+    end;
 'member?'(E, X) -> lists:member(X, to_list(E)).
 find(E, F) -> find(E, nil, F).
 find(E, D, F) when is_function(F, 1) -> find_in(to_list(E), D, F).
@@ -127,7 +138,9 @@ number([], _, Acc) -> lists:reverse(Acc).
 group_by(E, F) when is_function(F, 1) -> group_by(E, F, fun(X) -> X end).
 group_by(E, F, G) when is_function(F, 1), is_function(G, 1) ->
     fold(reverse(E), #{}, fun(X, M) -> K = F(X), V = G(X), case M of #{K := L} -> M#{K := [V | L]}; #{} -> M#{K => [V]} end end).
-frequencies(E) when length(E) >= 0; is_map(E) -> '$eval':tally(to_list(E)).
+frequencies(E) -> tally(to_list(E), #{}).
+tally([H | T], Counts) -> tally(T, Counts#{H => maps:get(H, Counts, 0) + 1});
+tally([], Counts) -> Counts.
 frequencies_by(E, F) when is_function(F, 1) -> fold(to_list(E), #{}, fun(X, M) -> K = F(X), case M of #{K := N} -> M#{K := N + 1}; #{} -> M#{K => 1} end end).
 flat_map(E, F) when is_function(F, 1) -> [Y || X <- to_list(E), Y <- to_list(F(X))].
 concat(E) -> [Y || X <- to_list(E), Y <- to_list(X)].

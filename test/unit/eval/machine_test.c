@@ -144,6 +144,40 @@ static void sorts_in_few_steps(void **state) {
     machine_fini(&m);
 }
 
+/* Returns `count` elements, which take turns among three lists that differ only after `width` numbers. */
+static value rows_new(struct heap *heap, size_t count, int64_t width) {
+    value rows[3], list = VALUE_NIL;
+    for (int64_t row = 0; row < 3; row++) {
+        rows[row] = heap_cons(heap, value_of_small(row), VALUE_NIL);
+        for (int64_t i = 0; i < width; i++)
+            rows[row] = heap_cons(heap, value_of_small(i), rows[row]);
+    }
+    for (size_t i = 0; i < count; i++)
+        list = heap_cons(heap, rows[i % 3], list);
+    return list;
+}
+
+static void counting_elements_yields_and_pays_for_comparisons(void **state) {
+    enum { COUNT = 3000, WIDTH = 6400, SLICE = 1000 };
+    for (int subtracts = 0; subtracts < 2; subtracts++) {
+        struct machine m;
+        machine_init(&m, *state, &ROOMY, NULL);
+        value arguments = heap_cons(&m.heap, rows_new(&m.heap, COUNT, WIDTH), VALUE_NIL);
+        if (subtracts)
+            machine_call(&m, A(erlang), heap_atom(&m.heap, "--", 2), heap_cons(&m.heap, rows_new(&m.heap, 1, WIDTH), arguments));
+        else
+            machine_call(&m, heap_atom(&m.heap, "Elixir.Enum", 11), heap_atom(&m.heap, "frequencies", 11), arguments);
+        unsigned slices = 1;
+        enum machine_status status;
+        while ((status = machine_run(&m, SLICE)) == MACHINE_BUSY)
+            slices++;
+        assert_int_equal(status, MACHINE_VALUE);
+        assert_true(slices > COUNT / 10);
+        assert_true(m.steps > COUNT * WIDTH / 64);
+        machine_fini(&m);
+    }
+}
+
 /* {receive, ...} as forms of our own: waits, looks at what comes, keeps what it does not want. */
 static value wait_form(struct heap *heap) {
     struct hm_build *build = hm_build_new();
@@ -243,6 +277,7 @@ int main(void) {
         cmocka_unit_test(waits_for_what_matches), cmocka_unit_test(times_out),
         cmocka_unit_test(bad_forms_are_errors),   cmocka_unit_test(sorts_in_few_steps),
         cmocka_unit_test(large_integers_count_their_steps),
+        cmocka_unit_test(counting_elements_yields_and_pays_for_comparisons),
     };
     return cmocka_run_group_tests(tests, setup, teardown);
 }

@@ -119,21 +119,6 @@ static void the_second_map_wins_a_merge_at_any_sizes(void **state) {
     }
 }
 
-static void a_tally_counts_each_element(void **state) {
-    static struct model model;
-    value list = VALUE_NIL;
-    (void)state;
-    for (size_t length = 0; length < 10000; length++) {
-        if (length < 4 || length % 3000 == 0) {
-            model.map = map_tally(&heap, list, length);
-            model_check(&model);
-        }
-        int64_t key = pick(length < 3 ? 2 : KEYS);
-        model.at[key] = value_of_small(value_small(model.at[key]) + 1);
-        list = heap_cons(&heap, value_of_small(key), list);
-    }
-}
-
 /* Whole copies would need 20 GB, and a walk over each version would take more than a billion steps. */
 static void versions_share_their_nodes(void **state) {
     value map = map_of_pairs(&heap, 0, NULL), versions = VALUE_NIL;
@@ -168,7 +153,6 @@ int main(void) {
         TEST(changes_leave_earlier_versions_alone),
         TEST(grows_and_shrinks_at_both_ends),
         TEST(the_second_map_wins_a_merge_at_any_sizes),
-        TEST(a_tally_counts_each_element),
         TEST(versions_share_their_nodes),
         TEST(an_exhausted_heap_ends_a_change_at_any_node),
     };
