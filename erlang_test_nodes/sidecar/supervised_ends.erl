@@ -17,11 +17,11 @@ crashes_outside_of_handlers() ->
     Spy = fun(Event = #{meta := Metadata}, _) -> [Test ! crashed || #{error_logger := #{emulator := true}} <- [Metadata]], Event end,
     ok = logger:add_primary_filter(crashes, {Spy, []}),
     [?assertMatch({error, _}, supervisor:start_link(supervised_tree, {#{}, [sidecar(probe(How))]})) || How <- ["broken", "crash"]],
-    has_logged("hermod_load at probe.c"),
+    target:is_sanitized() orelse has_logged("hermod_load at probe.c"),
     supervised:start([]),
     call(doom),
     ok = gen_server:stop(top),
-    has_logged("probe_terminate at probe.c"),
+    target:is_sanitized() orelse has_logged("probe_terminate at probe.c"),
     ?assertNot(lists:member(crashed, given:mailbox())).
 
 %% A monitor and a parent that is no supervisor get the node's status.

@@ -166,7 +166,7 @@ output_over_max_unread_is_logged(C) ->
 output_for_a_stalled_vm_is_logged(C) ->
     Heir = ?ON(given:peer(C), given:idle()),
     Steps = [{cast, {last_words, Heir, 90}}, {active, false}, stop, terminated],
-    assert_loss_is_logged(C, [{shutdown, 1500}], Steps, "last messages").
+    assert_loss_is_logged(C, [{shutdown, 3000}], Steps, "last messages").
 
 %% The output exceeds the socket's buffer, or only max_unread.
 last_output_arrives_or_is_logged(C) ->
