@@ -4,3 +4,5 @@ $(call fixture,terms_nif.so,nif_terms/*.c,$(NIF) -O0 -Wno-unused-parameter -Wno-
 
 # Libraries that cannot be loaded
 $(foreach r,version symbol duplicate function size,$(call fixture,refused_$r.so,refused.c,$(NIF) -DREFUSED_$r))
+
+$(call borrow,stateful_nif.so)
