@@ -8,7 +8,7 @@
 -define(WIDE, (272 * 1024)).
 
 all() -> [around_fragment_sizes, fragments_interleaved, big_echo, big_in, big_out, small_calls_meanwhile, other_peer_meanwhile,
-          big_from_two_peers, many_small, large_in_a_row] ++ [idle_memory || target:kind() =:= hermod, gives_memory_back()] ++
+          big_from_two_peers, many_small, large_in_a_row] ++ [idle_memory || target:kind() =:= hermod] ++
          [Case || target:kind() =:= hermod, Case <- [calls_beside_a_stream, a_call_passes_publications, last_words_reach_who_sends]] ++
          [a_burst_to_many_arrives_whole || target:kind() =:= hermod] ++
          [Case || target:kind() =:= hermod, os:getenv("TEST_TLS", "") =:= "",
@@ -294,8 +294,13 @@ socket_after_much(Args, Words) ->
     lists:sort(Options).
 
 %% Memory that large messages used is kept for the next ones, and is released when the node is idle.
--spec idle_memory([tuple()]) -> ok.
 idle_memory(_) ->
+    case gives_memory_back() of
+        true -> shrinks_when_idle();
+        false -> {skip, "this build's malloc keeps freed memory"}
+    end.
+
+shrinks_when_idle() ->
     T = #{node := N, ospid := OsPid} = target:start(#{ticktime => 4}),
     P = target:start_peer(),
     Bin = binary:copy(<<"m">>, 16 bsl 20),
