@@ -160,7 +160,7 @@ fuzz-replay-build: $(FUZZ:%=$(B)/test/fuzz/%_replay)
 fuzz-replay: fuzz-replay-build ## [deep] run every file of test/fuzz/corpus through its target, without a fuzzer
 	@test/fuzz/run-replay $(B)/test/fuzz $(FUZZ)
 
-fuzz: ## [deep] fuzz every target for FUZZ_SECONDS (10) with clang's libFuzzer; F=frame fuzzes one, FUZZ_SEED=1 as in CI
+fuzz: ## [deep] fuzz every target for FUZZ_SECONDS (10) with clang's libFuzzer; F=frame fuzzes one, FUZZ_SEED=1 fixes the seed
 	@$(MAKE) --no-print-directory VARIANT=fuzz fuzz-run
 
 fuzz-merge: ## [deep] merge the inputs that fuzzing found into test/fuzz/corpus, with as few files as possible

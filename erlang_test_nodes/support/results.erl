@@ -4,7 +4,7 @@
 %% A line has four fields with tabs between them: the target, the suite, GROUP/CASE and the result. The result is passed, failed,
 %% skipped or partial. A partial case has passed, but has asked target:is_sanitized/0 in a build with the sanitizers.
 -module(results).
--export([hooks/0, mark_partial/0]).
+-export([hooks/0, mark_partial/0, is_suite_partial/0]).
 -export([init/2, post_all/3, post_groups/2, pre_init_per_testcase/4, post_end_per_testcase/5, on_tc_fail/4, on_tc_skip/4, terminate/1]).
 
 hooks() -> [?MODULE || os:getenv("RESULTS", "") =/= ""].
@@ -16,6 +16,8 @@ mark_partial() ->
         _ -> put(?MODULE, partial)
     end,
     ok.
+
+is_suite_partial() -> filelib:is_file(suite_mark()).
 
 suite_mark() -> filename:join(target:log_dir(), "partial").
 
@@ -31,24 +33,24 @@ post_end_per_testcase(Suite, Case, Config, Return, Results) ->
     Group = proplists:get_value(name, proplists:get_value(tc_group_properties, Config, []), ''),
     {Return, [{Suite, {Case, Group}, get(?MODULE)} || proplists:get_value(tc_status, Config) =:= ok] ++ Results}.
 
-on_tc_fail(Suite, Case, _Reason, Results) -> replace(Suite, Case, failed, Results).
+on_tc_fail(Suite, Case, _Reason, Results) -> [{Suite, with_group(Case), failed} | Results].
 
 on_tc_skip(Suite, Case, _Reason, Results) ->
     case lists:member(element(1, with_group(Case)), [init_per_suite, end_per_suite, init_per_group, end_per_group]) of
         true -> Results;
-        false -> replace(Suite, Case, skipped, Results)
+        false -> [{Suite, with_group(Case), skipped} | Results]
     end.
-
-%% A case can still fail in end_per_testcase.
-replace(Suite, Case, Result, Results) ->
-    [{Suite, with_group(Case), Result} | lists:keydelete(with_group(Case), 2, Results)].
 
 with_group({Case, Group}) -> {Case, Group};
 with_group(Case) -> {Case, ''}.
 
+%% A case has several results if it fails in end_per_testcase, or if two outer groups share its group. The worst one counts.
 terminate(Results) ->
-    Passed = case filelib:is_file(suite_mark()) of true -> partial; false -> passed end,
-    Lines = [[line(Suite, Case, case Result of passed -> Passed; _ -> Result end), $\n] || {Suite, Case, Result} <- lists:sort(Results)],
+    Passed = case is_suite_partial() of true -> partial; false -> passed end,
+    Worst = fun(Suite, Case) ->
+        hd([Result || Result <- [failed, skipped, partial], lists:member({Suite, Case, Result}, Results)] ++ [Passed])
+    end,
+    Lines = [[line(Suite, Case, Worst(Suite, Case)), $\n] || {Suite, Case} <- lists:usort([{S, C} || {S, C, _} <- Results])],
     ok = file:write_file(os:getenv("RESULTS"), Lines, [append]).
 
 line(Suite, {Case, Group}, Result) ->

@@ -14,7 +14,7 @@ defmodule Results do
 
   def handle_cast(_, nil), do: {:noreply, nil}
 
-  defp result(nil), do: :passed
+  defp result(nil), do: if(:results.is_suite_partial(), do: :partial, else: :passed)
   defp result({skipped, _}) when skipped in [:skipped, :excluded], do: :skipped
   defp result(_), do: :failed
 end

@@ -1,5 +1,5 @@
 #!/usr/bin/env escript
-%% What io_lib:format/2 of this release makes of formats and terms, for test/unit/otp/io_format_test.c:
+%% What io_lib:format/2 of this release makes of formats and terms, for test/unit/otp/io/format_test.c:
 %%     test/golden/io_format.escript test/golden/otp25
 %% A record is <<Size:32, Bytes>> of term_to_binary({Format, Args}) and <<Size:32, Bytes>> of the text in UTF-8, or
 %% 16#FFFFFFFF where it fails. No pids and funs: they print differently on purpose. The seed is fixed.

@@ -1,5 +1,5 @@
 #!/usr/bin/env escript
-%% Records what a real gen_server answers to system messages, for test/unit/otp/sys_test.c:
+%% Records what a real gen_server answers to system messages, for test/unit/otp/servers/sys_test.c:
 %%     test/golden/sys.escript test/golden/otp25
 %% Each file holds one term without version byte. Pids, references and times differ from run to run; the test compares shapes.
 -module(subject).

@@ -1,5 +1,5 @@
 #!/usr/bin/env escript
-%% Records what a trace port of dbg sends, and what dbg prints of it, for test/unit/cli/trace_text_test.c:
+%% Records what a trace port of dbg sends, and what dbg prints of it, for test/unit/cli/trace/text_test.c:
 %%     test/golden/trace_port.escript test/golden/otp25
 %% trace_port.bin: the bytes of the connection; trace_port.txt: dbg's lines. Pids and times differ from run to run.
 -mode(compile).

@@ -7,6 +7,8 @@ set -uo pipefail
 exec </dev/null
 
 step_limit=${STEP_LIMIT:-4800} # catches hangs; a low-priority step can take as long as the suites
+# These variables would narrow or change what a step tests.
+unset S T E F PART PAGES DEBIAN TARGET OTP VARIANT PORTABLE LONG ALL_ROWS TLS WITHOUT RESULTS RESUME HERMOD "${!TEST_@}" "${!FAULT_@}"
 MAKEFLAGS=-j$(nproc)
 export MAKEFLAGS WERROR=1
 # shellcheck source=test/support/beam.sh
@@ -29,9 +31,11 @@ disown
 export "${mark?}"
 
 finish() {
-    local code=$?
+    local code=$? pids
     trap '' INT TERM HUP
-    kill_processes "$mark" "$(jobs -p)"
+    pids=$(jobs -p)
+    disown -a # bash would report each killed job
+    kill_processes "$mark" "$pids"
     rm -rf "$scratch"
     kill -KILL -- "-$cleaner"
     exit "$code"
@@ -83,12 +87,32 @@ step() {
     return $status
 }
 
+# Records a failure that belongs to no step: record_failure NAME TEXT
+record_failure() {
+    printf '%s\nended with status 1\n' "$2" >"$logs/$1"
+    touch "$logs/$1.failed"
+}
+
+# Runs shell functions of steps at the same time. One that is killed has left out its later steps, so that is a failure.
+side_by_side() {
+    local job
+    for job; do
+        { "$job"; touch "$scratch/$job.ended"; } &
+    done
+    wait
+    for job; do
+        [ -e "$scratch/$job.ended" ] || record_failure "$job" "the job $job was killed before its last step"
+    done
+}
+
 # Prints the steps that have a result: steps_that failed, or steps_that skipped
 steps_that() { find "$logs" -maxdepth 1 -name "*.$1" -printf '%f\n' | sed 's/\.[a-z]*$//' | sort; }
 
 # Prints the whole output of each failed step, and a short list of the failed cases. Fails if a step has failed or has left a process behind.
 sum_up() {
     local name left failed=()
+    left=$(lasting_processes "$mark")
+    [ -z "$left" ] || record_failure processes-left-behind "$left"
     for name in $(steps_that failed); do
         printf '\n==== what failed: %s\n' "$name"
         cat "$logs/$name"
@@ -99,8 +123,6 @@ sum_up() {
         erlang_test_nodes/failures "${failed[@]}"
         return 1
     fi
-    left=$(lasting_processes "$mark")
-    [ -z "$left" ] || { printf '==== processes left behind:\n%s\n' "$left"; return 1; }
     for name in $(steps_that skipped); do
         printf '==== NOT RUN HERE: %s: %s\n' "$name" "$(cat "$logs/$name.skipped")"
     done
