@@ -32,10 +32,12 @@ static void check_golden(const struct golden *golden, void *context) {
     assert_int_equal(result, 1);
     assert_int_equal(count, 2);
     size_t size;
-    assert_int_equal(check_term(block_bytes(message.payload), NULL, &size), 0);
-    assert_int_equal(size, message.payload->size);
+    struct bytes payload = bytes_of(message.payload->at + message.padding, message.payload->size - message.padding);
+    assert_int_equal(check_term(payload, NULL, &size), 0);
+    assert_int_equal(size, payload.size);
     const void *bytes;
-    assert_true(hm_get_binary((hm_term){message.payload->at, size}, &bytes, &size));
+    assert_true(hm_get_binary((hm_term){payload.at, size}, &bytes, &size));
+    assert_int_equal((uintptr_t)bytes % _Alignof(max_align_t), 0);
     assert_int_equal(size, 16 * 4200);
     free_message(&message);
     assert_int_equal(fragments.held_bytes, 0);
@@ -234,7 +236,7 @@ static void add_start_of_binary(struct fragments *fragments, const char *text, s
 }
 
 static void aligns_a_binary_with_a_padding_that_counts_towards_no_limit(void **state) {
-    for (size_t before = 0; before < 16; before++) {
+    for (size_t before = 1; before <= 16; before++) {
         struct fragments f;
         struct fragments_message m;
         fragments_init(&f, 1, strlen("cc0123456789abcdef!"));
@@ -256,6 +258,32 @@ static void aligns_a_binary_with_a_padding_that_counts_towards_no_limit(void **s
     }
 }
 
+/* The payload is a tuple of an atom of each length and a binary of 70 000 bytes. */
+static void aligns_a_binary_without_the_atom_cache(void **state) {
+    static const uint8_t head[] = {'m', 0, 1, 0x11, 0x70};
+    static uint8_t bytes[5000] = "cch\2w";
+    for (uint8_t letters = 0; letters < 16; letters++) {
+        struct fragments f;
+        struct fragments_message m;
+        size_t offset = 4u + letters + sizeof head;
+        bytes[5] = letters;
+        memset(bytes + 6, 'a', letters);
+        memcpy(bytes + 6 + letters, head, sizeof head);
+        assert_int_equal(expansion_find_cut_binary(bytes_of(bytes + 2, sizeof bytes - 2)), offset);
+        fragments_init(&f, 1, sizeof bytes + 1);
+        struct frame frame = {.kind = FRAME_FIRST, .sequence = 1, .fragment = 2, .rest = bytes_of(bytes, sizeof bytes)};
+        assert_int_equal(fragments_add(&f, &frame, 2, &m), 0);
+        assert_int_equal(add(&f, 1, 1, false, "!", &m), 1);
+        assert_memory_equal(m.payload->at + m.padding, bytes + 2, sizeof bytes - 2);
+        assert_int_equal((uintptr_t)(m.payload->at + m.padding + offset) % _Alignof(max_align_t), 0);
+        free_message(&m);
+        fragments_fini(&f);
+    }
+    assert_int_equal(expansion_find_cut_binary(bytes_of("m\0\0\0\1x", 6)), 0);     /* complete */
+    assert_int_equal(expansion_find_cut_binary(bytes_of("m\0\0", 3)), 0);           /* cut in its head */
+    assert_int_equal(expansion_find_cut_binary(bytes_of("R\0m\0\0\1\0x", 8)), 0); /* after a reference to no atom */
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(puts_golden_fragments_together),
@@ -267,6 +295,7 @@ int main(void) {
         cmocka_unit_test(leaves_out_what_was_cut),
         cmocka_unit_test(keeps_a_short_head),
         cmocka_unit_test(holds_no_more_than_has_come),
+        cmocka_unit_test(aligns_a_binary_without_the_atom_cache),
         cmocka_unit_test(aligns_a_binary_with_a_padding_that_counts_towards_no_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
