@@ -143,7 +143,8 @@ template <void (*Write)(text_writer &)> const char *text_of() {
 constexpr size_t max_depth = 256;
 /* Smaller strings are cheaper to copy than to lend. */
 constexpr size_t lent_bytes = 64 * 1024;
-/* A longer vector grows as it is read, so that a wrong list is refused before it takes much memory. */
+/* A vector that needs more bytes than this grows as it is read, so that a wrong list is refused before it takes much memory.
+ * A vector of numbers always gets its whole size at once, because its elements have at most 8 bytes. */
 constexpr size_t reserved_bytes = 16 * 1024 * 1024;
 
 struct reader {
@@ -165,7 +166,7 @@ template <class T, class = void> struct codec {
                             "with HM_ENUM, and a struct with HM_STRUCT or HM_KEYWORDS");
 };
 
-/* Of a term in the request. Null says that the call has failed. */
+/* The address of a term's first byte in the request. A reader returns null instead if the call has failed. */
 using position = const unsigned char *;
 
 template <class T> position read_value(reader &in, position at, T &value) {
@@ -179,13 +180,13 @@ inline hm_term term_at(position at) {
     return term;
 }
 
-/* Stands for the term in hm_is_atom and hm_get_binary, which need no size. */
+/* Stands for the term in hm_is_atom, hm_get_binary and hm_mismatch, which need no size. */
 inline hm_term head_at(position at) {
     return {at, 1};
 }
 
 inline position refuse(const char *expected, position at) {
-    hm_mismatch(expected, term_at(at));
+    hm_mismatch(expected, head_at(at));
     return nullptr;
 }
 

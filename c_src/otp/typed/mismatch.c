@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "etf/view.h"
 #include "otp/typed/call.h"
 
 enum { PRINTED_BYTES = 200, KEY_BYTES = 40 };
@@ -23,13 +24,41 @@ static char *describe(const struct typed *typed, hm_term term, size_t limit) {
     return hm_term_print(term, typed->syntax, limit, &text) == HM_OK ? text : NULL;
 }
 
+/* Replaces the call's text, which says what was expected, with the whole message. `at` is NULL for a term that is absent. */
+static void mismatch_print(struct typed_call *call, const uint8_t *at) {
+    char *expected = call->text;
+    char *got = describe(call->typed, (hm_term){at, at ? (size_t)(view_next(at) - at) : 0}, PRINTED_BYTES);
+    if (!got || asprintf(&call->text, "expected %s, got %s", expected, got) < 0) {
+        call->text = NULL;
+        call->failure = FAILURE_MEMORY;
+    }
+    free(got);
+    free(expected);
+    call->mismatched = NULL;
+}
+
+/* A term outside the source is printed at once, because a custom codec may have made it, and may free it. */
 bool hm_mismatch(const char *expected, hm_term term) {
     struct typed_call *call = call_current(__func__);
-    char *text, *got = describe(call->typed, term, PRINTED_BYTES);
-    if (!got || asprintf(&text, "expected %s, got %s", expected, got) < 0)
-        text = NULL;
-    free(got);
-    return call_fail(call, FAILURE_ARGUMENT, text);
+    if (call->failure != FAILURE_NONE)
+        return false;
+    call_fail(call, FAILURE_ARGUMENT, strdup(expected));
+    if (!call->text)
+        return false;
+    if (term.size && (uintptr_t)term.bytes - (uintptr_t)call->source.bytes < call->source.size)
+        call->mismatched = term.bytes;
+    else
+        mismatch_print(call, term.size ? term.bytes : NULL);
+    return false;
+}
+
+bool call_read(struct typed_call *call, const struct hm_codec *codec, hm_term term, void *value) {
+    call->source = term;
+    bool fits = hm_read(codec, term, value);
+    call->source.size = 0;
+    if (call->mismatched)
+        mismatch_print(call, call->mismatched);
+    return fits;
 }
 
 /* A path that is too long loses its innermost part. */
@@ -70,6 +99,7 @@ bool hm_forget_mismatch(void) {
         return false;
     free(call->text);
     call->text = NULL;
+    call->mismatched = NULL;
     call->path[0] = '\0';
     call->failure = FAILURE_NONE;
     return true;

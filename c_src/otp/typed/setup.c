@@ -58,7 +58,7 @@ bool setup_read_option(struct typed_call *call, const struct hm_codec *codec, vo
     if (!setups_note_key(&call->typed->setups, call->name))
         return call_fail(call, FAILURE_MEMORY, NULL);
     if (find_option(call->options, call->name, &term))
-        return hm_read(codec, term, value);
+        return call_read(call, codec, term, value);
     if (codec->kind == HM_CODEC_OPTIONAL)
         return hm_read(codec, ATOM_TERM("nil"), value);
     hm_fail("the option setup lacks the key %s", call->name);

@@ -10,7 +10,7 @@ all() ->
         hermod -> [values_come_back, mismatches_say_where, depth_is_bounded, functions, exceptions_keep_the_worker, an_exception_fails_the_setup,
                    classes_are_handles, cancel_keeps_the_worker, streams_yield_values, a_crash_names_the_function, signatures_are_in_the_file,
                    enums_are_atoms, binaries_have_many_forms, handles_keep_bytes, binaries_are_aligned, aligned_binaries_are_not_copied,
-                   functions_run_on_a_node, two_libraries_keep_their_types];
+                   functions_run_on_a_node, two_libraries_keep_their_types, only_the_last_mismatch_is_printed];
         beam -> []
     end.
 
@@ -108,6 +108,17 @@ mismatches_say_where(_) ->
                                     {span, #{from => 1}, "value.to: expected int, got nothing"},
                                     {options, [{1, 1}], "value: expected one of the keys caseless, levels, got 1"}]],
     ?assertEqual([{2, <<"expected int, got 0.5">>}], problem(fun() -> call(step, [1, 0.5]) end)).
+
+%% A variant forgets the mismatch of each alternative that it rejects, and the term of the one that remains is printed after the whole read.
+-spec only_the_last_mismatch_is_printed(list()) -> term().
+only_the_last_mismatch_is_printed(_) ->
+    start(),
+    Wide = #{is => #{trees => [#{is => Number} || Number <- lists:seq(1, 10000)]}},
+    Deep = lists:foldl(fun(_, Tree) -> #{is => #{trees => [Tree]}} end, Wide, lists:seq(1, 100)),
+    ?assertEqual(Deep, same(tree, Deep)),
+    ?assertEqual([1000, 2000], same(variant, [1000, 2000])),
+    ?assertEqual("value: expected int, got [{[1000]}]", refusal(int, [{[1000]}])),
+    ?assertEqual("value.is: expected Branch or int, got [1000]", refusal(tree, #{is => [1000]})).
 
 %% Each level of a tree is two structs.
 depth_is_bounded(_) ->
