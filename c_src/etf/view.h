@@ -92,11 +92,11 @@ struct record {
 bool view_record(const uint8_t *at, struct record *record);
 
 /*
- * Code that takes a list apart has to walk its last element, only to learn that [] follows. A request has its largest part in that place, twice:
- * [Ref, Module, Function, [..., Last]]. So it is walked once, by view_closed_lists, and the later steps get the answer.
+ * Code that takes a list apart has to walk its last element, only to learn that [] follows. In the request [Ref, Module, Function, [..., Last]],
+ * Last is often large, and both the outer and the inner list end with it. So view_closed_lists walks Last once, and the later steps get its answer.
  *
- * A list is closed if it has one piece, and its tail is ETF_NIL. Returns 2 only if the list and its last element are closed, and 1 only if the list is.
- * After 0, nothing is known.
+ * A list is closed if it is a single ETF_LIST whose tail is ETF_NIL, and not a further list or any other term.
+ * Returns 2 only if the list and its last element are closed, and 1 only if the list is. After 0, nothing is known.
  */
 unsigned view_closed_lists(hm_term list);
 

@@ -16,7 +16,8 @@ enum { MAX_FIELDS = 32 };
 struct struct_key {
     struct hm_field field;
     size_t name_size;
-    uint64_t word, mask;         /* the last eight bytes of the name, and which of those exist */
+    uint64_t word;               /* the name's last eight bytes; a shorter name has zeros before it */
+    uint64_t mask;               /* 0xFF for each byte of `word` that belongs to the name */
     uint64_t bit;                /* 1 << the field's index, or 0 for __struct__ */
     struct struct_key *next;     /* with the same hash */
     struct struct_key *follower; /* never NULL */
