@@ -8,7 +8,8 @@ exec </dev/null
 
 step_limit=${STEP_LIMIT:-4800} # catches hangs; a low-priority step can take as long as the suites
 # These variables would narrow or change what a step tests.
-unset S T E F PART PAGES DEBIAN TARGET OTP VARIANT PORTABLE LONG ALL_ROWS TLS WITHOUT RESULTS RESUME HERMOD "${!TEST_@}" "${!FAULT_@}"
+unset S T E F PART PAGES DEBIAN TARGET OTP LONG ALL_ROWS TLS WITHOUT RESULTS RESUME HERMOD "${!TEST_@}" "${!FAULT_@}"
+unset VARIANT PORTABLE CC CFLAGS ASAN_OPTIONS UBSAN_OPTIONS
 MAKEFLAGS=-j$(nproc)
 export MAKEFLAGS WERROR=1
 # shellcheck source=test/support/beam.sh
