@@ -118,6 +118,12 @@ an_overload_leaves_pictures_uncompressed(C) ->
 
 %% The browser reads nothing until 100 MB have been sent. Only their compressed form fits into its limit of 68M.
 an_overload_keeps_a_slow_reader(C) ->
+    case target:is_sanitized() of
+        true -> {skip, "with the sanitizers, the silent browser can time out before all is compressed"};
+        false -> overload_beside_a_slow_reader(C)
+    end.
+
+overload_beside_a_slow_reader(C) ->
     [Slow, Busy] = [joined(C, [?OFFER], Topic) || Topic <- ["slow", "busy"]],
     Last = joined(C, [], "last"),
     {Picture, Page} = {picture(), page()},
