@@ -109,8 +109,13 @@ shutdown(T) -> term(T), await_exit(T).
 
 %% Cleans up. A BEAM is not stopped gracefully, since that takes a second. A Hermod node that the test has not killed must still be
 %% running and must exit cleanly, so that a crash or a sanitizer report fails the test.
-stop(#{kind := hermod} = T) ->
-    signal(T, "CONT"),
+stop(#{kind := hermod, ospid := Pid} = T) ->
+    %% The node may be exiting already. A SIGCONT would then cancel the SIGSTOP for which LeakSanitizer waits.
+    IsSuspended = case file:read_file(lists:concat(["/proc/", Pid, "/stat"])) of
+        {ok, Stat} -> re:run(Stat, "\\) T ") =/= nomatch;
+        {error, _} -> true % a Mac has no /proc
+    end,
+    IsSuspended andalso signal(T, "CONT"),
     term(T),
     case await_exit(T) of
         0 -> ok;
