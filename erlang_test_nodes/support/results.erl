@@ -58,9 +58,9 @@ line(Suite, {Case, Group}, Result) ->
 
 %% ---- resuming
 
-post_groups(Suite, Groups) -> remaining(Suite, '', Groups, earlier_lines()).
+post_groups(Suite, Groups) -> remaining(Groups, '', {Suite, Groups, earlier_lines()}).
 
-post_all(Suite, All, _Groups) when is_list(All) -> remaining(Suite, '', All, earlier_lines());
+post_all(Suite, All, Groups) when is_list(All) -> remaining(All, '', {Suite, Groups, earlier_lines()});
 post_all(_Suite, Skip, _Groups) -> Skip.
 
 earlier_lines() ->
@@ -69,9 +69,18 @@ earlier_lines() ->
         _ -> []
     end.
 
-remaining(Suite, Group, Entries, Lines) ->
-    lists:flatmap(fun(Case) when is_atom(Case) -> [Case || not lists:member(line(Suite, {Case, Group}, passed), Lines)];
-                     ({Name, Properties, Members}) when Name =/= group, Name =/= testcase ->
-                          [{Name, Properties, remaining(Suite, Name, Members, Lines)}];
-                     (Other) -> [Other]
-                  end, Entries).
+%% Common Test refuses an empty group, so such a group goes too, with each reference to it.
+remaining(Entries, _Group, {_Suite, _Groups, []}) ->
+    Entries;
+remaining(Entries, Group, Context) ->
+    lists:flatmap(fun(Entry) -> remaining_of(Entry, Group, Context) end, Entries).
+
+remaining_of(Case, Group, {Suite, _Groups, Lines}) when is_atom(Case) ->
+    [Case || not lists:member(line(Suite, {Case, Group}, passed), Lines)];
+remaining_of(Reference, Group, {_Suite, Groups, _Lines} = Context) when element(1, Reference) =:= group ->
+    Definitions = [Definition || Definition <- Groups, element(1, Definition) =:= element(2, Reference)],
+    [Reference || remaining(Definitions, Group, Context) =/= []];
+remaining_of({Name, Members}, Group, Context) ->
+    remaining_of({Name, [], Members}, Group, Context);
+remaining_of({Name, Properties, Members}, _Group, Context) ->
+    [{Name, Properties, Left} || Left <- [remaining(Members, Name, Context)], Left =/= []].
