@@ -52,7 +52,7 @@ struct struct_key *struct_keys_find(const struct struct_keys *keys, const uint8_
 
 INDEX_INLINE bool struct_keys_is_module_name(const struct struct_keys *keys, struct bytes name) {
     enum { PREFIX_BYTES = sizeof "Elixir." - 1 };
-    if (name.size == PREFIX_BYTES + keys->module_size && index_names_equal(name.at, (const uint8_t *)"Elixir.", PREFIX_BYTES))
+    if (name.size == PREFIX_BYTES + keys->module_size && !memcmp(name.at, "Elixir.", PREFIX_BYTES))
         name = bytes_of(name.at + PREFIX_BYTES, keys->module_size);
     return name.size == keys->module_size && index_names_equal(name.at, (const uint8_t *)keys->codec->text, name.size);
 }
