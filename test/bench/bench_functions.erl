@@ -45,7 +45,7 @@ goals(Callers) ->
     Daemon = [{"daemon: time / a GenServer's", us, {typed, daemon}, {server, daemon}, [{limit, at_most, 1}]},
               {"daemon: time / ei's", us, {typed, daemon}, {server, ei}, [{target, at_most, 1}]}],
     Sidecar = [{"sidecar: CPU / a GenServer's", cpu_us, {typed, sidecar}, {server, sidecar}, bounds(1.25, 1)},
-               {"HM_PARALLEL: CPU / a GenServer's", cpu_us, {parallel, sidecar}, {server, sidecar}, [{limit, at_most, 2.5}]}],
+               {"HM_PARALLEL: CPU / a GenServer's", cpu_us, {parallel, sidecar}, {server, sidecar}, [{limit, at_most, 2}]}],
     Delay = {"GenServer: time with delay_send / without", us, {server, delay_send}, {server, daemon}, bounds(1, 0.75)},
     case Callers of
         1 -> Daemon ++ Sidecar;

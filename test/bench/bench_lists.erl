@@ -29,8 +29,6 @@ run() ->
     _ = [bench_load:stop_node(Node, Port, OsPid) || {_, Node, Port, OsPid} <- Started],
     lists:append(Inward ++ Echoes).
 
-%% Most of these strings are too long for the inside of a std::string. Its malloc and free then take
-%% nearly a BEAM's whole time, so that row has other bounds.
 -spec inward_rows() -> [{string(), module(), atom(), list(), bounds()}].
 inward_rows() ->
     Strings = [<<"word number ", (integer_to_binary(N))/binary>> || N <- lists:seq(1, 10000)],
@@ -40,7 +38,7 @@ inward_rows() ->
               {"300 nested structs", count_orders, orders()}],
     [{"10 000 strings, C", c, count_strings, Strings, Usual},
      {"10 000 strings, C++ with std::string_view", cxx, count_views, Strings, Usual},
-     {"10 000 strings, C++ with std::string", cxx, count_strings, Strings, {2, 1.2}}
+     {"10 000 strings, C++ with std::string", cxx, count_strings, Strings, Usual}
      | [{Shape ++ ", " ++ Language, Module, Function, List, Usual}
         || {Shape, Function, List} <- Shapes, {Language, Module} <- [{"C", c}, {"C++", cxx}]]].
 
