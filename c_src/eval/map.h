@@ -2,7 +2,8 @@
  * eval/map: maps of values. A map is a B-tree in the order of order_compare_exact, and a change copies only the path to its key.
  *
  * Each node is a KIND_MAP, and is a map in its own right. A leaf holds key, value, key, value ... A branch holds the first key of a child, that child,
- * and so on, and then the number of all keys below it. Only an empty map has an empty node. Pure but for the heap. One thread.
+ * and so on, and then the number of all keys below it. Only an empty map has an empty node.
+ * The functions change nothing except by allocating on the heap. Only one thread may call them.
  */
 #ifndef HM_EVAL_MAP_H
 #define HM_EVAL_MAP_H
