@@ -15,7 +15,8 @@ groups() ->
                              a_node_without_sessions_is_called]},
      {nodes, [parallel], [a_call_connects_or_fails_at_once, a_rolling_restart_fails_no_call,
                           a_frozen_node_attracts_no_calls, a_set_up_precedes_all_calls,
-                          a_failed_set_up_is_repeated, a_paused_vm_holds_no_stop, a_stop_awaits_an_upload,
+                          a_failed_set_up_is_repeated, a_set_up_ends_with_its_node,
+                          a_paused_vm_holds_no_stop, a_stop_awaits_an_upload,
                           a_sidecar_starts_with_its_set_up, a_sidecar_leaves_no_route]}].
 
 init_per_suite(Config) -> Config.
@@ -261,6 +262,34 @@ a_failed_set_up_is_repeated(_) ->
         ?assertMatch([_], [Text || {logged, Text} <- given:mailbox(), string:find(Text, "no_rules") =/= nomatch])
     end),
     finish([Vm, Daemon]).
+
+%% The running call delays the stop. Meanwhile, the set-up's next call must not go to the other daemon.
+a_set_up_ends_with_its_node(_) ->
+    [#{ospid := Leaving} = First, #{node := Staying} = Second] = [service:daemon() || _ <- [1, 2]],
+    Vm = service:vm(),
+    Gate = service:gate(),
+    ?ON(Vm, begin
+        Load = fun() ->
+            register(set_up, self()),
+            async(fun() -> call(hold, [Gate]) end),
+            receive load -> call(load, [0]) end
+        end,
+        SetUp = fun() -> call(os_pid, []) =:= Leaving andalso Load() end,
+        service:start([{node, [map_get(node, First), Staying]}, {after_start, {erlang, apply, [SetUp, []]}}]),
+        service:await_ready([Staying])
+    end),
+    service:await_gate(Gate),
+    target:term(First),
+    ?ON(Vm, begin
+        target:wait(fun() -> length(map_get(programs, hermod:info(service))) =:= 1 end),
+        Monitor = monitor(process, set_up),
+        {set_up, node()} ! load,
+        ?EXPECT({'DOWN', Monitor, _, _, _}),
+        ?assertEqual(0, call(work, [<<>>, 0, 0]))
+    end),
+    ok = file:delete(Gate),
+    ?assertEqual(0, target:await_exit(First)),
+    finish([Vm, Second]).
 
 a_paused_vm_holds_no_stop(_) ->
     Daemon = service:daemon(),

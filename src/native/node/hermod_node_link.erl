@@ -212,6 +212,9 @@ handle_info({refused, Caller}, State = #state{link = #{calls := Calls}}) ->
 handle_info(look, State = #state{link = Link}) ->
     look(Link),
     next(State);
+handle_info(stopping, State = #state{set_up = SetUp}) when is_pid(SetUp) -> % its further calls would go to another node
+    exit(SetUp, kill),
+    receive {'EXIT', SetUp, _} -> handle_info(stopping, State#state{set_up = undefined}) end;
 handle_info(stopping, State = #state{link = Link = #{courier := Courier}}) ->
     mark_ended(Link),
     hermod_node_courier:send(finishing, Courier), % the session cannot know of a request that is still on its way
