@@ -17,7 +17,8 @@ groups() ->
                           a_frozen_node_attracts_no_calls, a_set_up_precedes_all_calls,
                           a_failed_set_up_is_repeated, a_set_up_ends_with_its_node,
                           a_paused_vm_holds_no_stop, a_stop_awaits_an_upload,
-                          a_sidecar_starts_with_its_set_up, a_sidecar_leaves_no_route]}].
+                          a_sidecar_starts_with_its_set_up, a_sidecar_leaves_no_route,
+                          a_reloaded_function_takes_a_handle]}].
 
 init_per_suite(Config) -> Config.
 end_per_suite(Config) -> given:no_nodes(Config).
@@ -355,4 +356,20 @@ a_sidecar_leaves_no_route(_) ->
         ServersOnly = [{name, bare}, {sidecar, bare}, {load, target:fixture("finisher.so")}],
         [ok = gen_server:stop(element(2, {ok, _} = supervisor:start_link(places, [Child])))
          || Child <- [hermod:child_spec(ServersOnly), sidecar([{deny_rpc, "service"}])]]
+    end).
+
+%% The first file declares that the function takes no handle.
+a_reloaded_function_takes_a_handle(_) ->
+    File = binary_to_list(service:gate()) ++ ".so",
+    {ok, New} = file:read_file(target:fixture("service.so")),
+    Old = binary:replace(New, <<"DEF(int, match, (rules,">>, <<"DEF(int, match, (int64,">>, [global]),
+    ?assertNotEqual(New, Old),
+    ok = file:write_file(File, Old),
+    places:vm(fun() ->
+        {ok, Top} = supervisor:start_link(places, [sidecar([{load, File}])]),
+        ok = file:delete(File),
+        {ok, _} = file:copy(target:fixture("service.so"), File),
+        ok = hermod:reload(File),
+        ?assertEqual(1, call(match, [call(common, [0, 0]), 0, 0])),
+        ok = gen_server:stop(Top)
     end).

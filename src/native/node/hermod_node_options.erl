@@ -12,7 +12,7 @@
 
 %% These mean the same as for workers.
 -define(OWN_KEYS, [name, module, otp_app, library, load, timeout, setup, after_start]).
--define(PLAN_KEYS, [name, module, timeout, after_start, plain]).
+-define(PLAN_KEYS, [name, module, timeout, after_start, load]).
 
 %% Returns `none' for the options of any other child. Those of a sidecar become those of a full node.
 -spec read(term()) -> child() | none.
@@ -32,8 +32,8 @@ read(Name, Given) ->
     {Own, Others} = proplists:split(All, ?OWN_KEYS),
     case hermod_options:read(lists:append(Own)) of
         {ok, Read = #{load := Files}} ->
-            case plain_functions(Files) of
-                {ok, Plain} -> place(Read#{plain => Plain}, lists:keytake(node, 1, Others), Others);
+            case check_functions(Files) of
+                ok -> place(Read, lists:keytake(node, 1, Others), Others);
                 {error, Text} -> {error, {needs_workers, Text}}
             end;
         Error ->
@@ -41,16 +41,11 @@ read(Name, Given) ->
     end.
 
 %% The compiler has refused invalid signatures already. A release may lack the library of a daemon.
--spec plain_functions([file:filename()]) -> {ok, [{atom(), arity()}]} | {error, binary()}.
-plain_functions(Files) ->
+-spec check_functions([file:filename()]) -> ok | {error, binary()}.
+check_functions(Files) ->
     case hermod_signature:read(Files) of
-        {ok, Api} ->
-            case hermod_signature:check_for_node(Api) of
-                ok -> {ok, hermod_signature:without_handles(Api)};
-                Error -> Error
-            end;
-        {error, _} ->
-            {ok, []}
+        {ok, Api} -> hermod_signature:check_for_node(Api);
+        {error, _} -> ok
     end.
 
 -spec place(Read :: map(), Node :: {value, tuple(), options()} | false, options()) -> child().

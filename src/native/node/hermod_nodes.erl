@@ -15,10 +15,9 @@
 -export([init/1, handle_call/3, handle_cast/2, handle_info/2, terminate/2]).
 -export_type([plan/0]).
 
-%% `plain' lists the functions whose arguments and results cannot hold a handle.
 -type plan() :: #{name := atom(), module := module(), timeout := timeout(), nodes => [node()],
                   after_start := {module(), atom(), [term()]} | undefined,
-                  plain := [{atom(), arity()}], is_sidecar => boolean()}.
+                  load := [file:filename()], is_sidecar => boolean()}.
 -type route() :: hermod_node_call:route().
 -type link() :: hermod_node_link:link().
 -type ending() :: hermod_node_link:ending().
@@ -32,7 +31,7 @@
 
 -record(state, {
     plan :: plan(),
-    table :: ets:table(), % {links, [link()] | {no_session, node()}}, {has_module, boolean()}, and {{Function, Arity}} for `plain'
+    table :: ets:table(), % {links, [link()] | {no_session, node()}}, {has_module, boolean()}, and {{Function, Arity}} of plain_functions/1
     peers = #{} :: #{node() => #peer{}},
     waiting = #{} :: #{Alias :: reference() => {Wanted :: [node()], Untried :: [node()]}}
 }).
@@ -171,10 +170,10 @@ info(Route = #{table := Table}) ->
 %% ---- the process
 
 -spec init(plan()) -> {ok, #state{}} | {stop, already_started}.
-init(Plan = #{name := Name, nodes := Nodes, plain := Plain, after_start := AfterStart}) ->
+init(Plan = #{name := Name, nodes := Nodes, load := Files, after_start := AfterStart}) ->
     process_flag(trap_exit, true),
     Table = ets:new(?MODULE, [{read_concurrency, true}]),
-    ets:insert(Table, [{links, []} | [{Function} || Function <- Plain]]),
+    ets:insert(Table, [{links, []} | [{Function} || Function <- plain_functions(Files)]]),
     Route = (maps:with([name, module, timeout, nodes], Plan))#{
         owner => self(), table => Table, turn => atomics:new(1, [{signed, false}]),
         number => hermod_children:remember(Name), has_telemetry => hermod_telemetry:is_wanted(),
@@ -185,6 +184,14 @@ init(Plan = #{name := Name, nodes := Nodes, plain := Plain, after_start := After
             {ok, #state{plan = Plan, table = Table, peers = maps:from_list(Peers)}};
         false ->
             {stop, already_started}
+    end.
+
+%% Returns the functions whose callers need not look for handles. A sidecar's library can change between its starts.
+-spec plain_functions([file:filename()]) -> [{atom(), arity()}].
+plain_functions(Files) ->
+    case hermod_signature:read(Files) of
+        {ok, Api} -> hermod_signature:without_handles(Api);
+        {error, _} -> []
     end.
 
 -spec handle_call(term(), gen_server:from(), #state{}) -> {reply, term(), #state{}}.
