@@ -10,7 +10,7 @@ all() -> [{group, Group} || Group <- [requests, nodes], target:kind() =:= hermod
 groups() ->
     [{requests, [parallel], [timeouts_hold_while_a_node_is_blocked, limits_and_mistakes_raise,
                              a_timeout_and_an_exit_cancel, messages_precede_the_result, small_calls_pass_a_large_one,
-                             large_arguments_take_turns,
+                             large_arguments_take_turns, a_long_mailbox_costs_nothing,
                              calls_finish_when_the_child_stops, a_named_node_needs_no_child,
                              a_node_without_sessions_is_called]},
      {nodes, [parallel], [a_call_connects_or_fails_at_once, a_rolling_restart_fails_no_call,
@@ -123,6 +123,31 @@ large_arguments_take_turns(_) ->
     ?ON(Vm, begin
         Large = binary:copy(<<1>>, 15000000),
         ?assertEqual([0], lists:usort(together([fun() -> call(work, [Large, 0, 0]) end || _ <- lists:seq(1, 6)])))
+    end),
+    finish([Vm, Daemon]).
+
+%% A server that is behind must not search its backlog in each call. A search costs a reduction for each message.
+a_long_mailbox_costs_nothing(_) ->
+    Daemon = service:daemon(),
+    Vm = service:vm([Daemon], []),
+    Waiting = 50000,
+    Cost = fun(Bytes, Timeout) ->
+        Ballast = binary:copy(<<0>>, Bytes),
+        call(work, [Ballast, 0, 0], [{timeout, Timeout}]), % loading a module searches the mailbox too
+        service:apart(fun() ->
+            process_flag(message_queue_data, off_heap),
+            [self() ! Number || Number <- lists:seq(1, Waiting)],
+            garbage_collect(),
+            {reductions, Before} = process_info(self(), reductions),
+            Result = call(work, [Ballast, 0, 0], [{timeout, Timeout}]),
+            {Result, element(2, process_info(self(), reductions)) - Before}
+        end)
+    end,
+    [?assertMatch({0, Reductions} when Reductions < Waiting, ?ON(Vm, Cost(Bytes, ?PATIENCE))) || Bytes <- [0, 2000000]],
+    target:sigstop(Daemon),
+    ?ON(Vm, begin
+        target:wait(fun() -> call(work, [binary:copy(<<0>>, 20000000), 0, 0], [{timeout, 200}]) =:= {error, busy} end),
+        ?assertMatch({{error, busy}, Reductions} when Reductions < Waiting, Cost(0, 50))
     end),
     finish([Vm, Daemon]).
 

@@ -139,7 +139,7 @@ send(Call = #call{route = Route, deadline = Deadline}, [], Full) ->
         busy -> fail(busy, Route)
     end.
 
--spec send(#call{}, link(), hermod_node_request:turn(), Untried :: [link()], Full :: [link()]) -> result().
+-spec send(#call{}, link(), hermod_node_link:turn(), Untried :: [link()], Full :: [link()]) -> result().
 send(Call = #call{deadline = Deadline}, Link, Turn, Untried, Full) ->
     case hermod_node_request:run(request(Call, Link), Link, Turn, Deadline) of
         {unsent, full} -> send(Call, Untried, [Link | Full]);

@@ -8,7 +8,7 @@
 %% A healthy connection is full too whenever a megabyte is queued. So a caller that cannot send
 %% waits until this process has got a small message through.
 -module(hermod_node_courier).
--export([start_link/1, send/2, send_request/4, withdraw/1, ask_for_room/1]).
+-export([start_link/1, send/2, send_request/4, withdraw/1, ask_for_room/2]).
 -export([loop/1]).
 -export_type([ticket/0]).
 
@@ -36,12 +36,11 @@ withdraw(Ticket) -> claim(Ticket).
 -spec claim(ticket()) -> boolean().
 claim(Ticket) -> atomics:exchange(Ticket, 1, 1) =:= 0.
 
-%% The caller receives {Monitor, room}, or the monitor's 'DOWN'.
--spec ask_for_room(Courier :: pid()) -> Monitor :: reference().
-ask_for_room(Courier) ->
-    Monitor = monitor(process, Courier, [{alias, reply_demonitor}]),
-    Courier ! {room, Monitor},
-    Monitor.
+%% The caller receives {Alias, Courier}, or the monitor's message with the alias in place of 'DOWN'.
+-spec ask_for_room(Alias :: reference(), Courier :: pid()) -> Monitor :: reference().
+ask_for_room(Alias, Courier) ->
+    Courier ! {room, Alias},
+    monitor(process, Courier, [{tag, Alias}]).
 
 %% A hibernating process runs no code, so it survives a purge of this module.
 -spec loop(Session :: pid()) -> no_return().
@@ -51,9 +50,9 @@ loop(Session) ->
             erlang:send(Session, Message, [noconnect]);
         {request, Row, Message, Calls, Ticket} ->
             is_awaited(Row, Calls) andalso claim(Ticket) andalso deliver(Row, Message, Calls, Session);
-        {room, Monitor} ->
+        {room, Alias} ->
             _ = erlang:send(Session, room, [noconnect]),
-            Monitor ! {Monitor, room},
+            Alias ! {Alias, self()},
             erlang:yield() % so that this caller can fill the room before all others wake up
     after 1000 ->
         erlang:hibernate(?MODULE, loop, [Session])

@@ -12,9 +12,9 @@
 -behaviour(gen_server).
 
 -export([start_link/2, finish/1, state/1, load/1]).
--export([message/3, send_apart/4, enter/2, leave/2, give_up/2, probe/2, mark_ended/1, cast/2]).
+-export([send/4, enter/2, leave/2, give_up/2, probe/2, mark_ended/1, cast/2]).
 -export([init/1, handle_continue/2, handle_call/3, handle_cast/2, handle_info/2, fail_calls/1]).
--export_type([link/0, request/0, event/0, ending/0]).
+-export_type([link/0, request/0, turn/0, event/0, ending/0]).
 
 -type link() :: #{node := node(), pid := pid(), session := pid(),
                   courier := pid(), large_courier := pid(),
@@ -22,6 +22,8 @@
                   handles := hermod_handles:table(), flags := atomics:atomics_ref(),
                   calls := ets:table()}. % {Alias, Caller :: pid() | cancelled}
 -type request() :: {Handles :: [non_neg_integer()], module(), atom(), Arguments :: [term()]}.
+%% A caller that has waited for room sends even if another one has filled the connection again.
+-type turn() :: if_room | has_waited.
 -type event() :: {opened, link()} | ready | stopping.
 -type ending() :: noconnection | {no_session, HasModule :: boolean()} | stopping | {after_start, Text :: binary()}.
 
@@ -40,6 +42,7 @@
 -define(READY, 1).
 -define(ENDING, 2).
 
+-define(LARGE_BYTES, 1048576). % what the VM buffers for a connection by default
 -define(LOOK_MS, 100). % for callers that have exited
 -define(LOOKS_PER_MS, 20). % with more callers, the pause grows, so that looking takes little of a core
 
@@ -64,6 +67,22 @@ state(#{flags := Flags}) -> element(atomics:get(Flags, ?STATE) + 1, {starting, r
 load(#{calls := Calls}) -> ets:info(Calls, size).
 
 %% ---- for callers
+
+%% With `nosuspend', the VM queues all fragments of a message at once, and nothing overtakes them.
+%% So a large request only tests for room that way.
+-spec send(reference(), request(), link(), turn()) ->
+          ok | {queued, hermod_node_courier:ticket()} | nosuspend | noconnect.
+send(Alias, Request, Link = #{session := Session}, Turn) ->
+    IsLarge = erlang:external_size(Request) > ?LARGE_BYTES,
+    {Message, Courier} = case IsLarge of
+        true -> {room, large_courier};
+        false -> {message(Alias, group_leader(), Request), courier}
+    end,
+    case erlang:send(Session, Message, [nosuspend, noconnect]) of
+        ok when IsLarge -> send_apart(Alias, Request, Courier, Link);
+        nosuspend when Turn =:= has_waited -> send_apart(Alias, Request, Courier, Link);
+        Sent -> Sent
+    end.
 
 -spec message(Alias :: reference(), Leader :: pid() | {Leader :: pid(), Caller :: pid()}, request()) -> tuple().
 message(Alias, Leader, {Handles, Module, Function, Arguments}) ->

@@ -1,23 +1,22 @@
 %% @private
 %% Sends one request to a node's session, and waits for the answer. It runs in the caller, which is
 %% never suspended, so every timeout holds while the node reads nothing.
+%%
+%% Each `receive' here matches only a new alias, so that the VM skips the caller's earlier messages.
+%% The compiler gives that up if a local function passes the alias to another module in a tail call.
 -module(hermod_node_request).
 -export([run/4, await_room/2]).
--export_type([answer/0, turn/0]).
+-export_type([answer/0]).
 
 -type answer() :: {return | exit | throw | signal, term()} | {error, term(), Stack :: term()} | timeout.
 -type link() :: hermod_node_link:link().
-%% A caller that has waited for room sends even if another one has filled the connection again.
--type turn() :: if_room | has_waited.
-
--define(LARGE_BYTES, 1048576). % what the VM buffers for a connection by default
 
 %% After `unsent', the caller may choose again. A request that has left is never sent twice.
--spec run(hermod_node_link:request(), link(), turn(), hermod_deadline:deadline()) ->
+-spec run(hermod_node_link:request(), link(), hermod_node_link:turn(), hermod_deadline:deadline()) ->
           answer() | {unsent, full | ended}.
 run(Request, Link, Turn, Deadline) ->
     Alias = alias(), % a monitor would wake the link twice for each call
-    Sent = hermod_node_link:enter(Alias, Link) andalso send(Alias, Request, Link, Turn),
+    Sent = hermod_node_link:enter(Alias, Link) andalso hermod_node_link:send(Alias, Request, Link, Turn),
     Answer = case Sent of
         ok -> await(Alias, Link, Deadline);
         {queued, Ticket} -> await_queued(Alias, Ticket, Link, Deadline);
@@ -31,22 +30,6 @@ run(Request, Link, Turn, Deadline) ->
         _ -> hermod_node_link:leave(Alias, Link)
     end,
     Answer.
-
-%% With `nosuspend', the VM queues all fragments of a message at once, and nothing overtakes them.
-%% So a large request only tests for room that way.
--spec send(reference(), hermod_node_link:request(), link(), turn()) ->
-          ok | {queued, hermod_node_courier:ticket()} | nosuspend | noconnect.
-send(Alias, Request, Link = #{session := Session}, Turn) ->
-    IsLarge = erlang:external_size(Request) > ?LARGE_BYTES,
-    {Message, Courier} = case IsLarge of
-        true -> {room, large_courier};
-        false -> {hermod_node_link:message(Alias, group_leader(), Request), courier}
-    end,
-    case erlang:send(Session, Message, [nosuspend, noconnect]) of
-        ok when IsLarge -> hermod_node_link:send_apart(Alias, Request, Courier, Link);
-        nosuspend when Turn =:= has_waited -> hermod_node_link:send_apart(Alias, Request, Courier, Link);
-        Sent -> Sent
-    end.
 
 -spec await_queued(reference(), hermod_node_courier:ticket(), link(), hermod_deadline:deadline()) ->
           answer() | {unsent, ended}.
@@ -73,7 +56,8 @@ flush(Alias) ->
     receive
         {Alias, _} -> flush(Alias);
         {Alias, _, _} -> flush(Alias);
-        {Alias, _, _, _} -> flush(Alias)
+        {Alias, _, _, _} -> flush(Alias);
+        {Alias, _, _, _, _} -> flush(Alias)
     after 0 ->
         ok
     end.
@@ -81,15 +65,18 @@ flush(Alias) ->
 %% Returns the first of these links that has room, or has ended.
 -spec await_room([link()], hermod_deadline:deadline()) -> {ok, link()} | busy.
 await_room(Links, Deadline) ->
-    Monitors = maps:from_list([{hermod_node_courier:ask_for_room(Courier), Link}
-                               || Link = #{courier := Courier} <- Links]),
+    Alias = alias(),
+    Couriers = maps:from_list([{Courier, Link} || Link = #{courier := Courier} <- Links]),
+    Monitors = [hermod_node_courier:ask_for_room(Alias, Courier) || Courier <- maps:keys(Couriers)],
     First = receive
-        {Monitor, room} when is_map_key(Monitor, Monitors) -> {ok, map_get(Monitor, Monitors)};
-        {'DOWN', Monitor, _, _, _} when is_map_key(Monitor, Monitors) -> {ok, map_get(Monitor, Monitors)}
+        {Alias, WithRoom} -> {ok, map_get(WithRoom, Couriers)};
+        {Alias, _, process, Ended, _} -> {ok, map_get(Ended, Couriers)}
     after hermod_deadline:time_left(Deadline) ->
         busy
     end,
-    _ = [{demonitor(Each, [flush]), flush(Each)} || Each <- maps:keys(Monitors)],
+    lists:foreach(fun erlang:demonitor/1, Monitors),
+    unalias(Alias),
+    flush(Alias),
     case hermod_deadline:time_left(Deadline) of
         0 -> busy;
         _ -> First
