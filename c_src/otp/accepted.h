@@ -15,7 +15,7 @@ enum accepted_kind {
     ACCEPTED_JOBS = 4,     /* that are still wanted, and that init did not start. Also a typed call or cast, from its wait to its end */
     ACCEPTED_WAITS = 8,    /* what may be endless: a stream, any call to another that has a timeout, and a job of init */
     ACCEPTED_REPLIES = 16, /* to the calls with a timeout that it has made for accepted work, until their callbacks have run */
-    ACCEPTED_FIRST_JOBS = 32, /* those of ACCEPTED_JOBS that a message's handler has started, until they have run for two seconds. So they come to an end */
+    ACCEPTED_FIRST_JOBS = 32, /* those of ACCEPTED_JOBS that the marked mail has started, until they have run for two seconds. So they come to an end */
 };
 
 enum accepted_mail {

@@ -21,7 +21,7 @@ groups() ->
      {worker, [], Everywhere ++ [mail_on_its_way_is_finished, output_waits_for_a_busy_vm, a_cancelled_function_costs_no_mail, a_kill_is_logged,
                                  little_output_waits_too, terminate_keeps_its_time, a_restart_finishes_the_backlog, a_killed_pool_ends_the_wait,
                                  mail_left_in_the_vm_is_logged, output_over_max_unread_is_logged, output_for_a_stalled_vm_is_logged,
-                                 last_output_arrives_or_is_logged, an_endless_job_holds_no_restart]}].
+                                 last_output_arrives_or_is_logged, an_endless_job_holds_no_restart, a_camera_holds_no_restart]}].
 
 init_per_suite(C) ->
     Peer = target:start_peer(#{hidden => true}),
@@ -208,6 +208,9 @@ a_restart_finishes_the_backlog(C) ->
 %% The backlog would have 20 seconds.
 an_endless_job_holds_no_restart(C) ->
     ?assertMatch(#{ms := Ms} when Ms < 15000, stop(C, [{successor_timeout, 50}], [endless_job], [restart, terminated, stop])).
+
+a_camera_holds_no_restart(C) ->
+    ?assertMatch(#{ms := Ms} when Ms < 15000, stop(C, [{successor_timeout, 50}], [camera], [restart, terminated, stop])).
 
 a_killed_pool_ends_the_wait(C) ->
     ?assertMatch(#{journal := Journal} when length(Journal) < 1500, stop(C, [asks], [?MUCH_MAIL], [stop, more_work, kill, terminated])).

@@ -15,6 +15,7 @@
  *   {steps, Count, Ms}            hm_continue
  *   sleep                         sleeps until a signal arrives. With $FINISHER_SIGURG, init has installed a handler
  *   endless_job                   runs while it is wanted
+ *   camera                        starts another server, whose timer sends `frame`. The jobs of those frames overlap
  *   {terminate, Ms}               terminate will take that long
  *   {last_words, Pid, Count}      terminate will send that many messages of 10 KB
  */
@@ -83,6 +84,11 @@ static void job_run_endless(void *arg) {
         spend(5);
 }
 
+static void job_run_frame(void *arg) {
+    (void)arg;
+    spend(100);
+}
+
 static enum hm_verdict job_done(hm_process *self, void *arg) {
     (void)self, (void)arg;
     return HM_CONTINUE;
@@ -129,6 +135,20 @@ static int neighbour_init(hm_process *self, void *arg) {
     return HM_OK;
 }
 
+static enum hm_verdict camera_info(hm_process *self, hm_term tick) {
+    hm_castf(self, hm_to_name("finisher", NULL), "frame");
+    hm_send_after(self, 30, tick, NULL);
+    return HM_CONTINUE;
+}
+
+static void camera_start(hm_process *self, hm_term tick) {
+    static const struct hm_server_class camera = {.module = "camera", .info = camera_info};
+    hm_pid pid;
+    if (hm_server_start(hm_node_of(self), &camera, NULL, NULL, &pid) != HM_OK)
+        abort();
+    hm_send(self, hm_to_pid(pid), tick);
+}
+
 static enum hm_verdict finisher_set_up(hm_process *self, hm_term request) {
     static const struct hm_server_class neighbour = {.module = "neighbour", .init = neighbour_init};
     bool finish;
@@ -139,6 +159,10 @@ static enum hm_verdict finisher_set_up(hm_process *self, hm_term request) {
         hm_trap_exit(self, true);
     else if (hm_is_atom(request, "neighbour"))
         hm_server_start(hm_node_of(self), &neighbour, NULL, NULL, NULL);
+    else if (hm_is_atom(request, "camera"))
+        camera_start(self, request);
+    else if (hm_is_atom(request, "frame"))
+        hm_work(self, job_run_frame, job_done, NULL);
     else if (hm_match(request, "{last_words, ~t, ~i}", &pid, &last_count))
         hm_get_pid(hm_node_of(self), pid, &heir);
     else if (!hm_match(request, "{terminate, ~i}", &terminate_ms))
