@@ -15,6 +15,9 @@ enum { BACKLOG = 16, EXCHANGE_MS = 1000, PAUSE_MS = 20 };
 
 struct lookout {
     int fd;
+    int waker; /* connects at the close. It is opened early, because descriptors may have run out by then */
+    struct sockaddr_un address;
+    socklen_t address_size;
     pthread_t thread;
     atomic_bool is_stopping;
     struct metrics metrics;
@@ -71,6 +74,8 @@ static void *lookout_run(void *arg) {
 static void lookout_free(struct lookout *lookout) {
     if (lookout->fd >= 0)
         close(lookout->fd);
+    if (lookout->waker >= 0)
+        close(lookout->waker);
     metrics_fini(&lookout->metrics);
     free(lookout);
 }
@@ -81,8 +86,11 @@ struct lookout *lookout_open(hm_node *node, uint16_t epmd_port) {
     struct lookout *lookout = size ? calloc(1, sizeof *lookout) : NULL;
     if (!lookout)
         return NULL;
+    lookout->address = address;
+    lookout->address_size = size;
     lookout->fd = platform_socket(AF_UNIX, SOCK_STREAM, 0);
-    if (lookout->fd >= 0 && bind(lookout->fd, (struct sockaddr *)&address, size) == 0 && listen(lookout->fd, BACKLOG) == 0 &&
+    lookout->waker = platform_socket(AF_UNIX, SOCK_STREAM, 0);
+    if (lookout->fd >= 0 && lookout->waker >= 0 && bind(lookout->fd, (struct sockaddr *)&address, size) == 0 && listen(lookout->fd, BACKLOG) == 0 &&
         typed_add_metrics(node, &lookout->metrics) == HM_OK && side_thread_start(&lookout->thread, lookout_run, lookout) == 0)
         return lookout;
     lookout_free(lookout);
@@ -93,7 +101,8 @@ void lookout_close(struct lookout *lookout) {
     if (!lookout)
         return;
     lookout->is_stopping = true;
-    shutdown(lookout->fd, SHUT_RDWR); /* ends the thread's poll */
+    /* This ends the thread's poll, which shutdown does not under gVisor. If the backlog is full, the thread is awake anyway. */
+    (void)!connect(lookout->waker, (struct sockaddr *)&lookout->address, lookout->address_size);
     pthread_join(lookout->thread, NULL);
     lookout_free(lookout);
 }
