@@ -601,6 +601,8 @@ tool_errors(C) ->
          {5, ["sub", "--phoenix", "No.PubSub", Node, "a"], "no Phoenix.PubSub of this name"},
          %% Such a topic would crash a worker of Phoenix.PubSub.
          {2, ["pub", "--phoenix", "No.PubSub", Node, "{a, b}", "m"], "is text"},
+         {2, ["pub", "--phoenix", "No.PubSub", Node, "phx_presence:a", "m"], "reserved_topic"},
+         {2, ["pub", "--phoenix", "No.PubSub", Node, "a", "%Phoenix.Socket.Broadcast{event: \"e\"}"], "not_a_broadcast"},
          {2, ["sub", "--phoenix", "No.PubSub", Node, ":a"], "is text"},
          {2, ["pub", Node, "a", "{b"], "not an Erlang term"}]].
 
