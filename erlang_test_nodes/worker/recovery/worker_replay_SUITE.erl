@@ -23,6 +23,7 @@ groups() ->
                       a_call_is_tried_again_without_the_old_worker, an_owner_may_exit_before_a_worker_repeats_its_call,
                       a_new_worker_gets_a_late_call_only_with_the_first, a_busy_worker_keeps_no_endless_backlog,
                       a_busy_worker_gets_the_last_calls_of_an_owner, a_rebuilt_library_needs_forget, an_entry_with_an_arity_wins,
+                      false_replaces_only_false, a_refused_call_stays_without_effect,
                       a_previous_value_is_no_failure, concurrent_calls_take_turns, concurrent_calls_count_once,
                       no_call_overtakes_a_slow_one, a_hung_call_holds_up_others_until_its_timeout, a_callback_gives_up_its_turn,
                       a_timed_out_setting_replaces_its_worker, an_exited_caller_leaves_the_queue, a_hung_call_of_an_exited_caller_loses_its_turn]}].
@@ -131,7 +132,7 @@ only_successes_are_recorded(Config) ->
          crash(),
          ?assertEqual(Settings, settings()),
          stateful:stop()
-     end || {Lifetime, Settings} <- [{all, [1, 2]}, {last, [1]}, {{last, 1}, [1]}, {while_alive, [1]}]].
+     end || {Lifetime, Settings} <- [{all, [1, 2]}, {last, [1, 2]}, {{last, 1}, [1, 2]}, {while_alive, [1]}]].
 
 an_entry_with_an_arity_wins(_) ->
     ok = stateful:start(typed, [{replay, [{set, all}, {{set, 1}, last}, {set_and_return, {last, 2}}]}]),
@@ -369,6 +370,29 @@ a_previous_value_is_no_failure(Config) ->
     ?assertEqual([false, true, false], [value(swap, [IsOn]) || IsOn <- [true, false, true]]),
     crash(),
     ?assertEqual(true, value(swap, [true])).
+
+false_replaces_only_false(Config) ->
+    start_logged(Config, [{replay, [{set_and_return, last}]}, {size, 2}]),
+    [value(set_and_return, Arguments) || Arguments <- [[1, false], [2, true], [3, false], [4, false]]],
+    ?assertEqual([4, 4], lists:map(fun lists:last/1, worker_recovery_SUITE:settings_of_both())),
+    ok = stateful:restart(),
+    ?assertEqual([2, 4], settings()),
+    true = value(set_and_return, [5, true]),
+    ?assertEqual([{set_and_return, [5, true]}], recorded(stateful)).
+
+%% The missing files appear later. There are more of them than a slot allows bad starts.
+a_refused_call_stays_without_effect(Config) ->
+    [begin
+         start_logged(Config, [{replay, [{try_setting, {last, 1}}]}]),
+         true = value(try_setting, [new_file(1)]),
+         Missing = [stateful:new_path() || _ <- lists:seq(1, 20)],
+         [false = value(try_setting, [Path]) || Path <- Missing],
+         [ok = file:write_file(Path, "2") || Path <- Missing],
+         ok = Replace(),
+         ?assertEqual([1], settings()),
+         logged("replay of try_setting/1 has returned false at first"),
+         stateful:stop()
+     end || Replace <- [fun crash/0, fun() -> hermod:restart(stateful) end]].
 
 a_block_names_the_call(Config) ->
     start_logged(Config, []),

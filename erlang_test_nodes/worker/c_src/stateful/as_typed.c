@@ -121,6 +121,10 @@ HM_DEF(numbers, state, (documents, documents)) {
     return (struct numbers){state, stateful_state(state)};
 }
 
+HM_DEF(boolean, try_setting, (string, path)) {
+    return stateful_read(path, "error");
+}
+
 HM_DEF(term, set_and_return, (int, value), (term, result)) {
     stateful_set(value);
     return result;
