@@ -25,6 +25,7 @@ groups() ->
                       a_busy_worker_gets_the_last_calls_of_an_owner, a_rebuilt_library_needs_forget, an_entry_with_an_arity_wins,
                       false_replaces_only_false, a_refused_call_stays_without_effect,
                       a_previous_value_is_no_failure, concurrent_calls_take_turns, concurrent_calls_count_once,
+                      recorded_and_other_calls_keep_their_order, a_recorded_call_delays_no_stop,
                       no_call_overtakes_a_slow_one, a_hung_call_holds_up_others_until_its_timeout, a_callback_gives_up_its_turn,
                       a_timed_out_setting_replaces_its_worker, an_exited_caller_leaves_the_queue, a_hung_call_of_an_exited_caller_loses_its_turn]}].
 
@@ -491,6 +492,45 @@ no_call_overtakes_a_slow_one(Config) ->
     given:gone(Patient),
     ?assertEqual([[1, 3], [1, 3]], worker_recovery_SUITE:settings_of_both()),
     ?assertEqual(Before, OsPids()).
+
+%% Only the calls of set/1 and wait/1 are recorded.
+recorded_and_other_calls_keep_their_order(Config) ->
+    start_logged(Config, [{replay, [{wait, all}, {set, all}]}]),
+    Gate = hold_turn(),
+    Ordinary = fun(Value, Waiting) ->
+        Pid = spawn_link(fun() -> ok = value(set_and_return, [Value, ok]) end),
+        target:wait(fun() -> map_get(waiting, stateful:info()) =:= Waiting end),
+        Pid
+    end,
+    Callers = [follow(1), follow(2), follow(3), Ordinary(4, 1), follow(5), follow(6), Ordinary(7, 2)],
+    ok = file:delete(Gate),
+    lists:foreach(fun given:gone/1, Callers),
+    ?assertEqual(lists:seq(1, 7), settings()).
+
+a_recorded_call_delays_no_stop(Config) ->
+    start_logged(Config, [{replay, [{wait, all}, {set, all}]}, {shutdown, 10 * ?PATIENCE}]),
+    Gate = hold_turn(),
+    unlink(follow(1)),
+    Pool = pool(),
+    spawn_link(fun() -> gen_server:stop(Pool) end),
+    target:wait(fun() -> hermod_children:find(Pool) =:= undefined end),
+    ok = file:delete(Gate),
+    given:gone(Pool).
+
+hold_turn() ->
+    Gate = stateful:new_path(),
+    spawn_link(fun() -> ok = value(wait, [Gate]) end),
+    target:wait(fun() -> filelib:is_file(Gate) end),
+    Gate.
+
+%% Returns when a call of set/1 waits for its turn.
+follow(Value) ->
+    Caller = queue_call(fun() -> call(set, [Value]) end),
+    target:wait(fun() ->
+        {monitors, Monitors} = process_info(Caller, monitors),
+        lists:member({current_function, {hermod_replay, await_turn, 4}}, [process_info(Pid, current_function) || {process, Pid} <- Monitors, is_pid(Pid)])
+    end),
+    Caller.
 
 queue_call(Fun) ->
     Pid = spawn_link(Fun),
