@@ -7,23 +7,25 @@
 all() -> [{group, limits} || target:kind() =:= hermod].
 
 groups() ->
-    [{limits, [parallel], [a_small_stop_delivers_every_copy, a_crowd_publishes_all_its_last_words,
+    [{limits, [parallel], [a_stop_with_time_delivers_every_copy,
                            a_small_class_gets_a_large_batch, the_work_gets_its_whole_time,
-                           a_short_shutdown_ends_the_node, a_short_shutdown_is_for_terminate]}].
+                           a_short_shutdown_ends_the_node, a_short_shutdown_is_for_terminate]
+                          ++ [a_crowd_publishes_all_its_last_words || not target:is_sanitized()]}].
 
 %% ---- publications of terminate
 
-a_small_stop_delivers_every_copy(_) ->
+%% The devices get more than STOP_COPIES.
+a_stop_with_time_delivers_every_copy(_) ->
     places:vm(fun() ->
         ?assertEqual({#{{log, left} => 20, {room, left} => 20, {room, closing} => 20,
-                        {log, offline} => 100, offline => 100, {device, offline} => 4950}, []},
-                     stop_rooms(100, 1))
+                        {log, offline} => 460, offline => 460, {device, offline} => 105570}, []},
+                     stop_rooms(460, 1))
     end).
 
 %% The devices would get twelve million copies. With the sanitizers, so many would use up the stop's time.
 a_crowd_publishes_all_its_last_words(_) ->
     places:vm(fun() ->
-        Crowd = case target:is_sanitized() of true -> 600; false -> 5000 end,
+        Crowd = 5000,
         {Counts, Warnings} = stop_rooms(Crowd, 1),
         ?assertMatch(#{offline := Crowd, {log, offline} := Crowd, {log, left} := 20, {room, left} := 20},
                      Counts),
@@ -31,7 +33,7 @@ a_crowd_publishes_all_its_last_words(_) ->
         supervised:has(hd(Warnings), "only the first server of a class such as device gets the rest")
     end).
 
-%% That is more copies than a crowd gets.
+%% That is more than STOP_COPIES.
 a_small_class_gets_a_large_batch(_) ->
     places:vm(fun() -> ?assertMatch({#{{room, closing} := 110000}, []}, stop_rooms(0, 5500)) end).
 
