@@ -14,7 +14,7 @@ main(Suites) ->
             || {Option, Variable} <- [{testcase, "TEST_CASE"}, {group, "TEST_GROUP"}],
                Names <- [os:getenv(Variable, "")], Names =/= ""],
     Result = ct:run_test([{dir, os:getenv("TEST_EBIN")}, {suite, Suites}, {logdir, Logs}, {auto_compile, false},
-                          {ct_hooks, [?MODULE | results:hooks()]}, {verbosity, 50} | Only]),
+                          {ct_hooks, [?MODULE | results:hooks()]}, {verbosity, 50}, {logopts, [no_src]} | Only]),
     case Result of
         {Ok, Failed, {Skipped, AutoSkipped}} ->
             io:format("~nCommon Test, ~p: ~p passed, ~p failed, ~p skipped, ~p because something else failed~n",

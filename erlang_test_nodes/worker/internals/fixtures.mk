@@ -1,0 +1,1 @@
+$(call borrow,stateful.so)
