@@ -23,7 +23,7 @@ groups() ->
                       a_call_is_tried_again_without_the_old_worker, an_owner_may_exit_before_a_worker_repeats_its_call,
                       a_new_worker_gets_a_late_call_only_with_the_first, a_busy_worker_keeps_no_endless_backlog,
                       a_busy_worker_gets_the_last_calls_of_an_owner, a_rebuilt_library_needs_forget, an_entry_with_an_arity_wins,
-                      false_replaces_only_false, a_refused_call_stays_without_effect,
+                      false_replaces_only_false, a_refused_call_stays_without_effect, a_refused_call_ends_no_drain,
                       a_previous_value_is_no_failure, concurrent_calls_take_turns, concurrent_calls_count_once,
                       recorded_and_other_calls_keep_their_order, a_recorded_call_delays_no_stop,
                       no_call_overtakes_a_slow_one, a_hung_call_holds_up_others_until_its_timeout, a_callback_gives_up_its_turn,
@@ -394,6 +394,17 @@ a_refused_call_stays_without_effect(Config) ->
          logged("replay of try_setting/1 has returned false at first"),
          stateful:stop()
      end || Replace <- [fun crash/0, fun() -> hermod:restart(stateful) end]].
+
+a_refused_call_ends_no_drain(Config) ->
+    start_logged(Config, [{replay, [{try_setting, last}]}, {max_calls, 5}]),
+    Path = stateful:new_path(),
+    false = value(try_setting, [Path]),
+    ok = file:write_file(Path, "2"),
+    Document = value(open, []),
+    Old = stateful:os_pid(Document),
+    target:wait(fun() -> stateful:os_pid() =/= Old end),
+    logged("replay of try_setting/1 has returned false at first"),
+    ?assertEqual({ok, ok}, call(touch, [Document])).
 
 a_block_names_the_call(Config) ->
     start_logged(Config, []),
