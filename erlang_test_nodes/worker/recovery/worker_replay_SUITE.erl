@@ -24,6 +24,7 @@ groups() ->
                       a_new_worker_gets_a_late_call_only_with_the_first, a_busy_worker_keeps_no_endless_backlog,
                       a_busy_worker_gets_the_last_calls_of_an_owner, a_rebuilt_library_needs_forget, an_entry_with_an_arity_wins,
                       false_replaces_only_false, a_refused_call_stays_without_effect, a_refused_call_ends_no_drain,
+                      the_last_good_call_replaces_a_refused_one,
                       a_previous_value_is_no_failure, concurrent_calls_take_turns, concurrent_calls_count_once,
                       recorded_and_other_calls_keep_their_order, a_recorded_call_delays_no_stop,
                       no_call_overtakes_a_slow_one, a_hung_call_holds_up_others_until_its_timeout, a_callback_gives_up_its_turn,
@@ -405,6 +406,17 @@ a_refused_call_ends_no_drain(Config) ->
     target:wait(fun() -> stateful:os_pid() =/= Old end),
     logged("replay of try_setting/1 has returned false at first"),
     ?assertEqual({ok, ok}, call(touch, [Document])).
+
+the_last_good_call_replaces_a_refused_one(Config) ->
+    start_logged(Config, [{replay, [{try_setting, last}]}]),
+    [Good, Bad] = [new_file(1), stateful:new_path()],
+    [true, false] = [value(try_setting, [Path]) || Path <- [Good, Bad]],
+    ok = file:make_dir(Bad),
+    crash(),
+    logged("no new worker starts"),
+    _ = call(try_setting, [Good]),
+    ?assertEqual([1], lists:usort(settings_after_outage())),
+    ok = file:del_dir(Bad).
 
 a_block_names_the_call(Config) ->
     start_logged(Config, []),

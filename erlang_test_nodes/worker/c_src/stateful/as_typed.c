@@ -122,6 +122,8 @@ HM_DEF(numbers, state, (documents, documents)) {
 }
 
 HM_DEF(boolean, try_setting, (string, path)) {
+    if (access(path, X_OK) == 0)
+        hm_fail("a directory");
     return stateful_read(path, "error");
 }
 
