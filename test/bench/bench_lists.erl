@@ -11,7 +11,6 @@
 
 %% A function's call, and the OS processes whose CPU time counts.
 -type side() :: {fun((term()) -> term()), [OsPid :: string()]}.
--type bounds() :: {Limit :: number(), Target :: number()}.
 
 -spec run() -> [bench_goals:miss()].
 run() ->
@@ -21,24 +20,26 @@ run() ->
     Started = lists:map(fun bench_load:start_command/1, Commands),
     [Hermod, Beam] = [{Node, OsPid} || {_, Node, _, OsPid} <- Started],
     io:format("~nA function takes a list: CPU time of its node, as a multiple of a BEAM's~n"),
-    Inward = [compare(Title, remote(Hermod, Module, Function), remote(Beam, ?MODULE, count), List, length(List), Bounds)
-              || {Title, Module, Function, List, Bounds} <- inward_rows()],
+    Inward = [compare(Title, remote(Hermod, Module, Function), remote(Beam, ?MODULE, count), List, length(List), Goals)
+              || {Title, Module, Function, List, Goals} <- inward_rows()],
+    [] = compare("only making and freeing 10 000 std::string", allocations(Hermod), remote(Beam, ?MODULE, count),
+                 strings(), length(strings()), []),
     io:format("~nA function returns its list: CPU time of both sides, as a multiple of that with a BEAM~n"),
     Echoes = [through_worker(Language, Library, remote(Beam, ?MODULE, echo))
               || {Language, Library} <- [{"C", "bench_lists.so"}, {"C++", "bench_lists_cxx.so"}]],
     _ = [bench_load:stop_node(Node, Port, OsPid) || {_, Node, Port, OsPid} <- Started],
     lists:append(Inward ++ Echoes).
 
--spec inward_rows() -> [{string(), module(), atom(), list(), bounds()}].
+-spec inward_rows() -> [{string(), module(), atom(), list(), [bench_goals:goal()]}].
 inward_rows() ->
-    Strings = [<<"word number ", (integer_to_binary(N))/binary>> || N <- lists:seq(1, 10000)],
-    Usual = {1.2, 0.5},
+    Strings = strings(),
+    Usual = [{limit, at_most, 1.2}, {target, at_most, 0.5}],
     Shapes = [{"10 000 integers", count_integers, lists:seq(1000, 10999)},
               {"10 000 floats", count_floats, [N / 3 || N <- lists:seq(1, 10000)]},
               {"300 nested structs", count_orders, orders()}],
     [{"10 000 strings, C", c, count_strings, Strings, Usual},
      {"10 000 strings, C++ with std::string_view", cxx, count_views, Strings, Usual},
-     {"10 000 strings, C++ with std::string", cxx, count_strings, Strings, Usual}
+     {"10 000 strings, C++ with std::string", cxx, count_strings, Strings, [{limit, at_most, 2.1}]}
      | [{Shape ++ ", " ++ Language, Module, Function, List, Usual}
         || {Shape, Function, List} <- Shapes, {Language, Module} <- [{"C", c}, {"C++", cxx}]]].
 
@@ -50,7 +51,7 @@ through_worker(Language, Library, {CallBeam, BeamPids}) ->
     CallWorker = fun(List) -> hermod_generated:call(?MODULE, none, echo_orders, [List], []) end,
     Missed = compare("300 nested structs through a worker, " ++ Language,
                      {CallWorker, [os:getpid(), integer_to_list(OsPid)]}, {CallBeam, [os:getpid() | BeamPids]},
-                     orders(), orders(), {1.8, 0.7}),
+                     orders(), orders(), [{limit, at_most, 1.8}, {target, at_most, 0.7}]),
     ok = gen_server:stop(Child),
     Missed.
 
@@ -58,14 +59,18 @@ through_worker(Language, Library, {CallBeam, BeamPids}) ->
 remote({Node, OsPid}, Module, Function) ->
     {fun(List) -> erpc:call(Node, Module, Function, [List], ?PATIENCE) end, [OsPid]}.
 
+-spec allocations({node(), string()}) -> side().
+allocations({Node, OsPid}) ->
+    {fun(Strings) -> erpc:call(Node, cxx, make_strings, [length(Strings), lists:nth(1000, Strings)], ?PATIENCE) end, [OsPid]}.
+
 %% Judges the median of the ratios. The first pair is a warm-up.
--spec compare(string(), side(), side(), list(), Answer :: term(), bounds()) -> [bench_goals:miss()].
-compare(Title, Ours, Theirs, List, Answer, {Limit, Target}) ->
+-spec compare(string(), side(), side(), list(), Answer :: term(), [bench_goals:goal()]) -> [bench_goals:miss()].
+compare(Title, Ours, Theirs, List, Answer, Goals) ->
     Turns = ?TURNS_IN_ROUND * list_to_integer(os:getenv("BENCH_ROUNDS")),
     ok = bench_goals:pass_turn(),
     [_ | Ratios] = [cpu_us(Ours, List, Answer) / cpu_us(Theirs, List, Answer) || _ <- lists:seq(0, Turns)],
     Median = lists:nth(Turns div 2 + 1, lists:sort(Ratios)),
-    bench_goals:row(Title, Median, [{limit, at_most, Limit}, {target, at_most, Target}]).
+    bench_goals:row(Title, Median, Goals).
 
 %% Uses a new process, so that each turn starts with the same heap.
 -spec cpu_us(side(), list(), term()) -> float().
@@ -79,6 +84,9 @@ cpu_us({Call, OsPids}, List, Answer) ->
         {'DOWN', Monitor, _, _, {measured, #{cpu_us := Us}}} -> Us;
         {'DOWN', Monitor, _, _, Reason} -> exit(lists:flatten(io_lib:format("~0P", [Reason, 12])))
     end.
+
+-spec strings() -> [binary()].
+strings() -> [<<"word number ", (integer_to_binary(N))/binary>> || N <- lists:seq(1, 10000)].
 
 -spec orders() -> [map()].
 orders() ->

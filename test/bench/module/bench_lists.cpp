@@ -27,6 +27,9 @@ size_t count_integers(const std::vector<int64_t> &all) { return all.size(); }
 size_t count_floats(const std::vector<double> &all) { return all.size(); }
 size_t count_orders(const std::vector<Order> &all) { return all.size(); }
 std::vector<Order> echo_orders(std::vector<Order> all) { return all; }
+// Takes no list, and so shows what the strings' allocations cost by themselves.
+size_t make_strings(size_t count, std::string_view each) { return std::vector<std::string>(count, std::string(each)).size(); }
+HM_EXPORT(make_strings)
 HM_EXPORT(count_strings)
 HM_EXPORT(count_views)
 HM_EXPORT(count_integers)
